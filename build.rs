@@ -10,7 +10,10 @@ fn main() {
         // A build for development names no commit, or else every commit would recompile it.
         _ if has_assertions => ("debug".to_owned(), "debug build".to_owned()),
         "3" => ("release".to_owned(), commit()),
-        level => (format!("opt-level {level}"), format!("{}, opt-level {level}", commit())),
+        level => (
+            format!("opt-level {level}"),
+            format!("{}, opt-level {level}", commit()),
+        ),
     };
     println!("cargo:rustc-env=S3MQ_BUILD_PROFILE={profile}");
     println!("cargo:rustc-env=S3MQ_BUILD={build}");
@@ -20,8 +23,11 @@ fn main() {
 /// Returns the commit, and has Cargo run this script again when the commit changes.
 fn commit() -> String {
     let git = |arguments: &[&str]| {
-        let output =
-            Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
+        let output = Command::new("git")
+            .args(arguments)
+            .output()
+            .ok()
+            .filter(|output| output.status.success())?;
         Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
     // Changes with every commit and checkout.
@@ -35,7 +41,8 @@ fn commit() -> String {
         .unwrap_or_else(|| "unknown commit".to_owned())
 }
 
-/// The commit that `cargo package` noted. A package has no repository, and may lie in somebody else's.
+/// The commit that `cargo package` noted. A package has no repository, and may lie in somebody
+/// else's.
 fn packaged_commit() -> Option<String> {
     let note = std::fs::read_to_string(".cargo_vcs_info.json").ok()?;
     let commit = note.split_once("\"sha1\"")?.1.split('"').nth(1)?;

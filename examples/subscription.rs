@@ -1,8 +1,8 @@
 //! Works off the backlog of a subscription, so that each run prints what no earlier one has:
 //! `cargo run --release --example subscription -- queues/greetings`.
 //!
-//! Reads MINIO_S3_ENDPOINT, MINIO_S3_BUCKET, MINIO_S3_ACCESS_KEY and MINIO_S3_SECRET_ACCESS_KEY, which
-//! `s3mq serve` prints.
+//! Reads MINIO_S3_ENDPOINT, MINIO_S3_BUCKET, MINIO_S3_ACCESS_KEY and MINIO_S3_SECRET_ACCESS_KEY,
+//! which `s3mq serve` prints.
 
 use std::process::ExitCode;
 use std::time::Duration;

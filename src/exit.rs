@@ -36,16 +36,25 @@ pub struct Failure {
 impl Failure {
     /// Bad usage or configuration.
     pub fn usage(message: impl Into<String>) -> Self {
-        Self { exit: Exit::Usage, message: message.into() }
+        Self {
+            exit: Exit::Usage,
+            message: message.into(),
+        }
     }
 
     /// A runtime failure.
     pub fn runtime(message: impl Into<String>) -> Self {
-        Self { exit: Exit::Failed, message: message.into() }
+        Self {
+            exit: Exit::Failed,
+            message: message.into(),
+        }
     }
 }
 
 /// The failure of a command that was interrupted.
 pub fn interrupted() -> Failure {
-    Failure { exit: Exit::Interrupted, message: "interrupted".to_owned() }
+    Failure {
+        exit: Exit::Interrupted,
+        message: "interrupted".to_owned(),
+    }
 }

@@ -5,8 +5,8 @@ use serde_json::Value;
 
 use super::is_one_line;
 
-/// Checks that an entry is refused in one line, or that its paths are decoded exactly once. A commit in s3mq's own form
-/// must read the same after it is written again.
+/// Checks that an entry is refused in one line, or that its paths are decoded exactly once. A
+/// commit in s3mq's own form must read the same after it is written again.
 pub fn check(bytes: &[u8]) {
     let entry = match LogEntry::parse(bytes) {
         Ok(entry) => entry,
@@ -15,22 +15,34 @@ pub fn check(bytes: &[u8]) {
     if let Some(expected) = paths(bytes) {
         // Before a name that looks like a URI there is a dot-segment, which changes nothing.
         let name = |path: &str| path.strip_prefix("./").unwrap_or(path).to_owned();
-        let is_same = entry.paths().map(name).eq(expected.iter().map(|path| name(path)));
+        let is_same = entry
+            .paths()
+            .map(name)
+            .eq(expected.iter().map(|path| name(path)));
         assert!(is_same, "{entry:?} has not {expected:?}");
     }
-    for refused in entry.check().iter().filter_map(|verdict| verdict.as_ref().err()) {
+    for refused in entry
+        .check()
+        .iter()
+        .filter_map(|verdict| verdict.as_ref().err())
+    {
         assert!(!refused.is_empty());
     }
     if let Some(bytes) = entry.written_again() {
-        let again = LogEntry::parse(&bytes).unwrap_or_else(|error| panic!("{error} in ours: {bytes:?}"));
+        let again =
+            LogEntry::parse(&bytes).unwrap_or_else(|error| panic!("{error} in ours: {bytes:?}"));
         assert_eq!(again.commit(), entry.commit());
     }
 }
 
-/// The paths that an entry adds, found by parsing whole JSON values; `None` if the values have an unusual shape.
+/// The paths that an entry adds, found by parsing whole JSON values; `None` if the values have an
+/// unusual shape.
 fn paths(bytes: &[u8]) -> Option<Vec<String>> {
     let mut paths = Vec::new();
-    for line in bytes.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty()) {
+    for line in bytes
+        .split(|byte| *byte == b'\n')
+        .filter(|line| !line.trim_ascii().is_empty())
+    {
         let line: Value = serde_json::from_slice(line).ok()?;
         match line.as_object()?.get("add") {
             None | Some(Value::Null) => {}

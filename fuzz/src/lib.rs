@@ -1,5 +1,6 @@
-//! The properties that must hold for any input that s3mq reads. Each fuzz target has a `check`, which panics if a
-//! property is violated. s3mq's `tests/commands/corpus.rs` includes this file and feeds the corpus to the same checks.
+//! The properties that must hold for any input that s3mq reads. Each fuzz target has a `check`,
+//! which panics if a property is violated. s3mq's `tests/commands/corpus.rs` includes this file and
+//! feeds the corpus to the same checks.
 
 pub mod arguments;
 pub mod entry;

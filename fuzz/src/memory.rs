@@ -22,8 +22,8 @@ fn take(bytes: isize) {
     MAX_BYTES.set(MAX_BYTES.get().max(held));
 }
 
-// SAFETY: the system's allocator does the work; the cells of the counts are constants that need no allocation and no
-// destructor.
+// SAFETY: the system's allocator does the work; the cells of the counts are constants that need no
+// allocation and no destructor.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         take(layout.size() as isize);

@@ -12,25 +12,44 @@ use super::is_one_line;
 
 /// Each value that is taken is within its limits and is the same once it is written and read again.
 pub fn check(bytes: &[u8]) {
-    let Ok(text) = std::str::from_utf8(bytes) else { return };
+    let Ok(text) = std::str::from_utf8(bytes) else {
+        return;
+    };
     if let Some(rate) = read::<Rate>(text) {
         assert!(rate.per_second() > 0.0 && rate <= Rate::MAX, "{rate}");
         assert!(rate.due_us(0) == 0 && rate.due_us(1) >= 0, "{rate}");
         assert_eq!(rate.sweep(rate, rate).count(), 1);
     }
     if let Some(seconds) = read::<Seconds>(text) {
-        assert!(seconds.as_f64() > 0.0 && seconds <= Seconds::MAX, "{seconds}");
+        assert!(
+            seconds.as_f64() > 0.0 && seconds <= Seconds::MAX,
+            "{seconds}"
+        );
         assert!(seconds.as_duration() <= Seconds::MAX.as_duration());
         assert!(Rate::MAX.messages_in(seconds) <= 100_000_000 * 366 * 86_400);
     }
-    assert_eq!(parse_bytes(text).ok(), parse_bytes(&text.to_ascii_uppercase()).ok());
-    assert!(parse_ms(text).ok().is_none_or(|ms| (1..=86_400_000).contains(&ms)));
-    assert!(parse_seconds_or_none(text).ok().is_none_or(|seconds| seconds >= 0.0 && seconds.is_finite()));
+    assert_eq!(
+        parse_bytes(text).ok(),
+        parse_bytes(&text.to_ascii_uppercase()).ok()
+    );
+    assert!(
+        parse_ms(text)
+            .ok()
+            .is_none_or(|ms| (1..=86_400_000).contains(&ms))
+    );
+    assert!(
+        parse_seconds_or_none(text)
+            .ok()
+            .is_none_or(|seconds| seconds >= 0.0 && seconds.is_finite())
+    );
     if let Some(percentiles) = read::<Percentiles>(text) {
         let values: Vec<_> = percentiles.iter().collect();
         assert!((1..=Percentiles::MAX).contains(&values.len()), "{values:?}");
         assert!(values.is_sorted_by(|a, b| a < b), "{values:?}");
-        assert!(values.iter().all(|value| *value > 0.0 && *value <= 100.0), "{values:?}");
+        assert!(
+            values.iter().all(|value| *value > 0.0 && *value <= 100.0),
+            "{values:?}"
+        );
     }
     if let Some(anchor) = read::<Anchor>(text) {
         assert_eq!(anchor.since_us(anchor.origin_us()), 0);
@@ -41,7 +60,10 @@ pub fn check(bytes: &[u8]) {
     }
     if let Some(path) = read::<LakePath>(text) {
         is_a_place(&path.prefix);
-        assert!(path.bucket.is_none_or(|bucket| !bucket.is_empty() && !bucket.contains('/')));
+        assert!(
+            path.bucket
+                .is_none_or(|bucket| !bucket.is_empty() && !bucket.contains('/'))
+        );
     }
     endpoint(text);
 }
@@ -67,7 +89,12 @@ where
 fn is_a_place(prefix: &Prefix) {
     let directory = prefix.directory();
     let inside = directory.strip_suffix('/').unwrap_or_default();
-    assert!(!inside.split('/').any(|segment| ["", ".", ".."].contains(&segment)), "{directory}");
+    assert!(
+        !inside
+            .split('/')
+            .any(|segment| ["", ".", ".."].contains(&segment)),
+        "{directory}"
+    );
     assert_eq!(prefix.join("a/b").to_string(), format!("{directory}a/b"));
 }
 
@@ -83,8 +110,15 @@ fn endpoint(text: &str) {
         Config::resolve(Backend::Minio, &overrides, |_| Some("key".to_owned()))
     };
     if let Ok(config) = resolve(text) {
-        let url = config.endpoint.as_ref().map(|url| url.as_str()).unwrap_or_default();
-        assert!(url.starts_with("http://") || url.starts_with("https://"), "{url}");
+        let url = config
+            .endpoint
+            .as_ref()
+            .map(|url| url.as_str())
+            .unwrap_or_default();
+        assert!(
+            url.starts_with("http://") || url.starts_with("https://"),
+            "{url}"
+        );
         let again = resolve(url).map(|config| config.endpoint);
         assert_eq!(again.as_ref(), Ok(&config.endpoint));
     }
@@ -95,7 +129,10 @@ fn endpoint(text: &str) {
     ] {
         if let Err(error) = resolve(&with_password) {
             let error = error.to_string();
-            assert!(!error.contains(PASSWORD) || text.contains(PASSWORD), "{error}");
+            assert!(
+                !error.contains(PASSWORD) || text.contains(PASSWORD),
+                "{error}"
+            );
         }
     }
 }

@@ -7,7 +7,8 @@ use arrow_array::builder::{LargeBinaryBuilder, LargeStringBuilder};
 use arrow_array::ffi::to_ffi;
 use arrow_array::ffi_stream::FFI_ArrowArrayStream;
 use arrow_array::{
-    Array, ArrayRef, LargeBinaryArray, LargeStringArray, RecordBatch, RecordBatchIterator, StructArray,
+    Array, ArrayRef, LargeBinaryArray, LargeStringArray, RecordBatch, RecordBatchIterator,
+    StructArray,
 };
 use arrow_schema::Fields;
 use parking_lot::Mutex;
@@ -22,11 +23,13 @@ use crate::errors::InvalidError;
 use crate::frames::{ARRAY, DATA, Frames, KEY, SCHEMA, STREAM, invalid};
 use crate::runtime::runtime;
 
-/// Messages that were received or are to be sent. The types are the large ones, which no batch can overflow.
+/// Messages that were received or are to be sent. The types are the large ones, which no batch can
+/// overflow.
 #[derive(Clone)]
 pub(crate) enum Content {
     Bytes(LargeBinaryArray),
-    /// Rows in the form of their table's schema. Rows to send may only have been checked to fit that schema.
+    /// Rows in the form of their table's schema. Rows to send may only have been checked to fit
+    /// that schema.
     Rows(RecordBatch),
 }
 
@@ -67,7 +70,10 @@ impl Columns {
         };
         let mut keys = LargeStringBuilder::with_capacity(batch.len(), 0);
         keys.extend(batch.keys());
-        Self { keys: keys.finish(), content: batch.rows().map_or_else(bytes, Content::Rows) }
+        Self {
+            keys: keys.finish(),
+            content: batch.rows().map_or_else(bytes, Content::Rows),
+        }
     }
 
     fn record_batch(&self) -> PyResult<RecordBatch> {
@@ -75,15 +81,20 @@ impl Columns {
             Content::Bytes(data) => (Arc::new(self.keys.clone()), Arc::new(data.clone())),
             Content::Rows(rows) => return Ok(rows.clone()),
         };
-        RecordBatch::try_from_iter_with_nullable([(KEY, keys, true), (DATA, data, false)]).map_err(invalid)
+        RecordBatch::try_from_iter_with_nullable([(KEY, keys, true), (DATA, data, false)])
+            .map_err(invalid)
     }
 
     pub(crate) fn export_array<'py>(
         &self,
         py: Python<'py>,
     ) -> PyResult<(Bound<'py, PyCapsule>, Bound<'py, PyCapsule>)> {
-        let (array, schema) = to_ffi(&StructArray::from(self.record_batch()?).to_data()).map_err(invalid)?;
-        Ok((PyCapsule::new_with_value(py, schema, SCHEMA)?, PyCapsule::new_with_value(py, array, ARRAY)?))
+        let (array, schema) =
+            to_ffi(&StructArray::from(self.record_batch()?).to_data()).map_err(invalid)?;
+        Ok((
+            PyCapsule::new_with_value(py, schema, SCHEMA)?,
+            PyCapsule::new_with_value(py, array, ARRAY)?,
+        ))
     }
 
     pub(crate) fn export_stream<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyCapsule>> {
@@ -93,16 +104,24 @@ impl Columns {
     }
 }
 
-/// Whether a column is an index of pandas without a name, which a frame exports once it was filtered or sorted.
+/// Whether a column is an index of pandas without a name, which a frame exports once it was
+/// filtered or sorted.
 fn is_unnamed_index(name: &str) -> bool {
-    let level = name.strip_prefix("__index_level_").and_then(|rest| rest.strip_suffix("__"));
+    let level = name
+        .strip_prefix("__index_level_")
+        .and_then(|rest| rest.strip_suffix("__"));
     level.is_some_and(|level| level.parse::<usize>().is_ok())
 }
 
 fn check_names(fields: &Fields) -> Result<(), String> {
-    for (index, field) in fields.iter().enumerate().filter(|(_, field)| !is_unnamed_index(field.name())) {
+    for (index, field) in fields
+        .iter()
+        .enumerate()
+        .filter(|(_, field)| !is_unnamed_index(field.name()))
+    {
         let name = field.name();
-        if name != DATA && name != KEY || fields.find(name).is_some_and(|(first, _)| first != index) {
+        if name != DATA && name != KEY || fields.find(name).is_some_and(|(first, _)| first != index)
+        {
             return Err(format!(
                 "the column `{name}` would be lost, since the table was created for bytes; for rows, give `schema` to the producer of a new table, or else select `{DATA}` and, for keys, `{KEY}`"
             ));
@@ -113,7 +132,10 @@ fn check_names(fields: &Fields) -> Result<(), String> {
 
 fn binary(name: &str, column: &ArrayRef) -> Result<LargeBinaryArray, String> {
     if !has_bytes(column.data_type()) {
-        return Err(format!("the column `{name}` is {}; cast it to binary or string", column.data_type()));
+        return Err(format!(
+            "the column `{name}` is {}; cast it to binary or string",
+            column.data_type()
+        ));
     }
     large_binary(column).map_err(|error| format!("the column `{name}` can't be read: {error}"))
 }
@@ -121,28 +143,42 @@ fn binary(name: &str, column: &ArrayRef) -> Result<LargeBinaryArray, String> {
 /// Converts the key column to strings. Bytes beneath a null needn't be UTF-8.
 fn keys(column: &ArrayRef) -> Result<LargeStringArray, String> {
     let bytes = binary(KEY, column)?;
-    let text = LargeStringArray::try_from_binary(bytes.clone())
-        .or_else(|_| bytes.iter().map(|key| key.map(str::from_utf8).transpose()).collect());
+    let text = LargeStringArray::try_from_binary(bytes.clone()).or_else(|_| {
+        bytes
+            .iter()
+            .map(|key| key.map(str::from_utf8).transpose())
+            .collect()
+    });
     text.map_err(|error| format!("the column `{KEY}` can't be read: {error}"))
 }
 
 /// The messages of a frame that follows `before` rows.
 fn bytes(frame: &StructArray, before: usize) -> Result<Rows, String> {
-    let data = frame.column_by_name(DATA).ok_or_else(|| format!("the Arrow data has no column `{DATA}`"))?;
+    let data = frame
+        .column_by_name(DATA)
+        .ok_or_else(|| format!("the Arrow data has no column `{DATA}`"))?;
     let data = binary(DATA, data)?;
     // Keys that are all null may have any type: pandas makes them floats.
-    let keys = frame.column_by_name(KEY).filter(|keys| keys.logical_null_count() < keys.len());
+    let keys = frame
+        .column_by_name(KEY)
+        .filter(|keys| keys.logical_null_count() < keys.len());
     let keys = keys.map(self::keys).transpose()?;
     if frame.null_count() + data.null_count() > 0
         && let Some(row) = (0..data.len()).find(|&row| frame.is_null(row) || data.is_null(row))
     {
-        return Err(format!("`{DATA}` is null in row {}; drop or fill such rows", before + row));
+        return Err(format!(
+            "`{DATA}` is null in row {}; drop or fill such rows",
+            before + row
+        ));
     }
-    Ok(Rows { keys, content: Content::Bytes(data) })
+    Ok(Rows {
+        keys,
+        content: Content::Bytes(data),
+    })
 }
 
-/// Converts a frame to the table's schema. A frame that is too large to keep in the table's form is converted again, part by
-/// part, as it is sent.
+/// Converts a frame to the table's schema. A frame that is too large to keep in the table's form is
+/// converted again, part by part, as it is sent.
 fn conform(frame: &RecordBatch, schema: &Schema) -> Result<RecordBatch, RowError> {
     schema
         .conform_frame_within(frame, QueueProducer::MAX_SEND_BYTES)
@@ -178,8 +214,17 @@ struct Reading {
 
 impl Reading {
     fn next(&mut self) -> Result<Option<Rows>, String> {
-        let empty = self.rows.is_none().then(|| StructArray::new_null(self.frames.fields().clone(), 0));
-        let Some(frame) = self.frames.next().transpose().map_err(|error| error.to_string())?.or(empty) else {
+        let empty = self
+            .rows
+            .is_none()
+            .then(|| StructArray::new_null(self.frames.fields().clone(), 0));
+        let Some(frame) = self
+            .frames
+            .next()
+            .transpose()
+            .map_err(|error| error.to_string())?
+            .or(empty)
+        else {
             return Ok(None);
         };
         let before = self.rows.unwrap_or(0);
@@ -192,17 +237,34 @@ impl Reading {
     }
 
     /// Like [`bytes`] for a table of rows, which may have got more columns than `schema` has.
-    fn typed_rows(&mut self, frame: StructArray, before: usize, mut schema: Schema) -> Result<Rows, String> {
-        if let Some(row) = frame.nulls().and_then(|nulls| nulls.iter().position(|is_valid| !is_valid)) {
+    fn typed_rows(
+        &mut self,
+        frame: StructArray,
+        before: usize,
+        mut schema: Schema,
+    ) -> Result<Rows, String> {
+        if let Some(row) = frame
+            .nulls()
+            .and_then(|nulls| nulls.iter().position(|is_valid| !is_valid))
+        {
             return Err(format!("row {} is null; drop such rows", before + row));
         }
         let frame = RecordBatch::from(frame);
         loop {
             let refusal = match conform(&frame, &schema) {
-                Ok(rows) => return Ok(Rows { keys: None, content: Content::Rows(rows) }),
+                Ok(rows) => {
+                    return Ok(Rows {
+                        keys: None,
+                        content: Content::Rows(rows),
+                    });
+                }
                 Err(refusal) => refusal,
             };
-            let newer = || runtime().ok()?.block_on(self.producer.upgrade()?.newer_schema(&schema, &refusal));
+            let newer = || {
+                runtime()
+                    .ok()?
+                    .block_on(self.producer.upgrade()?.newer_schema(&schema, &refusal))
+            };
             schema = newer().ok_or_else(|| refusal.after_rows(before).to_string())?;
             self.frames.check_for(&schema)?;
             self.schema = Some(schema.clone());
@@ -210,15 +272,20 @@ impl Reading {
     }
 }
 
-/// Turns an error of pyarrow into `InvalidError`. pandas exports frames through pyarrow, which raises its own errors, for
-/// example for complex numbers.
+/// Turns an error of pyarrow into `InvalidError`. pandas exports frames through pyarrow, which
+/// raises its own errors, for example for complex numbers.
 fn as_refusal(py: Python<'_>, error: PyErr) -> PyErr {
-    let is_of_pyarrow = error.get_type(py).module().is_ok_and(|module| module == "pyarrow.lib");
+    let is_of_pyarrow = error
+        .get_type(py)
+        .module()
+        .is_ok_and(|module| module == "pyarrow.lib");
     if !is_of_pyarrow || error.is_instance_of::<PyMemoryError>(py) {
         return error;
     }
-    let refusal =
-        InvalidError::new_err(format!("the frame has no Arrow form (nothing was sent): {}", error.value(py)));
+    let refusal = InvalidError::new_err(format!(
+        "the frame has no Arrow form (nothing was sent): {}",
+        error.value(py)
+    ));
     refusal.set_cause(py, Some(error));
     refusal
 }
@@ -226,11 +293,17 @@ fn as_refusal(py: Python<'_>, error: PyErr) -> PyErr {
 impl RecordBatches {
     pub(crate) fn new(batch: &Bound<'_, PyAny>, producer: &Arc<QueueProducer>) -> PyResult<Self> {
         let (schema, producer) = (producer.current_schema(), Arc::downgrade(producer));
-        let frames = Frames::import(batch, schema.as_ref()).map_err(|error| as_refusal(batch.py(), error))?;
+        let frames = Frames::import(batch, schema.as_ref())
+            .map_err(|error| as_refusal(batch.py(), error))?;
         if schema.is_none() {
             check_names(frames.fields()).map_err(InvalidError::new_err)?;
         }
-        Ok(Self(Mutex::new(Reading { frames, producer, schema, rows: None })))
+        Ok(Self(Mutex::new(Reading {
+            frames,
+            producer,
+            schema,
+            rows: None,
+        })))
     }
 }
 
@@ -245,11 +318,16 @@ impl RecordBatches {
             let mut reading = self.0.lock();
             reading.next().map_err(|problem| match reading.rows {
                 // Arrow's interface passes on only the text of a Python generator's exception.
-                _ if problem.lines().any(|line| line.ends_with("KeyboardInterrupt")) => {
+                _ if problem
+                    .lines()
+                    .any(|line| line.ends_with("KeyboardInterrupt")) =>
+                {
                     PyKeyboardInterrupt::new_err(())
                 }
                 None | Some(0) => InvalidError::new_err(format!("{problem} (nothing was sent)")),
-                Some(rows) => InvalidError::new_err(format!("{problem} (the first {rows} rows were sent)")),
+                Some(rows) => {
+                    InvalidError::new_err(format!("{problem} (the first {rows} rows were sent)"))
+                }
             })
         })
     }
@@ -274,12 +352,23 @@ impl Rows {
         first: usize,
         producer: &QueueProducer,
     ) -> Result<(usize, Confirmation), Error> {
-        let key = |row| self.keys.as_ref().filter(|keys| keys.is_valid(row)).map(|keys| keys.value(row));
+        let key = |row| {
+            self.keys
+                .as_ref()
+                .filter(|keys| keys.is_valid(row))
+                .map(|keys| keys.value(row))
+        };
         match &self.content {
             Content::Bytes(data) => {
-                producer.send_some((first..data.len()).map(|row| (key(row), data.value(row)))).await
+                producer
+                    .send_some((first..data.len()).map(|row| (key(row), data.value(row))))
+                    .await
             }
-            Content::Rows(rows) => producer.send_some_rows(&rows.slice(first, rows.num_rows() - first)).await,
+            Content::Rows(rows) => {
+                producer
+                    .send_some_rows(&rows.slice(first, rows.num_rows() - first))
+                    .await
+            }
         }
     }
 }

@@ -15,30 +15,42 @@ pub(crate) fn has_bytes(kind: &DataType) -> bool {
     match kind {
         Dictionary(_, values) => has_bytes(values),
         kind => {
-            kind.is_string() || matches!(kind, Binary | LargeBinary | BinaryView | FixedSizeBinary(_) | Null)
+            kind.is_string()
+                || matches!(
+                    kind,
+                    Binary | LargeBinary | BinaryView | FixedSizeBinary(_) | Null
+                )
         }
     }
 }
 
-/// Converts a column of bytes or text to `LargeBinary`. The loops over rows are here, since arrow-cast isn't optimized.
+/// Converts a column of bytes or text to `LargeBinary`. The loops over rows are here, since
+/// arrow-cast isn't optimized.
 pub(crate) fn large_binary(column: &dyn Array) -> Result<LargeBinaryArray, ArrowError> {
     match column.data_type() {
-        // Arrow imports an empty slice with an offset beyond its values, which `try_new` would refuse.
+        // Arrow imports an empty slice with an offset beyond its values, which `try_new` would
+        // refuse.
         _ if column.is_empty() => Ok(LargeBinaryArray::new_null(0)),
         DataType::Binary | DataType::Utf8 => {
-            let (offsets, values, nulls) =
-                cast(column, &DataType::Binary)?.as_binary::<i32>().clone().into_parts();
+            let (offsets, values, nulls) = cast(column, &DataType::Binary)?
+                .as_binary::<i32>()
+                .clone()
+                .into_parts();
             let offsets = OffsetBuffer::new(offsets.iter().copied().map(i64::from).collect());
             LargeBinaryArray::try_new(offsets, values, nulls)
         }
         DataType::BinaryView => Ok(copy(column.as_binary_view().iter())),
-        DataType::Utf8View => Ok(copy(column.as_string_view().clone().to_binary_view().iter())),
+        DataType::Utf8View => Ok(copy(
+            column.as_string_view().clone().to_binary_view().iter(),
+        )),
         DataType::FixedSizeBinary(_) => Ok(copy(column.as_fixed_size_binary().iter())),
         DataType::Dictionary(..) => {
             let dictionary = column.as_any_dictionary();
             let dictionary = dictionary.with_values(Arc::new(large_binary(dictionary.values())?));
             // This cast only calls `take` of arrow-select, which is optimized.
-            Ok(cast(&dictionary, &DataType::LargeBinary)?.as_binary().clone())
+            Ok(cast(&dictionary, &DataType::LargeBinary)?
+                .as_binary()
+                .clone())
         }
         _ => Ok(cast(column, &DataType::LargeBinary)?.as_binary().clone()),
     }

@@ -46,13 +46,19 @@ struct Work {
 
 impl Call {
     /// A call for work that is cancel safe: an attempt may be dropped, and another made.
-    pub(crate) fn repeatable<T: Value, Attempt>(attempt: impl Fn() -> Attempt + Send + 'static) -> Self
+    pub(crate) fn repeatable<T: Value, Attempt>(
+        attempt: impl Fn() -> Attempt + Send + 'static,
+    ) -> Self
     where
         Attempt: Future<Output = PyResult<T>> + Send + 'static,
     {
-        let outcome = |result: PyResult<T>| -> Outcome { Box::new(move |py| result?.into_py_any(py)) };
+        let outcome =
+            |result: PyResult<T>| -> Outcome { Box::new(move |py| result?.into_py_any(py)) };
         let attempt = Box::new(move || attempt().map(outcome).boxed());
-        Self(Local::new(Mutex::new(Some(Work { attempt, polled: None }))))
+        Self(Local::new(Mutex::new(Some(Work {
+            attempt,
+            polled: None,
+        }))))
     }
 
     /// A call for work that isn't cancel safe. The work begins at once, and ends with the call.
@@ -73,7 +79,8 @@ impl Call {
         }))
     }
 
-    /// A call that closes something. Closing goes on if the call is dropped. A failure that nobody waits for is logged.
+    /// A call that closes something. Closing goes on if the call is dropped. A failure that nobody
+    /// waits for is logged.
     pub(crate) fn closing(
         work: impl Future<Output = Result<(), s3mq_queue::Error>> + Send + 'static,
     ) -> PyResult<Self> {
@@ -87,7 +94,9 @@ impl Call {
         let closed = closed.shared();
         Ok(Self::repeatable(move || {
             let has_panicked = |_| Error::new_err("a defect of s3mq: closing has panicked");
-            closed.clone().map(move |closed| closed.map_err(has_panicked)?.map_err(exception))
+            closed
+                .clone()
+                .map(move |closed| closed.map_err(has_panicked)?.map_err(exception))
         }))
     }
 }
@@ -98,16 +107,20 @@ fn is_over() -> PyErr {
 
 #[pymethods]
 impl Call {
-    /// Blocks without the GIL. No attempt lives while signal handlers run, so they may use the same producer or consumer.
+    /// Blocks without the GIL. No attempt lives while signal handlers run, so they may use the same
+    /// producer or consumer.
     #[pyo3(signature = (seconds = None))]
     fn wait(&self, py: Python<'_>, seconds: Option<&Bound<'_, PyAny>>) -> PyResult<Py<PyAny>> {
         let (runtime, deadline) = (runtime()?, deadline(seconds)?);
         let work = Local::new(Mutex::new(self.0.get()?.lock().take().ok_or_else(is_over)?));
         loop {
-            let left = deadline.map_or(Duration::MAX, |deadline| deadline.duration_since(Instant::now()));
+            let left = deadline.map_or(Duration::MAX, |deadline| {
+                deadline.duration_since(Instant::now())
+            });
             // A signal handler may have forked.
             let attempt = (work.get()?.lock().attempt)();
-            match py.detach(|| runtime.block_on(async { timeout(left.min(SLICE), attempt).await })) {
+            match py.detach(|| runtime.block_on(async { timeout(left.min(SLICE), attempt).await }))
+            {
                 Ok(outcome) => return outcome(py),
                 Err(_) if left <= SLICE => {
                     return Err(PyTimeoutError::new_err(
@@ -119,14 +132,25 @@ impl Call {
         }
     }
 
-    /// Returns the result in a tuple, or `None`: then `wakeups` gets `token` when it is worth polling again.
-    fn poll(&self, py: Python<'_>, wakeups: &Wakeups, token: usize) -> PyResult<Option<(Py<PyAny>,)>> {
+    /// Returns the result in a tuple, or `None`: then `wakeups` gets `token` when it is worth
+    /// polling again.
+    fn poll(
+        &self,
+        py: Python<'_>,
+        wakeups: &Wakeups,
+        token: usize,
+    ) -> PyResult<Option<(Py<PyAny>,)>> {
         let (runtime, work) = (runtime()?, self.0.get()?);
-        let waker = Waker::from(Arc::new(Wakeup { queue: wakeups.0.clone(), token }));
+        let waker = Waker::from(Arc::new(Wakeup {
+            queue: wakeups.0.clone(),
+            token,
+        }));
         let polled = py.detach(|| {
             let (_entered, mut work) = (runtime.enter(), work.lock());
             let Work { attempt, polled } = work.as_mut().ok_or_else(is_over)?;
-            let polled = polled.get_or_insert_with(attempt).poll_unpin(&mut Context::from_waker(&waker));
+            let polled = polled
+                .get_or_insert_with(attempt)
+                .poll_unpin(&mut Context::from_waker(&waker));
             work.take_if(|_| polled.is_ready());
             PyResult::Ok(polled)
         })?;
@@ -136,9 +160,16 @@ impl Call {
         }
     }
 
-    /// Drops the attempt that is being polled, with the locks that it holds. The next `poll` makes another.
+    /// Drops the attempt that is being polled, with the locks that it holds. The next `poll` makes
+    /// another.
     fn pause(&self) -> PyResult<()> {
-        drop(self.0.get()?.lock().as_mut().and_then(|work| work.polled.take()));
+        drop(
+            self.0
+                .get()?
+                .lock()
+                .as_mut()
+                .and_then(|work| work.polled.take()),
+        );
         Ok(())
     }
 
@@ -148,13 +179,20 @@ impl Call {
     }
 }
 
-/// A call that ends when all closing has finished, and interrupted calls have released their leases.
+/// A call that ends when all closing has finished, and interrupted calls have released their
+/// leases.
 #[pyfunction]
 pub(crate) fn closed_all() -> Call {
-    Call::repeatable(|| CLOSING.closed().then(|()| s3mq_queue::leases_released()).map(Ok))
+    Call::repeatable(|| {
+        CLOSING
+            .closed()
+            .then(|()| s3mq_queue::leases_released())
+            .map(Ok)
+    })
 }
 
-/// The tokens of the calls that an event loop should poll again. Its file is readable while there are any.
+/// The tokens of the calls that an event loop should poll again. Its file is readable while there
+/// are any.
 #[pyclass(frozen, module = "s3mq._native")]
 pub(crate) struct Wakeups(Arc<WakeupQueue>);
 
@@ -185,7 +223,11 @@ impl Wakeups {
     #[new]
     fn new() -> PyResult<Self> {
         let (reader, writer) = UnixStream::pair()?;
-        Ok(Self(Arc::new(WakeupQueue { tokens: Mutex::default(), reader, writer })))
+        Ok(Self(Arc::new(WakeupQueue {
+            tokens: Mutex::default(),
+            reader,
+            writer,
+        })))
     }
 
     fn fileno(&self) -> RawFd {

@@ -5,8 +5,8 @@ use arrow_schema::{DataType, Fields};
 use pyo3::prelude::*;
 use serde_json::Value as Json;
 
-/// Extension types whose stored values mean the same without the type. That doesn't hold for others: pandas stores January
-/// 2026 as 672, and `arrow.bool8` stores true as any number but 0.
+/// Extension types whose stored values mean the same without the type. That doesn't hold for
+/// others: pandas stores January 2026 as 672, and `arrow.bool8` stores true as any number but 0.
 const PLAIN_EXTENSIONS: [&str; 3] = ["arrow.json", "arrow.fixed_shape_tensor", "ogc.wkb"];
 
 /// The library that has exported a frame or a schema.
@@ -19,7 +19,14 @@ pub(crate) enum Exporter {
 impl Exporter {
     pub(crate) fn of(value: &Bound<'_, PyAny>) -> PyResult<Self> {
         for class in value.get_type().mro() {
-            if class.getattr("__module__")?.str()?.to_str()?.split('.').next() == Some("polars") {
+            if class
+                .getattr("__module__")?
+                .str()?
+                .to_str()?
+                .split('.')
+                .next()
+                == Some("polars")
+            {
                 return Ok(Self::Polars);
             }
         }
@@ -27,35 +34,56 @@ impl Exporter {
     }
 
     /// Checks a column for a table with these columns. Its depth must have been checked.
-    pub(crate) fn check(self, name: &str, column: &FFI_ArrowSchema, table: &Fields) -> Result<(), String> {
+    pub(crate) fn check(
+        self,
+        name: &str,
+        column: &FFI_ArrowSchema,
+        table: &Fields,
+    ) -> Result<(), String> {
         let problem = self.problem(column, table.find(name).map(|(_, field)| field.data_type()));
-        problem.map_or(Ok(()), |problem| Err(format!("the column `{name}` {problem}")))
+        problem.map_or(Ok(()), |problem| {
+            Err(format!("the column `{name}` {problem}"))
+        })
     }
 
-    /// Why a column's type is refused, if it is. `target` is the table's type in the same place, if it has one.
+    /// Why a column's type is refused, if it is. `target` is the table's type in the same place, if
+    /// it has one.
     fn problem(self, schema: &FFI_ArrowSchema, target: Option<&DataType>) -> Option<String> {
-        let lacked = |kind: &str| Some(format!("has the type {kind}, which Delta lacks; cast it to another"));
+        let lacked = |kind: &str| {
+            Some(format!(
+                "has the type {kind}, which Delta lacks; cast it to another"
+            ))
+        };
         match metadata(schema, "ARROW:extension:name").as_deref() {
             // The 16 bytes of some UUIDs would pass for text.
             Some("arrow.uuid") if target == Some(&DataType::Utf8) => {
-                return Some("has UUIDs where the table has strings; convert them with str()".to_owned());
+                return Some(
+                    "has UUIDs where the table has strings; convert them with str()".to_owned(),
+                );
             }
             Some(kind) if kind.starts_with("geoarrow.") => {}
-            Some(kind) if kind != "arrow.uuid" && !PLAIN_EXTENSIONS.contains(&kind) => return lacked(kind),
+            Some(kind) if kind != "arrow.uuid" && !PLAIN_EXTENSIONS.contains(&kind) => {
+                return lacked(kind);
+            }
             _ => {}
         }
         match schema.format() {
-            // polars has no bytes of a fixed size. These are the addresses of the objects, and nothing marks them as such.
-            format if self == Self::Polars && format.starts_with("w:") => {
-                Some("has Python objects (polars's type Object); convert them to strings or bytes".to_owned())
-            }
+            // polars has no bytes of a fixed size. These are the addresses of the objects, and
+            // nothing marks them as such.
+            format if self == Self::Polars && format.starts_with("w:") => Some(
+                "has Python objects (polars's type Object); convert them to strings or bytes"
+                    .to_owned(),
+            ),
             "_pli128" => lacked("Int128"),
             "_plu128" => lacked("UInt128"),
             _ => {
-                let children =
-                    schema.children().map(|child| (child, target.and_then(|target| within(target, child))));
+                let children = schema
+                    .children()
+                    .map(|child| (child, target.and_then(|target| within(target, child))));
                 let values = schema.dictionary().map(|values| (values, target));
-                children.chain(values).find_map(|(child, target)| self.problem(child, target))
+                children
+                    .chain(values)
+                    .find_map(|(child, target)| self.problem(child, target))
             }
         }
     }
@@ -76,14 +104,16 @@ fn within<'a>(parent: &'a DataType, child: &FFI_ArrowSchema) -> Option<&'a DataT
     }
 }
 
-/// Refuses a named index that pandas doesn't export as a column. That happens if its numbers have equal steps, even if
-/// `set_index` made it from a column.
+/// Refuses a named index that pandas doesn't export as a column. That happens if its numbers have
+/// equal steps, even if `set_index` made it from a column.
 pub(crate) fn check_index(table: &FFI_ArrowSchema) -> Result<(), String> {
-    let described: Json = metadata(table, "pandas").and_then(|json| json.parse().ok()).unwrap_or_default();
+    let described: Json = metadata(table, "pandas")
+        .and_then(|json| json.parse().ok())
+        .unwrap_or_default();
     match described["index_columns"][0]["name"].as_str() {
-        Some(name) if table.children().all(|column| column.name() != Some(name)) => {
-            Err(format!("the index `{name}` of pandas would be lost; make it a column with reset_index()"))
-        }
+        Some(name) if table.children().all(|column| column.name() != Some(name)) => Err(format!(
+            "the index `{name}` of pandas would be lost; make it a column with reset_index()"
+        )),
         _ => Ok(()),
     }
 }

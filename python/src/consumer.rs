@@ -9,7 +9,8 @@ use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 use s3mq_queue::{
-    CloseReason, ConsumerControl, Error, MessageBatch, QueueConsumer, QueueSubscription, SubscriptionControl,
+    CloseReason, ConsumerControl, Error, MessageBatch, QueueConsumer, QueueSubscription,
+    SubscriptionControl,
 };
 use tokio::sync::SetOnce;
 use tokio::time::{Instant, sleep_until};
@@ -69,10 +70,11 @@ impl Closed {
 pub(crate) struct Consumer(Local<Arc<Shared>>);
 
 struct Shared {
-    /// The source of messages, which threads and tasks use in turns; `None` once the consumer is closed.
+    /// The source of messages, which threads and tasks use in turns; `None` once the consumer is
+    /// closed.
     source: tokio::sync::Mutex<Option<Source>>,
-    /// The messages that a wait has received. Python fetches them from here, since an exception in a signal handler would
-    /// drop the wait's result.
+    /// The messages that a wait has received. Python fetches them from here, since an exception in
+    /// a signal handler would drop the wait's result.
     received: Mutex<VecDeque<MessageBatch>>,
     control: Control,
     stopped: SetOnce<()>,
@@ -92,8 +94,16 @@ impl Shared {
 }
 
 fn at_most(max_messages: &Bound<'_, PyAny>) -> PyResult<usize> {
-    let max = Argument { name: "max_messages", value: max_messages }.integer()?;
-    if max == 0 { Err(InvalidError::new_err("max_messages must be at least 1")) } else { Ok(max) }
+    let max = Argument {
+        name: "max_messages",
+        value: max_messages,
+    }
+    .integer()?;
+    if max == 0 {
+        Err(InvalidError::new_err("max_messages must be at least 1"))
+    } else {
+        Ok(max)
+    }
 }
 
 impl Consumer {
@@ -103,12 +113,22 @@ impl Consumer {
             Source::Subscription(subscription) => Control::Subscription(subscription.control()),
         };
         let (source, (received, stopped, closed)) = (Some(source).into(), Default::default());
-        Self(Local::new(Arc::new(Shared { source, received, control, stopped, closed })))
+        Self(Local::new(Arc::new(Shared {
+            source,
+            received,
+            control,
+            stopped,
+            closed,
+        })))
     }
 
     fn open(&self) -> PyResult<&Arc<Shared>> {
         let shared = self.0.get()?;
-        if shared.closed.get() { Err(ClosedError::new_err("the consumer is closed")) } else { Ok(shared) }
+        if shared.closed.get() {
+            Err(ClosedError::new_err("the consumer is closed"))
+        } else {
+            Ok(shared)
+        }
     }
 
     fn control(&self) -> PyResult<SubscriptionControl> {
@@ -118,7 +138,8 @@ impl Consumer {
         }
     }
 
-    /// Receives `max` messages at most. The result is false once the timeout is over or the consumer is stopped.
+    /// Receives `max` messages at most. The result is false once the timeout is over or the
+    /// consumer is stopped.
     fn receiving(&self, timeout: Option<&Bound<'_, PyAny>>, max: usize) -> PyResult<Call> {
         let (shared, deadline) = (self.open()?.clone(), deadline(timeout)?);
         Ok(Call::repeatable(move || {
@@ -158,12 +179,18 @@ impl Consumer {
         if let Some(message) = shared.take(1).and_then(|batch| batch.into_iter().next()) {
             return Ok(Some(Message::new(message, shared.closed.clone())));
         }
-        let Some(Some(source)) = source.as_deref_mut() else { return Ok(None) };
+        let Some(Some(source)) = source.as_deref_mut() else {
+            return Ok(None);
+        };
         if let Some(message) = source.try_receive() {
             return Ok(Some(Message::new(message, shared.closed.clone())));
         }
         let _entered = runtime()?.enter();
-        let message = source.receive().now_or_never().transpose().map_err(exception)?;
+        let message = source
+            .receive()
+            .now_or_never()
+            .transpose()
+            .map_err(exception)?;
         Ok(message.map(|message| Message::new(message, shared.closed.clone())))
     }
 
@@ -173,9 +200,17 @@ impl Consumer {
     }
 
     /// Takes the messages that a wait has received, unless the consumer is stopped.
-    fn take_batch(&self, py: Python<'_>, max_messages: &Bound<'_, PyAny>) -> PyResult<Option<Batch>> {
+    fn take_batch(
+        &self,
+        py: Python<'_>,
+        max_messages: &Bound<'_, PyAny>,
+    ) -> PyResult<Option<Batch>> {
         let (shared, max) = (self.open()?, at_most(max_messages)?);
-        let batch = if shared.stopped.initialized() { None } else { shared.take(max) };
+        let batch = if shared.stopped.initialized() {
+            None
+        } else {
+            shared.take(max)
+        };
         Ok(batch.map(|batch| py.detach(|| Batch::new(batch, shared.closed.clone()))))
     }
 
@@ -226,7 +261,11 @@ impl Consumer {
         Call::closing(async move {
             // The lock is held to the end, so that a second call waits for the first.
             let mut source = shared.source.lock().await;
-            shared.received.lock().drain(..).for_each(|batch| batch.into_receipt().take_back());
+            shared
+                .received
+                .lock()
+                .drain(..)
+                .for_each(|batch| batch.into_receipt().take_back());
             match source.take() {
                 Some(Source::Subscription(subscription)) => subscription.close_with(reason).await,
                 _ => Ok(()),
@@ -245,8 +284,18 @@ impl<'py> IntoPyObject<'py> for Statistics {
 
     fn into_pyobject(self, py: Python<'py>) -> PyResult<Self::Output> {
         let Self(of) = self;
-        let (kind, until) = (of.subscription_type.to_string(), Position(of.acknowledged_until));
-        let fields = (kind, of.backlog, of.unacknowledged, until, of.versions_behind, of.consumers);
+        let (kind, until) = (
+            of.subscription_type.to_string(),
+            Position(of.acknowledged_until),
+        );
+        let fields = (
+            kind,
+            of.backlog,
+            of.unacknowledged,
+            until,
+            of.versions_behind,
+            of.consumers,
+        );
         py.import("s3mq._types")?.call_method1("Statistics", fields)
     }
 }

@@ -42,7 +42,9 @@ pub(crate) fn wording(remedy: Remedy) -> Option<&'static str> {
         Remedy::AwsBackend => "give access_key_id and secret_access_key in storage_options",
         Remedy::Region => "give region in storage_options",
         Remedy::VirtualAddressing => "set virtual_hosted_style_request in storage_options",
-        Remedy::TrustAuthority => "give the certificate of the store's CA as ca_bundle in storage_options",
+        Remedy::TrustAuthority => {
+            "give the certificate of the store's CA as ca_bundle in storage_options"
+        }
         Remedy::RequestTimeout => "(request_timeout)",
         Remedy::RetryTimeout => "(retry_timeout)",
         Remedy::Rows => "rows=True",

@@ -1,4 +1,5 @@
-//! Takes over what an object exports by Arrow's PyCapsule interface: a table, or one column, whole or in chunks.
+//! Takes over what an object exports by Arrow's PyCapsule interface: a table, or one column, whole
+//! or in chunks.
 //!
 //! Arrow's own reader of streams takes only tables, and drops the nulls of whole rows.
 #![allow(unsafe_code, reason = "Arrow's C data interface")]
@@ -35,7 +36,9 @@ pub(crate) fn invalid(error: ArrowError) -> PyErr {
 
 /// The columns of an object that has `__arrow_c_schema__`; `None` for any other object.
 pub(crate) fn import_schema(value: &Bound<'_, PyAny>) -> PyResult<Option<Fields>> {
-    let Some(export) = value.getattr_opt("__arrow_c_schema__")? else { return Ok(None) };
+    let Some(export) = value.getattr_opt("__arrow_c_schema__")? else {
+        return Ok(None);
+    };
     let capsule = export.call0()?.cast_into::<PyCapsule>()?;
     // SAFETY: the name of the capsule promises this struct, and the capsule outlives its use.
     let schema = unsafe { capsule.pointer_checked(Some(SCHEMA))?.cast().as_ref() };
@@ -44,7 +47,11 @@ pub(crate) fn import_schema(value: &Bound<'_, PyAny>) -> PyResult<Option<Fields>
         return Ok(None);
     }
     check_rows(Exporter::of(value)?, schema, &Fields::empty()).map_err(InvalidError::new_err)?;
-    Ok(Some(arrow_schema::Schema::try_from(schema).map_err(invalid)?.fields))
+    Ok(Some(
+        arrow_schema::Schema::try_from(schema)
+            .map_err(invalid)?
+            .fields,
+    ))
 }
 
 /// Checks the types of a frame for a table of rows with these columns.
@@ -73,11 +80,17 @@ fn check_bytes(exporter: Exporter, frame: &FFI_ArrowSchema) -> Result<(), String
 /// Limits the nesting of a schema. Arrow would recurse until the stack overflows.
 fn check_depth(schema: &FFI_ArrowSchema) -> PyResult<()> {
     fn fits(schema: &FFI_ArrowSchema, levels: usize) -> bool {
-        levels > 0 && schema.children().chain(schema.dictionary()).all(|child| fits(child, levels - 1))
+        levels > 0
+            && schema
+                .children()
+                .chain(schema.dictionary())
+                .all(|child| fits(child, levels - 1))
     }
     // A map takes two levels. Then there are the table, and a dictionary with its values.
     if !fits(schema, 2 * MAX_DEPTH + 3) {
-        return Err(InvalidError::new_err(format!("a column is nested more than {MAX_DEPTH} levels deep")));
+        return Err(InvalidError::new_err(format!(
+            "a column is nested more than {MAX_DEPTH} levels deep"
+        )));
     }
     Ok(())
 }
@@ -91,30 +104,47 @@ pub(crate) struct Frames {
 }
 
 impl Frames {
-    /// Imports an object's Arrow data. `table` is the schema of a table of rows. For a table of bytes, a single column
-    /// becomes the column `data`.
+    /// Imports an object's Arrow data. `table` is the schema of a table of rows. For a table of
+    /// bytes, a single column becomes the column `data`.
     pub(crate) fn import(value: &Bound<'_, PyAny>, table: Option<&Schema>) -> PyResult<Self> {
         let exporter = Exporter::of(value)?;
         if let Some(export) = value.getattr_opt("__arrow_c_array__")? {
-            let (schema, array): (Bound<'_, PyCapsule>, Bound<'_, PyCapsule>) = export.call0()?.extract()?;
-            let (schema_at, array_at) =
-                (schema.pointer_checked(Some(SCHEMA))?, array.pointer_checked(Some(ARRAY))?);
-            // SAFETY: the names of the capsules promise these structs, and the capsules outlive their use.
-            let (schema, array) =
-                unsafe { (schema_at.cast().as_ref(), FFI_ArrowArray::from_raw(array_at.cast().as_ptr())) };
+            let (schema, array): (Bound<'_, PyCapsule>, Bound<'_, PyCapsule>) =
+                export.call0()?.extract()?;
+            let (schema_at, array_at) = (
+                schema.pointer_checked(Some(SCHEMA))?,
+                array.pointer_checked(Some(ARRAY))?,
+            );
+            // SAFETY: the names of the capsules promise these structs, and the capsules outlive
+            // their use.
+            let (schema, array) = unsafe {
+                (
+                    schema_at.cast().as_ref(),
+                    FFI_ArrowArray::from_raw(array_at.cast().as_ptr()),
+                )
+            };
             return Self::new(schema, once(Ok(array)), exporter, table);
         }
         let Some(export) = value.getattr_opt("__arrow_c_stream__")? else {
-            return Err(Argument { name: "batch", value }.wrong_type("an Arrow table, record batch or array"));
+            return Err(Argument {
+                name: "batch",
+                value,
+            }
+            .wrong_type("an Arrow table, record batch or array"));
         };
         let capsule = export.call0()?.cast_into::<PyCapsule>()?;
         let stream_at = capsule.pointer_checked(Some(STREAM))?;
         // SAFETY: the name of the capsule promises this struct, and the capsule outlives its use.
-        let mut stream = Stream(unsafe { FFI_ArrowArrayStream::from_raw(stream_at.cast().as_ptr()) });
-        let schema = stream.get(stream.0.get_schema, FFI_ArrowSchema::empty()).map_err(invalid)?;
+        let mut stream =
+            Stream(unsafe { FFI_ArrowArrayStream::from_raw(stream_at.cast().as_ptr()) });
+        let schema = stream
+            .get(stream.0.get_schema, FFI_ArrowSchema::empty())
+            .map_err(invalid)?;
         let next = move || {
             let array = stream.get(stream.0.get_next, FFI_ArrowArray::empty());
-            array.map(|array| (!array.is_released()).then_some(array)).transpose()
+            array
+                .map(|array| (!array.is_released()).then_some(array))
+                .transpose()
         };
         Self::new(&schema, from_fn(next).fuse(), exporter, table)
     }
@@ -136,13 +166,21 @@ impl Frames {
             DataType::Struct(fields) => (fields.iter().map(nullable).collect(), true),
             kind => (vec![Field::new(DATA, kind, true)].into(), false),
         };
-        Ok(Self { arrays: Box::new(arrays), fields, is_table })
+        Ok(Self {
+            arrays: Box::new(arrays),
+            fields,
+            is_table,
+        })
     }
 
     /// Checks the types again for a table that has got more columns.
     pub(crate) fn check_for(&self, table: &Schema) -> Result<(), String> {
         let frame = FFI_ArrowSchema::try_from(DataType::Struct(self.fields.clone()));
-        check_rows(Exporter::Other, &frame.map_err(|error| error.to_string())?, table.arrow().fields())
+        check_rows(
+            Exporter::Other,
+            &frame.map_err(|error| error.to_string())?,
+            table.arrow().fields(),
+        )
     }
 
     pub(crate) fn fields(&self) -> &Fields {
@@ -171,17 +209,22 @@ fn hide_buffers_of_nulls(array: &mut FFI_ArrowArray, kind: &DataType) {
     let children = match kind {
         Null => return array.n_buffers = 0,
         Struct(fields) => &fields[..],
-        List(item) | LargeList(item) | FixedSizeList(item, _) | Map(item, _) => std::slice::from_ref(item),
+        List(item) | LargeList(item) | FixedSizeList(item, _) | Map(item, _) => {
+            std::slice::from_ref(item)
+        }
         _ => return,
     };
     for (index, child) in children.iter().enumerate().take(array.num_children()) {
         // SAFETY: the array owns so many children, and we own the array.
-        hide_buffers_of_nulls(unsafe { &mut **array.children.add(index) }, child.data_type());
+        hide_buffers_of_nulls(
+            unsafe { &mut **array.children.add(index) },
+            child.data_type(),
+        );
     }
 }
 
-/// A slice in which the offsets of structs and fixed-size lists have moved to their children. Arrow would apply them twice
-/// to a struct within, and panic.
+/// A slice in which the offsets of structs and fixed-size lists have moved to their children. Arrow
+/// would apply them twice to a struct within, and panic.
 fn slice(data: &ArrayData, start: usize, len: usize) -> ArrayData {
     let offset = data.offset() + start;
     let items_a_row = match data.data_type() {
@@ -219,7 +262,9 @@ impl Stream {
     /// Calls one of the stream's own functions to fill `value`.
     fn get<T>(&mut self, getter: Getter<T>, mut value: T) -> Result<T, ArrowError> {
         let (Some(getter), Some(_)) = (getter, self.0.release) else {
-            return Err(ArrowError::CDataInterface("the stream was read before".into()));
+            return Err(ArrowError::CDataInterface(
+                "the stream was read before".into(),
+            ));
         };
         // SAFETY: the stream isn't released, and the text of its error lives until its next call.
         unsafe {
@@ -227,10 +272,14 @@ impl Stream {
             if code == 0 {
                 return Ok(value);
             }
-            Err(ArrowError::CDataInterface(match self.0.get_last_error.map(|get| get(&mut self.0)) {
-                Some(text) if !text.is_null() => CStr::from_ptr(text).to_string_lossy().into_owned(),
-                _ => std::io::Error::from_raw_os_error(code).to_string(),
-            }))
+            Err(ArrowError::CDataInterface(
+                match self.0.get_last_error.map(|get| get(&mut self.0)) {
+                    Some(text) if !text.is_null() => {
+                        CStr::from_ptr(text).to_string_lossy().into_owned()
+                    }
+                    _ => std::io::Error::from_raw_os_error(code).to_string(),
+                },
+            ))
         }
     }
 }

@@ -46,13 +46,18 @@ impl<S: Subscriber> Layer<S> for Collector {
 pub(crate) fn collect() {
     let ours = Targets::new().with_target("s3mq", Level::DEBUG);
     // The subscriber is set already if the module is imported anew.
-    let _ =
-        tracing::subscriber::set_global_default(tracing_subscriber::registry().with(Collector).with(ours));
+    let _ = tracing::subscriber::set_global_default(
+        tracing_subscriber::registry().with(Collector).with(ours),
+    );
 }
 
 #[pyfunction]
 pub(crate) fn take_logs() -> Vec<(u8, String)> {
-    if is_forked() { Vec::new() } else { std::mem::take(&mut RECORDS.lock()) }
+    if is_forked() {
+        Vec::new()
+    } else {
+        std::mem::take(&mut RECORDS.lock())
+    }
 }
 
 #[pyfunction]

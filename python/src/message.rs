@@ -26,7 +26,11 @@ impl<'py> IntoPyObject<'py> for Position {
 
     fn into_pyobject(self, py: Python<'py>) -> PyResult<Self::Output> {
         static CLASS: PyOnceLock<Py<PyType>> = PyOnceLock::new();
-        CLASS.import(py, "s3mq._types", "Position")?.call1((self.0.version, self.0.file, self.0.message))
+        CLASS.import(py, "s3mq._types", "Position")?.call1((
+            self.0.version,
+            self.0.file,
+            self.0.message,
+        ))
     }
 }
 
@@ -44,27 +48,51 @@ fn in_time<'a>(receipt: &'a Receipt, closed: &Closed, call: &str) -> PyResult<&'
 fn nack(receipt: &Receipt, delay: Option<&Bound<'_, PyAny>>) -> PyResult<()> {
     match delay {
         None => receipt.nack(),
-        Some(value) => receipt.nack_after(Argument { name: "delay", value }.duration()?),
+        Some(value) => receipt.nack_after(
+            Argument {
+                name: "delay",
+                value,
+            }
+            .duration()?,
+        ),
     }
     Ok(())
 }
 
-/// A lone surrogate, as in the text of an error about a file name, must not keep a message from being buried.
+/// A lone surrogate, as in the text of an error about a file name, must not keep a message from
+/// being buried.
 fn reason_text<'a>(value: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, str>> {
-    let text =
-        value.cast::<PyString>().map_err(|_| Argument { name: "reason", value }.wrong_type("a str"))?;
+    let text = value.cast::<PyString>().map_err(|_| {
+        Argument {
+            name: "reason",
+            value,
+        }
+        .wrong_type("a str")
+    })?;
     Ok(text.to_string_lossy())
 }
 
 fn indexes(rows: &Bound<'_, PyAny>) -> PyResult<Vec<usize>> {
-    let rows = rows
-        .try_iter()
-        .map_err(|_| Argument { name: "rows", value: rows }.wrong_type("an iterable of ints"))?;
+    let rows = rows.try_iter().map_err(|_| {
+        Argument {
+            name: "rows",
+            value: rows,
+        }
+        .wrong_type("an iterable of ints")
+    })?;
     let index = |row: PyResult<Bound<'_, PyAny>>| {
         // `__index__` converts the integers of NumPy and Arrow.
         let row = row?;
-        let index = if row.is_instance_of::<PyInt>() { None } else { row.call_method0("__index__").ok() };
-        Argument { name: "a row", value: &index.unwrap_or(row) }.integer()
+        let index = if row.is_instance_of::<PyInt>() {
+            None
+        } else {
+            row.call_method0("__index__").ok()
+        };
+        Argument {
+            name: "a row",
+            value: &index.unwrap_or(row),
+        }
+        .integer()
     };
     rows.map(index).collect()
 }
@@ -73,7 +101,8 @@ fn no_rows() -> PyErr {
     InvalidError::new_err("the table has bytes, not rows; use `data`")
 }
 
-/// A received message. If it comes from a subscription and is garbage collected before `ack`, it counts as refused.
+/// A received message. If it comes from a subscription and is garbage collected before `ack`, it
+/// counts as refused.
 #[pyclass(frozen, module = "s3mq")]
 pub(crate) struct Message {
     message: Local<s3mq_queue::Message>,
@@ -82,7 +111,10 @@ pub(crate) struct Message {
 
 impl Message {
     pub(crate) fn new(message: s3mq_queue::Message, closed: Closed) -> Self {
-        Self { message: Local::new(message), closed }
+        Self {
+            message: Local::new(message),
+            closed,
+        }
     }
 }
 
@@ -118,8 +150,9 @@ impl Message {
         self.message.read().commit_time()
     }
 
-    /// How often the subscription has delivered this message before. After a crash, the count may be one too low. With
-    /// `max_redeliveries`, deliveries that an orderly stop cut off don't count.
+    /// How often the subscription has delivered this message before. After a crash, the count may
+    /// be one too low. With `max_redeliveries`, deliveries that an orderly stop cut off don't
+    /// count.
     #[getter]
     fn redeliveries(&self) -> u32 {
         self.message.read().redeliveries()
@@ -131,24 +164,35 @@ impl Message {
         self.message.read().generation()
     }
 
-    /// Which subscription gave up on this message, and why. None unless the message comes from `Queue.dead_letters`.
+    /// Which subscription gave up on this message, and why. None unless the message comes from
+    /// `Queue.dead_letters`.
     #[getter]
     fn dead_letter<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
-        let Some(dead) = self.message.read().dead_letter() else { return Ok(None) };
-        let fields = (&dead.subscription, Position(dead.position), dead.deliveries, &dead.reason);
-        py.import("s3mq._types")?.call_method1("DeadLetter", fields).map(Some)
+        let Some(dead) = self.message.read().dead_letter() else {
+            return Ok(None);
+        };
+        let fields = (
+            &dead.subscription,
+            Position(dead.position),
+            dead.deliveries,
+            &dead.reason,
+        );
+        py.import("s3mq._types")?
+            .call_method1("DeadLetter", fields)
+            .map(Some)
     }
 
-    /// Acknowledges the message, without waiting. The acknowledgement is durable after the subscription's next
-    /// `ack_interval`, `flush` or `close`.
+    /// Acknowledges the message, without waiting. The acknowledgement is durable after the
+    /// subscription's next `ack_interval`, `flush` or `close`.
     ///
-    /// Only the first `ack`, `nack` or `bury` of a message counts. Without a subscription, they do nothing. Raises
-    /// ClosedError if the subscription was closed first.
+    /// Only the first `ack`, `nack` or `bury` of a message counts. Without a subscription, they do
+    /// nothing. Raises ClosedError if the subscription was closed first.
     fn ack(&self) -> PyResult<()> {
         in_time(self.message.get()?.receipt(), &self.closed, "ack").map(Receipt::ack)
     }
 
-    /// Refuses the message. It is delivered again after `delay` or the subscription's `nack_delay`, or to the next consumer.
+    /// Refuses the message. It is delivered again after `delay` or the subscription's `nack_delay`,
+    /// or to the next consumer.
     ///
     /// With a `delay`, later messages of its key wait for it, as with `max_backoff`.
     #[pyo3(signature = (delay = None))]
@@ -156,7 +200,8 @@ impl Message {
         nack(self.message.get()?.receipt(), delay)
     }
 
-    /// Moves the message to `Queue.dead_letters` with the first 16 KiB of `reason`, and then acknowledges it.
+    /// Moves the message to `Queue.dead_letters` with the first 16 KiB of `reason`, and then
+    /// acknowledges it.
     ///
     /// The call doesn't wait. The move is durable after the subscription's next `flush` or `close`.
     fn bury(&self, reason: &Bound<'_, PyAny>) -> PyResult<()> {
@@ -165,15 +210,21 @@ impl Message {
     }
 
     fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
-        let (key, position) = (self.key().into_pyobject(py)?, self.position().into_pyobject(py)?);
-        Ok(format!("<s3mq.Message of {} bytes, key={key:?}, at {position:?}>", self.data().len()))
+        let (key, position) = (
+            self.key().into_pyobject(py)?,
+            self.position().into_pyobject(py)?,
+        );
+        Ok(format!(
+            "<s3mq.Message of {} bytes, key={key:?}, at {position:?}>",
+            self.data().len()
+        ))
     }
 }
 
 /// One or more messages of a data file, which are acknowledged together.
 ///
-/// A batch has Arrow's PyCapsule interface, with the columns of a table of rows, or else `key` and `data`:
-/// `pyarrow.record_batch(batch)` and `polars.DataFrame(batch)` take it without a copy.
+/// A batch has Arrow's PyCapsule interface, with the columns of a table of rows, or else `key` and
+/// `data`: `pyarrow.record_batch(batch)` and `polars.DataFrame(batch)` take it without a copy.
 #[pyclass(frozen, module = "s3mq")]
 pub(crate) struct Batch {
     columns: Columns,
@@ -211,14 +262,20 @@ impl Batch {
     /// A new list with the content of each message; for a row, its JSON.
     #[getter]
     fn data(&self) -> Vec<Cow<'_, [u8]>> {
-        (0..self.__len__()).map(|index| self.columns.content.data(index)).collect()
+        (0..self.__len__())
+            .map(|index| self.columns.content.data(index))
+            .collect()
     }
 
     /// A new list with a dict for each row. Raises InvalidError if the table has bytes.
     #[getter]
     fn rows<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
-        let Content::Rows(rows) = &self.columns.content else { return Err(no_rows()) };
-        (0..rows.num_rows()).map(|row| to_python(py, &Value::from_row(rows, row))).collect()
+        let Content::Rows(rows) = &self.columns.content else {
+            return Err(no_rows());
+        };
+        (0..rows.num_rows())
+            .map(|row| to_python(py, &Value::from_row(rows, row)))
+            .collect()
     }
 
     /// A new list with the key of each message.
@@ -238,15 +295,20 @@ impl Batch {
         in_time(self.receipt.get()?, &self.closed, "ack").map(Receipt::ack)
     }
 
-    /// Refuses all messages of the batch; see `Message.nack`. With `max_redeliveries` they come again in smaller batches.
+    /// Refuses all messages of the batch; see `Message.nack`. With `max_redeliveries` they come
+    /// again in smaller batches.
     #[pyo3(signature = (delay = None))]
     fn nack(&self, delay: Option<&Bound<'_, PyAny>>) -> PyResult<()> {
         nack(self.receipt.get()?, delay)
     }
 
-    /// Refuses the messages with these indexes, each by itself. A later `ack` or `nack` applies to the other messages.
+    /// Refuses the messages with these indexes, each by itself. A later `ack` or `nack` applies to
+    /// the other messages.
     fn nack_rows(&self, rows: &Bound<'_, PyAny>) -> PyResult<()> {
-        self.receipt.get()?.nack_rows(indexes(rows)?).map_err(exception)
+        self.receipt
+            .get()?
+            .nack_rows(indexes(rows)?)
+            .map_err(exception)
     }
 
     /// Buries all messages of the batch; see `Message.bury`.
@@ -258,7 +320,9 @@ impl Batch {
     /// Like `nack_rows`, but moves the messages to `Queue.dead_letters`.
     fn bury_rows(&self, rows: &Bound<'_, PyAny>, reason: &Bound<'_, PyAny>) -> PyResult<()> {
         let (rows, reason) = (indexes(rows)?, reason_text(reason)?);
-        in_time(self.receipt.get()?, &self.closed, "bury")?.bury_rows(rows, &reason).map_err(exception)
+        in_time(self.receipt.get()?, &self.closed, "bury")?
+            .bury_rows(rows, &reason)
+            .map_err(exception)
     }
 
     fn __len__(&self) -> usize {

@@ -9,7 +9,11 @@ use s3mq_queue::{ConsumerMetrics, ProducerMetrics, StoreMetrics};
 
 /// The number of request attempts for each purpose.
 pub(crate) fn by_purpose(requests: &Requests) -> BTreeMap<&'static str, u64> {
-    requests.rows.iter().map(|row| (row.purpose.into(), row.attempts)).collect()
+    requests
+        .rows
+        .iter()
+        .map(|row| (row.purpose.into(), row.attempts))
+        .collect()
 }
 
 fn class<'py>(py: Python<'py>, name: &str) -> PyResult<Bound<'py, PyAny>> {
@@ -17,18 +21,36 @@ fn class<'py>(py: Python<'py>, name: &str) -> PyResult<Bound<'py, PyAny>> {
 }
 
 fn store<'py>(py: Python<'py>, metrics: &StoreMetrics) -> PyResult<Bound<'py, PyAny>> {
-    let fields = (metrics.is_answering, metrics.unanswered.as_secs_f64(), by_purpose(&metrics.requests));
+    let fields = (
+        metrics.is_answering,
+        metrics.unanswered.as_secs_f64(),
+        by_purpose(&metrics.requests),
+    );
     class(py, "StoreMetrics")?.call1(fields)
 }
 
-pub(crate) fn producer<'py>(py: Python<'py>, metrics: &ProducerMetrics) -> PyResult<Bound<'py, PyAny>> {
-    let fields = (metrics.sent, metrics.pending, metrics.failed, store(py, &metrics.store)?);
+pub(crate) fn producer<'py>(
+    py: Python<'py>,
+    metrics: &ProducerMetrics,
+) -> PyResult<Bound<'py, PyAny>> {
+    let fields = (
+        metrics.sent,
+        metrics.pending,
+        metrics.failed,
+        store(py, &metrics.store)?,
+    );
     class(py, "ProducerMetrics")?.call1(fields)
 }
 
-pub(crate) fn consumer<'py>(py: Python<'py>, metrics: &ConsumerMetrics) -> PyResult<Bound<'py, PyAny>> {
-    let waited: BTreeMap<&str, _> =
-        metrics.waited.iter().map(|(reason, time)| (reason.into(), time.as_secs_f64())).collect();
+pub(crate) fn consumer<'py>(
+    py: Python<'py>,
+    metrics: &ConsumerMetrics,
+) -> PyResult<Bound<'py, PyAny>> {
+    let waited: BTreeMap<&str, _> = metrics
+        .waited
+        .iter()
+        .map(|(reason, time)| (reason.into(), time.as_secs_f64()))
+        .collect();
     let fields = PyDict::new(py);
     fields.set_item("delivered", metrics.delivered)?;
     fields.set_item("redelivered", metrics.redelivered)?;

@@ -26,7 +26,12 @@ impl Argument<'_, '_> {
     }
 
     fn describe_wrong_type(&self, wanted: &str) -> String {
-        let given = self.value.get_type().name().map(|name| name.to_string()).unwrap_or_default();
+        let given = self
+            .value
+            .get_type()
+            .name()
+            .map(|name| name.to_string())
+            .unwrap_or_default();
         format!("{} must be {wanted}, not {given}", self.name)
     }
 
@@ -35,11 +40,17 @@ impl Argument<'_, '_> {
     }
 
     fn switch(&self) -> PyResult<bool> {
-        self.value.extract().map_err(|_| self.wrong_type("True or False"))
+        self.value
+            .extract()
+            .map_err(|_| self.wrong_type("True or False"))
     }
 
     pub(crate) fn integer<T: TryFrom<i128>>(&self) -> PyResult<T> {
-        let number = self.value.extract::<i128>().ok().filter(|_| !self.value.is_instance_of::<PyBool>());
+        let number = self
+            .value
+            .extract::<i128>()
+            .ok()
+            .filter(|_| !self.value.is_instance_of::<PyBool>());
         T::try_from(number.ok_or_else(|| self.wrong_type("an int"))?)
             .map_err(|_| self.invalid("that is out of range"))
     }
@@ -51,11 +62,17 @@ impl Argument<'_, '_> {
         if let Ok(text) = self.value.extract::<&str>() {
             // Parse the text as an age, which has the same syntax as times on the command line.
             let Ok(StartAt::Age(time)) = text.parse() else {
-                return Err(self.invalid("give seconds as a number, or a time like \"500ms\" or \"7d\""));
+                return Err(
+                    self.invalid("give seconds as a number, or a time like \"500ms\" or \"7d\"")
+                );
             };
             return Ok(time.as_secs_f64());
         }
-        let seconds = self.value.extract().ok().filter(|_| !self.value.is_instance_of::<PyBool>());
+        let seconds = self
+            .value
+            .extract()
+            .ok()
+            .filter(|_| !self.value.is_instance_of::<PyBool>());
         seconds.ok_or_else(|| self.wrong_type("seconds or a timedelta"))
     }
 
@@ -74,7 +91,10 @@ impl Argument<'_, '_> {
         } else if let Ok(json) = self.value.cast::<PyBytes>() {
             Schema::from_json(json.as_bytes())
         } else {
-            Schema::from_json(self.text().map_err(|_| self.wrong_type("an Arrow schema or Delta's JSON"))?)
+            Schema::from_json(
+                self.text()
+                    .map_err(|_| self.wrong_type("an Arrow schema or Delta's JSON"))?,
+            )
         };
         schema.map_err(|error| InvalidError::new_err(error.to_string()))
     }
@@ -101,7 +121,8 @@ impl Argument<'_, '_> {
         } else if value.is_instance_of::<PyDelta>() {
             self.duration().map(StartAt::Age)
         } else if !value.is_instance_of::<PyDateTime>() {
-            let wrong = self.describe_wrong_type("a str, a version (int), a datetime or a timedelta");
+            let wrong =
+                self.describe_wrong_type("a str, a version (int), a datetime or a timedelta");
             Err(PyTypeError::new_err(wrong + hint))
         } else if value.call_method0("utcoffset")?.is_none() {
             Err(self.invalid("give it a time zone, with astimezone() for the local one"))
@@ -114,14 +135,25 @@ impl Argument<'_, '_> {
 
     /// Parses a position; `None` unless the argument is a tuple, or text with a slash.
     pub(crate) fn position(&self) -> PyResult<Option<Position>> {
-        if let Some(text) = self.value.extract::<&str>().ok().filter(|text| text.contains('/')) {
+        if let Some(text) = self
+            .value
+            .extract::<&str>()
+            .ok()
+            .filter(|text| text.contains('/'))
+        {
             return text.parse().map(Some).map_err(|error| self.invalid(error));
         }
-        let Ok(tuple) = self.value.cast::<PyTuple>() else { return Ok(None) };
-        let (version, file, message) = tuple
-            .extract()
-            .map_err(|_| self.invalid("a Position has a version, a file and a message, each from 0"))?;
-        Ok(Some(Position { version, file, message }))
+        let Ok(tuple) = self.value.cast::<PyTuple>() else {
+            return Ok(None);
+        };
+        let (version, file, message) = tuple.extract().map_err(|_| {
+            self.invalid("a Position has a version, a file and a message, each from 0")
+        })?;
+        Ok(Some(Position {
+            version,
+            file,
+            message,
+        }))
     }
 
     fn unknown(&self) -> PyErr {
@@ -131,7 +163,12 @@ impl Argument<'_, '_> {
 
 /// When a timeout ends; `None` for never.
 pub(crate) fn deadline(timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Option<Instant>> {
-    let Some(timeout) = timeout.map(|value| Argument { name: "timeout", value }) else { return Ok(None) };
+    let Some(timeout) = timeout.map(|value| Argument {
+        name: "timeout",
+        value,
+    }) else {
+        return Ok(None);
+    };
     // Timers overflow with far longer timeouts.
     if timeout.seconds()? > 1e9 {
         return Ok(None);
@@ -153,11 +190,20 @@ pub(crate) fn apply<Builder>(
 ) -> PyResult<Builder> {
     let mut given = arguments.iter().filter(|(_, value)| !value.is_none());
     given.try_fold(builder, |builder, (name, value)| {
-        set(builder, &Argument { name: name.extract()?, value: &value })
+        set(
+            builder,
+            &Argument {
+                name: name.extract()?,
+                value: &value,
+            },
+        )
     })
 }
 
-pub(crate) fn of_queue(builder: QueueBuilder, argument: &Argument<'_, '_>) -> PyResult<QueueBuilder> {
+pub(crate) fn of_queue(
+    builder: QueueBuilder,
+    argument: &Argument<'_, '_>,
+) -> PyResult<QueueBuilder> {
     Ok(match argument.name {
         "request_timeout" => builder.request_timeout(argument.duration()?),
         "retry_timeout" => builder.retry_timeout(argument.duration()?),

@@ -68,29 +68,46 @@ enum Message<'a> {
 }
 
 impl<'a> Message<'a> {
-    fn new(data: &'a Bound<'_, PyAny>, key: Option<&'a Bound<'_, PyAny>>, has_rows: bool) -> PyResult<Self> {
+    fn new(
+        data: &'a Bound<'_, PyAny>,
+        key: Option<&'a Bound<'_, PyAny>>,
+        has_rows: bool,
+    ) -> PyResult<Self> {
         if !has_rows && data.is_instance_of::<PyDict>() {
             Err(PyTypeError::new_err(
                 "data must be bytes or a str, not dict; rows need a table that was created with a `schema`",
             ))
         } else if !has_rows {
-            Ok(Self::Bytes { data: bytes("data", data)?, key: key.map(text).transpose()? })
+            Ok(Self::Bytes {
+                data: bytes("data", data)?,
+                key: key.map(text).transpose()?,
+            })
         } else if key.is_some() {
-            Err(InvalidError::new_err("a row has its key in a column; send it without one"))
+            Err(InvalidError::new_err(
+                "a row has its key in a column; send it without one",
+            ))
         } else if let Some(json) = content(data)? {
-            Ok(Self::Bytes { data: json, key: None })
+            Ok(Self::Bytes {
+                data: json,
+                key: None,
+            })
         } else if data.is_instance_of::<PyMapping>() {
             from_python(data).map(Self::Row)
         } else {
-            Err(Argument { name: "a row", value: data }.wrong_type("a dict or JSON"))
+            Err(Argument {
+                name: "a row",
+                value: data,
+            }
+            .wrong_type("a dict or JSON"))
         }
     }
 
     fn into_owned(self) -> Message<'static> {
         match self {
-            Self::Bytes { key, data } => {
-                Message::Bytes { key: key.map(|key| key.into_owned().into()), data: data.into_owned().into() }
-            }
+            Self::Bytes { key, data } => Message::Bytes {
+                key: key.map(|key| key.into_owned().into()),
+                data: data.into_owned().into(),
+            },
             Self::Row(row) => Message::Row(row),
         }
     }
@@ -106,9 +123,16 @@ impl<'a> Message<'a> {
 #[pymethods]
 impl Producer {
     /// Sends a message if that needs no waiting. Otherwise it sends nothing and returns `None`.
-    fn try_send(&self, data: &Bound<'_, PyAny>, key: Option<&Bound<'_, PyAny>>) -> PyResult<Option<Commit>> {
+    fn try_send(
+        &self,
+        data: &Bound<'_, PyAny>,
+        key: Option<&Bound<'_, PyAny>>,
+    ) -> PyResult<Option<Commit>> {
         let producer = self.0.get()?;
-        Message::new(data, key, producer.schema().is_some())?.send(producer).now_or_never().transpose()
+        Message::new(data, key, producer.schema().is_some())?
+            .send(producer)
+            .now_or_never()
+            .transpose()
     }
 
     fn send(&self, data: &Bound<'_, PyAny>, key: Option<&Bound<'_, PyAny>>) -> PyResult<Call> {
@@ -132,7 +156,11 @@ impl Producer {
     /// Returns the commit of these rows and the `earlier` ones.
     fn send_rows(&self, rows: &Rows, earlier: Option<&Commit>) -> PyResult<Call> {
         let earlier = earlier.map(|commit| commit.0.get().cloned()).transpose()?;
-        let sending = Arc::new((self.0.get()?.clone(), rows.clone(), Mutex::new((0, earlier))));
+        let sending = Arc::new((
+            self.0.get()?.clone(),
+            rows.clone(),
+            Mutex::new((0, earlier)),
+        ));
         Ok(Call::repeatable(move || {
             let sending = sending.clone();
             async move {
@@ -141,7 +169,10 @@ impl Producer {
                     let first = progress.lock().0;
                     let (count, last) = rows.send_some(first, producer).await.map_err(exception)?;
                     let (sent, earlier) = &mut *progress.lock();
-                    let all = earlier.take().into_iter().fold(last, |last, earlier| earlier.and(last));
+                    let all = earlier
+                        .take()
+                        .into_iter()
+                        .fold(last, |last, earlier| earlier.and(last));
                     *sent += count;
                     if *sent == rows.len() {
                         return Commit::of(Ok(all));
@@ -154,10 +185,13 @@ impl Producer {
 
     fn flush(&self) -> PyResult<Call> {
         let producer = self.0.get()?.clone();
-        // All attempts share one flush, since a second flush would also wait for what other threads have sent meanwhile. The
-        // flush isn't spawned, since it could then report a failure to a caller that has stopped waiting.
+        // All attempts share one flush, since a second flush would also wait for what other threads
+        // have sent meanwhile. The flush isn't spawned, since it could then report a failure to a
+        // caller that has stopped waiting.
         let flush = async move { producer.flush().await }.boxed().shared();
-        Ok(Call::repeatable(move || flush.clone().map(|flushed| flushed.map_err(exception))))
+        Ok(Call::repeatable(move || {
+            flush.clone().map(|flushed| flushed.map_err(exception))
+        }))
     }
 
     /// `seconds` is how long the caller will wait.
@@ -200,7 +234,8 @@ impl Commit {
     /// Whether the commit has succeeded or failed.
     fn is_done(&self) -> PyResult<bool> {
         let confirmation = self.0.get()?;
-        Ok(confirmation.is_committed() || confirmation.clone().into_future().now_or_never().is_some())
+        Ok(confirmation.is_committed()
+            || confirmation.clone().into_future().now_or_never().is_some())
     }
 
     /// Waits for the commit, and returns its version.

@@ -23,14 +23,19 @@ pub(crate) fn open_queue(
     storage_options: Vec<(String, String)>,
     arguments: &Bound<'_, PyDict>,
 ) -> PyResult<Call> {
-    let builder = s3mq_queue::Queue::builder(url).options(storage_options).wording(wording);
+    let builder = s3mq_queue::Queue::builder(url)
+        .options(storage_options)
+        .wording(wording);
     let builder = apply(builder, arguments, options::of_queue)?;
     Call::spawned(async { Ok(Queue(Local::new(builder.open().await?))) })
 }
 
 #[pyfunction]
 pub(crate) fn prometheus_text(py: Python<'_>, queues: Vec<Py<Queue>>) -> PyResult<String> {
-    let queues = queues.iter().map(|queue| queue.get().0.get()).collect::<PyResult<Vec<_>>>()?;
+    let queues = queues
+        .iter()
+        .map(|queue| queue.get().0.get())
+        .collect::<PyResult<Vec<_>>>()?;
     Ok(py.detach(|| s3mq_queue::prometheus_text(queues)))
 }
 
@@ -60,12 +65,22 @@ impl Queue {
     }
 
     fn subscribe(&self, name: &str, arguments: &Bound<'_, PyDict>) -> PyResult<Call> {
-        let builder = apply(self.0.get()?.subscription(name), arguments, options::of_subscription)?;
-        Call::spawned(async { Ok(Consumer::new(Source::Subscription(builder.open().await?.into()))) })
+        let builder = apply(
+            self.0.get()?.subscription(name),
+            arguments,
+            options::of_subscription,
+        )?;
+        Call::spawned(async {
+            Ok(Consumer::new(Source::Subscription(
+                builder.open().await?.into(),
+            )))
+        })
     }
 
     fn dead_letters(&self) -> PyResult<Self> {
-        Ok(Self(Local::new(self.0.get()?.dead_letters().map_err(exception)?)))
+        Ok(Self(Local::new(
+            self.0.get()?.dead_letters().map_err(exception)?,
+        )))
     }
 
     fn subscriptions(&self) -> PyResult<Call> {
@@ -77,10 +92,14 @@ impl Queue {
     }
 
     fn seek(&self, name: String, to: &Bound<'_, PyAny>) -> PyResult<Call> {
-        let to = Argument { name: "to", value: to };
+        let to = Argument {
+            name: "to",
+            value: to,
+        };
         if let Some(position) = to.position()? {
-            return self
-                .call(|queue| async move { queue.seek_position(&name, position).await.map(Position) });
+            return self.call(|queue| async move {
+                queue.seek_position(&name, position).await.map(Position)
+            });
         }
         let to = to.start_or("; a Position, or its text (17/0/3), works too")?;
         self.call(|queue| async move { queue.seek(&name, to).await.map(Position) })

@@ -28,9 +28,9 @@ fn refuse_fork() -> PyResult<()> {
     }
 }
 
-/// The runtime. It starts with the first call, so that a process may fork after the import. It is never shut down: that
-/// would wait for the network. A forked process can't start another, since threads that it lacks may hold locks of any
-/// library.
+/// The runtime. It starts with the first call, so that a process may fork after the import. It is
+/// never shut down: that would wait for the network. A forked process can't start another, since
+/// threads that it lacks may hold locks of any library.
 pub(crate) fn runtime() -> PyResult<&'static Runtime> {
     static RUNTIME: OnceLock<std::io::Result<Runtime>> = OnceLock::new();
     refuse_fork()?;
@@ -38,12 +38,21 @@ pub(crate) fn runtime() -> PyResult<&'static Runtime> {
         watch_for_forks();
         // Encoding and decoding have further threads.
         let workers = available_parallelism().map_or(2, usize::from).clamp(2, 4);
-        Builder::new_multi_thread().worker_threads(workers).thread_name("s3mq").enable_all().build()
+        Builder::new_multi_thread()
+            .worker_threads(workers)
+            .thread_name("s3mq")
+            .enable_all()
+            .build()
     });
-    started.as_ref().map_err(|error| Error::new_err(format!("cannot start the threads of s3mq: {error}")))
+    started
+        .as_ref()
+        .map_err(|error| Error::new_err(format!("cannot start the threads of s3mq: {error}")))
 }
 
-#[allow(unsafe_code, reason = "os.register_at_fork misses the forks of servers that are written in C")]
+#[allow(
+    unsafe_code,
+    reason = "os.register_at_fork misses the forks of servers that are written in C"
+)]
 fn watch_for_forks() {
     extern "C" fn in_child() {
         IS_FORKED.store(true, Relaxed);
@@ -52,8 +61,9 @@ fn watch_for_forks() {
     unsafe { libc::pthread_atfork(None, None, Some(in_child)) };
 }
 
-/// A value that belongs to the process that made it. A forked process can't use it and doesn't drop it: dropping could wait
-/// for a lock for ever, or take the parent's sockets out of the poller that both share.
+/// A value that belongs to the process that made it. A forked process can't use it and doesn't drop
+/// it: dropping could wait for a lock for ever, or take the parent's sockets out of the poller that
+/// both share.
 pub(crate) struct Local<T>(Option<T>);
 
 impl<T> Local<T> {
@@ -67,7 +77,9 @@ impl<T> Local<T> {
 
     /// Gives access to plain data, which a forked process may read too.
     pub(crate) fn read(&self) -> &T {
-        self.0.as_ref().unwrap_or_else(|| unreachable!("only `drop` takes it"))
+        self.0
+            .as_ref()
+            .unwrap_or_else(|| unreachable!("only `drop` takes it"))
     }
 }
 

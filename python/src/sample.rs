@@ -19,10 +19,21 @@ pub(crate) fn propose_schema(rows: &Bound<'_, PyAny>) -> PyResult<(String, Vec<S
             Some(line) if line.trim_ascii().is_empty() => Ok(()),
             Some(line) => sample.push_json(&line),
             None if row.is_instance_of::<PyMapping>() => sample.push(&from_python(&row)?),
-            None => return Err(Argument { name: "a row", value: &row }.wrong_type("a dict or JSON")),
+            None => {
+                return Err(Argument {
+                    name: "a row",
+                    value: &row,
+                }
+                .wrong_type("a dict or JSON"));
+            }
         };
         pushed.map_err(|error| InvalidError::new_err(format!("row {index}: {error}")))?;
     }
-    let proposal = sample.propose().map_err(|error| InvalidError::new_err(error.to_string()))?;
-    Ok((proposal.json, proposal.guesses.iter().map(ToString::to_string).collect()))
+    let proposal = sample
+        .propose()
+        .map_err(|error| InvalidError::new_err(error.to_string()))?;
+    Ok((
+        proposal.json,
+        proposal.guesses.iter().map(ToString::to_string).collect(),
+    ))
 }

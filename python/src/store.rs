@@ -25,7 +25,9 @@ fn invalid(error: impl ToString) -> PyErr {
 
 fn built_in(name: &str) -> PyResult<Model> {
     let names = Vec::from_iter(Model::built_in_names()).join(", ");
-    Model::built_in(name).map_err(invalid)?.ok_or_else(|| invalid(format!("model must be one of {names}")))
+    Model::built_in(name)
+        .map_err(invalid)?
+        .ok_or_else(|| invalid(format!("model must be one of {names}")))
 }
 
 #[pyfunction]
@@ -35,13 +37,29 @@ pub(crate) fn start_store(
     faults: Option<&str>,
     model: Option<&str>,
 ) -> PyResult<Store> {
-    let (faults, model) =
-        (faults.map(Faults::parse).transpose().map_err(invalid)?, model.map(built_in).transpose()?);
-    let (runtime, config) = (runtime()?, Config { faults, model, ..Config::in_memory(bucket) });
-    let server = py.detach(|| runtime.block_on(Server::start(config))).map_err(invalid)?;
+    let (faults, model) = (
+        faults.map(Faults::parse).transpose().map_err(invalid)?,
+        model.map(built_in).transpose()?,
+    );
+    let (runtime, config) = (
+        runtime()?,
+        Config {
+            faults,
+            model,
+            ..Config::in_memory(bucket)
+        },
+    );
+    let server = py
+        .detach(|| runtime.block_on(Server::start(config)))
+        .map_err(invalid)?;
     let (endpoint, keys) = (server.endpoint(), server.credentials().clone());
     let server = Local::new(Mutex::new(Some(server)));
-    Ok(Store { endpoint, access_key: keys.access_key, secret_key: keys.secret_key, server })
+    Ok(Store {
+        endpoint,
+        access_key: keys.access_key,
+        secret_key: keys.secret_key,
+        server,
+    })
 }
 
 #[pymethods]

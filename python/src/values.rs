@@ -1,10 +1,11 @@
-//! Python's objects as the values of rows, and back. Whether a value fits its column is for `s3mq-rows` to say.
+//! Python's objects as the values of rows, and back. Whether a value fits its column is for
+//! `s3mq-rows` to say.
 
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{
-    PyBool, PyByteArray, PyBytes, PyDate, PyDateTime, PyDelta, PyDict, PyFloat, PyInt, PyList, PyMapping,
-    PyMemoryView, PyString, PyTuple, PyType, PyTzInfo,
+    PyBool, PyByteArray, PyBytes, PyDate, PyDateTime, PyDelta, PyDict, PyFloat, PyInt, PyList,
+    PyMapping, PyMemoryView, PyString, PyTuple, PyType, PyTzInfo,
 };
 use pyo3::{IntoPyObjectExt, intern};
 use s3mq_queue::rows::{MAX_DEPTH, Value};
@@ -32,38 +33,56 @@ fn epoch(py: Python<'_>, has_zone: bool) -> PyResult<&Bound<'_, PyDateTime>> {
         let zone = has_zone.then(|| PyTzInfo::utc(py)).transpose()?;
         PyDateTime::new(py, 1970, 1, 1, 0, 0, 0, 0, zone.as_deref()).map(Bound::unbind)
     };
-    Ok(EPOCHS[usize::from(has_zone)].get_or_try_init(py, new)?.bind(py))
+    Ok(EPOCHS[usize::from(has_zone)]
+        .get_or_try_init(py, new)?
+        .bind(py))
 }
 
 /// A copy of a row, so that no Python code runs while the producer is locked.
 pub(crate) fn from_python(row: &Bound<'_, PyAny>) -> PyResult<Value<'static>> {
-    // A map as a list of pairs takes two levels. Then there are the row itself, and the values at the end.
+    // A map as a list of pairs takes two levels. Then there are the row itself, and the values at
+    // the end.
     value(row, 2 * MAX_DEPTH + 2)
 }
 
 fn value(object: &Bound<'_, PyAny>, levels: usize) -> PyResult<Value<'static>> {
     let Some(levels) = levels.checked_sub(1) else {
-        let problem = format!("the row is nested more than {MAX_DEPTH} levels deep, or contains itself");
+        let problem =
+            format!("the row is nested more than {MAX_DEPTH} levels deep, or contains itself");
         return Err(InvalidError::new_err(problem));
     };
-    let entry =
-        |(key, item): (Bound<'_, PyAny>, Bound<'_, PyAny>)| Ok((value(&key, levels)?, value(&item, levels)?));
-    let items =
-        || object.try_iter()?.map(|item| value(&item?, levels)).collect::<PyResult<_>>().map(Value::List);
+    let entry = |(key, item): (Bound<'_, PyAny>, Bound<'_, PyAny>)| {
+        Ok((value(&key, levels)?, value(&item, levels)?))
+    };
+    let items = || {
+        object
+            .try_iter()?
+            .map(|item| value(&item?, levels))
+            .collect::<PyResult<_>>()
+            .map(Value::List)
+    };
     Ok(if let Ok(text) = object.cast::<PyString>() {
         let unpaired = |_| Value::Unsupported("a str with half of a surrogate pair".into());
-        text.to_str().map_or_else(unpaired, |text| Value::Text(text.to_owned().into()))
+        text.to_str()
+            .map_or_else(unpaired, |text| Value::Text(text.to_owned().into()))
     } else if object.is_none() {
         Value::Null
     } else if let Ok(boolean) = object.cast::<PyBool>() {
         Value::Boolean(boolean.is_true())
     } else if object.is_instance_of::<PyInt>() {
-        let integer = object.extract::<i64>().map(i128::from).or_else(|_| object.extract());
-        integer.map_or_else(|_| Value::Unsupported("an int of more than 128 bits".into()), Value::Integer)
+        let integer = object
+            .extract::<i64>()
+            .map(i128::from)
+            .or_else(|_| object.extract());
+        integer.map_or_else(
+            |_| Value::Unsupported("an int of more than 128 bits".into()),
+            Value::Integer,
+        )
     } else if let Ok(float) = object.cast::<PyFloat>() {
         Value::Double(float.value())
     } else if let Ok(dict) = object.cast_exact::<PyDict>() {
-        // Converting a value may let another thread change the dict, and PyO3's iterator would panic.
+        // Converting a value may let another thread change the dict, and PyO3's iterator would
+        // panic.
         Value::Map(dict.copy()?.iter().map(entry).collect::<PyResult<_>>()?)
     } else if object.is_instance_of::<PyList>() || object.is_instance_of::<PyTuple>() {
         items()?
@@ -73,14 +92,23 @@ fn value(object: &Bound<'_, PyAny>, levels: usize) -> PyResult<Value<'static>> {
         time(object)?
     } else if object.is_instance_of::<PyDate>() {
         Value::Date {
-            days: object.call_method0(intern!(object.py(), "toordinal"))?.extract::<i32>()? - EPOCH_ORDINAL,
+            days: object
+                .call_method0(intern!(object.py(), "toordinal"))?
+                .extract::<i32>()?
+                - EPOCH_ORDINAL,
         }
     } else if object.is_instance(decimal(object.py())?)? {
         Value::Number(object.str()?.to_str()?.to_owned().into())
     } else if object.is_instance_of::<PyByteArray>() || object.is_instance_of::<PyMemoryView>() {
         Value::Bytes(PyByteArray::from(object)?.to_vec().into())
     } else if let Ok(mapping) = object.cast::<PyMapping>() {
-        Value::Map(mapping.items()?.iter().map(|pair| entry(pair.extract()?)).collect::<PyResult<_>>()?)
+        Value::Map(
+            mapping
+                .items()?
+                .iter()
+                .map(|pair| entry(pair.extract()?))
+                .collect::<PyResult<_>>()?,
+        )
     } else if object.is_instance(UUID.import(object.py(), "uuid", "UUID")?)? {
         Value::Uuid(object.getattr(intern!(object.py(), "int"))?.extract()?)
     } else if object.is_instance(ENUM.import(object.py(), "enum", "Enum")?)? {
@@ -97,7 +125,9 @@ fn value(object: &Bound<'_, PyAny>, levels: usize) -> PyResult<Value<'static>> {
                 text => Value::Text(text.to_owned().into()),
             },
             name if is_numpy
-                && ["bool", "int", "uint", "float"].iter().any(|start| name.starts_with(start)) =>
+                && ["bool", "int", "uint", "float"]
+                    .iter()
+                    .any(|start| name.starts_with(start)) =>
             {
                 value(&object.call_method0("item")?, levels)?
             }
@@ -113,7 +143,11 @@ fn time(time: &Bound<'_, PyAny>) -> PyResult<Value<'static>> {
     if !is_plain && time.ne(time)? {
         return Ok(Value::Null);
     }
-    let finer = if is_plain { None } else { time.getattr_opt(intern!(py, "nanosecond"))? };
+    let finer = if is_plain {
+        None
+    } else {
+        time.getattr_opt(intern!(py, "nanosecond"))?
+    };
     let has_zone = !time.call_method0(intern!(py, "utcoffset"))?.is_none();
     let since = time.sub(epoch(py, has_zone)?)?;
     let part = |name| since.getattr(name)?.extract::<i64>().map(i128::from);
@@ -121,7 +155,11 @@ fn time(time: &Bound<'_, PyAny>) -> PyResult<Value<'static>> {
         + part(intern!(py, "seconds"))? * 1_000_000
         + part(intern!(py, "microseconds"))?;
     let nanos = micros * 1000 + finer.map_or(Ok(0), |nanos| nanos.extract::<i128>())?;
-    Ok(if has_zone { Value::Timestamp { nanos } } else { Value::TimestampNtz { nanos } })
+    Ok(if has_zone {
+        Value::Timestamp { nanos }
+    } else {
+        Value::TimestampNtz { nanos }
+    })
 }
 
 /// An object that [`from_python`] takes for the same value.
@@ -135,15 +173,17 @@ pub(crate) fn to_python<'py>(py: Python<'py>, value: &Value<'_>) -> PyResult<Bou
         Value::Number(digits) => decimal(py)?.call1((digits,)),
         Value::Text(text) => text.into_bound_py_any(py),
         Value::Bytes(bytes) => Ok(PyBytes::new(py, bytes).into_any()),
-        Value::Date { days } if DAYS.contains(&(*days).into()) => {
-            py.get_type::<PyDate>().call_method1(intern!(py, "fromordinal"), (days + EPOCH_ORDINAL,))
-        }
+        Value::Date { days } if DAYS.contains(&(*days).into()) => py
+            .get_type::<PyDate>()
+            .call_method1(intern!(py, "fromordinal"), (days + EPOCH_ORDINAL,)),
         Value::Timestamp { nanos } | Value::TimestampNtz { nanos }
             if DAYS.contains(&nanos.div_euclid(MICROS_PER_DAY * 1000)) =>
         {
             let micros = nanos.div_euclid(1000);
-            let (days, of_day) =
-                (micros.div_euclid(MICROS_PER_DAY), micros.rem_euclid(MICROS_PER_DAY) as i64);
+            let (days, of_day) = (
+                micros.div_euclid(MICROS_PER_DAY),
+                micros.rem_euclid(MICROS_PER_DAY) as i64,
+            );
             let since = PyDelta::new(
                 py,
                 days as i32,
@@ -153,26 +193,36 @@ pub(crate) fn to_python<'py>(py: Python<'py>, value: &Value<'_>) -> PyResult<Bou
             )?;
             epoch(py, matches!(value, Value::Timestamp { .. }))?.add(since)
         }
-        Value::List(items) => {
-            items.iter().map(|item| to_python(py, item)).collect::<PyResult<Vec<_>>>()?.into_bound_py_any(py)
-        }
+        Value::List(items) => items
+            .iter()
+            .map(|item| to_python(py, item))
+            .collect::<PyResult<Vec<_>>>()?
+            .into_bound_py_any(py),
         Value::Struct(fields) => {
             let dict = PyDict::new(py);
-            fields.iter().try_for_each(|(name, value)| dict.set_item(name, to_python(py, value)?))?;
+            fields
+                .iter()
+                .try_for_each(|(name, value)| dict.set_item(name, to_python(py, value)?))?;
             Ok(dict.into_any())
         }
         Value::Map(entries) => {
             let pair = |(key, value): &(_, _)| Ok((to_python(py, key)?, to_python(py, value)?));
-            let pairs = PyList::new(py, entries.iter().map(pair).collect::<PyResult<Vec<_>>>()?)?.into_any();
-            // A dict can't have lists or dicts as keys, nor one key twice, as another writer may have.
-            let dict = PyDict::from_sequence(&pairs).ok().filter(|dict| dict.len() == entries.len());
+            let pairs = PyList::new(py, entries.iter().map(pair).collect::<PyResult<Vec<_>>>()?)?
+                .into_any();
+            // A dict can't have lists or dicts as keys, nor one key twice, as another writer may
+            // have.
+            let dict = PyDict::from_sequence(&pairs)
+                .ok()
+                .filter(|dict| dict.len() == entries.len());
             Ok(dict.map_or(pairs, Bound::into_any))
         }
         // Times that Python's classes can't hold, in ISO 8601.
         _ => {
             let mut json = Vec::new();
             value.write_json(&mut json);
-            String::from_utf8_lossy(&json).trim_matches('"').into_bound_py_any(py)
+            String::from_utf8_lossy(&json)
+                .trim_matches('"')
+                .into_bound_py_any(py)
         }
     }
 }

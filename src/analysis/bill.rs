@@ -1,5 +1,5 @@
-//! The bill of a month: the traffic of producers and consumers at the store's prices. The costs of a table that has reached
-//! its retention are calculated, since no short run shows them.
+//! The bill of a month: the traffic of producers and consumers at the store's prices. The costs of
+//! a table that has reached its retention are calculated, since no short run shows them.
 
 use super::cost::{HOURS_A_MONTH, MONTH_SECONDS};
 use super::traffic::Traffic;
@@ -11,7 +11,8 @@ use crate::model::result::StepReport;
 use crate::model::units::{Rate, Seconds};
 use s3mq_queue::{IDLE_LIST_INTERVAL, RetentionOptions};
 
-/// The approximate bytes in a checkpoint for each live data file, and for each removed file. Group commit has longer names.
+/// The approximate bytes in a checkpoint for each live data file, and for each removed file. Group
+/// commit has longer names.
 const FILE_BYTES: [f64; 2] = [22.0, 16.0];
 const GROUP_FILE_BYTES: [f64; 2] = [34.0, 27.0];
 /// The share of their size that statistics have in a compressed checkpoint.
@@ -23,47 +24,88 @@ const CHECKPOINT_GROWTH: f64 = 0.05;
 
 /// The keys in one answer to a LIST.
 const KEYS_A_LIST: f64 = 1_000.0;
-/// A round of retention on a table with nothing new: its lease, opening the table, and its checkpoint.
-const EMPTY_ROUND: Load = Load { puts: 4.0, gets: 20.0, lists: 6.0, bytes_sent: 0.0, bytes_received: 0.0 };
+/// A round of retention on a table with nothing new: its lease, opening the table, and its
+/// checkpoint.
+const EMPTY_ROUND: Load = Load {
+    puts: 4.0,
+    gets: 20.0,
+    lists: 6.0,
+    bytes_sent: 0.0,
+    bytes_received: 0.0,
+};
 /// How often a round reads and lists each log entry since the last round, and reads a checkpoint.
 const ENTRY_READS: f64 = 3.0;
 const ENTRY_LISTINGS: f64 = 4.0;
 const CHECKPOINT_READS: f64 = 3.0;
 
 impl Deployment {
-    /// The bill of a rate that was run; `None` if the result doesn't record what its requests were for.
+    /// The bill of a rate that was run; `None` if the result doesn't record what its requests were
+    /// for.
     pub(crate) fn measured_bill(&self, step: &StepReport) -> Option<Bill> {
-        let bill = || self.paced_like(step).bill(&Traffic::billed(step, self), self.billed_rate(step.rate));
+        let bill = || {
+            self.paced_like(step)
+                .bill(&Traffic::billed(step, self), self.billed_rate(step.rate))
+        };
         step.loads.map(|_| bill())
     }
 
     /// The bill for the `traffic` of a rate.
     pub(super) fn bill(&self, traffic: &Traffic, rate: Rate) -> Bill {
         let parts = self.charges(traffic);
-        let idle_usd_per_month = self.usd_per_month(self.idle_load(), self.without_acks().subscriptions());
-        Bill { usd_per_month: parts.total(), parts, floor: self.floor(traffic, rate), idle_usd_per_month }
+        let idle_usd_per_month =
+            self.usd_per_month(self.idle_load(), self.without_acks().subscriptions());
+        Bill {
+            usd_per_month: parts.total(),
+            parts,
+            floor: self.floor(traffic, rate),
+            idle_usd_per_month,
+        }
     }
 
     pub(super) fn charges(&self, traffic: &Traffic) -> Charges {
-        let (retention, kept_seconds) = (self.retention_load(traffic), self.retention.map(Seconds::as_f64));
-        let stored =
-            Stored::retained(traffic.files, traffic.entries, kept_seconds) + self.checkpoints(traffic);
-        Charges { retention: self.usd_per_month(retention, retention), ..self.priced(traffic, stored) }
+        let (retention, kept_seconds) = (
+            self.retention_load(traffic),
+            self.retention.map(Seconds::as_f64),
+        );
+        let stored = Stored::retained(traffic.files, traffic.entries, kept_seconds)
+            + self.checkpoints(traffic);
+        Charges {
+            retention: self.usd_per_month(retention, retention),
+            ..self.priced(traffic, stored)
+        }
     }
 
     fn floor(&self, traffic: &Traffic, rate: Rate) -> Charges {
-        let together = Self { is_group: true, ..self.clone() };
+        let together = Self {
+            is_group: true,
+            ..self.clone()
+        };
         let commits = together.steady_files_and_commits(rate)[1].min(traffic.entries.objects);
         let mut least = self.least_traffic(traffic.messages, traffic.files, commits);
-        let Loads { uploads, commits, finding_commits, subscriptions, .. } = &mut least.loads;
-        (uploads.gets, commits.gets, commits.lists, *subscriptions, least.entry_reads[0]) =
-            Default::default();
+        let Loads {
+            uploads,
+            commits,
+            finding_commits,
+            subscriptions,
+            ..
+        } = &mut least.loads;
+        (
+            uploads.gets,
+            commits.gets,
+            commits.lists,
+            *subscriptions,
+            least.entry_reads[0],
+        ) = Default::default();
         // One poll a second where commits are rarer, unless consumers poll less often.
         let polls = self.all_followers().min(self.idle_polls());
         finding_commits.gets = finding_commits.gets.max(polls);
         self.priced(
             &least,
-            Stored::retained(traffic.files, Stored::default(), self.retention.map(Seconds::as_f64)),
+            Stored::retained(
+                traffic.files,
+                Stored::default(),
+                self.retention.map(Seconds::as_f64),
+            ),
         )
     }
 
@@ -82,52 +124,84 @@ impl Deployment {
         }
     }
 
-    /// The cost of `load` for a month. `of_objects` has the PUTs and GETs that write or read an object, and so call KMS.
+    /// The cost of `load` for a month. `of_objects` has the PUTs and GETs that write or read an
+    /// object, and so call KMS.
     fn usd_per_month(&self, load: Load, of_objects: Load) -> f64 {
         let kms = (of_objects.puts + of_objects.gets) * self.kms_per_million.unwrap_or(0.0) / 1e6;
         (self.prices.usd_per_second(load) + kms) * MONTH_SECONDS
     }
 
-    /// The part of a month's bill for `traffic` that is for KMS; `None` if the store doesn't call it.
+    /// The part of a month's bill for `traffic` that is for KMS; `None` if the store doesn't call
+    /// it.
     pub(super) fn kms_usd(&self, traffic: &Traffic, with_retention: bool) -> Option<f64> {
-        let retention = if with_retention { self.retention_load(traffic) } else { Load::default() };
+        let retention = if with_retention {
+            self.retention_load(traffic)
+        } else {
+            Load::default()
+        };
         let of_objects = traffic.kms_loads().total() + retention;
-        self.kms_per_million.map(|_| self.usd_per_month(Load::default(), of_objects))
+        self.kms_per_million
+            .map(|_| self.usd_per_month(Load::default(), of_objects))
     }
 
-    /// This deployment with no acknowledgements to save, so that subscriptions only renew their leases.
+    /// This deployment with no acknowledgements to save, so that subscriptions only renew their
+    /// leases.
     fn without_acks(&self) -> Self {
         let mut without_acks = self.clone();
-        without_acks.subscription.iter_mut().for_each(|(options, _)| options.ack_interval = options.lease);
+        without_acks
+            .subscription
+            .iter_mut()
+            .for_each(|(options, _)| options.ack_interval = options.lease);
         without_acks
     }
 
     /// The requests a second of all consumers while nothing is sent.
     pub(crate) fn idle_load(&self) -> Load {
         let lists = self.all_followers() / IDLE_LIST_INTERVAL.as_secs_f64();
-        Load { gets: self.idle_polls(), lists, ..Load::default() } + self.without_acks().subscriptions()
+        Load {
+            gets: self.idle_polls(),
+            lists,
+            ..Load::default()
+        } + self.without_acks().subscriptions()
     }
 
-    /// The checkpoints that the store holds at the retention or, without one, after a month. Each lists all data files.
+    /// The checkpoints that the store holds at the retention or, without one, after a month. Each
+    /// lists all data files.
     pub(super) fn checkpoints(&self, traffic: &Traffic) -> Stored {
         let tables = f64::from(self.tables);
         if let Some(kept) = self.retention {
-            // Each round of retention makes a checkpoint. On a table of this age, the producers add few more.
+            // Each round of retention makes a checkpoint. On a table of this age, the producers add
+            // few more.
             let rounds = kept.as_f64() / round_seconds(kept);
-            return Stored { bytes: rounds * self.checkpoint_bytes(traffic, kept), objects: rounds * tables };
+            return Stored {
+                bytes: rounds * self.checkpoint_bytes(traffic, kept),
+                objects: rounds * tables,
+            };
         }
-        let (versions, interval) =
-            (traffic.entries.objects * MONTH_SECONDS / tables, self.checkpoint_interval as f64);
-        let bytes_a_version = traffic.files.objects / traffic.entries.objects * self.file_bytes()[0];
-        let next = |version: &f64| Some(version + interval * (version * CHECKPOINT_GROWTH / interval).ceil());
+        let (versions, interval) = (
+            traffic.entries.objects * MONTH_SECONDS / tables,
+            self.checkpoint_interval as f64,
+        );
+        let bytes_a_version =
+            traffic.files.objects / traffic.entries.objects * self.file_bytes()[0];
+        let next = |version: &f64| {
+            Some(version + interval * (version * CHECKPOINT_GROWTH / interval).ceil())
+        };
         let due = std::iter::successors((interval > 0.0).then_some(interval), next);
         due.take_while(|&version| version <= versions)
-            .map(|version| Stored { bytes: version * bytes_a_version * tables, objects: tables })
+            .map(|version| Stored {
+                bytes: version * bytes_a_version * tables,
+                objects: tables,
+            })
             .fold(Stored::default(), |all, one| all + one)
     }
 
     fn file_bytes(&self) -> [f64; 2] {
-        let [live, removed] = if self.is_group { GROUP_FILE_BYTES } else { FILE_BYTES };
+        let [live, removed] = if self.is_group {
+            GROUP_FILE_BYTES
+        } else {
+            FILE_BYTES
+        };
         [live + STATISTICS_SHARE * self.statistics_bytes(), removed]
     }
 
@@ -139,12 +213,15 @@ impl Deployment {
 
     /// The requests a second of retention, on tables that have reached it.
     fn retention_load(&self, traffic: &Traffic) -> Load {
-        let Some(kept) = self.retention else { return Load::default() };
+        let Some(kept) = self.retention else {
+            return Load::default();
+        };
         let (seconds, tables) = (round_seconds(kept), f64::from(self.tables));
         let round = Round {
             new_entries: traffic.entries.objects * seconds / tables,
             expired_files: traffic.files.objects * seconds / tables,
-            stored_files: traffic.files.objects * (kept.as_f64() + DELETED_FILE_RETENTION.as_f64()) / tables,
+            stored_files: traffic.files.objects * (kept.as_f64() + DELETED_FILE_RETENTION.as_f64())
+                / tables,
             checkpoint_bytes: self.checkpoint_bytes(traffic, kept) / tables,
         };
         round.requests() * (tables / seconds)
@@ -164,8 +241,8 @@ struct Round {
 }
 
 impl Round {
-    /// A round reads the new log entries for its checkpoint, and lists all data files to find unused ones. DELETEs are
-    /// free.
+    /// A round reads the new log entries for its checkpoint, and lists all data files to find
+    /// unused ones. DELETEs are free.
     fn requests(&self) -> Load {
         EMPTY_ROUND
             + Load {
@@ -191,9 +268,16 @@ mod tests {
 
     /// The bill of 1,500 messages a second, of 400 bytes each.
     fn bill(flags: &str) -> Bill {
-        let deployment = Deployment::new(&info_of(&format!("--autocommit-duration-ms 500 {flags}")));
-        let sample =
-            Traffic { messages: 1.0, files: Stored { bytes: 400.0, objects: 0.0 }, ..Traffic::default() };
+        let deployment =
+            Deployment::new(&info_of(&format!("--autocommit-duration-ms 500 {flags}")));
+        let sample = Traffic {
+            messages: 1.0,
+            files: Stored {
+                bytes: 400.0,
+                objects: 0.0,
+            },
+            ..Traffic::default()
+        };
         let rate = "1500".parse().unwrap();
         deployment.bill(&deployment.least_traffic_at(rate, &sample), rate)
     }
@@ -203,9 +287,16 @@ mod tests {
         let Bill { parts, floor, .. } =
             bill("--producers 3 --subscription a,b --subscription-type key_shared --consumers 2");
         // 6 + 2 PUTs and 4 x (6 + 2) GETs a second.
-        assert_eq!([floor.data, floor.commits, floor.finding_commits].map(f64::round), [104.0, 26.0, 8.0]);
+        assert_eq!(
+            [floor.data, floor.commits, floor.finding_commits].map(f64::round),
+            [104.0, 26.0, 8.0]
+        );
         assert_eq!((floor.total() - floor.storage).round(), 139.0);
-        assert!(parts.data == floor.data && parts.commits > 3.0 * floor.commits && parts.subscriptions > 0.0);
+        assert!(
+            parts.data == floor.data
+                && parts.commits > 3.0 * floor.commits
+                && parts.subscriptions > 0.0
+        );
     }
 
     #[test]
@@ -218,7 +309,11 @@ mod tests {
         assert!((gib("--checkpoint-interval 0") - entries).abs() < 1e-6);
         // Together, checkpoints that grow by a twentieth are about 21 times as large as the last.
         let last = 2.0 * MONTH_SECONDS * FILE_BYTES[0] / GIGABYTE;
-        assert!((19.0..22.0).contains(&((gib("") - entries) / last)), "{}", gib(""));
+        assert!(
+            (19.0..22.0).contains(&((gib("") - entries) / last)),
+            "{}",
+            gib("")
+        );
         let hourly = 168.0 * 2.0 * 86_400.0 * (7.0 * FILE_BYTES[0] + FILE_BYTES[1]) / GIGABYTE;
         assert!((gib("--retention 7d") - entries * 168.0 / 730.0 - hourly).abs() < 1e-6);
     }
@@ -226,8 +321,17 @@ mod tests {
     #[test]
     fn each_checkpoint_has_the_statistics_of_rows() {
         let bytes = Deployment::new(&info_of("--retention 1d"));
-        let rows = Deployment { rows: Some(rows_of("id", false)), ..bytes.clone() };
-        let traffic = Traffic { files: Stored { bytes: 0.0, objects: 1.0 }, ..Traffic::default() };
+        let rows = Deployment {
+            rows: Some(rows_of("id", false)),
+            ..bytes.clone()
+        };
+        let traffic = Traffic {
+            files: Stored {
+                bytes: 0.0,
+                objects: 1.0,
+            },
+            ..Traffic::default()
+        };
         let more = rows.checkpoints(&traffic).bytes - bytes.checkpoints(&traffic).bytes;
         assert_eq!(more, 24.0 * 86_400.0 * 100.0);
     }
@@ -236,17 +340,32 @@ mod tests {
     #[ignore = "slow"]
     async fn a_round_of_retention_costs_what_is_calculated() {
         // The rules count the requests of all of a round's connections.
-        let rule = |method| format!("[[rule]]\nmethod = '{method}'\naction = 'delay'\ndelay_ms = 1\n");
+        let rule =
+            |method| format!("[[rule]]\nmethod = '{method}'\naction = 'delay'\ndelay_ms = 1\n");
         let faults = Faults::parse(&["PUT", "GET", "LIST"].map(rule).concat()).ok();
-        let server = s3mq_server::Config { faults, ..s3mq_server::Config::in_memory("s3mq") };
+        let server = s3mq_server::Config {
+            faults,
+            ..s3mq_server::Config::in_memory("s3mq")
+        };
         let server = Server::start(server).await.unwrap();
         let sent = || {
-            let [puts, gets, lists] = [0, 1, 2].map(|rule| server.fault_counts()[rule].matched as f64);
-            Load { puts, gets, lists, ..Load::default() }
+            let [puts, gets, lists] =
+                [0, 1, 2].map(|rule| server.fault_counts()[rule].matched as f64);
+            Load {
+                puts,
+                gets,
+                lists,
+                ..Load::default()
+            }
         };
         let keys = server.credentials();
-        let config =
-            Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
+        let config = Config::of_server(
+            &server.endpoint(),
+            "s3mq",
+            &keys.access_key,
+            &keys.secret_key,
+        )
+        .unwrap();
         let store = command::connect(config, |_| None).await.unwrap();
         let queue = Queue::at(&store, "t".parse().unwrap()).unwrap();
         let options = RetentionOptions {
@@ -267,17 +386,31 @@ mod tests {
                 append_to_existing: false,
                 anchor,
             };
-            let writers = Writers { producers: std::num::NonZeroU16::MIN, group_commit: false };
-            queue.preload(ageing, writers, || Some(vec![0]), |_| {}).await.unwrap();
+            let writers = Writers {
+                producers: std::num::NonZeroU16::MIN,
+                group_commit: false,
+            };
+            queue
+                .preload(ageing, writers, || Some(vec![0]), |_| {})
+                .await
+                .unwrap();
             let before = sent();
             queue.maintain(&options).await.unwrap();
             let sent = sent().combine(before, |now, then| now - then);
             stored_files += versions as f64;
             let checkpoint_bytes = stored_files * FILE_BYTES[0];
-            let round =
-                Round { new_entries: versions as f64, expired_files: 0.0, stored_files, checkpoint_bytes };
+            let round = Round {
+                new_entries: versions as f64,
+                expired_files: 0.0,
+                stored_files,
+                checkpoint_bytes,
+            };
             let ratio = prices.usd_per_second(round.requests()) / prices.usd_per_second(sent);
-            assert!((0.85..=1.15).contains(&ratio), "sent {sent:?}, calculated {:?}", round.requests());
+            assert!(
+                (0.85..=1.15).contains(&ratio),
+                "sent {sent:?}, calculated {:?}",
+                round.requests()
+            );
         }
     }
 }

@@ -4,8 +4,9 @@ use std::fmt;
 
 use crate::model::result::StepReport;
 
-/// Catching up has fixed costs: opening the table or topic, gaining speed, and waiting for the last batch. They matter
-/// little if the consumer was behind for this many seconds, and for this many times its usual latency.
+/// Catching up has fixed costs: opening the table or topic, gaining speed, and waiting for the last
+/// batch. They matter little if the consumer was behind for this many seconds, and for this many
+/// times its usual latency.
 const MIN_SECONDS: f64 = 5.0;
 const MIN_LATENCIES: f64 = 10.0;
 
@@ -13,21 +14,33 @@ const MIN_LATENCIES: f64 = 10.0;
 pub(crate) struct CatchUp {
     /// The consumer's rate after its pause, divided by the rate of its table's producers.
     pub(crate) factor: f64,
-    /// Whether the consumer reached full speed. If not, the pause was too short, and the factor is a lower bound.
+    /// Whether the consumer reached full speed. If not, the pause was too short, and the factor is
+    /// a lower bound.
     pub(crate) is_full_speed: bool,
 }
 
 impl CatchUp {
     /// `None` if no consumer paused, or it received nothing afterwards.
     pub(crate) fn new(step: &StepReport) -> Option<Self> {
-        let (table, pause) =
-            step.consumers.iter().find_map(|one| Some((one.table, one.account.summary.pause?)))?;
-        let producers = step.producers.iter().filter(|producer| producer.table == table);
-        let sent: f64 = producers.filter_map(|producer| producer.account.summary.achieved_rate).sum();
+        let (table, pause) = step
+            .consumers
+            .iter()
+            .find_map(|one| Some((one.table, one.account.summary.pause?)))?;
+        let producers = step
+            .producers
+            .iter()
+            .filter(|producer| producer.table == table);
+        let sent: f64 = producers
+            .filter_map(|producer| producer.account.summary.achieved_rate)
+            .sum();
         let received = pause.messages_per_second?;
         let min_seconds = MIN_SECONDS.max(MIN_LATENCIES * pause.usual_latency_us as f64 / 1e6);
         let is_full_speed = pause.messages as f64 / received >= min_seconds;
-        Some(Self { factor: received / sent, is_full_speed }).filter(|catch_up| catch_up.factor.is_finite())
+        Some(Self {
+            factor: received / sent,
+            is_full_speed,
+        })
+        .filter(|catch_up| catch_up.factor.is_finite())
     }
 }
 
@@ -61,7 +74,12 @@ mod tests {
             (20_000, 8.0, 1_000, "at least 2.5×"),
             (20_000, 0.5, 5, "at least 40×"),
         ] {
-            assert_eq!(CatchUp::new(&paused(messages, seconds, usual_latency_ms)).unwrap().to_string(), text);
+            assert_eq!(
+                CatchUp::new(&paused(messages, seconds, usual_latency_ms))
+                    .unwrap()
+                    .to_string(),
+                text
+            );
         }
         assert_eq!(CatchUp::new(&paused(0, 1.0, 5)), None);
     }

@@ -20,8 +20,12 @@ use crate::model::units::Rate;
 pub(crate) use gate::Limit;
 
 /// The figures that are compared for each rate.
-const FIGURES: [Figure; 4] =
-    [Figure::Percentile(50.0), Figure::Percentile(99.0), Figure::Achieved, Figure::Cost];
+const FIGURES: [Figure; 4] = [
+    Figure::Percentile(50.0),
+    Figure::Percentile(99.0),
+    Figure::Achieved,
+    Figure::Cost,
+];
 /// Relative differences up to this size are ignored, even if they are significant.
 const MIN_DIFFERENCE: f64 = 0.01;
 
@@ -37,8 +41,8 @@ pub(crate) struct RunSet {
 }
 
 impl RunSet {
-    /// Reads the runs in `DIR,DIR,…`: directories with results, or those of `bench --repeat`, which have a subdirectory for
-    /// each run.
+    /// Reads the runs in `DIR,DIR,…`: directories with results, or those of `bench --repeat`, which
+    /// have a subdirectory for each run.
     ///
     /// # Errors
     /// One line, if a directory has no results or they can't be read.
@@ -57,10 +61,14 @@ impl RunSet {
 
     /// Reads the runs in these directories, or in their subdirectories.
     pub(crate) fn below(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, String> {
-        let found =
-            given.iter().map(|directory| RunDirectories::find(directory)).collect::<Result<Vec<_>, _>>()?;
-        let mut set =
-            Self::read(&Vec::from_iter(found.iter().flat_map(|runs| runs.directories.clone())), upgrade)?;
+        let found = given
+            .iter()
+            .map(|directory| RunDirectories::find(directory))
+            .collect::<Result<Vec<_>, _>>()?;
+        let mut set = Self::read(
+            &Vec::from_iter(found.iter().flat_map(|runs| runs.directories.clone())),
+            upgrade,
+        )?;
         for runs in found {
             set.unfinished += runs.unfinished;
             set.notes.extend(runs.notes);
@@ -82,16 +90,26 @@ impl RunSet {
         let mut seen = BTreeSet::new();
         let mut runs = Vec::new();
         for directory in directories {
-            if !seen.insert(directory.canonicalize().unwrap_or_else(|_| directory.clone())) {
+            if !seen.insert(
+                directory
+                    .canonicalize()
+                    .unwrap_or_else(|_| directory.clone()),
+            ) {
                 return Err(format!("{} is given twice", directory.display()));
             }
             runs.push(RateResult::read_directory(directory, upgrade)?.0);
         }
-        Ok(Self { runs, ..Self::default() })
+        Ok(Self {
+            runs,
+            ..Self::default()
+        })
     }
 
     pub(crate) fn from_sweeps(sweeps: &[Sweep]) -> Self {
-        Self { runs: sweeps.iter().map(|sweep| sweep.rates.clone()).collect(), ..Self::default() }
+        Self {
+            runs: sweeps.iter().map(|sweep| sweep.rates.clone()).collect(),
+            ..Self::default()
+        }
     }
 
     /// The number of runs.
@@ -100,18 +118,28 @@ impl RunSet {
     }
 
     fn at_rate(&self, rate: Rate) -> Vec<&RateResult> {
-        self.runs.iter().filter_map(|run| run.iter().find(|result| result.result.rate == rate)).collect()
+        self.runs
+            .iter()
+            .filter_map(|run| run.iter().find(|result| result.result.rate == rate))
+            .collect()
     }
 
     fn rates(&self) -> BTreeSet<Rate> {
-        self.runs.iter().flatten().map(|result| result.result.rate).collect()
+        self.runs
+            .iter()
+            .flatten()
+            .map(|result| result.result.rate)
+            .collect()
     }
 
     /// A line for each rate at which runs were lossy.
     fn losses(&self) -> Vec<String> {
         let at_rate = |rate| {
             let runs = self.at_rate(rate);
-            let lossy = runs.iter().filter(|run| run.result.verdict.outcome == Outcome::Lossy).count();
+            let lossy = runs
+                .iter()
+                .filter(|run| run.result.verdict.outcome == Outcome::Lossy)
+                .count();
             (lossy > 0).then(|| {
                 format!(
                     "rate {rate}: {lossy} of {} new runs lost, duplicated or reordered messages",
@@ -124,23 +152,32 @@ impl RunSet {
 
     /// When the set's first and last runs began, as text that sorts by time.
     fn begun(&self) -> Option<[&str; 2]> {
-        let begun =
-            || self.runs.iter().flatten().map(|result| result.run.begun.as_str()).filter(|at| !at.is_empty());
+        let begun = || {
+            self.runs
+                .iter()
+                .flatten()
+                .map(|result| result.run.begun.as_str())
+                .filter(|at| !at.is_empty())
+        };
         Some([begun().min()?, begun().max()?])
     }
 
     /// The settings of each run.
     fn settings(&self) -> Vec<Settings> {
-        self.runs.iter().filter_map(|run| Some(run.first()?.settings())).collect()
+        self.runs
+            .iter()
+            .filter_map(|run| Some(run.first()?.settings()))
+            .collect()
     }
 
-    /// Why this set can't be compared with another one: the settings that differ, one line for each.
+    /// Why this set can't be compared with another one: the settings that differ, one line for
+    /// each.
     pub(crate) fn differences_from(&self, other: &Self) -> Vec<String> {
         differences(&self.settings(), &other.settings())
     }
 
-    /// Why this set can't be compared with planned runs of these settings and rates, as far as that is known before they
-    /// are made.
+    /// Why this set can't be compared with planned runs of these settings and rates, as far as that
+    /// is known before they are made.
     pub(crate) fn differences_from_planned(&self, info: &RunInfo, rates: &[Rate]) -> Vec<String> {
         let mut mine = self.settings();
         mine.iter_mut().for_each(|settings| settings.server = None);
@@ -156,13 +193,19 @@ impl RunSet {
 fn differences(before: &[Settings], after: &[Settings]) -> Vec<String> {
     let with_values = |name: String| {
         let [before, after] = [before, after].map(|runs| {
-            let values =
-                runs.iter().map(|run| run.by_name().remove(&name).unwrap_or_else(|| "not set".to_owned()));
+            let values = runs.iter().map(|run| {
+                run.by_name()
+                    .remove(&name)
+                    .unwrap_or_else(|| "not set".to_owned())
+            });
             Vec::from_iter(BTreeSet::from_iter(values)).join(" or ")
         });
         format!("{}: {before} before, {after} after", for_users(&name))
     };
-    differing(&[before, after].concat(), Settings::retain_comparable).into_iter().map(with_values).collect()
+    differing(&[before, after].concat(), Settings::retain_comparable)
+        .into_iter()
+        .map(with_values)
+        .collect()
 }
 
 /// The conclusion about a difference.
@@ -179,7 +222,11 @@ pub(crate) enum Finding {
 impl Finding {
     /// The finding if no difference is significant.
     fn without_difference(has_enough_runs: bool) -> Self {
-        if has_enough_runs { Self::Indistinguishable } else { Self::TooFewRuns }
+        if has_enough_runs {
+            Self::Indistinguishable
+        } else {
+            Self::TooFewRuns
+        }
     }
 }
 
@@ -194,14 +241,16 @@ pub(crate) struct Row {
     ratio: Option<LogRatio>,
     /// The least relative difference that counts.
     least: f64,
-    /// The second set's mean divided by the first set's. Unlike `ratio`, it exists for single runs too.
+    /// The second set's mean divided by the first set's. Unlike `ratio`, it exists for single runs
+    /// too.
     factor: Option<f64>,
     pub(crate) finding: Finding,
 }
 
 impl Row {
     pub(crate) fn name(&self) -> String {
-        self.figure.map_or_else(|| "sustained".to_owned(), |figure| figure.to_string())
+        self.figure
+            .map_or_else(|| "sustained".to_owned(), |figure| figure.to_string())
     }
 
     /// The change from the first set to the second, in percent.
@@ -211,7 +260,8 @@ impl Row {
 
     /// The 95 % confidence interval of the change.
     pub(crate) fn interval(&self) -> Option<String> {
-        self.ratio.map(|ratio| ratio.interval().map(percent).join(" to "))
+        self.ratio
+            .map(|ratio| ratio.interval().map(percent).join(" to "))
     }
 }
 
@@ -233,20 +283,39 @@ impl Comparison {
     /// # Errors
     /// One line, if the sets have no rate in common.
     pub(crate) fn new(before: &RunSet, after: &RunSet, limits: &[Limit]) -> Result<Self, String> {
-        let mut comparison = Self { losses: after.losses(), notes: notes(before, after), ..Self::default() };
+        let mut comparison = Self {
+            losses: after.losses(),
+            notes: notes(before, after),
+            ..Self::default()
+        };
         for rate in before.rates() {
             let sides = [before, after].map(|set| set.at_rate(rate));
             if sides[1].is_empty() {
-                comparison.notes.push(format!("rate {rate} is in the first set alone"));
-                continue;
-            }
-            let discoveries = sides.iter().flatten().filter_map(|run| run.result.consumer.discovery.as_ref());
-            if discoveries.map(|found| found.notified > found.polled).collect::<BTreeSet<_>>().len() > 1 {
                 comparison
                     .notes
-                    .push(format!("rate {rate}: some runs found commits by notification, others by polling"));
+                    .push(format!("rate {rate} is in the first set alone"));
+                continue;
             }
-            if sides.iter().flatten().map(|run| run.result.has_steady_state()).collect::<BTreeSet<_>>().len()
+            let discoveries = sides
+                .iter()
+                .flatten()
+                .filter_map(|run| run.result.consumer.discovery.as_ref());
+            if discoveries
+                .map(|found| found.notified > found.polled)
+                .collect::<BTreeSet<_>>()
+                .len()
+                > 1
+            {
+                comparison.notes.push(format!(
+                    "rate {rate}: some runs found commits by notification, others by polling"
+                ));
+            }
+            if sides
+                .iter()
+                .flatten()
+                .map(|run| run.result.has_steady_state())
+                .collect::<BTreeSet<_>>()
+                .len()
                 > 1
             {
                 comparison.notes.push(format!(
@@ -254,7 +323,9 @@ impl Comparison {
                 ));
             }
             let has_enough = sides.iter().all(|runs| runs.len() >= MIN_RUNS);
-            comparison.rows.extend(Sustained::new(&sides).row(rate, has_enough));
+            comparison
+                .rows
+                .extend(Sustained::new(&sides).row(rate, has_enough));
             for figure in FIGURES {
                 comparison.add(rate, figure, &sides, has_enough);
             }
@@ -270,27 +341,52 @@ impl Comparison {
     fn add(&mut self, rate: Rate, figure: Figure, sides: &[Vec<&RateResult>; 2], has_enough: bool) {
         let values = match values(figure, sides) {
             Ok(values) => values,
-            Err(why) => return self.notes.push(format!("rate {rate}: {figure} is not compared: {why}")),
+            Err(why) => {
+                return self
+                    .notes
+                    .push(format!("rate {rate}: {figure} is not compared: {why}"));
+            }
         };
-        let [before, after] =
-            values.each_ref().map(|values| figure.unit().show_rounded(geometric_mean(values)));
+        let [before, after] = values
+            .each_ref()
+            .map(|values| figure.unit().show_rounded(geometric_mean(values)));
         let factor = Some(geometric_mean(&values[1]) / geometric_mean(&values[0]));
         let least = MIN_DIFFERENCE + clock_share(figure, sides, &values);
         let ratio = LogRatio::new(&values[0], &values[1]);
         let finding = Finding::without_difference(has_enough);
-        self.rows.push(Row { rate, figure: Some(figure), before, after, ratio, least, factor, finding });
+        self.rows.push(Row {
+            rate,
+            figure: Some(figure),
+            before,
+            after,
+            ratio,
+            least,
+            factor,
+            finding,
+        });
     }
 
     /// Finds the significant differences, adjusted for the number of comparisons.
     fn find_differences(&mut self) {
-        let rows = self.rows.iter_mut().filter(|row| row.finding == Finding::Indistinguishable);
-        let compared: Vec<_> =
-            rows.filter_map(|row| Some((row.figure?, row.ratio?, row.least, &mut row.finding))).collect();
-        let p_values: Vec<_> = compared.iter().map(|(_, ratio, least, _)| ratio.p_value(*least)).collect();
+        let rows = self
+            .rows
+            .iter_mut()
+            .filter(|row| row.finding == Finding::Indistinguishable);
+        let compared: Vec<_> = rows
+            .filter_map(|row| Some((row.figure?, row.ratio?, row.least, &mut row.finding)))
+            .collect();
+        let p_values: Vec<_> = compared
+            .iter()
+            .map(|(_, ratio, least, _)| ratio.p_value(*least))
+            .collect();
         for ((figure, ratio, _, finding), p) in compared.into_iter().zip(holm(&p_values)) {
             if p < LEVEL {
                 let is_better = (ratio.ratio() > 1.0) == figure.is_better_higher();
-                *finding = if is_better { Finding::Better } else { Finding::Worse };
+                *finding = if is_better {
+                    Finding::Better
+                } else {
+                    Finding::Worse
+                };
             }
         }
     }
@@ -301,7 +397,9 @@ impl Comparison {
 
     /// The highest rate at which something is worse, or else better, or else the highest of all.
     pub(super) fn deciding_rate(&self) -> Option<Rate> {
-        let changed = self.found(Finding::Better).chain(self.found(Finding::Worse));
+        let changed = self
+            .found(Finding::Better)
+            .chain(self.found(Finding::Worse));
         changed.last().or(self.rows.last()).map(|row| row.rate)
     }
 
@@ -314,10 +412,13 @@ impl Comparison {
 
     /// The findings in a sentence, with these names for the sets.
     pub(crate) fn verdict(&self, before: &str, after: &str) -> String {
-        let changes = [Finding::Worse, Finding::Better].into_iter().filter_map(|finding| {
-            let names = Vec::from_iter(self.found(finding).map(Row::name).collect::<BTreeSet<_>>());
-            (!names.is_empty()).then(|| format!("{finding} in {}", names.join(", ")))
-        });
+        let changes = [Finding::Worse, Finding::Better]
+            .into_iter()
+            .filter_map(|finding| {
+                let names =
+                    Vec::from_iter(self.found(finding).map(Row::name).collect::<BTreeSet<_>>());
+                (!names.is_empty()).then(|| format!("{finding} in {}", names.join(", ")))
+            });
         match changes.collect::<Vec<_>>().join(", but ") {
             _ if !self.losses.is_empty() => {
                 format!("In {after}, messages were lost, duplicated or reordered.")
@@ -325,7 +426,9 @@ impl Comparison {
             _ if !self.failures.is_empty() && self.found(Finding::Worse).next().is_none() => {
                 format!("Compared with {before}, {after} fails a limit.")
             }
-            changes if !changes.is_empty() => format!("Compared with {before}, {after} is {changes}."),
+            changes if !changes.is_empty() => {
+                format!("Compared with {before}, {after} is {changes}.")
+            }
             _ if self.found(Finding::TooFewRuns).next().is_some() => {
                 format!("Too few runs to compare {after} with {before}.")
             }
@@ -341,7 +444,9 @@ fn geometric_mean(values: &[f64]) -> f64 {
 /// The relative difference between two sets that the clocks of their hosts could account for.
 fn clock_share(figure: Figure, sides: &[Vec<&RateResult>; 2], values: &[Vec<f64>; 2]) -> f64 {
     let worst = |runs: &Vec<&RateResult>| {
-        runs.iter().filter_map(|run| run.result.uncertainty_seconds()).fold(0.0, f64::max)
+        runs.iter()
+            .filter_map(|run| run.result.uncertainty_seconds())
+            .fold(0.0, f64::max)
     };
     if figure.unit() == Unit::Seconds {
         sides.iter().map(worst).sum::<f64>() / geometric_mean(&values[0])
@@ -354,7 +459,8 @@ fn percent(ratio: f64) -> String {
     format!("{:+.1} %", (ratio - 1.0) * 100.0)
 }
 
-/// The figure in each run of both sets. Fails if a run doesn't have it: the others alone would be misleading.
+/// The figure in each run of both sets. Fails if a run doesn't have it: the others alone would be
+/// misleading.
 fn values(figure: Figure, sides: &[Vec<&RateResult>; 2]) -> Result<[Vec<f64>; 2], String> {
     let has_bills = sides.iter().flatten().all(|run| run.result.bill.is_some());
     let of_run = |result: &&RateResult| {
@@ -365,7 +471,11 @@ fn values(figure: Figure, sides: &[Vec<&RateResult>; 2]) -> Result<[Vec<f64>; 2]
         if figure == Figure::Cost && !has_bills {
             value = result.result.cost.usd_per_month();
         }
-        if value > 0.0 { Ok(value) } else { Err("it is 0 in a run".to_owned()) }
+        if value > 0.0 {
+            Ok(value)
+        } else {
+            Err("it is 0 in a run".to_owned())
+        }
     };
     let of_side = |runs: &Vec<&RateResult>| runs.iter().map(of_run).collect::<Result<Vec<_>, _>>();
     Ok([of_side(&sides[0])?, of_side(&sides[1])?])
@@ -376,13 +486,18 @@ struct Sustained([(usize, usize); 2]);
 
 impl Sustained {
     fn new(sides: &[Vec<&RateResult>; 2]) -> Self {
-        let is_sustained = |result: &&&RateResult| result.result.verdict.outcome == Outcome::Sustained;
-        Self(sides.each_ref().map(|runs| (runs.iter().filter(is_sustained).count(), runs.len())))
+        let is_sustained =
+            |result: &&&RateResult| result.result.verdict.outcome == Outcome::Sustained;
+        Self(
+            sides
+                .each_ref()
+                .map(|runs| (runs.iter().filter(is_sustained).count(), runs.len())),
+        )
     }
 
-    /// The row of the table; `None` if the rate is sustained in all runs. There is a difference if all runs of one set
-    /// sustain the rate and none of the other. With five runs in each set, that happens by chance once in 126 times at
-    /// most.
+    /// The row of the table; `None` if the rate is sustained in all runs. There is a difference if
+    /// all runs of one set sustain the rate and none of the other. With five runs in each set, that
+    /// happens by chance once in 126 times at most.
     fn row(&self, rate: Rate, has_enough: bool) -> Option<Row> {
         let [(before, of_before), (after, of_after)] = self.0;
         if before == of_before && after == of_after {
@@ -395,8 +510,19 @@ impl Sustained {
         } else {
             Finding::without_difference(has_enough)
         };
-        let [before, after] = self.0.map(|(sustained, runs)| format!("{sustained} of {runs}"));
-        Some(Row { rate, figure: None, before, after, ratio: None, least: 0.0, factor: None, finding })
+        let [before, after] = self
+            .0
+            .map(|(sustained, runs)| format!("{sustained} of {runs}"));
+        Some(Row {
+            rate,
+            figure: None,
+            before,
+            after,
+            ratio: None,
+            least: 0.0,
+            factor: None,
+            finding,
+        })
     }
 }
 
@@ -404,25 +530,40 @@ impl Sustained {
 fn notes(before: &RunSet, after: &RunSet) -> Vec<String> {
     let differences_from = before.differences_from(after);
     let mut notes = Vec::from_iter(
-        (!differences_from.is_empty()).then(|| format!("made differently: {}", differences_from.join("; "))),
+        (!differences_from.is_empty())
+            .then(|| format!("made differently: {}", differences_from.join("; "))),
     );
     notes.extend(before.notes.iter().chain(&after.notes).cloned());
-    let defaults = Vec::from_iter(later_kafka_defaults(&[before.settings(), after.settings()].concat()));
+    let defaults = Vec::from_iter(later_kafka_defaults(
+        &[before.settings(), after.settings()].concat(),
+    ));
     if !defaults.is_empty() {
         notes.push(format!(
             "the builds differ in Kafka's client: only the newer spreads partitions over clients, and sets {}",
             defaults.join(", ")
         ));
     }
-    let is_steady =
-        |set: &RunSet| set.runs.iter().flatten().any(|rate| rate.result.producer.steady_load.is_some());
+    let is_steady = |set: &RunSet| {
+        set.runs
+            .iter()
+            .flatten()
+            .any(|rate| rate.result.producer.steady_load.is_some())
+    };
     if is_steady(before) != is_steady(after) {
         notes.push(
-            "the cost of one set includes the start and end of its runs, and is higher for that".to_owned(),
+            "the cost of one set includes the start and end of its runs, and is higher for that"
+                .to_owned(),
         );
     }
-    let runs = [before, after].into_iter().flat_map(|set| set.runs.iter().flatten());
-    if runs.map(|rate| rate.result.bill.is_some()).collect::<BTreeSet<_>>().len() > 1 {
+    let runs = [before, after]
+        .into_iter()
+        .flat_map(|set| set.runs.iter().flatten());
+    if runs
+        .map(|rate| rate.result.bill.is_some())
+        .collect::<BTreeSet<_>>()
+        .len()
+        > 1
+    {
         notes.push(
             "the cost leaves out stored log entries, checkpoints and calculated retention, which older results lack"
                 .to_owned(),
@@ -442,7 +583,12 @@ fn notes(before: &RunSet, after: &RunSet) -> Vec<String> {
                 .to_owned(),
         );
     }
-    let new = after.rates().difference(&before.rates()).map(Rate::to_string).collect::<Vec<_>>().join(", ");
+    let new = after
+        .rates()
+        .difference(&before.rates())
+        .map(Rate::to_string)
+        .collect::<Vec<_>>()
+        .join(", ");
     if !new.is_empty() {
         notes.push(format!("only the second set has the rate {new}"));
     }

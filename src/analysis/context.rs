@@ -23,7 +23,8 @@ pub(crate) struct RunContext {
     pub(crate) kafka: Option<KafkaInfo>,
     /// The name of the price table.
     pub(crate) prices: String,
-    /// Whether the prices belong to the store that was measured. The user's own prices always count as such.
+    /// Whether the prices belong to the store that was measured. The user's own prices always count
+    /// as such.
     pub(super) is_billed: bool,
     pub(super) store: StoreTraits,
     pub(super) region: Option<String>,
@@ -46,7 +47,8 @@ pub(crate) struct RunContext {
     /// Whether messages come in bursts, instead of being spread over a commit interval.
     pub(super) has_bursts: bool,
     pub(super) warmup_seconds: f64,
-    /// Whether the answer may suggest `--duration auto`: it wasn't given, and no option rules it out.
+    /// Whether the answer may suggest `--duration auto`: it wasn't given, and no option rules it
+    /// out.
     pub(super) may_run_auto: bool,
     /// How to get these figures in production; `None` for Kafka.
     pub(super) production: Option<Production>,
@@ -58,9 +60,16 @@ impl RunContext {
         let has_its_prices = info.priced_store == Some(kind);
         let is_elsewhere =
             has_its_prices && kind.is_of_aws() && info.region.as_deref() != Some(PRICED_REGION);
-        let records = info.payload_file.as_ref().map(|file| (file.records, file.mean_bytes));
+        let records = info
+            .payload_file
+            .as_ref()
+            .map(|file| (file.records, file.mean_bytes));
         Self {
-            objective: info.objective.iter().filter_map(|one| one.parse().ok()).collect(),
+            objective: info
+                .objective
+                .iter()
+                .filter_map(|one| one.parse().ok())
+                .collect(),
             broker_usd: info.broker_usd_per_month,
             kafka: info.kafka.clone(),
             prices: info.prices.name.clone(),
@@ -75,7 +84,8 @@ impl RunContext {
             compresses: compresses(info),
             compression_warning: match &info.kafka {
                 Some(kafka) => codec(kafka).and_then(|codec| {
-                    info.message.compression_warning(&format!("Kafka's compression.type={codec}"), records)
+                    info.message
+                        .compression_warning(&format!("Kafka's compression.type={codec}"), records)
                 }),
                 None => info.message.data_file_warning(records),
             },
@@ -113,7 +123,8 @@ impl RunContext {
         self.name(step).trim_start_matches("the ")
     }
 
-    /// The name with the detail that the figures depend on most: where the store is, or how many brokers Kafka has.
+    /// The name with the detail that the figures depend on most: where the store is, or how many
+    /// brokers Kafka has.
     pub(super) fn place(&self, step: &StepReport) -> String {
         let name = self.name(step);
         match (&self.kafka, &self.region) {
@@ -125,10 +136,16 @@ impl RunContext {
         }
     }
 
-    /// The end of a note on storage or cost. It names the average rate if they were calculated for that rate.
+    /// The end of a note on storage or cost. It names the average rate if they were calculated for
+    /// that rate.
     pub(super) fn on_average(&self, step: &StepReport) -> String {
-        let average = self.deployment.average_rate.filter(|&average| average < step.rate);
-        average.map(|average| format!(", at {}/s on average", average.grouped())).unwrap_or_default()
+        let average = self
+            .deployment
+            .average_rate
+            .filter(|&average| average < step.rate);
+        average
+            .map(|average| format!(", at {}/s on average", average.grouped()))
+            .unwrap_or_default()
     }
 
     /// How to get the figures of a rate in production; nothing if it doesn't meet the objective.
@@ -136,13 +153,20 @@ impl RunContext {
         self.production.clone().filter(|_| self.is_met(step))
     }
 
-    /// Whether the bill is too low for the store whose prices it has: consumers were notified, and there they would poll.
+    /// Whether the bill is too low for the store whose prices it has: consumers were notified, and
+    /// there they would poll.
     pub(super) fn bill_lacks_polls(&self, step: &StepReport) -> bool {
-        !self.is_billed && step.consumer.discovery.as_ref().is_some_and(|found| found.notified > 0)
+        !self.is_billed
+            && step
+                .consumer
+                .discovery
+                .as_ref()
+                .is_some_and(|found| found.notified > 0)
     }
 
     pub(crate) fn commit_interval(&self) -> CommitInterval {
-        self.interval_ms.map_or(CommitInterval::Auto, CommitInterval::Ms)
+        self.interval_ms
+            .map_or(CommitInterval::Auto, CommitInterval::Ms)
     }
 
     pub(crate) fn has_group_commit(&self) -> bool {
@@ -151,7 +175,11 @@ impl RunContext {
 
     /// What `tune` varies: `500 ms`, `500 ms with group commit`.
     pub(crate) fn commits_name(&self) -> String {
-        let group = if self.has_group_commit() { " with group commit" } else { "" };
+        let group = if self.has_group_commit() {
+            " with group commit"
+        } else {
+            ""
+        };
         interval_name(self.commit_interval()) + group
     }
 }
@@ -166,7 +194,10 @@ pub(super) fn compresses(info: &RunInfo) -> bool {
 
 /// How Kafka's client compresses, if it does.
 fn codec(kafka: &KafkaInfo) -> Option<&String> {
-    kafka.settings.get("compression.type").filter(|codec| !codec.eq_ignore_ascii_case("none"))
+    kafka
+        .settings
+        .get("compression.type")
+        .filter(|codec| !codec.eq_ignore_ascii_case("none"))
 }
 
 /// A commit interval with its unit: `500 ms`, `auto`.

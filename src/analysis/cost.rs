@@ -1,5 +1,5 @@
-//! The fields of `cost` in a result: the requests that a run counted, and the storage of its data files. `bill.rs` has the
-//! whole bill.
+//! The fields of `cost` in a result: the requests that a run counted, and the storage of its data
+//! files. `bill.rs` has the whole bill.
 
 use std::time::Duration;
 
@@ -18,21 +18,32 @@ pub(super) const MONTH_SECONDS: f64 = HOURS_A_MONTH * 3600.0;
 
 impl Traffic {
     /// The cost of this traffic, and of an idle consumer that polls once every `idle_pause`.
-    pub(super) fn cost(&self, prices: &Prices, kms_per_million: Option<f64>, idle_pause: Duration) -> Cost {
+    pub(super) fn cost(
+        &self,
+        prices: &Prices,
+        kms_per_million: Option<f64>,
+        idle_pause: Duration,
+    ) -> Cost {
         let a_call = kms_per_million.unwrap_or(0.0) / 1e6;
-        let [usd, of_consumers] = [Loads::total, Loads::consumers]
-            .map(|of| prices.usd_per_second(of(&self.loads)) + of(&self.kms_loads()).requests() * a_call);
+        let [usd, of_consumers] = [Loads::total, Loads::consumers].map(|of| {
+            prices.usd_per_second(of(&self.loads)) + of(&self.kms_loads()).requests() * a_call
+        });
         let [gets, lists] =
             [idle_pause, IDLE_LIST_INTERVAL].map(|pause| pause.as_secs_f64().max(1e-9).recip());
         Cost {
             requests_usd_per_hour: usd * 3600.0,
             requests_usd_per_month: usd * MONTH_SECONDS,
             consumer_usd_per_month: of_consumers * MONTH_SECONDS,
-            requests_usd_per_million_messages: (self.messages > 0.0).then(|| usd / self.messages * 1e6),
-            storage_usd_per_month: self.files.bytes * MONTH_SECONDS / GIGABYTE * prices.storage_gb_month,
+            requests_usd_per_million_messages: (self.messages > 0.0)
+                .then(|| usd / self.messages * 1e6),
+            storage_usd_per_month: self.files.bytes * MONTH_SECONDS / GIGABYTE
+                * prices.storage_gb_month,
             retention_usd_per_month: None,
-            idle_usd_per_month: prices.usd_per_second(Load { gets, lists, ..Load::default() })
-                * MONTH_SECONDS,
+            idle_usd_per_month: prices.usd_per_second(Load {
+                gets,
+                lists,
+                ..Load::default()
+            }) * MONTH_SECONDS,
             machines_usd_per_month: prices.machines_hour * HOURS_A_MONTH,
         }
     }
@@ -41,16 +52,24 @@ impl Traffic {
 /// The cost of a rate that was run.
 pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
     if !step.has_store() {
-        return Cost { machines_usd_per_month: info.broker_usd_per_month.unwrap_or(0.0), ..Cost::default() };
+        return Cost {
+            machines_usd_per_month: info.broker_usd_per_month.unwrap_or(0.0),
+            ..Cost::default()
+        };
     }
     let (prices, run) = (&info.prices, &info.run);
     let sharing = run.processes.consumers;
-    let of_one = run.subscription.requests_a_second(sharing).map(|all| all / f64::from(sharing));
+    let of_one = run
+        .subscription
+        .requests_a_second(sharing)
+        .map(|all| all / f64::from(sharing));
     let cost = Traffic::billed(step, &Deployment::new(info))
         .cost(prices, info.kms_per_million, info.idle_pause())
         .with_subscription(prices, of_one);
     match run.retention.retention {
-        Some(kept) => cost.with_retention(prices, kept, &step.retention, step.producer.sending_seconds),
+        Some(kept) => {
+            cost.with_retention(prices, kept, &step.retention, step.producer.sending_seconds)
+        }
         None => cost,
     }
 }
@@ -67,21 +86,28 @@ impl Cost {
                 ..Loads::default()
             },
             messages: usage.messages as f64 / seconds,
-            files: Stored { bytes: usage.file_bytes as f64 / seconds, objects: 0.0 },
+            files: Stored {
+                bytes: usage.file_bytes as f64 / seconds,
+                objects: 0.0,
+            },
             ..Traffic::default()
         };
         traffic.cost(prices, None, idle_pause)
     }
 
-    /// Adds the requests of a consumer's subscription to the cost of an idle consumer: so many PUTs, GETs and LISTs a
-    /// second, which it sends whether messages come or not.
+    /// Adds the requests of a consumer's subscription to the cost of an idle consumer: so many
+    /// PUTs, GETs and LISTs a second, which it sends whether messages come or not.
     pub fn with_subscription(self, prices: &Prices, [puts, gets, lists]: [f64; 3]) -> Self {
-        let usd = ((puts + lists) * prices.put_list_per_million + gets * prices.get_per_million) / 1e6;
-        Self { idle_usd_per_month: self.idle_usd_per_month + usd * MONTH_SECONDS, ..self }
+        let usd =
+            ((puts + lists) * prices.put_list_per_million + gets * prices.get_per_million) / 1e6;
+        Self {
+            idle_usd_per_month: self.idle_usd_per_month + usd * MONTH_SECONDS,
+            ..self
+        }
     }
 
-    /// Adjusts the cost for messages that are removed after `retention`: adds the requests of its `rounds`, which ran
-    /// within `seconds`, and lowers the cost of storage.
+    /// Adjusts the cost for messages that are removed after `retention`: adds the requests of its
+    /// `rounds`, which ran within `seconds`, and lowers the cost of storage.
     pub fn with_retention(
         self,
         prices: &Prices,
@@ -89,10 +115,14 @@ impl Cost {
         rounds: &[MaintenanceRound],
         seconds: f64,
     ) -> Self {
-        let spent: f64 = rounds.iter().map(|round| prices.of(&round.maintained.requests)).sum();
+        let spent: f64 = rounds
+            .iter()
+            .map(|round| prices.of(&round.maintained.requests))
+            .sum();
         let kept_seconds = retention.as_f64() + DELETED_FILE_RETENTION.as_f64();
         Self {
-            retention_usd_per_month: (!rounds.is_empty()).then(|| spent / seconds.max(1e-9) * MONTH_SECONDS),
+            retention_usd_per_month: (!rounds.is_empty())
+                .then(|| spent / seconds.max(1e-9) * MONTH_SECONDS),
             storage_usd_per_month: self.storage_usd_per_month * kept_seconds / MONTH_SECONDS,
             ..self
         }
@@ -120,7 +150,9 @@ mod tests {
             throttled: 0,
             bytes_received: 0,
         };
-        Requests { rows: rows.iter().map(row).collect() }
+        Requests {
+            rows: rows.iter().map(row).collect(),
+        }
     }
 
     #[test]
@@ -133,22 +165,39 @@ mod tests {
             file_bytes: 1_000,
             ..nothing_measured().producer
         };
-        let consumer =
-            requests(&[(Purpose::CommitGetHit, 10), (Purpose::CommitGetMiss, 5), (Purpose::DataGet, 10)]);
-        let of = |producer| Cost::of(&standard(), &Usage::of(producer, &consumer), Duration::from_millis(10));
+        let consumer = requests(&[
+            (Purpose::CommitGetHit, 10),
+            (Purpose::CommitGetMiss, 5),
+            (Purpose::DataGet, 10),
+        ]);
+        let of = |producer| {
+            Cost::of(
+                &standard(),
+                &Usage::of(producer, &consumer),
+                Duration::from_millis(10),
+            )
+        };
         let cost = of(&producer);
-        assert!((cost.requests_usd_per_hour - 0.000_110 * 3600.0).abs() < 1e-9, "{cost:?}");
+        assert!(
+            (cost.requests_usd_per_hour - 0.000_110 * 3600.0).abs() < 1e-9,
+            "{cost:?}"
+        );
         assert!((cost.requests_usd_per_month - 0.396 * 730.0).abs() < 1e-6);
         assert!((cost.consumer_usd_per_month - 0.000_010 * 3600.0 * 730.0).abs() < 1e-6);
         assert!((cost.requests_usd_per_million_messages.unwrap() - 0.011).abs() < 1e-12);
         // 100 GETs and a fifth of a LIST a second.
         assert!((cost.idle_usd_per_month - (40e-6 + 5e-6 / 60.0) * 730.0 * 3600.0).abs() < 1e-9);
-        let checkpoint_requests = requests(&[(Purpose::Checkpoint, 2), (Purpose::CommitGetHit, 25)]);
-        let with_checkpoints = of(&ProducerSummary { checkpoint_requests, ..producer.clone() });
+        let checkpoint_requests =
+            requests(&[(Purpose::Checkpoint, 2), (Purpose::CommitGetHit, 25)]);
+        let with_checkpoints = of(&ProducerSummary {
+            checkpoint_requests,
+            ..producer.clone()
+        });
         let more = with_checkpoints.requests_usd_per_hour - cost.requests_usd_per_hour;
         assert!((more - 0.000_020 * 3600.0).abs() < 1e-9, "{more}");
         assert!(
-            (cost.storage_usd_per_month - 1_000.0 * 730.0 * 3600.0 / 1_073_741_824.0 * 0.023).abs() < 1e-9
+            (cost.storage_usd_per_month - 1_000.0 * 730.0 * 3600.0 / 1_073_741_824.0 * 0.023).abs()
+                < 1e-9
         );
     }
 
@@ -158,7 +207,11 @@ mod tests {
         (sent.rows[0].bytes_sent, sent.rows[1].bytes_received) = (10 << 30, 20 << 30);
         let of = |name| Prices::named(name).unwrap().unwrap().of(&sent);
         assert!((of("s3-standard") - 5.4).abs() < 1e-9);
-        assert!((of("s3-express") - (1.13 + 0.03 + 0.032 + 0.012)).abs() < 1e-9, "{}", of("s3-express"));
+        assert!(
+            (of("s3-express") - (1.13 + 0.03 + 0.032 + 0.012)).abs() < 1e-9,
+            "{}",
+            of("s3-express")
+        );
     }
 
     #[test]
@@ -173,12 +226,28 @@ mod tests {
     fn own_machines_have_a_fixed_cost() {
         let prices = Prices::named("own-machines=4x0.35").unwrap().unwrap();
         let sent = requests(&[(Purpose::DataPut, 1_000_000)]);
-        let cost = Cost::of(&prices, &Usage::of(&nothing_measured().producer, &sent), Duration::from_secs(1));
-        assert!((cost.usd_per_month() - 4.0 * 0.35 * 730.0).abs() < 1e-9, "{cost:?}");
-        for wrong in
-            ["own-machines", "own-machines=4", "own-machines=0x1", "own-machines=4xnan", "own-machines=1x-1"]
-        {
-            assert!(Prices::named(wrong).unwrap_err().contains("own-machines=4x0.35"), "{wrong}");
+        let cost = Cost::of(
+            &prices,
+            &Usage::of(&nothing_measured().producer, &sent),
+            Duration::from_secs(1),
+        );
+        assert!(
+            (cost.usd_per_month() - 4.0 * 0.35 * 730.0).abs() < 1e-9,
+            "{cost:?}"
+        );
+        for wrong in [
+            "own-machines",
+            "own-machines=4",
+            "own-machines=0x1",
+            "own-machines=4xnan",
+            "own-machines=1x-1",
+        ] {
+            assert!(
+                Prices::named(wrong)
+                    .unwrap_err()
+                    .contains("own-machines=4x0.35"),
+                "{wrong}"
+            );
         }
         assert_eq!(Prices::named("other"), Ok(None));
     }
@@ -187,8 +256,14 @@ mod tests {
     fn kms_is_paid_for_each_object_and_not_for_a_poll() {
         let traffic = Traffic {
             loads: Loads {
-                commits: Load { puts: 20.0, ..Load::default() },
-                finding_commits: Load { gets: 50.0, ..Load::default() },
+                commits: Load {
+                    puts: 20.0,
+                    ..Load::default()
+                },
+                finding_commits: Load {
+                    gets: 50.0,
+                    ..Load::default()
+                },
                 ..Loads::default()
             },
             entry_reads: [0.0, 20.0],
@@ -196,42 +271,67 @@ mod tests {
         };
         let [plain, kms] =
             [None, Some(3.0)].map(|kms| traffic.cost(&standard(), kms, Duration::from_secs(1)));
-        assert!((kms.usd_per_month() - plain.usd_per_month() - 40.0 * 3e-6 * MONTH_SECONDS).abs() < 1e-6);
+        assert!(
+            (kms.usd_per_month() - plain.usd_per_month() - 40.0 * 3e-6 * MONTH_SECONDS).abs()
+                < 1e-6
+        );
     }
 
     #[test]
     fn a_price_file_may_have_kafka_and_kms_with_or_without_a_store() {
-        let own = toml::to_string(&Prices { name: "mine".to_owned(), ..standard() }).unwrap();
+        let own = toml::to_string(&Prices {
+            name: "mine".to_owned(),
+            ..standard()
+        })
+        .unwrap();
         let more = "kms_per_million = 1\n[kafka]\nzones = 2\n";
-        for (text, name) in
-            [(format!("{own}{more}"), "mine"), (more.to_owned(), "S3 Express One Zone, us-east-1")]
-        {
+        for (text, name) in [
+            (format!("{own}{more}"), "mine"),
+            (more.to_owned(), "S3 Express One Zone, us-east-1"),
+        ] {
             let file = PriceFile::parse(&text).unwrap();
             assert_eq!(file.for_store(StoreKind::Express).unwrap().0.name, name);
-            assert_eq!((file.kafka.zones.get(), file.kms_per_million(StoreKind::R2)), (2, Some(1.0)));
+            assert_eq!(
+                (file.kafka.zones.get(), file.kms_per_million(StoreKind::R2)),
+                (2, Some(1.0))
+            );
         }
         for (text, words) in [
             ("", "missing field `name`"),
             ("[kafka]\nzones = 0", "at line 2"),
             ("[kafka]\nzone = 2", "unknown field `zone`"),
-            ("[kafka]\ndisk_gb_month = -1", "`kafka.disk_gb_month` must be"),
+            (
+                "[kafka]\ndisk_gb_month = -1",
+                "`kafka.disk_gb_month` must be",
+            ),
             ("kms_per_million = nan", "`kms_per_million` must be"),
             ("[kafak]\nzones = 2", "unknown field `kafak`"),
         ] {
             let error = PriceFile::parse(text).unwrap_err();
-            assert!(error.contains(words) && !error.contains('\n'), "{text}: {error}");
+            assert!(
+                error.contains(words) && !error.contains('\n'),
+                "{text}: {error}"
+            );
         }
     }
 
     #[test]
     fn a_price_table_is_read_or_refused_on_one_line() {
         let standard = standard();
-        assert!(Prices::NAMES.iter().all(|name| Prices::named(name).is_ok_and(|prices| prices.is_some())));
+        assert!(
+            Prices::NAMES
+                .iter()
+                .all(|name| Prices::named(name).is_ok_and(|prices| prices.is_some()))
+        );
         let text = toml::to_string(&standard).unwrap();
         assert_eq!(Prices::parse(&text).unwrap(), standard);
-        for broken in
-            ["", "x", &text.replace("0.4", "-0.4"), &text.replace("0.4", "nan"), &format!("{text}more = 1")]
-        {
+        for broken in [
+            "",
+            "x",
+            &text.replace("0.4", "-0.4"),
+            &text.replace("0.4", "nan"),
+            &format!("{text}more = 1"),
+        ] {
             let error = Prices::parse(broken).unwrap_err();
             assert!(!error.contains('\n'), "{error}");
         }

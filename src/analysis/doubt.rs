@@ -8,10 +8,12 @@ use crate::measure::Bounds;
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::result::{Outcome, StepReport};
 
-/// With fewer data files for each producer, a few requests of a run's start or end change its bill by a tenth or more.
+/// With fewer data files for each producer, a few requests of a run's start or end change its bill
+/// by a tenth or more.
 const FILES_FOR_A_BILL: u64 = 10;
 
-/// Whether a run is too short for its bill. Older results have no steady state, however long they ran.
+/// Whether a run is too short for its bill. Older results have no steady state, however long they
+/// ran.
 pub(super) fn has_rough_cost(step: &StepReport) -> bool {
     let has_few = step.producer.files < FILES_FOR_A_BILL * step.producers.len() as u64;
     let pays_for_requests =
@@ -19,7 +21,8 @@ pub(super) fn has_rough_cost(step: &StepReport) -> bool {
     pays_for_requests && (has_few || (step.bill.is_some() && !step.has_steady_state()))
 }
 
-/// Whether the bill of a longer run may be on the other side of `usd`. A run's start and end can double a rough bill.
+/// Whether the bill of a longer run may be on the other side of `usd`. A run's start and end can
+/// double a rough bill.
 pub(super) fn cost_may_cross(step: &StepReport, usd: f64) -> bool {
     has_rough_cost(step) && (step.total_usd() / 2.0..=step.total_usd() * 2.0).contains(&usd)
 }
@@ -37,7 +40,8 @@ pub(super) fn marked_cost(step: &StepReport) -> String {
 /// What a run is too short for.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Doubt {
-    /// The highest percentile that has no upper bound, and the length of a run that would give one, in seconds.
+    /// The highest percentile that has no upper bound, and the length of a run that would give one,
+    /// in seconds.
     rough: Option<(f64, Option<u64>)>,
     /// A percentile whose limit lies within its interval, with the bounds in microseconds.
     close: Option<(f64, u64, u64)>,
@@ -49,25 +53,47 @@ pub(super) struct Doubt {
 impl RunContext {
     /// What the run of a rate leaves open; `None` if nothing.
     pub(super) fn doubt(&self, step: &StepReport) -> Option<Doubt> {
-        let asked =
-            self.percentiles(step).into_iter().chain([99.0]).filter_map(|percentile| step.bounds(percentile));
+        let asked = self
+            .percentiles(step)
+            .into_iter()
+            .chain([99.0])
+            .filter_map(|percentile| step.bounds(percentile));
         let unbounded = asked
             .filter(|bounds| bounds.high_us.is_none())
             .max_by(|a, b| a.percentile.total_cmp(&b.percentile));
-        let rough = unbounded.map(|Bounds { percentile, needs_seconds, .. }| {
-            // The default warm-up is a tenth of the run, and at most 30 s.
-            let seconds =
-                (needs_seconds + self.warmup_seconds.max((needs_seconds / 9.0).min(30.0))) as u64 + 1;
-            (*percentile, Some(seconds.next_multiple_of(if seconds > 120 { 60 } else { 10 })))
-        });
-        let has_few =
-            step.consumer.latency.as_ref().is_some_and(|all| all.unsupported_percentiles.contains(&99));
-        let rough = rough.or((has_few && step.verdict.outcome != Outcome::Collapsed).then_some((99.0, None)));
+        let rough = unbounded.map(
+            |Bounds {
+                 percentile,
+                 needs_seconds,
+                 ..
+             }| {
+                // The default warm-up is a tenth of the run, and at most 30 s.
+                let seconds = (needs_seconds
+                    + self.warmup_seconds.max((needs_seconds / 9.0).min(30.0)))
+                    as u64
+                    + 1;
+                (
+                    *percentile,
+                    Some(seconds.next_multiple_of(if seconds > 120 { 60 } else { 10 })),
+                )
+            },
+        );
+        let has_few = step
+            .consumer
+            .latency
+            .as_ref()
+            .is_some_and(|all| all.unsupported_percentiles.contains(&99));
+        let rough = rough
+            .or((has_few && step.verdict.outcome != Outcome::Collapsed).then_some((99.0, None)));
         let is_open = decision(&self.objective, step) == Decision::Undecided;
-        let close = self.objective.iter().filter(|one| is_open && one.is_undecided(step)).find_map(|one| {
-            let bounds = step.bounds(one.bounded_percentile()?)?;
-            Some((bounds.percentile, bounds.low_us, bounds.high_us?))
-        });
+        let close = self
+            .objective
+            .iter()
+            .filter(|one| is_open && one.is_undecided(step))
+            .find_map(|one| {
+                let bounds = step.bounds(one.bounded_percentile()?)?;
+                Some((bounds.percentile, bounds.low_us, bounds.high_us?))
+            });
         let may_run_auto = self.may_run_auto && self.can_be_decided(step, MAX_UNTIL_DECIDED);
         let has_rough_cost = has_rough_cost(step);
         (rough.is_some() || close.is_some() || has_rough_cost || step.tentative).then_some(Doubt {
@@ -85,7 +111,10 @@ impl fmt::Display for Doubt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let open = [
             self.close.map(|(percentile, low, high)| {
-                format!("to place p{percentile} ({}) against its limit", range(low, high))
+                format!(
+                    "to place p{percentile} ({}) against its limit",
+                    range(low, high)
+                )
             }),
             match (self.rough, self.has_rough_cost) {
                 (Some((percentile, _)), true) => {
@@ -94,16 +123,25 @@ impl fmt::Display for Doubt {
                 (Some((percentile, _)), false) => Some(format!("to be sure of p{percentile} (~)")),
                 (None, is_rough) => is_rough.then(|| "to be sure of the cost (~)".to_owned()),
             },
-            self.is_tentative.then(|| "to show whether the backlog grows".to_owned()),
+            self.is_tentative
+                .then(|| "to show whether the backlog grows".to_owned()),
         ];
-        let advice = match self.rough.and_then(|(_, seconds)| seconds).filter(|_| self.close.is_none()) {
+        let advice = match self
+            .rough
+            .and_then(|(_, seconds)| seconds)
+            .filter(|_| self.close.is_none())
+        {
             Some(seconds @ ..=120) => format!("; try --duration {seconds}s"),
             Some(seconds) => format!("; try --duration {}m", seconds / 60),
             None if self.has_rough_cost => "; raise --duration".to_owned(),
             None if self.may_run_auto => "; a bench with --duration auto can tell".to_owned(),
             None => String::new(),
         };
-        write!(f, "{}{advice}", Vec::from_iter(open.into_iter().flatten()).join(" or "))
+        write!(
+            f,
+            "{}{advice}",
+            Vec::from_iter(open.into_iter().flatten()).join(" or ")
+        )
     }
 }
 
@@ -134,15 +172,21 @@ pub(crate) fn interval_in_words(bounds: &Bounds) -> String {
     }
 }
 
-/// Whether two runs' confidence intervals of a percentile overlap, so that their difference may be chance. A missing upper
-/// end is estimated by mirroring the lower end at the measured value. Otherwise a short run would overlap every slower run.
+/// Whether two runs' confidence intervals of a percentile overlap, so that their difference may be
+/// chance. A missing upper end is estimated by mirroring the lower end at the measured value.
+/// Otherwise a short run would overlap every slower run.
 pub(super) fn intervals_overlap(a: &StepReport, b: &StepReport, percentile: f64) -> bool {
     let ends = |step: &StepReport| {
-        let (bounds, seconds) = (step.bounds(percentile)?, Figure::Percentile(percentile).value(step).ok()?);
+        let (bounds, seconds) = (
+            step.bounds(percentile)?,
+            Figure::Percentile(percentile).value(step).ok()?,
+        );
         let mirrored_us = || ((seconds * 1e6).powi(2) / bounds.low_us as f64) as u64;
         (bounds.low_us > 0).then(|| (bounds.low_us, bounds.high_us.unwrap_or_else(mirrored_us)))
     };
-    ends(a).zip(ends(b)).is_some_and(|(a, b)| a.0 <= b.1 && b.0 <= a.1)
+    ends(a)
+        .zip(ends(b))
+        .is_some_and(|(a, b)| a.0 <= b.1 && b.0 <= a.1)
 }
 
 #[cfg(test)]
@@ -155,8 +199,14 @@ mod tests {
     fn an_objective_is_decided_by_the_interval_and_passes_by_the_measured_value() {
         use Decision::*;
         let (bounded, open) = (with_p99(200, 250, Some(300)), with_p99(200, 250, None));
-        let older = StepReport { confidence_intervals: Vec::new(), ..open.clone() };
-        let tentative = StepReport { tentative: true, ..bounded.clone() };
+        let older = StepReport {
+            confidence_intervals: Vec::new(),
+            ..open.clone()
+        };
+        let tentative = StepReport {
+            tentative: true,
+            ..bounded.clone()
+        };
         for (step, objective, decided, passes) in [
             (&bounded, "p99<301ms", Met, true),
             (&bounded, "p99<299ms", Undecided, true),
@@ -170,11 +220,22 @@ mod tests {
             (&older, "p99<251ms", Met, true),
             (&tentative, "p99<301ms", Undecided, true),
         ] {
-            let conditions: Vec<_> = objective.split(' ').map(|one| one.parse().unwrap()).collect();
+            let conditions: Vec<_> = objective
+                .split(' ')
+                .map(|one| one.parse().unwrap())
+                .collect();
             assert_eq!(decision(&conditions, step), decided, "{objective}");
             assert_eq!(unmet(&conditions, step).is_none(), passes, "{objective}");
-            let doubt = RunContext { objective: conditions, ..RunContext::default() }.doubt(step);
-            assert_eq!(doubt.is_some(), decided == Undecided || std::ptr::eq(step, &open), "{objective}");
+            let doubt = RunContext {
+                objective: conditions,
+                ..RunContext::default()
+            }
+            .doubt(step);
+            assert_eq!(
+                doubt.is_some(),
+                decided == Undecided || std::ptr::eq(step, &open),
+                "{objective}"
+            );
         }
     }
 
@@ -182,7 +243,10 @@ mod tests {
     fn runs_whose_intervals_overlap_differ_by_noise() {
         let (bounded, open) = (with_p99(200, 250, Some(300)), with_p99(200, 250, None));
         let slower = with_p99(290, 330, None);
-        assert!(intervals_overlap(&bounded, &slower, 99.0) && intervals_overlap(&slower, &bounded, 99.0));
+        assert!(
+            intervals_overlap(&bounded, &slower, 99.0)
+                && intervals_overlap(&slower, &bounded, 99.0)
+        );
         assert!(intervals_overlap(&open, &slower, 99.0));
         assert!(!intervals_overlap(&open, &with_p99(320, 330, None), 99.0));
     }

@@ -8,7 +8,8 @@ use crate::model::result::{Outcome, StepReport};
 use crate::model::units::{Rate, Seconds, grouped};
 
 /// The warning for a limit of `achieved` at a rate that isn't sustained.
-pub(super) const SENT_NOT_CARRIED: &str = "`achieved` counts what was sent, not what the store carried";
+pub(super) const SENT_NOT_CARRIED: &str =
+    "`achieved` counts what was sent, not what the store carried";
 
 /// A figure of a rate.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -55,7 +56,10 @@ impl FromStr for Figure {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        if let Some((_, figure)) = NAMES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)) {
+        if let Some((_, figure)) = NAMES
+            .iter()
+            .find(|(known, _)| known.eq_ignore_ascii_case(name))
+        {
             return Ok(*figure);
         }
         match name.strip_prefix(['p', 'P']).map(str::parse) {
@@ -85,9 +89,14 @@ impl Figure {
         self == Self::Achieved
     }
 
-    /// Why the figure leaves out some of a rate's messages. Such a figure may look too good, so it passes no limit.
+    /// Why the figure leaves out some of a rate's messages. Such a figure may look too good, so it
+    /// passes no limit.
     pub(super) fn gap(self, step: &StepReport) -> Option<&'static str> {
-        let is_behind = step.consumer.pause.as_ref().is_some_and(|pause| pause.caught_up_seconds.is_none());
+        let is_behind = step
+            .consumer
+            .pause
+            .as_ref()
+            .is_some_and(|pause| pause.caught_up_seconds.is_none());
         match step.verdict.outcome {
             Outcome::Collapsed => Some("the rate collapsed"),
             Outcome::Lossy if self.unit() != Unit::Messages => {
@@ -116,7 +125,9 @@ impl Figure {
             Self::Max => seconds(latency()?.max_us as f64),
             Self::Mean => seconds(latency()?.mean_us),
             Self::Achieved => step.producer.achieved_rate.ok_or("nothing was sent")?,
-            Self::Cost => step.usd_per_month().ok_or("it is unknown without --broker-cost-per-month")?,
+            Self::Cost => step
+                .usd_per_month()
+                .ok_or("it is unknown without --broker-cost-per-month")?,
             Self::Lost => step.consumer.lost() as f64,
             Self::Duplicated => step.consumer.integrity.duplicated() as f64,
             Self::Unsent => step.unsent as f64,
@@ -129,16 +140,25 @@ impl Unit {
     pub(super) fn parse(self, text: &str) -> Result<f64, String> {
         match self {
             // A latency of 100 could be in milliseconds or in seconds.
-            Self::Seconds if text.parse::<f64>().is_ok() => Err(format!("say the unit: {text}ms or {text}s")),
+            Self::Seconds if text.parse::<f64>().is_ok() => {
+                Err(format!("say the unit: {text}ms or {text}s"))
+            }
             Self::Seconds => text.parse::<Seconds>().map(Seconds::as_f64),
             Self::Messages => text
                 .replace([',', '_'], "")
                 .parse::<u64>()
                 .map(|count| count as f64)
                 .map_err(|_| format!("`{text}` is no count")),
-            Self::MessagesPerSecond => text.trim_end_matches("/s").parse::<Rate>().map(Rate::per_second),
+            Self::MessagesPerSecond => text
+                .trim_end_matches("/s")
+                .parse::<Rate>()
+                .map(Rate::per_second),
             Self::DollarsPerMonth => {
-                match text.trim_start_matches('$').trim_end_matches(" a month").parse::<f64>() {
+                match text
+                    .trim_start_matches('$')
+                    .trim_end_matches(" a month")
+                    .parse::<f64>()
+                {
                     Ok(dollars) if dollars.is_finite() => Ok(dollars),
                     _ => Err(format!("`{text}` is no number of dollars")),
                 }
@@ -162,10 +182,16 @@ impl Unit {
         let short = |value| match self {
             Self::Seconds => latency(value),
             Self::DollarsPerMonth => format!("{} a month", dollars(value)),
-            Self::MessagesPerSecond if value >= 100.0 => format!("{}/s", grouped(value.round() as u64)),
+            Self::MessagesPerSecond if value >= 100.0 => {
+                format!("{}/s", grouped(value.round() as u64))
+            }
             Self::MessagesPerSecond | Self::Messages => self.show(value),
         };
-        if value != limit && short(value) == short(limit) { self.show(value) } else { short(value) }
+        if value != limit && short(value) == short(limit) {
+            self.show(value)
+        } else {
+            short(value)
+        }
     }
 
     /// A limit as people write it: `1 s`, `$400 a month`.
@@ -201,7 +227,11 @@ pub(crate) fn latency(seconds: f64) -> String {
 
 /// US dollars as they are shown: with cents only below ten.
 pub(super) fn rounded_usd(usd: f64) -> f64 {
-    if usd < 10.0 { (usd * 100.0).round() / 100.0 } else { usd.round() }
+    if usd < 10.0 {
+        (usd * 100.0).round() / 100.0
+    } else {
+        usd.round()
+    }
 }
 
 /// US dollars as text: `$3.66`, `$5`, `$1,250`.
@@ -215,16 +245,23 @@ pub(crate) fn dollars(usd: f64) -> String {
 /// A range of dollars, or one amount if both ends read the same.
 pub(super) fn dollars_between(ends: [f64; 2]) -> String {
     let [low, high] = ends.map(dollars);
-    if low == high { low } else { format!("{low} to {high}") }
+    if low == high {
+        low
+    } else {
+        format!("{low} to {high}")
+    }
 }
 
 impl fmt::Display for Figure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Percentile(percentile) => write!(f, "p{percentile}"),
-            named => {
-                f.write_str(NAMES.iter().find(|(_, figure)| figure == named).map_or("", |(name, _)| name))
-            }
+            named => f.write_str(
+                NAMES
+                    .iter()
+                    .find(|(_, figure)| figure == named)
+                    .map_or("", |(name, _)| name),
+            ),
         }
     }
 }

@@ -11,19 +11,33 @@ use crate::model::result::{Outcome, Process, RssGrowth, StepReport, TransportKin
 
 impl Default for Integrity<ProducerEpoch> {
     fn default() -> Self {
-        Self { streams: Vec::new() }
+        Self {
+            streams: Vec::new(),
+        }
     }
 }
 
 pub(crate) fn nothing_measured() -> StepReport {
-    let (requests, prices) = (Requests::default(), Prices::named("s3-standard").unwrap().unwrap());
-    let (producer, consumer) =
-        (ProducerSummary { planned: 1, ..Default::default() }, ConsumerSummary::default());
+    let (requests, prices) = (
+        Requests::default(),
+        Prices::named("s3-standard").unwrap().unwrap(),
+    );
+    let (producer, consumer) = (
+        ProducerSummary {
+            planned: 1,
+            ..Default::default()
+        },
+        ConsumerSummary::default(),
+    );
     StepReport {
         rate: "1".parse().unwrap(),
         transport: TransportKind::Delta,
         fleet: None,
-        verdict: Verdict { outcome: Outcome::Collapsed, harness_bound: false, reasons: Vec::new() },
+        verdict: Verdict {
+            outcome: Outcome::Collapsed,
+            harness_bound: false,
+            reasons: Vec::new(),
+        },
         cost: Cost::of(&prices, &Usage::of(&producer, &requests), Duration::ZERO),
         bill: None,
         loads: None,
@@ -40,7 +54,10 @@ pub(crate) fn nothing_measured() -> StepReport {
         faults: Vec::new(),
         bench_pause_seconds: 0.0,
         machine_load: None,
-        rss_growth: RssGrowth { producer: None, consumer: None },
+        rss_growth: RssGrowth {
+            producer: None,
+            consumer: None,
+        },
         pause_effect: None,
         lost_leases: Vec::new(),
         kafka_limits: Default::default(),
@@ -60,23 +77,33 @@ pub(crate) fn with_p99(low_ms: u64, ms: u64, high_ms: Option<u64>) -> StepReport
         (Percentiles::default().of(&latencies), latencies.summary());
     (step.verdict.outcome, step.unsent) = (Outcome::Sustained, 0);
     let (low_us, high_us) = (1_000 * low_ms, high_ms.map(|ms| 1_000 * ms));
-    step.confidence_intervals = vec![Bounds { percentile: 99.0, low_us, high_us, needs_seconds: 25.0 }];
+    step.confidence_intervals = vec![Bounds {
+        percentile: 99.0,
+        low_us,
+        high_us,
+        needs_seconds: 25.0,
+    }];
     step
 }
 
 /// A sustained 1 MiB a second for 30 s on MinIO, which costs so much a month.
 pub(crate) fn costing(usd: f64) -> StepReport {
     let mut step = with_p99(200, 250, Some(300));
-    (step.rate, step.cost) =
-        ("1024".parse().unwrap(), Cost { machines_usd_per_month: usd, ..Cost::default() });
+    (step.rate, step.cost) = (
+        "1024".parse().unwrap(),
+        Cost {
+            machines_usd_per_month: usd,
+            ..Cost::default()
+        },
+    );
     let producer = &mut step.producer;
     (producer.committed, producer.data_bytes, producer.file_bytes) = (30 << 10, 30 << 20, 31 << 20);
     (producer.sending_seconds, producer.store_server) = (30.0, Some("MinIO".to_owned()));
     step
 }
 
-/// A sustained rate on two tables of 1,000 and 3,000 messages a second. After its pause, the consumer of the first received
-/// `messages` in `seconds`.
+/// A sustained rate on two tables of 1,000 and 3,000 messages a second. After its pause, the
+/// consumer of the first received `messages` in `seconds`.
 pub(crate) fn paused(messages: u64, seconds: f64, usual_latency_ms: u64) -> StepReport {
     let mut step = nothing_measured();
     step.verdict.outcome = Outcome::Sustained;
@@ -91,13 +118,35 @@ pub(crate) fn paused(messages: u64, seconds: f64, usual_latency_ms: u64) -> Step
         caught_up_seconds: Some(seconds),
         peak_rss_bytes: 0,
     });
-    let account = Consumed { summary: step.consumer.clone(), sample: None };
-    step.consumers.push(Process { name: String::new(), number: 1, table: 1, account });
+    let account = Consumed {
+        summary: step.consumer.clone(),
+        sample: None,
+    };
+    step.consumers.push(Process {
+        name: String::new(),
+        number: 1,
+        table: 1,
+        account,
+    });
     for (table, rate) in [(1, 1e3), (2, 3e3)] {
-        let summary = ProducerSummary { achieved_rate: Some(rate), ..step.producer.clone() };
-        let account =
-            Produced { by: ProducerEpoch { producer: 0, epoch: Default::default() }, summary, times: None };
-        step.producers.push(Process { name: String::new(), number: table, table, account });
+        let summary = ProducerSummary {
+            achieved_rate: Some(rate),
+            ..step.producer.clone()
+        };
+        let account = Produced {
+            by: ProducerEpoch {
+                producer: 0,
+                epoch: Default::default(),
+            },
+            summary,
+            times: None,
+        };
+        step.producers.push(Process {
+            name: String::new(),
+            number: table,
+            table,
+            account,
+        });
     }
     step
 }

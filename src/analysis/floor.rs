@@ -1,35 +1,49 @@
-//! The floor of a rate's latency: what the commit interval and the store's round trips take at least.
+//! The floor of a rate's latency: what the commit interval and the store's round trips take at
+//! least.
 
 use super::RunContext;
 use crate::measure::Stage;
 use crate::model::result::StepReport;
 
-/// The mean time that a message waits for the commit interval to end. It is part of both the mean latency and its floor.
+/// The mean time that a message waits for the commit interval to end. It is part of both the mean
+/// latency and its floor.
 pub(super) fn waiting_us(step: &StepReport, interval_us: f64) -> Option<f64> {
-    let sealed = step.consumer.stages.iter().find(|stage| stage.stage == Stage::Sealed)?;
+    let sealed = step
+        .consumer
+        .stages
+        .iter()
+        .find(|stage| stage.stage == Stage::Sealed)?;
     // A batch stays open beyond its interval while the store hasn't taken the ones before it.
-    let was_held_open = sealed.p99_us as f64 > 1.1 * interval_us || step.producer.store_stalls.count > 0;
-    Some(sealed.mean_us.min(if was_held_open { interval_us / 2.0 } else { interval_us }))
+    let was_held_open =
+        sealed.p99_us as f64 > 1.1 * interval_us || step.producer.store_stalls.count > 0;
+    Some(sealed.mean_us.min(if was_held_open {
+        interval_us / 2.0
+    } else {
+        interval_us
+    }))
 }
 
-/// The least that a message's four requests take together. They overlap: a consumer may fetch the data file during the
-/// commit, and its GET may reach the store just as the log entry does.
+/// The least that a message's four requests take together. They overlap: a consumer may fetch the
+/// data file during the commit, and its GET may reach the store just as the log entry does.
 pub(super) fn overlapped_us(round_trips_us: u64) -> f64 {
     round_trips_us as f64 / 2.0
 }
 
 impl RunContext {
-    /// The time between two data files of a producer, in seconds: the commit interval, or less if files were full earlier.
+    /// The time between two data files of a producer, in seconds: the commit interval, or less if
+    /// files were full earlier.
     pub(crate) fn file_interval_seconds(&self, step: &StepReport) -> f64 {
         let producers = step.producers.len() as u64;
         // A producer's first and last file may share one interval.
         let files = step.producer.files.saturating_sub(producers).max(1);
         let measured = step.producer.sending_seconds * producers as f64 / files as f64;
-        self.interval_ms.map_or(measured, |ms| measured.min(ms as f64 / 1e3))
+        self.interval_ms
+            .map_or(measured, |ms| measured.min(ms as f64 / 1e3))
     }
 
-    /// About the lowest value of a percentile that the commit interval and the store's round trips allow, in seconds.
-    /// `None` if the round trips weren't measured, or messages aren't spread over the interval.
+    /// About the lowest value of a percentile that the commit interval and the store's round trips
+    /// allow, in seconds. `None` if the round trips weren't measured, or messages aren't spread
+    /// over the interval.
     pub(crate) fn floor_seconds(&self, step: &StepReport, percentile: f64) -> Option<f64> {
         let trips = overlapped_us(step.round_trips_us?) / 1e6;
         if self.interval_ms.is_none() {

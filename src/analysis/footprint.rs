@@ -1,5 +1,5 @@
-//! What a rate needs of a store in production: requests a second, and bytes and objects at the retention. For a store that
-//! sends no bill, this is its cost.
+//! What a rate needs of a store in production: requests a second, and bytes and objects at the
+//! retention. For a store that sends no bill, this is its cost.
 
 use std::ops::Add;
 
@@ -47,9 +47,13 @@ impl Stored {
 
     /// When a store holds that much, as the end of a sentence.
     pub(crate) fn when(retention_seconds: Option<f64>) -> String {
-        let Some(seconds) = retention_seconds else { return "after a month without --retention".to_owned() };
+        let Some(seconds) = retention_seconds else {
+            return "after a month without --retention".to_owned();
+        };
         let mut units = [(86_400.0, "d"), (3_600.0, "h"), (60.0, "min")].into_iter();
-        let (length, unit) = units.find(|(length, _)| seconds % length == 0.0).unwrap_or((1.0, "s"));
+        let (length, unit) = units
+            .find(|(length, _)| seconds % length == 0.0)
+            .unwrap_or((1.0, "s"));
         format!("at a retention of {} {unit}", seconds / length)
     }
 }
@@ -58,7 +62,10 @@ impl Add for Stored {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
-        Self { bytes: self.bytes + other.bytes, objects: self.objects + other.objects }
+        Self {
+            bytes: self.bytes + other.bytes,
+            objects: self.objects + other.objects,
+        }
     }
 }
 
@@ -74,9 +81,15 @@ pub(crate) struct Footprint {
 impl Footprint {
     pub(crate) fn new(step: &StepReport, deployment: &Deployment) -> Self {
         let billed = Traffic::billed(step, deployment);
-        let stored =
-            Stored::retained(billed.files, billed.entries, deployment.retention.map(Seconds::as_f64));
-        Self { load: Traffic::measured(step).load(), stored: stored + deployment.checkpoints(&billed) }
+        let stored = Stored::retained(
+            billed.files,
+            billed.entries,
+            deployment.retention.map(Seconds::as_f64),
+        );
+        Self {
+            load: Traffic::measured(step).load(),
+            stored: stored + deployment.checkpoints(&billed),
+        }
     }
 }
 
@@ -86,13 +99,28 @@ mod tests {
 
     #[test]
     fn data_files_stay_a_day_longer_than_log_entries() {
-        let (files, entries) = (Stored { bytes: 1000.0, objects: 3.0 }, Stored { bytes: 10.0, objects: 1.0 });
+        let (files, entries) = (
+            Stored {
+                bytes: 1000.0,
+                objects: 3.0,
+            },
+            Stored {
+                bytes: 10.0,
+                objects: 1.0,
+            },
+        );
         let week = Some(7.0 * 86_400.0);
         assert_eq!(
             Stored::retained(files, entries, week),
-            Stored { bytes: 8070.0 * 86_400.0, objects: 31.0 * 86_400.0 }
+            Stored {
+                bytes: 8070.0 * 86_400.0,
+                objects: 31.0 * 86_400.0
+            }
         );
         assert_eq!(Stored::when(week), "at a retention of 7 d");
-        assert_eq!(Stored::retained(files, entries, None).count(), "10.5 million");
+        assert_eq!(
+            Stored::retained(files, entries, None).count(),
+            "10.5 million"
+        );
     }
 }

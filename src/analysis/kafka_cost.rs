@@ -1,5 +1,6 @@
-//! An estimate of what a topic costs on Kafka: traffic between zones, and replicated disks. Machines are left out, since
-//! topics share them. Clients and leaders are taken to be spread evenly over the zones. docs/cost.md has the formula.
+//! An estimate of what a topic costs on Kafka: traffic between zones, and replicated disks.
+//! Machines are left out, since topics share them. Clients and leaders are taken to be spread
+//! evenly over the zones. docs/cost.md has the formula.
 
 use indicatif::HumanBytes;
 use serde::Serialize;
@@ -38,7 +39,11 @@ impl KafkaTopic {
         Self {
             prices: info.kafka_prices.clone(),
             groups: info.run.consumer_groups(),
-            retention_seconds: info.kafka_prices.retention_days.map(|days| days * 86_400.0).or(kept),
+            retention_seconds: info
+                .kafka_prices
+                .retention_days
+                .map(|days| days * 86_400.0)
+                .or(kept),
             raw_bytes: compresses(info).then(|| info.mean_message_bytes() + info.mean_key_bytes()),
         }
     }
@@ -49,13 +54,24 @@ impl KafkaTopic {
 
     /// How often a byte crosses from one zone to another.
     fn crossings(&self) -> f64 {
-        let (zones, replicas) = (f64::from(self.prices.zones.get()), f64::from(self.replicas()));
+        let (zones, replicas) = (
+            f64::from(self.prices.zones.get()),
+            f64::from(self.replicas()),
+        );
         let elsewhere = |zones_with_it: f64| 1.0 - zones_with_it / zones;
         // With more replicas than zones, some followers share the leader's zone.
         let (fewest, fuller_zones) = ((replicas / zones).floor(), replicas % zones);
         let with_leader = fewest + fuller_zones * (fewest + 1.0) / replicas;
-        let replication = if self.prices.free_replication { 0.0 } else { replicas - with_leader };
-        let readable = if self.prices.fetch_from_followers { replicas.min(zones) } else { 1.0 };
+        let replication = if self.prices.free_replication {
+            0.0
+        } else {
+            replicas - with_leader
+        };
+        let readable = if self.prices.fetch_from_followers {
+            replicas.min(zones)
+        } else {
+            1.0
+        };
         elsewhere(1.0) + replication + f64::from(self.groups) * elsewhere(readable)
     }
 
@@ -68,12 +84,14 @@ impl KafkaTopic {
             ingress_bytes_per_second: ingress,
             between_zones_bytes_per_second: between_zones,
             disk_bytes,
-            traffic_usd_per_month: between_zones * MONTH_SECONDS / GIGABYTE * self.prices.between_zones_gb,
+            traffic_usd_per_month: between_zones * MONTH_SECONDS / GIGABYTE
+                * self.prices.between_zones_gb,
             disks_usd_per_month: disk_bytes / GIGABYTE * self.prices.disk_gb_month,
         }
     }
 
-    /// The assumptions that decide which side is cheaper, as a short list. `messages` took `bytes` as they were sent.
+    /// The assumptions that decide which side is cheaper, as a short list. `messages` took `bytes`
+    /// as they were sent.
     pub(super) fn main_assumptions(&self, messages: u64, bytes: u64) -> String {
         format!(
             "{}, {}, {}{}, {}",
@@ -83,7 +101,11 @@ impl KafkaTopic {
             },
             counted(self.prices.zones.get(), "zone"),
             counted(self.replicas(), "replica"),
-            if self.prices.fetch_from_followers { ", fetching from followers" } else { "" },
+            if self.prices.fetch_from_followers {
+                ", fetching from followers"
+            } else {
+                ""
+            },
             self.storage_assumptions(messages, bytes, self.retention_seconds)
         )
     }
@@ -104,7 +126,12 @@ impl KafkaTopic {
 
     /// All assumptions of prices and layout, as a clause.
     pub(crate) fn assumptions(&self) -> String {
-        let KafkaPrices { zones, between_zones_gb, disk_gb_month, .. } = self.prices;
+        let KafkaPrices {
+            zones,
+            between_zones_gb,
+            disk_gb_month,
+            ..
+        } = self.prices;
         format!(
             "Kafka's estimate, {}, assumes {} (${between_zones_gb} a GiB between them), {} (${disk_gb_month} a GiB of disk) {}, \
              {} replication, and {} fetching from {}; [kafka] in a --prices file changes that",
@@ -115,18 +142,30 @@ impl KafkaTopic {
             counted(zones.get(), "zone"),
             counted(self.replicas(), "replica"),
             retention(self.retention_seconds),
-            if self.prices.free_replication { "free" } else { "paid" },
+            if self.prices.free_replication {
+                "free"
+            } else {
+                "paid"
+            },
             counted(self.groups, "group"),
-            if self.prices.fetch_from_followers { "followers" } else { "leaders" },
+            if self.prices.fetch_from_followers {
+                "followers"
+            } else {
+                "leaders"
+            },
         )
     }
 }
 
 fn retention(seconds: Option<f64>) -> String {
-    let Some(seconds) = seconds else { return "for a month".to_owned() };
+    let Some(seconds) = seconds else {
+        return "for a month".to_owned();
+    };
     let units = [(86_400.0, "d"), (3_600.0, "h"), (60.0, "min")];
-    let (length, unit) =
-        units.into_iter().find(|&(length, _)| seconds.round() >= length).unwrap_or((1.0, "s"));
+    let (length, unit) = units
+        .into_iter()
+        .find(|&(length, _)| seconds.round() >= length)
+        .unwrap_or((1.0, "s"));
     format!("for {} {unit}", (100.0 * seconds / length).round() / 100.0)
 }
 
@@ -151,25 +190,35 @@ impl KafkaCost {
 }
 
 impl RunContext {
-    /// The estimate that an answer shows; `None` unless the user asked about Kafka. Result files always have it.
+    /// The estimate that an answer shows; `None` unless the user asked about Kafka. Result files
+    /// always have it.
     pub(super) fn requested_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
-        self.kafka_estimate(step).filter(|_| !step.has_store() || self.topic.prices.are_given())
+        self.kafka_estimate(step)
+            .filter(|_| !step.has_store() || self.topic.prices.are_given())
     }
 
-    /// What a rate would cost on Kafka; `None` if a price was given, or the compressed bytes are unknown.
+    /// What a rate would cost on Kafka; `None` if a price was given, or the compressed bytes are
+    /// unknown.
     pub(crate) fn kafka_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
         let producer = &step.producer;
         let is_unknown = producer.file_bytes == 0 && self.kafka.is_some() && self.compresses;
         if self.broker_usd.is_some() || is_unknown || producer.committed == 0 {
             return None;
         }
-        // Use the smaller size: without compression, files and requests add overhead that the topic wouldn't have.
+        // Use the smaller size: without compression, files and requests add overhead that the topic
+        // wouldn't have.
         let [values, files] = [producer.data_bytes, producer.file_bytes]
             .map(|bytes| (bytes > 0).then(|| bytes as f64 / producer.committed as f64));
         // Rows are smaller than the JSON that Kafka would get, even without compression.
-        let (values, files) =
-            (self.json_bytes.or(values), files.filter(|_| self.json_bytes.is_none() || self.compresses));
-        let bytes = values.map(|values| values + self.key_bytes).into_iter().chain(files).reduce(f64::min)?;
+        let (values, files) = (
+            self.json_bytes.or(values),
+            files.filter(|_| self.json_bytes.is_none() || self.compresses),
+        );
+        let bytes = values
+            .map(|values| values + self.key_bytes)
+            .into_iter()
+            .chain(files)
+            .reduce(f64::min)?;
         let rate = self.deployment.billed_rate(step.rate);
         Some(self.topic.cost(bytes * rate.per_second()))
     }
@@ -184,7 +233,9 @@ mod tests {
 
     fn topic(assumptions: &str) -> KafkaTopic {
         KafkaTopic {
-            prices: PriceFile::parse(&format!("[kafka]\n{assumptions}")).unwrap().kafka,
+            prices: PriceFile::parse(&format!("[kafka]\n{assumptions}"))
+                .unwrap()
+                .kafka,
             groups: 2,
             retention_seconds: Some(86_400.0),
             raw_bytes: None,
@@ -207,8 +258,14 @@ mod tests {
             ("zones = 2", 850.0),
             ("replicas = 6", 1_800.0),
         ] {
-            let between_zones = topic(assumptions).cost(300.0 * MIB).between_zones_bytes_per_second / MIB;
-            assert!((between_zones - mib).abs() < 1e-6, "{assumptions}: {between_zones}");
+            let between_zones = topic(assumptions)
+                .cost(300.0 * MIB)
+                .between_zones_bytes_per_second
+                / MIB;
+            assert!(
+                (between_zones - mib).abs() < 1e-6,
+                "{assumptions}: {between_zones}"
+            );
         }
     }
 
@@ -217,7 +274,10 @@ mod tests {
         for (given, words) in [
             ("", ["self-hosted on EC2", "$0.08 a GiB of disk"]),
             ("rules = 'msk'", ["on Amazon MSK", "$0.1 a GiB of disk"]),
-            ("rules = 'msk'\ndisk_gb_month = 0.2", ["free replication", "$0.2 a GiB of disk"]),
+            (
+                "rules = 'msk'\ndisk_gb_month = 0.2",
+                ["free replication", "$0.2 a GiB of disk"],
+            ),
         ] {
             let said = topic(given).assumptions();
             assert!(words.iter().all(|words| said.contains(words)), "{said}");
@@ -227,7 +287,10 @@ mod tests {
     #[test]
     fn traffic_and_disks_have_their_prices() {
         let cost = topic("").cost(300.0 * MIB);
-        assert_eq!(cost.parts(), "$61,594 for 1.17 GiB/s between zones, $6,075 for 74.16 TiB of disks");
+        assert_eq!(
+            cost.parts(),
+            "$61,594 for 1.17 GiB/s between zones, $6,075 for 74.16 TiB of disks"
+        );
         let halved = topic("between_zones_gb = 0.01\ndisk_gb_month = 0.04").cost(300.0 * MIB);
         assert!((cost.usd_per_month() / halved.usd_per_month() - 2.0).abs() < 1e-9);
     }

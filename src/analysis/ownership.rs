@@ -1,8 +1,9 @@
-//! Which files are s3mq's, and which of them belong together. Readers and the bench's cleaning both ask here.
+//! Which files are s3mq's, and which of them belong together. Readers and the bench's cleaning both
+//! ask here.
 //!
-//! A file is s3mq's if it has both the name and the content of a result file. Each `{rate}.json` records its
-//! [`Invocation`], and a directory stands for the results of the latest invocation that wrote to it. Results of releases
-//! that record none go by the time at which they began.
+//! A file is s3mq's if it has both the name and the content of a result file. Each `{rate}.json`
+//! records its [`Invocation`], and a directory stands for the results of the latest invocation that
+//! wrote to it. Results of releases that record none go by the time at which they began.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -13,7 +14,8 @@ use serde::Deserialize;
 use crate::model::result::{FORMAT_FIELD, Invocation, RunInfo};
 use crate::model::units::Rate;
 
-/// The endings of a rate's files, each with a text that every release has written near the file's start.
+/// The endings of a rate's files, each with a text that every release has written near the file's
+/// start.
 const RATE_FILES: [(&str, &str); 5] = [
     (".json", "\"deltalake_version\""),
     (".intervals.csv", "time_from_start,"),
@@ -42,16 +44,29 @@ pub(crate) struct RateFile {
 impl RateFile {
     fn new(path: PathBuf) -> Option<Self> {
         let name = name_of(&path);
-        let (name, is_partial) = name.strip_suffix(".partial").map_or((name, false), |name| (name, true));
-        let &(ending, signature) = RATE_FILES.iter().find(|(ending, _)| name.ends_with(ending))?;
+        let (name, is_partial) = name
+            .strip_suffix(".partial")
+            .map_or((name, false), |name| (name, true));
+        let &(ending, signature) = RATE_FILES
+            .iter()
+            .find(|(ending, _)| name.ends_with(ending))?;
         let (stem, is_json) = (name.strip_suffix(ending)?, ending == ".json");
         let text = match stem.split_once(".consumer-") {
             Some((rate, number)) if !is_json && number.parse::<u16>().is_ok() => rate,
             _ => stem,
         };
         // `10k` is a rate too, but s3mq never names a file so.
-        let rate = text.parse().ok().filter(|rate: &Rate| rate.to_string() == text)?;
-        Some(Self { path, rate, is_partial, is_json, signature })
+        let rate = text
+            .parse()
+            .ok()
+            .filter(|rate: &Rate| rate.to_string() == text)?;
+        Some(Self {
+            path,
+            rate,
+            is_partial,
+            is_json,
+            signature,
+        })
     }
 
     /// The rates' files in a directory, with the JSON files first.
@@ -61,8 +76,8 @@ impl RateFile {
         files
     }
 
-    /// Whether readers treat this file as the result of a finished rate. Damaged results and later formats count too, so
-    /// that they cause an error and aren't silently left out.
+    /// Whether readers treat this file as the result of a finished rate. Damaged results and later
+    /// formats count too, so that they cause an error and aren't silently left out.
     pub(super) fn is_result(&self) -> bool {
         self.is_json
             && !self.is_partial
@@ -76,11 +91,15 @@ impl RateFile {
 pub(crate) fn is_ours(file: &Path) -> bool {
     match RateFile::new(file.to_owned()) {
         // The fields of JSON may come in any order.
-        Some(RateFile { signature, is_json: true, .. }) => contains(file, signature, u64::MAX),
+        Some(RateFile {
+            signature,
+            is_json: true,
+            ..
+        }) => contains(file, signature, u64::MAX),
         Some(RateFile { signature, .. }) => contains(file, signature, HEAD_BYTES),
-        None => {
-            OTHER_FILES.iter().any(|(name, text)| *name == name_of(file) && contains(file, text, HEAD_BYTES))
-        }
+        None => OTHER_FILES
+            .iter()
+            .any(|(name, text)| *name == name_of(file) && contains(file, text, HEAD_BYTES)),
     }
 }
 
@@ -88,21 +107,33 @@ fn contains(file: &Path, text: &str, within_bytes: u64) -> bool {
     let mut head = Vec::new();
     // Opening a pipe would block.
     file.is_file()
-        && File::open(file).and_then(|file| file.take(within_bytes).read_to_end(&mut head)).is_ok()
+        && File::open(file)
+            .and_then(|file| file.take(within_bytes).read_to_end(&mut head))
+            .is_ok()
         && String::from_utf8_lossy(&head).contains(text)
 }
 
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
+    fs::read_dir(directory)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
 }
 
 fn name_of(path: &Path) -> &str {
-    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+    path.file_name()
+        .and_then(|name| name.to_str())
+        .unwrap_or_default()
 }
 
 /// The rates that a directory has results of.
 pub(crate) fn rates_in(directory: &Path) -> Vec<Rate> {
-    RateFile::all_in(directory).into_iter().filter(RateFile::is_result).map(|file| file.rate).collect()
+    RateFile::all_in(directory)
+        .into_iter()
+        .filter(RateFile::is_result)
+        .map(|file| file.rate)
+        .collect()
 }
 
 /// What a result says about the command that made it.
@@ -115,7 +146,10 @@ pub(super) struct Origin {
 
 impl Origin {
     pub(super) fn of(info: &RunInfo) -> Self {
-        Self { begun: info.begun.clone(), invocation: info.invocation.clone() }
+        Self {
+            begun: info.begun.clone(),
+            invocation: info.invocation.clone(),
+        }
     }
 
     fn read(file: &RateFile) -> Option<Self> {
@@ -123,7 +157,9 @@ impl Origin {
         struct Stored {
             run: Origin,
         }
-        let text = (file.is_json && file.path.is_file()).then(|| fs::read(&file.path))?.ok()?;
+        let text = (file.is_json && file.path.is_file())
+            .then(|| fs::read(&file.path))?
+            .ok()?;
         serde_json::from_slice(&text).ok().map(|Stored { run }| run)
     }
 
@@ -144,34 +180,53 @@ impl Origin {
         }
     }
 
-    /// The result's invocation, if that invocation created `subdirectory`. A copy under another name belongs to the user,
-    /// and so does a directory that was itself a bench's `--output-dir`.
+    /// The result's invocation, if that invocation created `subdirectory`. A copy under another
+    /// name belongs to the user, and so does a directory that was itself a bench's `--output-dir`.
     fn maker_of(&self, subdirectory: &Path) -> Option<&Invocation> {
-        self.invocation.as_ref().filter(|one| one.subdirectory.as_deref() == Some(name_of(subdirectory)))
+        self.invocation
+            .as_ref()
+            .filter(|one| one.subdirectory.as_deref() == Some(name_of(subdirectory)))
     }
 }
 
 /// A time of RFC 3339 as the number YYYYMMDDhhmmss; 0 for an empty text.
 fn digits_of(time: &str) -> u64 {
-    String::from_iter(time.chars().filter(char::is_ascii_digit).take(14)).parse().unwrap_or(0)
+    String::from_iter(time.chars().filter(char::is_ascii_digit).take(14))
+        .parse()
+        .unwrap_or(0)
 }
 
-/// A new invocation, which comes after all that have written to `output_dir`, even if the clock was set back.
+/// A new invocation, which comes after all that have written to `output_dir`, even if the clock was
+/// set back.
 pub(crate) fn next_invocation(output_dir: &Path, begun: &str) -> Invocation {
-    let files = entries(output_dir).chain([output_dir.to_owned()]).flat_map(|path| RateFile::all_in(&path));
+    let files = entries(output_dir)
+        .chain([output_dir.to_owned()])
+        .flat_map(|path| RateFile::all_in(&path));
     let after = files.filter_map(|file| Some(Origin::read(&file)?.key().0.saturating_add(1)));
     let order = after.fold(digits_of(begun), u64::max);
-    Invocation { id: uuid::Uuid::new_v4().to_string(), order, subdirectory: None, repeat: None }
+    Invocation {
+        id: uuid::Uuid::new_v4().to_string(),
+        order,
+        subdirectory: None,
+        repeat: None,
+    }
 }
 
-/// The subdirectories that earlier commands of the same kind made beside `subdirectory`: the runs of `--repeat`, the
-/// transports, or the candidates of `tune`. Links are left out.
+/// The subdirectories that earlier commands of the same kind made beside `subdirectory`: the runs
+/// of `--repeat`, the transports, or the candidates of `tune`. Links are left out.
 pub(crate) fn made_beside(subdirectory: &Path) -> Vec<PathBuf> {
-    let kind =
-        |path: &Path| (name_of(path).parse::<u16>().is_ok(), ["delta", "kafka"].contains(&name_of(path)));
-    let is_made = |path: &Path| Origin::latest_in(path).is_some_and(|origin| origin.maker_of(path).is_some());
+    let kind = |path: &Path| {
+        (
+            name_of(path).parse::<u16>().is_ok(),
+            ["delta", "kafka"].contains(&name_of(path)),
+        )
+    };
+    let is_made =
+        |path: &Path| Origin::latest_in(path).is_some_and(|origin| origin.maker_of(path).is_some());
     let beside = subdirectory.parent().into_iter().flat_map(entries);
-    beside.filter(|path| !path.is_symlink() && kind(path) == kind(subdirectory) && is_made(path)).collect()
+    beside
+        .filter(|path| !path.is_symlink() && kind(path) == kind(subdirectory) && is_made(path))
+        .collect()
 }
 
 /// The runs that a directory stands for.
@@ -186,14 +241,17 @@ pub(crate) struct RunDirectories {
 }
 
 impl RunDirectories {
-    /// Finds the results of the latest command that had `directory` as its `--output-dir`. If there was no such
-    /// command, each subdirectory with results is a run.
+    /// Finds the results of the latest command that had `directory` as its `--output-dir`. If there
+    /// was no such command, each subdirectory with results is a run.
     ///
     /// # Errors
     /// When there are no results, or another bench has replaced one of the runs, on one line.
     pub(crate) fn find(directory: &Path) -> Result<Self, String> {
         if directory.is_file() {
-            return Err(format!("{} is a file; give the directory of the results", directory.display()));
+            return Err(format!(
+                "{} is a file; give the directory of the results",
+                directory.display()
+            ));
         }
         let (mut below, others): (Vec<_>, Vec<_>) =
             entries(directory).partition(|path| !rates_in(path).is_empty());
@@ -202,18 +260,28 @@ impl RunDirectories {
             (digits.parse::<u64>().unwrap_or(u64::MAX), path.clone())
         });
         let origins = Vec::from_iter(below.iter().map(|path| Origin::latest_in(path)));
-        let makers = below.iter().zip(&origins).filter_map(|(path, origin)| origin.as_ref()?.maker_of(path));
+        let makers = below
+            .iter()
+            .zip(&origins)
+            .filter_map(|(path, origin)| origin.as_ref()?.maker_of(path));
         let latest = makers.max_by_key(|maker| maker.order);
-        let is_superseded =
-            || latest.zip(Origin::latest_in(directory)).is_some_and(|(maker, own)| maker.order > own.key().0);
+        let is_superseded = || {
+            latest
+                .zip(Origin::latest_in(directory))
+                .is_some_and(|(maker, own)| maker.order > own.key().0)
+        };
         if !rates_in(directory).is_empty() && !is_superseded() {
-            return Ok(Self { directories: vec![directory.to_owned()], ..Self::default() });
+            return Ok(Self {
+                directories: vec![directory.to_owned()],
+                ..Self::default()
+            });
         }
         if below.is_empty() {
             return Err(no_results(directory));
         }
         let Some(latest) = latest else {
-            let is_begun = |path: &&PathBuf| RateFile::all_in(path).iter().any(|file| file.is_partial);
+            let is_begun =
+                |path: &&PathBuf| RateFile::all_in(path).iter().any(|file| file.is_partial);
             return Ok(Self {
                 directories: below,
                 unfinished: others.iter().filter(is_begun).count(),
@@ -222,16 +290,21 @@ impl RunDirectories {
         };
         let (mut runs, planned) = (Self::default(), usize::from(latest.repeat.unwrap_or(0)));
         for (path, origin) in below.into_iter().zip(&origins) {
-            // A later run with the next number was meant to count, so a gate must not pass without it.
-            let is_later =
-                planned > 0 && origin.as_ref().is_some_and(|origin| origin.key().0 >= latest.order);
+            // A later run with the next number was meant to count, so a gate must not pass without
+            // it.
+            let is_later = planned > 0
+                && origin
+                    .as_ref()
+                    .is_some_and(|origin| origin.key().0 >= latest.order);
             // A damaged run stays in the set, so that reading it fails.
-            if origin
-                .as_ref()
-                .is_none_or(|origin| origin.maker_of(&path).is_some_and(|maker| maker.id == latest.id))
-            {
+            if origin.as_ref().is_none_or(|origin| {
+                origin
+                    .maker_of(&path)
+                    .is_some_and(|maker| maker.id == latest.id)
+            }) {
                 runs.directories.push(path);
-            } else if (1..=planned + usize::from(is_later)).any(|number| number.to_string() == name_of(&path))
+            } else if (1..=planned + usize::from(is_later))
+                .any(|number| number.to_string() == name_of(&path))
             {
                 return Err(format!(
                     "{} is of another bench than the runs beside it; name the directory of each run that you mean",
@@ -244,7 +317,10 @@ impl RunDirectories {
                 ));
             }
         }
-        Ok(Self { unfinished: planned.saturating_sub(runs.directories.len()), ..runs })
+        Ok(Self {
+            unfinished: planned.saturating_sub(runs.directories.len()),
+            ..runs
+        })
     }
 }
 
@@ -253,7 +329,10 @@ pub(super) fn no_results(directory: &Path) -> String {
     if let Err(error) = fs::read_dir(directory) {
         return format!("cannot read {}: {error}", directory.display());
     }
-    match RateFile::all_in(directory).iter().find(|file| file.is_json && !file.is_partial) {
+    match RateFile::all_in(directory)
+        .iter()
+        .find(|file| file.is_json && !file.is_partial)
+    {
         Some(file) => format!("{} is no result of `s3mq bench`", file.path.display()),
         None => format!("{} has no results of `s3mq bench`", directory.display()),
     }

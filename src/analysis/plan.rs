@@ -1,5 +1,6 @@
-//! Calculates what a bench would send, store and cost, without any request to a store. To find the size of the data files,
-//! it encodes one as a producer would. The number of requests is that of a store that keeps up.
+//! Calculates what a bench would send, store and cost, without any request to a store. To find the
+//! size of the data files, it encodes one as a producer would. The number of requests is that of a
+//! store that keeps up.
 
 use serde::Serialize;
 
@@ -52,7 +53,8 @@ pub(crate) struct RatePlan {
     pub(crate) lists: [u64; 2],
     /// What the bench pays for its requests.
     pub(crate) usd: [f64; 2],
-    /// The requests at this rate in the steady state. The fields below describe production at the average rate.
+    /// The requests at this rate in the steady state. The fields below describe production at the
+    /// average rate.
     pub(crate) per_second: [Load; 2],
     /// The requests of producers and consumers, the storage of data files, and machines.
     pub(crate) usd_per_month: [f64; 2],
@@ -67,7 +69,8 @@ pub(crate) struct RatePlan {
     pub(crate) kafka: KafkaCost,
 }
 
-/// What it takes a consumer on each table to read all that the retention keeps or, without one, a month's messages.
+/// What it takes a consumer on each table to read all that the retention keeps or, without one, a
+/// month's messages.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct Replay {
     /// One GET for each log entry and each data file.
@@ -88,7 +91,11 @@ impl Replay {
     fn new(written: Stored, kept_seconds: f64, tables: f64, prices: &Prices) -> Self {
         let (gets, bytes) = (written.objects * kept_seconds, written.bytes * kept_seconds);
         let seconds = (gets / Self::GETS_PER_SECOND).max(bytes / Self::BYTES_PER_SECOND) / tables;
-        let usd = prices.usd_per_second(Load { gets, bytes_received: bytes, ..Load::default() });
+        let usd = prices.usd_per_second(Load {
+            gets,
+            bytes_received: bytes,
+            ..Load::default()
+        });
         Self {
             gets: gets.round() as u64,
             bytes: bytes.round() as u64,
@@ -99,25 +106,29 @@ impl Replay {
     }
 }
 
-/// The time that a rate takes in addition to streaming, in seconds: starting the roles, emptying the tables.
+/// The time that a rate takes in addition to streaming, in seconds: starting the roles, emptying
+/// the tables.
 const SECONDS_BESIDE: f64 = 1.0;
 /// The latency that a plan allows for the store, in seconds.
 const STORE_SECONDS: f64 = 0.5;
 /// The shortest interval at which a producer hands messages over, in microseconds.
 const HAND_OVER_US: i64 = 1_000;
 
-// The following figures were counted on the embedded store and SeaweedFS, with commits every 20 ms to 2 s.
+// The following figures were counted on the embedded store and SeaweedFS, with commits every 20 ms
+// to 2 s.
 
-/// Commit PUTs that lose their version to another producer when a table is created and when streams end, for each producer
-/// of the table but the first.
+/// Commit PUTs that lose their version to another producer when a table is created and when streams
+/// end, for each producer of the table but the first.
 const LOST_PUTS: f64 = 3.5;
 /// GETs of log entries that don't exist yet, of a consumer while it starts and ends.
 const MISSES_BESIDE: f64 = 40.0;
-/// The most LISTs of a producer or a consumer, not counting the LISTs of group commits and of idle consumers.
+/// The most LISTs of a producer or a consumer, not counting the LISTs of group commits and of idle
+/// consumers.
 const LISTS_A_ROLE: f64 = 5.0;
 
 impl Plan {
-    /// The plan for these rates, each run `repeat` times. `records` are the user's own messages, if any.
+    /// The plan for these rates, each run `repeat` times. `records` are the user's own messages, if
+    /// any.
     ///
     /// # Errors
     /// If the plan depends on the store, or no data file can be encoded. The text is one line.
@@ -131,19 +142,31 @@ impl Plan {
     ) -> Result<Self, String> {
         let CommitInterval::Ms(commit_ms) = info.run.commit.autocommit_duration_ms else {
             return Err(
-                "how often --commit-interval auto commits depends on the store: give an interval".to_owned()
+                "how often --commit-interval auto commits depends on the store: give an interval"
+                    .to_owned(),
             );
         };
         let commit_seconds = commit_ms as f64 / 1e3;
-        let planner = Planner { info, records, deployment: Deployment::new(info) };
-        let rates = rates.iter().map(|&rate| planner.plan(rate)).collect::<Result<_, _>>()?;
+        let planner = Planner {
+            info,
+            records,
+            deployment: Deployment::new(info),
+        };
+        let rates = rates
+            .iter()
+            .map(|&rate| planner.plan(rate))
+            .collect::<Result<_, _>>()?;
         // A data file and an entry for each version.
         let preload_puts = 2 * info.run.preload_versions * u64::from(info.run.processes.tables);
         Ok(Self {
             rates,
             prices: info.prices.name.clone(),
             repeat,
-            place: if is_embedded { "the embedded store" } else { "the bucket" },
+            place: if is_embedded {
+                "the embedded store"
+            } else {
+                "the bucket"
+            },
             keeps_data: output.keep_data,
             broker_usd: info.broker_usd_per_month,
             commit_seconds,
@@ -166,19 +189,27 @@ struct Planner<'a> {
 
 impl Planner<'_> {
     fn plan(&self, rate: Rate) -> Result<RatePlan, String> {
-        let Self { info, deployment, .. } = self;
+        let Self {
+            info, deployment, ..
+        } = self;
         let (length, billed_rate) = (info.run.seconds_to_stream, deployment.billed_rate(rate));
         let run = self.traffic(rate, length)?;
         let totals = self.totals(run, length.as_f64());
         // Calculate over a day, so that a last, shortened commit interval doesn't matter.
         let steady = |rate| self.traffic(rate, Seconds::whole(86_400));
         let ran = steady(rate)?;
-        let billed = if billed_rate == rate { ran } else { steady(billed_rate)? };
+        let billed = if billed_rate == rate {
+            ran
+        } else {
+            steady(billed_rate)?
+        };
         let Traffic { files, entries, .. } = billed[0];
         let kept_seconds = deployment.retention.map(Seconds::as_f64);
         let usd_per_month = billed.map(|traffic| {
             let cost = traffic.cost(&info.prices, info.kms_per_million, deployment.idle_pause);
-            let retained = deployment.retention.map(|kept| cost.with_retention(&info.prices, kept, &[], 0.0));
+            let retained = deployment
+                .retention
+                .map(|kept| cost.with_retention(&info.prices, kept, &[], 0.0));
             retained.unwrap_or(cost).usd_per_month()
         });
         let objective = Vec::from_iter(info.objective.iter().filter_map(|one| one.parse().ok()));
@@ -213,49 +244,80 @@ impl Planner<'_> {
         })
     }
 
-    /// The least and the most traffic of a rate that streams for so long, without what is sent once.
+    /// The least and the most traffic of a rate that streams for so long, without what is sent
+    /// once.
     fn traffic(&self, rate: Rate, length: Seconds) -> Result<[Traffic; 2], String> {
         let deployment = &self.deployment;
         let (messages, seconds) = (rate.messages_in(length).max(1) as f64, length.as_f64());
         let [files, commits] = deployment.files_and_commits(messages, seconds);
         let messages_a_file = (messages / files).round().max(1.0);
         let a_file = file_bytes(self.info, self.records, rate, messages_a_file as u64)? as f64;
-        let files = Stored { bytes: a_file * messages / messages_a_file / seconds, objects: files / seconds };
+        let files = Stored {
+            bytes: a_file * messages / messages_a_file / seconds,
+            objects: files / seconds,
+        };
         let least = deployment.least_traffic(rate.per_second(), files, commits / seconds);
         Ok([least, deployment.most_traffic(least)])
     }
 
-    /// The least and the most requests of a bench with this traffic for `seconds`, with its start and its end.
+    /// The least and the most requests of a bench with this traffic for `seconds`, with its start
+    /// and its end.
     fn totals(&self, [least, most]: [Traffic; 2], seconds: f64) -> [Load; 2] {
         let (deployment, followers) = (&self.deployment, self.deployment.all_followers());
-        let (producers, tables) = (f64::from(deployment.producers), f64::from(deployment.tables));
+        let (producers, tables) = (
+            f64::from(deployment.producers),
+            f64::from(deployment.tables),
+        );
         // One entry creates the table, and one ends the stream of each producer.
         let (entries, others) = (tables + producers, deployment.other_producers());
         let puts = entries + LOST_PUTS * (producers - tables);
         let gets = entries * (deployment.followers() + others);
-        let once = Load { puts, gets, bytes_sent: puts * ENTRY_BYTES, ..Load::default() };
-        let misses = MISSES_AN_INTERVAL * SECONDS_BESIDE / deployment.commit_seconds + MISSES_BESIDE;
+        let once = Load {
+            puts,
+            gets,
+            bytes_sent: puts * ENTRY_BYTES,
+            ..Load::default()
+        };
+        let misses =
+            MISSES_AN_INTERVAL * SECONDS_BESIDE / deployment.commit_seconds + MISSES_BESIDE;
         let at_most = Load {
             gets: misses * followers + PRODUCER_MISSES * entries * others,
             lists: LISTS_A_ROLE * (producers + followers),
             ..Load::default()
         };
         let least = least.load() * seconds + once;
-        // The minimum is lower than the estimate: a producer that has ended, for example, reads no later entries.
-        [Load { gets: least.gets * 0.9, ..least }, most.load() * seconds + once + at_most]
+        // The minimum is lower than the estimate: a producer that has ended, for example, reads no
+        // later entries.
+        [
+            Load {
+                gets: least.gets * 0.9,
+                ..least
+            },
+            most.load() * seconds + once + at_most,
+        ]
     }
 }
 
-/// The bytes a second that Kafka would get: those of the messages, or of the data files if compression makes them smaller.
+/// The bytes a second that Kafka would get: those of the messages, or of the data files if
+/// compression makes them smaller.
 fn kafka_bytes(info: &RunInfo, rate: Rate, of_files: f64) -> f64 {
     let of_messages = rate.per_second() * (info.mean_message_bytes() + info.mean_key_bytes());
     // Rows are smaller than their JSON even without compression.
     let is_json = info.rows.is_some() && info.message.data_compression == DataCompression::None;
-    if is_json { of_messages } else { of_messages.min(of_files) }
+    if is_json {
+        of_messages
+    } else {
+        of_messages.min(of_files)
+    }
 }
 
 /// The size in bytes of a data file with this many messages.
-fn file_bytes(info: &RunInfo, records: Option<&Records>, rate: Rate, messages: u64) -> Result<u64, String> {
+fn file_bytes(
+    info: &RunInfo,
+    records: Option<&Records>,
+    rate: Rate,
+    messages: u64,
+) -> Result<u64, String> {
     let producers = u64::from(info.run.processes.producers);
     let mut payload = Payload::with_ratio(
         info.message.message_size,
@@ -266,11 +328,15 @@ fn file_bytes(info: &RunInfo, records: Option<&Records>, rate: Rate, messages: u
     let keys = info.run.keys.keys(info.run.arrival.seed);
     let start_us = s3mq_clock::wall_us();
     let table = info.rows.as_ref().map(|rows| &rows.table);
-    let mut batch = table.map_or_else(|| Batch::with_capacity(messages as usize, 0), |table| table.batch());
+    let mut batch = table.map_or_else(
+        || Batch::with_capacity(messages as usize, 0),
+        |table| table.batch(),
+    );
     let mut handed_over = 0;
     for number in 0..messages {
         let due_us = start_us + rate.due_us(number * producers);
-        // With group commits, the data file itself contains the times at which its messages were handed over.
+        // With group commits, the data file itself contains the times at which its messages were
+        // handed over.
         if info.run.group_commit.is_on() && due_us / HAND_OVER_US != handed_over {
             handed_over = due_us / HAND_OVER_US;
             batch.handed_over_at(due_us);

@@ -1,4 +1,5 @@
-//! The options that give a bench's figures in production, as programs that send a message and receive it.
+//! The options that give a bench's figures in production, as programs that send a message and
+//! receive it.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -15,7 +16,8 @@ const TABLE: &str = "orders";
 const SCHEMA: &str = "schema.json";
 const ROW: &str = "row.json";
 
-/// One program in three languages: shell, Python and Rust. It sets the commit interval, and every non-default option.
+/// One program in three languages: shell, Python and Rust. It sets the commit interval, and every
+/// non-default option.
 #[derive(Clone, Debug)]
 pub(crate) struct Production {
     shell: String,
@@ -36,40 +38,69 @@ enum Message {
 impl Message {
     fn new(info: &RunInfo) -> Self {
         let has_key = info.run.keys.keys.is_some();
-        let Some(RowsInfo { table, .. }) = &info.rows else { return Self::Bytes { has_key } };
-        // The bench's own key column isn't in the user's schema. A plain name needs no quoting in any of the languages.
-        let is_plain = |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-        let mut keys =
-            table.given_columns().filter(is_plain).filter(|name| table.schema.check_key(name).is_ok());
-        Self::Row { key_column: has_key.then(|| keys.next().unwrap_or("COLUMN").to_owned()) }
+        let Some(RowsInfo { table, .. }) = &info.rows else {
+            return Self::Bytes { has_key };
+        };
+        // The bench's own key column isn't in the user's schema. A plain name needs no quoting in
+        // any of the languages.
+        let is_plain = |name: &&str| {
+            name.bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        };
+        let mut keys = table
+            .given_columns()
+            .filter(is_plain)
+            .filter(|name| table.schema.check_key(name).is_ok());
+        Self::Row {
+            key_column: has_key.then(|| keys.next().unwrap_or("COLUMN").to_owned()),
+        }
     }
 }
 
 impl Production {
     pub(super) fn new(info: &RunInfo) -> Self {
-        let subscribed =
-            info.run.subscription.each().filter_map(|one| one.settings(ConsumerSettings::default()));
-        let subscriptions = Vec::from_iter(subscribed.map(|one| (one.name.to_string(), one.options)));
+        let subscribed = info
+            .run
+            .subscription
+            .each()
+            .filter_map(|one| one.settings(ConsumerSettings::default()));
+        let subscriptions =
+            Vec::from_iter(subscribed.map(|one| (one.name.to_string(), one.options)));
         let message = Message::new(info);
         let [python, rust] = programs(info, &message, &subscriptions);
-        let lacks_flags =
-            |(_, options): &(_, _)| subscription_options(options).len() > timing_flags(options).len();
+        let lacks_flags = |(_, options): &(_, _)| {
+            subscription_options(options).len() > timing_flags(options).len()
+        };
         let needs_library = subscriptions.iter().any(lacks_flags)
             || info.poll.poll == PollPolicy::Fixed
             || !info.notifications
             || info.message.data_encoding != DataEncoding::Plain
-            || info.run.checkpoint.checkpoint_interval != ProducerSettings::default().checkpoint_interval;
-        Self { shell: commands(info, &message, &subscriptions), python, rust, needs_library, message }
+            || info.run.checkpoint.checkpoint_interval
+                != ProducerSettings::default().checkpoint_interval;
+        Self {
+            shell: commands(info, &message, &subscriptions),
+            python,
+            rust,
+            needs_library,
+            message,
+        }
     }
 
     /// How to use the programs.
     pub(crate) fn introduction(&self) -> String {
-        let lacks =
-            if self.needs_library { " Only Python and Rust have all of this run's options." } else { "" };
+        let lacks = if self.needs_library {
+            " Only Python and Rust have all of this run's options."
+        } else {
+            ""
+        };
         let rows = match &self.message {
             Message::Bytes { .. } => String::new(),
             Message::Row { key_column } => {
-                let key = if key_column.is_some() { ", and choose the key column" } else { "" };
+                let key = if key_column.is_some() {
+                    ", and choose the key column"
+                } else {
+                    ""
+                };
                 format!(" First save your schema as {SCHEMA} and one row as {ROW}{key}.")
             }
         };
@@ -81,20 +112,35 @@ impl Production {
 
     /// Each program after the name of its language.
     pub(crate) fn programs(&self) -> [(&'static str, &str); 3] {
-        [("Shell", &self.shell), ("Python", &self.python), ("Rust", &self.rust)]
+        [
+            ("Shell", &self.shell),
+            ("Python", &self.python),
+            ("Rust", &self.rust),
+        ]
     }
 }
 
-fn commands(info: &RunInfo, message: &Message, subscriptions: &[(String, SubscriptionSettings)]) -> String {
+fn commands(
+    info: &RunInfo,
+    message: &Message,
+    subscriptions: &[(String, SubscriptionSettings)],
+) -> String {
     let run = &info.run;
-    let table = format!("--lake-path {TABLE}{}", if info.hedging { "" } else { " --no-hedging" });
+    let table = format!(
+        "--lake-path {TABLE}{}",
+        if info.hedging { "" } else { " --no-hedging" }
+    );
     let (input, flags) = match message {
         Message::Bytes { has_key: false } => (r"printf 'paid\n'".to_owned(), String::new()),
-        Message::Bytes { has_key: true } => {
-            (r"printf 'ann\tpaid\n'".to_owned(), r" --key-delimiter '\t'".to_owned())
-        }
+        Message::Bytes { has_key: true } => (
+            r"printf 'ann\tpaid\n'".to_owned(),
+            r" --key-delimiter '\t'".to_owned(),
+        ),
         Message::Row { key_column } => {
-            let key = key_column.as_ref().map(|column| format!(" --key {column}")).unwrap_or_default();
+            let key = key_column
+                .as_ref()
+                .map(|column| format!(" --key {column}"))
+                .unwrap_or_default();
             (format!("cat {ROW}"), format!(" --schema {SCHEMA}{key}"))
         }
     };
@@ -107,7 +153,10 @@ fn commands(info: &RunInfo, message: &Message, subscriptions: &[(String, Subscri
         send += " --group-commit";
     }
     if info.message.data_compression != DataCompression::None {
-        send += &format!(" --data-compression {}", value_name(&info.message.data_compression));
+        send += &format!(
+            " --data-compression {}",
+            value_name(&info.message.data_compression)
+        );
     }
     let mut lines = vec![send];
     lines.extend(subscriptions.iter().map(|(name, options)| {
@@ -115,7 +164,11 @@ fn commands(info: &RunInfo, message: &Message, subscriptions: &[(String, Subscri
         // A name may begin with a hyphen.
         format!("s3mq receive {table} --subscription={name} --subscription-type {kind}{timing}")
     }));
-    lines.extend(subscriptions.is_empty().then(|| format!("s3mq receive {table}")));
+    lines.extend(
+        subscriptions
+            .is_empty()
+            .then(|| format!("s3mq receive {table}")),
+    );
     lines.extend(run.retention.retention.map(|kept| {
         let every = RetentionOptions::pause_for(kept.as_duration()).as_secs_f64();
         format!("s3mq maintain {table} --retention {kept}s --every {every}s")
@@ -123,20 +176,38 @@ fn commands(info: &RunInfo, message: &Message, subscriptions: &[(String, Subscri
     lines.join("\n")
 }
 
-fn programs(info: &RunInfo, message: &Message, subscriptions: &[(String, SubscriptionSettings)]) -> Code {
-    let off = [(info.hedging, "hedging"), (info.notifications, "notifications")];
-    let off = off.iter().filter(|(is_on, _)| !is_on).map(|(_, name)| option(name, "False", "false"));
+fn programs(
+    info: &RunInfo,
+    message: &Message,
+    subscriptions: &[(String, SubscriptionSettings)],
+) -> Code {
+    let off = [
+        (info.hedging, "hedging"),
+        (info.notifications, "notifications"),
+    ];
+    let off = off
+        .iter()
+        .filter(|(is_on, _)| !is_on)
+        .map(|(_, name)| option(name, "False", "false"));
     let queue = call(["s3mq.Queue", "Queue::builder"], Some(TABLE), off);
     let producer = call(["queue.producer"; 2], None, producer_options(info, message));
     let send = match message {
-        Message::Bytes { has_key: true } => {
-            [r#"send(b"paid", key="ann")"#, r#"send_keyed("ann", "paid")"#].map(str::to_owned)
+        Message::Bytes { has_key: true } => [
+            r#"send(b"paid", key="ann")"#,
+            r#"send_keyed("ann", "paid")"#,
+        ]
+        .map(str::to_owned),
+        Message::Bytes { has_key: false } => {
+            [r#"send(b"paid")"#, r#"send("paid")"#].map(str::to_owned)
         }
-        Message::Bytes { has_key: false } => [r#"send(b"paid")"#, r#"send("paid")"#].map(str::to_owned),
         Message::Row { .. } => content_of(ROW).map(|content| format!("send({content})")),
     };
     let is_row = matches!(message, Message::Row { .. });
-    let (import, field) = if is_row { ("from pathlib import Path\n\n", "row") } else { ("", "data") };
+    let (import, field) = if is_row {
+        ("from pathlib import Path\n\n", "row")
+    } else {
+        ("", "data")
+    };
     let mut python = format!(
         "{import}import s3mq\n\nqueue = {}\nwith {} as producer:\n    producer.{}",
         queue[0], producer[0], send[0]
@@ -149,13 +220,28 @@ fn programs(info: &RunInfo, message: &Message, subscriptions: &[(String, Subscri
     ];
 
     let interval = Duration::from_micros((info.poll_interval_ms * 1e3).round() as u64);
-    let poll =
-        time(if info.poll.poll == PollPolicy::Fixed { "poll_interval" } else { "commit_interval" }, interval);
+    let poll = time(
+        if info.poll.poll == PollPolicy::Fixed {
+            "poll_interval"
+        } else {
+            "commit_interval"
+        },
+        interval,
+    );
     for (name, options) in subscriptions {
         let kind = options.subscription_type;
-        let kind = [format!("type=\"{kind}\""), format!(".subscription_type(SubscriptionType::{kind:?})")];
-        let options = [kind, poll.clone()].into_iter().chain(subscription_options(options));
-        let [in_python, in_rust] = call(["queue.subscribe", "queue.subscription"], Some(name), options);
+        let kind = [
+            format!("type=\"{kind}\""),
+            format!(".subscription_type(SubscriptionType::{kind:?})"),
+        ];
+        let options = [kind, poll.clone()]
+            .into_iter()
+            .chain(subscription_options(options));
+        let [in_python, in_rust] = call(
+            ["queue.subscribe", "queue.subscription"],
+            Some(name),
+            options,
+        );
         python += &format!(
             "\nwith {in_python} as subscription:\n    message = next(subscription)\n    print(message.{field})\n    message.ack()"
         );
@@ -172,18 +258,32 @@ fn programs(info: &RunInfo, message: &Message, subscriptions: &[(String, Subscri
         let [in_python, in_rust] = call(["queue.consumer"; 2], None, [poll]);
         python += &format!("\nwith {in_python} as consumer:\n    print(next(consumer).{field})");
         rust.push(format!("let mut consumer = {in_rust}.open().await?;"));
-        rust.push(r#"println!("{}", String::from_utf8_lossy(consumer.receive().await?.data()));"#.to_owned());
+        rust.push(
+            r#"println!("{}", String::from_utf8_lossy(consumer.receive().await?.data()));"#
+                .to_owned(),
+        );
     }
     [python, rust_main(&rust.join("\n    "), is_row)]
 }
 
 /// A program with these statements, which imports what they name.
 fn rust_main(statements: &str, reads_files: bool) -> String {
-    let error = if reads_files { "Box<dyn std::error::Error>" } else { "Error" };
+    let error = if reads_files {
+        "Box<dyn std::error::Error>"
+    } else {
+        "Error"
+    };
     let is_used = |name: &&str| *name == error || statements.contains(&format!("{name}::"));
-    let names = ["DataCompression", "DataEncoding", "Error", "Queue", "Schema", "SubscriptionType"]
-        .into_iter()
-        .filter(is_used);
+    let names = [
+        "DataCompression",
+        "DataEncoding",
+        "Error",
+        "Queue",
+        "Schema",
+        "SubscriptionType",
+    ]
+    .into_iter()
+    .filter(is_used);
     format!(
         "use std::time::Duration;\n\nuse s3mq_queue::{{{}}};\n\n#[tokio::main]\nasync fn main() -> Result<(), {error}> {{\n    \
          {statements}\n    Ok(())\n}}",
@@ -194,16 +294,27 @@ fn rust_main(statements: &str, reads_files: bool) -> String {
 /// A piece of code in Python, and its equivalent in Rust.
 type Code = [String; 2];
 
-/// Python's function with keyword arguments, and Rust's builder with methods. Both may take a `name` first.
-fn call([python, rust]: [&str; 2], name: Option<&str>, options: impl IntoIterator<Item = Code>) -> Code {
+/// Python's function with keyword arguments, and Rust's builder with methods. Both may take a
+/// `name` first.
+fn call(
+    [python, rust]: [&str; 2],
+    name: Option<&str>,
+    options: impl IntoIterator<Item = Code>,
+) -> Code {
     let (keywords, methods): (Vec<_>, String) = options.into_iter().map(<(_, _)>::from).unzip();
     let name = name.map(|name| format!("{name:?}"));
     let arguments = Vec::from_iter(name.iter().cloned().chain(keywords)).join(", ");
-    [format!("{python}({arguments})"), format!("{rust}({}){methods}", name.unwrap_or_default())]
+    [
+        format!("{python}({arguments})"),
+        format!("{rust}({}){methods}", name.unwrap_or_default()),
+    ]
 }
 
 fn content_of(file: &str) -> Code {
-    [format!("Path({file:?}).read_bytes()"), format!("std::fs::read({file:?})?")]
+    [
+        format!("Path({file:?}).read_bytes()"),
+        format!("std::fs::read({file:?})?"),
+    ]
 }
 
 fn option(name: &str, python: impl Display, rust: impl Display) -> Code {
@@ -217,7 +328,11 @@ fn time(name: &str, time: Duration) -> Code {
         us if us % 1_000 == 0 => format!("from_millis({})", us / 1_000),
         us => format!("from_micros({us})"),
     };
-    option(name, time.as_micros() as f64 / 1e6, format!("Duration::{rust}"))
+    option(
+        name,
+        time.as_micros() as f64 / 1e6,
+        format!("Duration::{rust}"),
+    )
 }
 
 fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
@@ -232,14 +347,24 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         Message::Bytes { has_key } => (None, has_key.then(|| option("keys", "True", "true"))),
         Message::Row { key_column } => {
             let [python, rust] = content_of(SCHEMA);
-            let key =
-                key_column.as_ref().map(|column| option("key", format!("{column:?}"), format!("{column:?}")));
-            (Some(option("schema", python, format!("Schema::from_json({rust})?"))), key)
+            let key = key_column
+                .as_ref()
+                .map(|column| option("key", format!("{column:?}"), format!("{column:?}")));
+            (
+                Some(option(
+                    "schema",
+                    python,
+                    format!("Schema::from_json({rust})?"),
+                )),
+                key,
+            )
         }
     };
     let options = [
         Some(time("commit_interval", interval)),
-        run.group_commit.is_on().then(|| option("group_commit", "True", "true")),
+        run.group_commit
+            .is_on()
+            .then(|| option("group_commit", "True", "true")),
         schema,
         key,
         (compression != DataCompression::None).then(|| {
@@ -250,11 +375,17 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
             )
         }),
         (encoding != DataEncoding::Plain).then(|| {
-            option("encoding", format!("{:?}", value_name(&encoding)), format!("DataEncoding::{encoding:?}"))
+            option(
+                "encoding",
+                format!("{:?}", value_name(&encoding)),
+                format!("DataEncoding::{encoding:?}"),
+            )
         }),
         (checkpoints != ProducerSettings::default().checkpoint_interval)
             .then(|| option("checkpoint_interval", checkpoints, checkpoints)),
-        run.retention.retention.map(|kept| time("retention", kept.as_duration())),
+        run.retention
+            .retention
+            .map(|kept| time("retention", kept.as_duration())),
     ];
     options.into_iter().flatten().collect()
 }
@@ -268,7 +399,10 @@ fn timing_flags(options: &SubscriptionSettings) -> Vec<String> {
         ]
     };
     let defaults = flags(&SubscriptionSettings::default());
-    flags(options).into_iter().filter(|flag| !defaults.contains(flag)).collect()
+    flags(options)
+        .into_iter()
+        .filter(|flag| !defaults.contains(flag))
+        .collect()
 }
 
 /// The times and limits that aren't the default.
@@ -282,9 +416,17 @@ fn subscription_options(options: &SubscriptionSettings) -> Vec<Code> {
         ]
     };
     let defaults = times(&SubscriptionSettings::default());
-    let changed = times(options).into_iter().filter(|time| !defaults.contains(time));
+    let changed = times(options)
+        .into_iter()
+        .filter(|time| !defaults.contains(time));
     let times = changed.filter_map(|(name, given)| Some(time(name, given?)));
-    times.chain(options.max_redeliveries.map(|most| option("max_redeliveries", most, most))).collect()
+    times
+        .chain(
+            options
+                .max_redeliveries
+                .map(|most| option("max_redeliveries", most, most)),
+        )
+        .collect()
 }
 
 #[cfg(test)]
@@ -308,17 +450,33 @@ mod tests {
         let plain = production("");
         let shell = "printf 'paid\\n' | s3mq send --lake-path orders --commit-interval 1000ms\ns3mq receive --lake-path orders";
         assert_eq!((&*plain.shell, plain.needs_library), (shell, false));
-        has(&plain.python, &["queue.producer(commit_interval=1)", "queue.consumer(commit_interval=1)"]);
+        has(
+            &plain.python,
+            &[
+                "queue.producer(commit_interval=1)",
+                "queue.consumer(commit_interval=1)",
+            ],
+        );
         has(
             &production("--subscription a").python,
             &[r#"subscribe("a", type="exclusive", commit_interval=1)"#],
         );
         let auto = production("--autocommit-duration-ms auto");
         has(&auto.shell, &["--commit-interval auto\n"]);
-        has(&auto.python, &["producer(commit_interval=0)", "consumer(commit_interval=0.01)"]);
+        has(
+            &auto.python,
+            &[
+                "producer(commit_interval=0)",
+                "consumer(commit_interval=0.01)",
+            ],
+        );
         has(
             &auto.rust,
-            &["use s3mq_queue::{Error, Queue};", "(Duration::ZERO)", "(Duration::from_millis(10))"],
+            &[
+                "use s3mq_queue::{Error, Queue};",
+                "(Duration::ZERO)",
+                "(Duration::from_millis(10))",
+            ],
         );
     }
 
@@ -354,11 +512,24 @@ mod tests {
 
     #[test]
     fn rows_are_sent_with_the_schema_and_a_key_column_of_the_user() {
-        let keyed =
-            |column| Production::new(&RunInfo { rows: Some(rows_of(column, true)), ..info_of("--keys 5") });
+        let keyed = |column| {
+            Production::new(&RunInfo {
+                rows: Some(rows_of(column, true)),
+                ..info_of("--keys 5")
+            })
+        };
         let rows = keyed("id");
-        has(&rows.introduction(), &["schema.json", "row.json", "key column"]);
-        has(&rows.shell, &["cat row.json | s3mq send ", " --schema schema.json --key id\n"]);
+        has(
+            &rows.introduction(),
+            &["schema.json", "row.json", "key column"],
+        );
+        has(
+            &rows.shell,
+            &[
+                "cat row.json | s3mq send ",
+                " --schema schema.json --key id\n",
+            ],
+        );
         has(
             &rows.python,
             &[
@@ -380,15 +551,30 @@ mod tests {
     fn options_without_a_flag_are_left_to_the_library() {
         let timing = "--lease-seconds 45 --ack-interval-ms 5000";
         let timed = production(&format!("--subscription a {timing}"));
-        assert!(timed.shell.ends_with(timing) && !timed.needs_library, "{timed:?}");
+        assert!(
+            timed.shell.ends_with(timing) && !timed.needs_library,
+            "{timed:?}"
+        );
         let polling = production("--poll fixed");
-        has(&polling.python, &["consumer(poll_interval=0.1)", r#"Queue("orders", notifications=False)"#]);
-        has(&polling.rust, &[r#"Queue::builder("orders").notifications(false)"#]);
+        has(
+            &polling.python,
+            &[
+                "consumer(poll_interval=0.1)",
+                r#"Queue("orders", notifications=False)"#,
+            ],
+        );
+        has(
+            &polling.rust,
+            &[r#"Queue::builder("orders").notifications(false)"#],
+        );
         let limits = production(
             "--subscription a --ack-interval-ms 200 --lease-seconds 10 --nack-delay-ms 50 --ack-timeout-seconds 5 \
              --max-redeliveries 3",
         );
-        has(&limits.python, &["lease=10, nack_delay=0.05, ack_timeout=5, max_redeliveries=3)"]);
+        has(
+            &limits.python,
+            &["lease=10, nack_delay=0.05, ack_timeout=5, max_redeliveries=3)"],
+        );
         has(
             &limits.rust,
             &[
@@ -402,7 +588,12 @@ mod tests {
     fn each_subscription_has_its_command_and_its_calls() {
         let two = production("--subscription a --subscription b");
         for name in ["a", "b"] {
-            has(&two.shell, &[&format!("\ns3mq receive --lake-path orders --subscription={name} ")]);
+            has(
+                &two.shell,
+                &[&format!(
+                    "\ns3mq receive --lake-path orders --subscription={name} "
+                )],
+            );
             has(&two.rust, &[&format!("queue.subscription(\"{name}\")")]);
         }
     }

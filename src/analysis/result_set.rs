@@ -1,4 +1,5 @@
-//! The results that one report is about. Their kind is found from their files, and picks the answer and the main chart.
+//! The results that one report is about. Their kind is found from their files, and picks the answer
+//! and the main chart.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -17,7 +18,8 @@ pub(crate) struct Sweep {
     pub(crate) name: String,
     /// The name of the directory that the user gave, which repeated runs share.
     pub(crate) set: String,
-    /// The index of the sweep's colour, which the runs of a set and the candidates of a tuning share.
+    /// The index of the sweep's colour, which the runs of a set and the candidates of a tuning
+    /// share.
     pub(crate) colour: usize,
     /// The results, lowest rate first; never empty.
     pub(crate) rates: Vec<RateResult>,
@@ -36,7 +38,10 @@ impl Sweep {
     ) -> Result<Self, String> {
         let (rates, mut notes) = rates_and_notes(directory, upgrade, prefers)?;
         // The oldest results don't name their build.
-        if rates.iter().any(|rate| !matches!(rate.run.build_profile.as_str(), "release" | "")) {
+        if rates
+            .iter()
+            .any(|rate| !matches!(rate.run.build_profile.as_str(), "release" | ""))
+        {
             notes.push(format!(
                 "{} was measured by a build that isn't fully optimized; measure again with `cargo run --release`",
                 directory.display()
@@ -44,9 +49,16 @@ impl Sweep {
         }
         // If a sweep was resumed with another objective, its highest rate has the later one.
         let context = rates.last().map(|rate| RunContext::new(&rate.run));
-        let context =
-            context.ok_or_else(|| format!("{} has no results of `s3mq bench`", directory.display()))?;
-        Ok(Self { name, set, colour: 0, rates, context, notes })
+        let context = context
+            .ok_or_else(|| format!("{} has no results of `s3mq bench`", directory.display()))?;
+        Ok(Self {
+            name,
+            set,
+            colour: 0,
+            rates,
+            context,
+            notes,
+        })
     }
 
     pub(crate) fn steps(&self) -> impl Iterator<Item = &StepReport> {
@@ -64,19 +76,38 @@ impl Sweep {
 
     /// Whether these results on their own are a plain sweep, or a search for the capacity.
     fn kind(&self) -> Result<Kind, String> {
-        let attempts = self.rates[0].file.parent().map(Attempt::read_all).transpose()?.unwrap_or_default();
+        let attempts = self.rates[0]
+            .file
+            .parent()
+            .map(Attempt::read_all)
+            .transpose()?
+            .unwrap_or_default();
         // A later bench may have replaced the results of a search.
-        let is_search = self.steps().all(|step| attempts.iter().any(|attempt| attempt.is_of(step)));
-        Ok(if is_search { Kind::Capacity(Search::replay(&attempts)) } else { Kind::Sweep })
+        let is_search = self
+            .steps()
+            .all(|step| attempts.iter().any(|attempt| attempt.is_of(step)));
+        Ok(if is_search {
+            Kind::Capacity(Search::replay(&attempts))
+        } else {
+            Kind::Sweep
+        })
     }
 
     pub(super) fn side(&self, name: Option<String>) -> Side<'_> {
-        Side { name, steps: self.steps().collect(), context: &self.context }
+        Side {
+            name,
+            steps: self.steps().collect(),
+            context: &self.context,
+        }
     }
 
     /// `name`, with the name of this sweep before it if there are several sweeps.
     pub(crate) fn name_of(&self, sweeps: &[Self], name: &str) -> String {
-        if sweeps.len() > 1 { format!("{}: {name}", self.name) } else { name.to_owned() }
+        if sweeps.len() > 1 {
+            format!("{}: {name}", self.name)
+        } else {
+            name.to_owned()
+        }
     }
 }
 
@@ -101,14 +132,26 @@ impl Kind {
     /// `sets` has the directories of `sweeps`, grouped as they were given.
     fn detect(sets: &[Vec<PathBuf>], sweeps: &[Sweep]) -> Result<Self, String> {
         let are_alike = |sweeps: &[Sweep], reduce| {
-            differing(&Vec::from_iter(sweeps.iter().map(|sweep| sweep.rates[0].settings())), reduce)
-                .is_empty()
+            differing(
+                &Vec::from_iter(sweeps.iter().map(|sweep| sweep.rates[0].settings())),
+                reduce,
+            )
+            .is_empty()
         };
-        let are_runs = |sweeps: &[Sweep]| sweeps.len() > 1 && are_alike(sweeps, Settings::retain_comparable);
-        let intervals: BTreeSet<_> = sweeps.iter().map(|sweep| sweep.context.commits_name()).collect();
-        let rates: BTreeSet<_> = sweeps.iter().flat_map(Sweep::steps).map(|step| step.rate).collect();
-        let has_one_objective =
-            sweeps.windows(2).all(|two| two[0].context.objective == two[1].context.objective);
+        let are_runs =
+            |sweeps: &[Sweep]| sweeps.len() > 1 && are_alike(sweeps, Settings::retain_comparable);
+        let intervals: BTreeSet<_> = sweeps
+            .iter()
+            .map(|sweep| sweep.context.commits_name())
+            .collect();
+        let rates: BTreeSet<_> = sweeps
+            .iter()
+            .flat_map(Sweep::steps)
+            .map(|step| step.rate)
+            .collect();
+        let has_one_objective = sweeps
+            .windows(2)
+            .all(|two| two[0].context.objective == two[1].context.objective);
         let is_tuning = rates.len() == 1
             && intervals.len() == sweeps.len()
             && are_alike(sweeps, Settings::retain_untuned);
@@ -123,10 +166,16 @@ impl Kind {
             }
             _ if is_tuning && has_one_objective => Self::Tuning,
             ([_], _) if are_runs(sweeps) && has_one_objective => Self::Runs,
-            ([before, _], _) if are_runs(&sweeps[..before.len()]) && are_runs(&sweeps[before.len()..]) => {
+            ([before, _], _)
+                if are_runs(&sweeps[..before.len()]) && are_runs(&sweeps[before.len()..]) =>
+            {
                 let (before, after) = sweeps.split_at(before.len());
-                Comparison::new(&RunSet::from_sweeps(before), &RunSet::from_sweeps(after), &[])
-                    .map_or(Self::SideBySide, Self::Comparison)
+                Comparison::new(
+                    &RunSet::from_sweeps(before),
+                    &RunSet::from_sweeps(after),
+                    &[],
+                )
+                .map_or(Self::SideBySide, Self::Comparison)
             }
             _ => Self::SideBySide,
         })
@@ -154,7 +203,9 @@ impl ResultSet {
         let mut study = Self::from_sets(given, &sets, upgrade, Preference::Finished)?;
         study.is_partial |= found.iter().any(|runs| runs.unfinished > 0);
         if let Some(first) = study.sweeps.first_mut() {
-            first.notes.extend(found.into_iter().flat_map(|runs| runs.notes));
+            first
+                .notes
+                .extend(found.into_iter().flat_map(|runs| runs.notes));
         }
         Ok(study)
     }
@@ -169,9 +220,21 @@ impl ResultSet {
         upgrade: Upgrade,
         is_partial: bool,
     ) -> Result<Self, String> {
-        let prefers = if is_partial { Preference::Latest } else { Preference::Finished };
-        let study = Self::from_sets(&[output_dir.to_owned()], &[directories.to_vec()], upgrade, prefers)?;
-        Ok(Self { is_partial: is_partial || study.is_partial, ..study })
+        let prefers = if is_partial {
+            Preference::Latest
+        } else {
+            Preference::Finished
+        };
+        let study = Self::from_sets(
+            &[output_dir.to_owned()],
+            &[directories.to_vec()],
+            upgrade,
+            prefers,
+        )?;
+        Ok(Self {
+            is_partial: is_partial || study.is_partial,
+            ..study
+        })
     }
 
     fn from_sets(
@@ -206,8 +269,15 @@ impl ResultSet {
                 _ => index,
             };
         }
-        let is_partial = sweeps.iter().flat_map(Sweep::steps).any(|step| step.producer.interrupted);
-        Ok(Self { kind, sweeps, is_partial })
+        let is_partial = sweeps
+            .iter()
+            .flat_map(Sweep::steps)
+            .any(|step| step.producer.interrupted);
+        Ok(Self {
+            kind,
+            sweeps,
+            is_partial,
+        })
     }
 
     /// # Errors
@@ -220,7 +290,11 @@ impl ResultSet {
             _ => ("", |sweep| sweep.name.clone()),
         };
         let is_named = sweeps.len() > 1 || matches!(self.kind, Kind::Tuning);
-        let sides = Vec::from_iter(sweeps.iter().map(|sweep| sweep.side(is_named.then(|| name(sweep)))));
+        let sides = Vec::from_iter(
+            sweeps
+                .iter()
+                .map(|sweep| sweep.side(is_named.then(|| name(sweep)))),
+        );
         let answer = sides.iter().find_map(Answer::from_loss).or_else(|| match &self.kind {
             Kind::Sweep => Answer::from_sweep(sides.first()?),
             Kind::Capacity(found) => Answer::from_capacity(sides.first()?, *found),
@@ -248,11 +322,21 @@ impl ResultSet {
 
 /// The last component of each path if that tells them apart, and otherwise the whole paths.
 fn names(directories: &[PathBuf]) -> Vec<String> {
-    let last =
-        |directory| Some(std::path::absolute(directory).ok()?.file_name()?.to_string_lossy().into_owned());
+    let last = |directory| {
+        Some(
+            std::path::absolute(directory)
+                .ok()?
+                .file_name()?
+                .to_string_lossy()
+                .into_owned(),
+        )
+    };
     let names: Vec<_> = directories.iter().filter_map(last).collect();
     match names.iter().collect::<BTreeSet<_>>().len() == directories.len() {
         true => names,
-        false => directories.iter().map(|directory| directory.display().to_string()).collect(),
+        false => directories
+            .iter()
+            .map(|directory| directory.display().to_string())
+            .collect(),
     }
 }

@@ -1,10 +1,11 @@
-//! The search for the highest rate that meets an objective. It doubles the rate until one fails, halves the distance
-//! between the highest rate that passed and the lowest that failed, and confirms the result with a longer run. It only
-//! decides what to run next. The caller runs it and records the result.
+//! The search for the highest rate that meets an objective. It doubles the rate until one fails,
+//! halves the distance between the highest rate that passed and the lowest that failed, and
+//! confirms the result with a longer run. It only decides what to run next. The caller runs it and
+//! records the result.
 //!
-//! A stall or a cold server can make a good rate fail, and several runs in a row. So the search returns to the lowest rate
-//! that failed, and goes on upwards if that rate passes after all. Short runs can pass a rate that is too high, so only
-//! long runs decide, in both directions.
+//! A stall or a cold server can make a good rate fail, and several runs in a row. So the search
+//! returns to the lowest rate that failed, and goes on upwards if that rate passes after all. Short
+//! runs can pass a rate that is too high, so only long runs decide, in both directions.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,11 +18,13 @@ use crate::model::units::Rate;
 
 /// In the end, the lowest rate that failed is at most this many times the highest that passed.
 const PRECISION: f64 = 1.05;
-/// The first step down from a rate that failed a long run. It stays within the precision after rounding.
+/// The first step down from a rate that failed a long run. It stays within the precision after
+/// rounding.
 const STEP_DOWN: f64 = 1.04;
 /// A rate is beyond the capacity once it has failed so many long runs.
 const DECIDING_FAILURES: usize = 3;
-/// If the processors are at least this busy, the roles wait for CPU time. The share includes a run's idle start and end.
+/// If the processors are at least this busy, the roles wait for CPU time. The share includes a
+/// run's idle start and end.
 const BUSY_MACHINE: f64 = 0.75;
 /// The lowest rate that is tried, in messages a second.
 const LOWEST: f64 = 1.0;
@@ -37,11 +40,17 @@ pub(crate) struct Probe {
 
 impl Probe {
     fn short(rate: Rate) -> Self {
-        Self { rate, is_long: false }
+        Self {
+            rate,
+            is_long: false,
+        }
     }
 
     fn long(rate: Rate) -> Self {
-        Self { rate, is_long: true }
+        Self {
+            rate,
+            is_long: true,
+        }
     }
 }
 
@@ -61,9 +70,11 @@ pub(crate) struct Found {
     pub(crate) rate: Rate,
     /// Whether a long run confirmed `rate`.
     pub(crate) is_confirmed: bool,
-    /// The lowest higher rate that failed. `None` if `rate` is the highest rate allowed, or the search ended early.
+    /// The lowest higher rate that failed. `None` if `rate` is the highest rate allowed, or the
+    /// search ended early.
     pub(crate) missed: Option<Rate>,
-    /// `None` if the search has shown that the transport carries no more, or if the rate may be too high.
+    /// `None` if the search has shown that the transport carries no more, or if the rate may be too
+    /// high.
     pub(crate) at_least: Option<AtLeast>,
 }
 
@@ -103,15 +114,26 @@ fn as_given<S: Serializer>(rate: &Rate, serializer: S) -> Result<S::Ok, S::Error
 }
 
 fn p99_seconds(step: &StepReport) -> Option<f64> {
-    step.consumer.latency.as_ref().map(|latency| latency.p99_us as f64 / 1e6)
+    step.consumer
+        .latency
+        .as_ref()
+        .map(|latency| latency.p99_us as f64 / 1e6)
 }
 
 impl Attempt {
     pub(crate) const FILE: &str = "search.csv";
 
-    pub(crate) fn new(step: &StepReport, seconds: f64, unmet: Option<String>, context: &RunContext) -> Self {
-        // A verdict blames the harness only for a backlog, but busy processors raise the latency well before that.
-        let is_busy = step.machine_load.is_some_and(|load| load.busy_share >= BUSY_MACHINE);
+    pub(crate) fn new(
+        step: &StepReport,
+        seconds: f64,
+        unmet: Option<String>,
+        context: &RunContext,
+    ) -> Self {
+        // A verdict blames the harness only for a backlog, but busy processors raise the latency
+        // well before that.
+        let is_busy = step
+            .machine_load
+            .is_some_and(|load| load.busy_share >= BUSY_MACHINE);
         let is_too_slow = unmet.is_some() && !context.is_too_expensive(step);
         Self {
             held_back: is_too_slow && (is_busy || context.is_held_back(step)),
@@ -131,7 +153,8 @@ impl Attempt {
         if !super::ownership::is_ours(&file) {
             return Ok(Vec::new());
         }
-        let rows = csv::Reader::from_path(&file).and_then(|reader| reader.into_deserialize().collect());
+        let rows =
+            csv::Reader::from_path(&file).and_then(|reader| reader.into_deserialize().collect());
         rows.map_err(|error| format!("cannot read {}: {error}", file.display()))
     }
 
@@ -149,19 +172,31 @@ impl Search {
         let mut search = Self::new(first.rate, Rate::MAX);
         for attempt in attempts {
             search.record(
-                Probe { rate: attempt.rate, is_long: attempt.seconds > first.seconds },
+                Probe {
+                    rate: attempt.rate,
+                    is_long: attempt.seconds > first.seconds,
+                },
                 attempt.unmet.is_empty(),
             );
         }
         let found = search.found()?;
-        let is_held_back =
-            found.is_confirmed && attempts.iter().any(|one| Some(one.rate) == found.missed && one.held_back);
-        Some(Found { at_least: found.at_least.or(is_held_back.then_some(AtLeast::HeldBack)), ..found })
+        let is_held_back = found.is_confirmed
+            && attempts
+                .iter()
+                .any(|one| Some(one.rate) == found.missed && one.held_back);
+        Some(Found {
+            at_least: found.at_least.or(is_held_back.then_some(AtLeast::HeldBack)),
+            ..found
+        })
     }
 
     /// A search that begins at `first` and tries no rate above `max`.
     pub(crate) fn new(first: Rate, max: Rate) -> Self {
-        Self { first: first.min(max), max, probes: Vec::new() }
+        Self {
+            first: first.min(max),
+            max,
+            probes: Vec::new(),
+        }
     }
 
     /// Records the result of a probe.
@@ -171,22 +206,34 @@ impl Search {
 
     /// The last probe of each rate, with whether it met the objective.
     fn latest(&self) -> impl Iterator<Item = (Probe, bool)> {
-        BTreeMap::from_iter(self.probes.iter().map(|&(probe, is_met)| (probe.rate, (probe, is_met))))
-            .into_values()
+        BTreeMap::from_iter(
+            self.probes
+                .iter()
+                .map(|&(probe, is_met)| (probe.rate, (probe, is_met))),
+        )
+        .into_values()
     }
 
-    /// The last probes on both sides of the capacity: of the highest rate up to which all passed, and of the next rate.
+    /// The last probes on both sides of the capacity: of the highest rate up to which all passed,
+    /// and of the next rate.
     fn bracket(&self) -> (Option<Probe>, Option<Probe>) {
         let passed = self.latest().take_while(|(_, is_met)| *is_met).last();
         let failed = self.latest().find(|(_, is_met)| !is_met);
-        (passed.map(|(probe, _)| probe), failed.map(|(probe, _)| probe))
+        (
+            passed.map(|(probe, _)| probe),
+            failed.map(|(probe, _)| probe),
+        )
     }
 
     fn failures(&self, probe: Probe) -> usize {
-        self.probes.iter().filter(|one| **one == (probe, false)).count()
+        self.probes
+            .iter()
+            .filter(|one| **one == (probe, false))
+            .count()
     }
 
-    /// Whether the search looks below a probe that failed. A short run is first repeated, which costs less.
+    /// Whether the search looks below a probe that failed. A short run is first repeated, which
+    /// costs less.
     fn is_missed(&self, failed: Probe) -> bool {
         failed.is_long || self.failures(failed) > 1
     }
@@ -198,29 +245,42 @@ impl Search {
     /// The result so far; `None` if no rate has met the objective.
     fn found(&self) -> Option<Found> {
         let (passed, failed) = self.bracket();
-        let Probe { rate, is_long: is_confirmed } = passed?;
-        let missed = self.latest().find(|&(probe, is_met)| !is_met && self.is_missed(probe));
+        let Probe {
+            rate,
+            is_long: is_confirmed,
+        } = passed?;
+        let missed = self
+            .latest()
+            .find(|&(probe, is_met)| !is_met && self.is_missed(probe));
         let at_least = match failed {
             None => Some(AtLeast::Untried),
-            // The search was stepping down from a long run that failed, so the capacity may be lower too.
+            // The search was stepping down from a long run that failed, so the capacity may be
+            // lower too.
             Some(failed) if failed.is_long && !is_confirmed => None,
             Some(failed) => (!self.is_decided(failed)).then_some(AtLeast::Undecided),
         };
-        Some(Found { rate, is_confirmed, missed: missed.map(|(probe, _)| probe.rate), at_least })
+        Some(Found {
+            rate,
+            is_confirmed,
+            missed: missed.map(|(probe, _)| probe.rate),
+            at_least,
+        })
     }
 
     /// What to run next; `None` at the end of the search.
     pub(crate) fn next(&self) -> Option<Probe> {
         match self.bracket() {
             (None, None) => Some(Probe::short(self.first)),
-            (Some(Probe { rate, .. }), None) if rate < self.max => {
-                Some(Probe::short(scaled(rate, 2.0).map_or(self.max, |doubled| doubled.min(self.max))))
-            }
+            (Some(Probe { rate, .. }), None) if rate < self.max => Some(Probe::short(
+                scaled(rate, 2.0).map_or(self.max, |doubled| doubled.min(self.max)),
+            )),
             (Some(passed), None) => (!passed.is_long).then_some(Probe::long(passed.rate)),
             (_, Some(failed)) if !self.is_missed(failed) => Some(failed),
             (None, Some(failed)) => {
                 let lower = rounded((failed.rate.per_second() / 2.0).max(LOWEST));
-                lower.filter(|&lower| lower < failed.rate).map(|rate| Probe { rate, ..failed })
+                lower
+                    .filter(|&lower| lower < failed.rate)
+                    .map(|rate| Probe { rate, ..failed })
             }
             (Some(passed), Some(failed)) => self.narrow(passed, failed),
         }
@@ -229,9 +289,15 @@ impl Search {
     /// What to run next once the capacity lies between two rates.
     fn narrow(&self, passed: Probe, failed: Probe) -> Option<Probe> {
         if failed.is_long && !passed.is_long {
-            // Short runs have promised too much, usually by little. The steps grow with each rate that fails.
-            let steps = self.latest().filter(|&(probe, is_met)| probe.is_long && !is_met).count();
-            scaled(failed.rate, STEP_DOWN.powi(-(steps as i32))).max(Some(passed.rate)).map(Probe::long)
+            // Short runs have promised too much, usually by little. The steps grow with each rate
+            // that fails.
+            let steps = self
+                .latest()
+                .filter(|&(probe, is_met)| probe.is_long && !is_met)
+                .count();
+            scaled(failed.rate, STEP_DOWN.powi(-(steps as i32)))
+                .max(Some(passed.rate))
+                .map(Probe::long)
         } else if failed.rate.per_second() / passed.rate.per_second() > PRECISION {
             between(passed.rate, failed.rate).map(|rate| Probe { rate, ..failed })
         } else if !passed.is_long {
@@ -273,23 +339,41 @@ mod tests {
         per_second.try_into().unwrap()
     }
 
-    /// Searches a store that carries up to `capacity`, where `is_stalled` says which of the probes go wrong anyway.
+    /// Searches a store that carries up to `capacity`, where `is_stalled` says which of the probes
+    /// go wrong anyway.
     fn search(capacity: f64, max: f64, is_stalled: impl Fn(usize) -> bool) -> (Search, usize) {
         let mut search = Search::new(rate(1_000.0), rate(max));
         for number in 0..100 {
-            let Some(probe) = search.next() else { return (search, number) };
-            search.record(probe, probe.rate.per_second() <= capacity && !is_stalled(number));
+            let Some(probe) = search.next() else {
+                return (search, number);
+            };
+            search.record(
+                probe,
+                probe.rate.per_second() <= capacity && !is_stalled(number),
+            );
         }
         panic!("it goes on for ever: {:?}", search.probes);
     }
 
     #[test]
     fn finds_the_capacity_within_five_percent() {
-        for capacity in [1.5, 17.0, 999.0, 1_000.0, 1_001.0, 12_345.0, 250_000.0, 6_100_000.0] {
+        for capacity in [
+            1.5,
+            17.0,
+            999.0,
+            1_000.0,
+            1_001.0,
+            12_345.0,
+            250_000.0,
+            6_100_000.0,
+        ] {
             let (search, probes) = search(capacity, 1e8, |_| false);
             let found = search.found().unwrap();
             let share = found.rate.per_second() / capacity;
-            assert!((1.0 / 1.056..=1.0).contains(&share), "{capacity}: {found:?}");
+            assert!(
+                (1.0 / 1.056..=1.0).contains(&share),
+                "{capacity}: {found:?}"
+            );
             assert!(
                 found.is_confirmed && found.at_least.is_none() && probes < 30 + DECIDING_FAILURES,
                 "{capacity}: {probes}"
@@ -302,8 +386,12 @@ mod tests {
         let (plain, probes) = search(100_000.0, 1e8, |_| false);
         for stalled in 0..probes {
             let (search, _) = search(100_000.0, 1e8, |number| number == stalled);
-            let share = search.found().unwrap().rate.per_second() / plain.found().unwrap().rate.per_second();
-            assert!((0.95..=1.05).contains(&share), "probe {stalled}: {search:?}");
+            let share = search.found().unwrap().rate.per_second()
+                / plain.found().unwrap().rate.per_second();
+            assert!(
+                (0.95..=1.05).contains(&share),
+                "probe {stalled}: {search:?}"
+            );
         }
     }
 
@@ -347,7 +435,11 @@ mod tests {
         for capacity in (10_000..20_000).step_by(100).map(f64::from) {
             let mut search = Search::new(rate(1_000.0), rate(1e8));
             while let Some(probe) = search.next() {
-                let limit = if probe.is_long { 0.97 * capacity } else { capacity };
+                let limit = if probe.is_long {
+                    0.97 * capacity
+                } else {
+                    capacity
+                };
                 search.record(probe, probe.rate.per_second() <= limit);
             }
             assert!(search.found().unwrap().is_confirmed, "{search:?}");
@@ -371,51 +463,93 @@ mod tests {
         }
     }
 
-    /// The share of a store's capacity that runs of 5 s find within ten minutes. The store carries half as much for up to
-    /// 100 s, and stalls for up to 5 s about every minute and a half. A stall fails every run that it touches, and a backlog
-    /// fails a run from half a second on.
+    /// The share of a store's capacity that runs of 5 s find within ten minutes. The store carries
+    /// half as much for up to 100 s, and stalls for up to 5 s about every minute and a half. A
+    /// stall fails every run that it touches, and a backlog fails a run from half a second on.
     fn share_found_on_a_noisy_store(seed: u64) -> f64 {
         let mut random = SmallRng::seed_from_u64(seed);
-        let (capacity, warm_at) = (10f64.powf(random.random_range(4.0..6.0)), random.random_range(0..100));
-        let stalls = (0..600)
-            .map(|at| at..at + if random.random_bool(1.0 / 90.0) { random.random_range(1..=5) } else { 0 });
+        let (capacity, warm_at) = (
+            10f64.powf(random.random_range(4.0..6.0)),
+            random.random_range(0..100),
+        );
+        let stalls = (0..600).map(|at| {
+            at..at
+                + if random.random_bool(1.0 / 90.0) {
+                    random.random_range(1..=5)
+                } else {
+                    0
+                }
+        });
         let stalled: Vec<u32> = stalls.flatten().collect();
         let (mut search, mut now) = (Search::new(rate(1_000.0), Rate::MAX), 0);
         while let Some(probe) = search.next().filter(|_| now < 585) {
             let seconds = if probe.is_long { 15 } else { 5 };
-            let carried = if now < warm_at { capacity / 2.0 } else { capacity };
+            let carried = if now < warm_at {
+                capacity / 2.0
+            } else {
+                capacity
+            };
             let backlog_seconds = f64::from(seconds) * (probe.rate.per_second() / carried - 1.0);
             let is_stalled = stalled.iter().any(|at| (now..now + seconds).contains(at));
             search.record(probe, backlog_seconds < 0.5 && !is_stalled);
             now += seconds;
         }
-        search.found().map_or(0.0, |found| found.rate.per_second() / capacity)
+        search
+            .found()
+            .map_or(0.0, |found| found.rate.per_second() / capacity)
     }
 
     #[test]
     fn nine_of_ten_searches_are_within_ten_percent_despite_a_cold_start_and_stalls() {
-        let close =
-            (0..200).map(share_found_on_a_noisy_store).filter(|share| (0.9..=1.1).contains(share)).count();
+        let close = (0..200)
+            .map(share_found_on_a_noisy_store)
+            .filter(|share| (0.9..=1.1).contains(share))
+            .count();
         println!("{close} of 200 searches are within 10 %");
         assert!(close >= 180);
     }
 
     /// A run with the objective of a p99 below 500 ms.
     fn attempt(per_second: f64, seconds: f64, is_met: bool, busy_share: f64) -> Attempt {
-        let mut step = if is_met { with_p99(100, 200, Some(300)) } else { with_p99(600, 700, Some(800)) };
-        (step.rate, step.machine_load) =
-            (rate(per_second), Some(MachineLoad { busy_share, others_share: 0.0 }));
-        let context = RunContext { objective: vec!["p99<500ms".parse().unwrap()], ..RunContext::default() };
-        Attempt::new(&step, seconds, crate::analysis::unmet(&context.objective, &step), &context)
+        let mut step = if is_met {
+            with_p99(100, 200, Some(300))
+        } else {
+            with_p99(600, 700, Some(800))
+        };
+        (step.rate, step.machine_load) = (
+            rate(per_second),
+            Some(MachineLoad {
+                busy_share,
+                others_share: 0.0,
+            }),
+        );
+        let context = RunContext {
+            objective: vec!["p99<500ms".parse().unwrap()],
+            ..RunContext::default()
+        };
+        Attempt::new(
+            &step,
+            seconds,
+            crate::analysis::unmet(&context.objective, &step),
+            &context,
+        )
     }
 
     #[test]
     fn a_search_that_ends_while_stepping_down_gives_no_lower_bound() {
         for busy_share in [0.3, 0.9] {
-            let runs = [(1_000.0, 5.0, true), (2_000.0, 5.0, true), (2_000.0, 15.0, false)];
-            let attempts = runs.map(|(rate, seconds, is_met)| attempt(rate, seconds, is_met, busy_share));
+            let runs = [
+                (1_000.0, 5.0, true),
+                (2_000.0, 5.0, true),
+                (2_000.0, 15.0, false),
+            ];
+            let attempts =
+                runs.map(|(rate, seconds, is_met)| attempt(rate, seconds, is_met, busy_share));
             let found = Search::replay(&attempts).unwrap();
-            assert_eq!((found.rate, found.is_confirmed, found.at_least), (rate(1_000.0), false, None));
+            assert_eq!(
+                (found.rate, found.is_confirmed, found.at_least),
+                (rate(1_000.0), false, None)
+            );
         }
     }
 
@@ -427,10 +561,14 @@ mod tests {
             (3, 0.9, Some(AtLeast::HeldBack)),
             (3, 0.3, None),
         ] {
-            let mut attempts = Vec::from([5.0, 15.0].map(|seconds| attempt(1_000.0, seconds, true, 0.9)));
+            let mut attempts =
+                Vec::from([5.0, 15.0].map(|seconds| attempt(1_000.0, seconds, true, 0.9)));
             attempts.extend((0..failures).map(|_| attempt(1_040.0, 15.0, false, busy_share)));
             let found = Search::replay(&attempts).unwrap();
-            assert_eq!((found.rate, found.is_confirmed, found.at_least), (rate(1_000.0), true, at_least));
+            assert_eq!(
+                (found.rate, found.is_confirmed, found.at_least),
+                (rate(1_000.0), true, at_least)
+            );
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Finds the settings in which runs differ.
 //!
-//! Every field of [`RunInfo`] counts by default, including new fields. The `retain_*` methods exclude a field by giving it
-//! the same value in all runs.
+//! Every field of [`RunInfo`] counts by default, including new fields. The `retain_*` methods
+//! exclude a field by giving it the same value in all runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -14,7 +14,8 @@ use crate::model::result::{Deadlines, RunInfo};
 use crate::model::store::comparable_header;
 use crate::model::units::Seconds;
 
-/// What an older result doesn't record. It has placeholders there, which are neither shown nor compared.
+/// What an older result doesn't record. It has placeholders there, which are neither shown nor
+/// compared.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MissingFields {
     /// The missing settings, by their paths in `run` of `{rate}.json`.
@@ -36,10 +37,15 @@ pub(crate) struct Settings {
 
 impl Settings {
     pub(super) fn planned(info: &RunInfo) -> Self {
-        Self { info: info.clone(), server: None, missing: MissingFields::default() }
+        Self {
+            info: info.clone(),
+            server: None,
+            missing: MissingFields::default(),
+        }
     }
 
-    /// The settings that have a value, as text, by their paths in `run` of `{rate}.json`, such as `machine.cpu`.
+    /// The settings that have a value, as text, by their paths in `run` of `{rate}.json`, such as
+    /// `machine.cpu`.
     pub(crate) fn by_name(&self) -> BTreeMap<String, String> {
         fn add(path: String, value: Value, all: &mut BTreeMap<String, String>) {
             match value {
@@ -56,24 +62,39 @@ impl Settings {
         }
         let mut all = BTreeMap::new();
         // Which command made a result is no setting.
-        let mut info =
-            serde_json::to_value(RunInfo { invocation: None, ..self.info.clone() }).unwrap_or_default();
+        let mut info = serde_json::to_value(RunInfo {
+            invocation: None,
+            ..self.info.clone()
+        })
+        .unwrap_or_default();
         if let Some(schema) = self.info.rows.as_ref().map(|rows| &rows.table.schema) {
             // A schema is too long to show, and the sizes follow from it and the messages.
             let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(schema.to_json()) as u32;
-            info["rows"] = format!("{} columns (schema {hash:08x})", schema.arrow().fields().len()).into();
+            info["rows"] = format!(
+                "{} columns (schema {hash:08x})",
+                schema.arrow().fields().len()
+            )
+            .into();
         }
         add(String::new(), info, &mut all);
-        add("store_server".to_owned(), self.server.clone().into(), &mut all);
+        add(
+            "store_server".to_owned(),
+            self.server.clone().into(),
+            &mut all,
+        );
         all.retain(|name, _| !self.missing.settings.contains(&name.as_str()));
         all
     }
 
-    /// Leaves out the settings that may differ between the rates of a sweep, even of a resumed sweep.
+    /// Leaves out the settings that may differ between the rates of a sweep, even of a resumed
+    /// sweep.
     pub(super) fn retain_sweep_wide(&mut self) {
         self.clear_build_details();
         // An error may advise a longer timeout for the rates that are left.
-        self.info.deadlines = Deadlines { requests: defaults(), drain_timeout_seconds: Seconds::MAX };
+        self.info.deadlines = Deadlines {
+            requests: defaults(),
+            drain_timeout_seconds: Seconds::MAX,
+        };
         // The measured time follows from other settings, which the user knows better.
         self.info.run.measured_seconds = 0.0;
         self.server = None;
@@ -94,7 +115,12 @@ impl Settings {
     /// Also leaves out the commit interval, and the settings that follow from it.
     pub(super) fn retain_untuned(&mut self) {
         self.retain_comparable();
-        let RunInfo { run, poll_interval_ms, until_decided, .. } = &mut self.info;
+        let RunInfo {
+            run,
+            poll_interval_ms,
+            until_decided,
+            ..
+        } = &mut self.info;
         // The run that confirms an interval is longer.
         (run.seconds_to_stream, *until_decided) = (MAX_UNTIL_DECIDED, false);
         (run.commit, run.group_commit) = (defaults(), defaults());
@@ -103,7 +129,12 @@ impl Settings {
 
     fn clear_build_details(&mut self) {
         let info = &mut self.info;
-        (info.begun, info.version, info.deltalake_version, info.objective) = Default::default();
+        (
+            info.begun,
+            info.version,
+            info.deltalake_version,
+            info.objective,
+        ) = Default::default();
         if let Some(kafka) = &mut info.kafka {
             kafka.librdkafka_version.clear();
             // This property follows from the linger and the build.
@@ -113,23 +144,33 @@ impl Settings {
         info.zstd_share = None;
         // The prices themselves count.
         info.priced_store = None;
-        // These follow from the store, and older results lack them. Kafka's estimate is in no figure of a rate.
-        (info.region, info.store_traits.is_on_loopback, info.kms_per_million, info.kafka_prices) =
-            Default::default();
+        // These follow from the store, and older results lack them. Kafka's estimate is in no
+        // figure of a rate.
+        (
+            info.region,
+            info.store_traits.is_on_loopback,
+            info.kms_per_million,
+            info.kafka_prices,
+        ) = Default::default();
         self.server = self.server.as_deref().map(comparable_header);
     }
 }
 
-/// The names of the settings that differ between the runs after `reduce` was applied. A setting that some run doesn't
-/// record is ignored, as a difference between the builds.
+/// The names of the settings that differ between the runs after `reduce` was applied. A setting
+/// that some run doesn't record is ignored, as a difference between the builds.
 pub(super) fn differing(runs: &[Settings], reduce: fn(&mut Settings)) -> BTreeSet<String> {
-    let unknown: Vec<_> = runs.iter().flat_map(|run| run.missing.settings.iter().copied()).collect();
+    let unknown: Vec<_> = runs
+        .iter()
+        .flat_map(|run| run.missing.settings.iter().copied())
+        .collect();
     let rounds_warmup = runs.iter().any(|run| run.missing.rounded_warmup);
     let reduced = runs.iter().cloned().map(|mut settings| {
         let run = &mut settings.info.run;
         if rounds_warmup {
             let interval = run.commit.interval().as_secs_f64();
-            run.warmup_seconds = run.warmup_seconds.map(|given| (given / interval - 1e-9).ceil() * interval);
+            run.warmup_seconds = run
+                .warmup_seconds
+                .map(|given| (given / interval - 1e-9).ceil() * interval);
         }
         if let Some(kafka) = &mut settings.info.kafka {
             for other in runs.iter().filter_map(|run| run.info.kafka.as_ref()) {
@@ -141,11 +182,19 @@ pub(super) fn differing(runs: &[Settings], reduce: fn(&mut Settings)) -> BTreeSe
         settings.by_name()
     });
     let runs: Vec<_> = reduced.collect();
-    let differs = |name: &&String| runs.windows(2).any(|two| two[0].get(*name) != two[1].get(*name));
-    runs.iter().flat_map(BTreeMap::keys).filter(differs).cloned().collect()
+    let differs = |name: &&String| {
+        runs.windows(2)
+            .any(|two| two[0].get(*name) != two[1].get(*name))
+    };
+    runs.iter()
+        .flat_map(BTreeMap::keys)
+        .filter(differs)
+        .cloned()
+        .collect()
 }
 
-/// The name of a setting as a user knows it: by its option if that is spelled differently, and otherwise in words.
+/// The name of a setting as a user knows it: by its option if that is spelled differently, and
+/// otherwise in words.
 pub(super) fn for_users(name: &str) -> String {
     match name {
         "autocommit_duration_ms" => "--commit-interval (ms)".to_owned(),
@@ -163,14 +212,19 @@ pub(super) fn for_users(name: &str) -> String {
 pub(super) fn later_kafka_defaults(runs: &[Settings]) -> BTreeSet<String> {
     let all = || runs.iter().filter_map(|run| run.info.kafka.as_ref());
     let lacking = all().flat_map(|one| all().flat_map(|other| one.lacking_defaults_of(other)));
-    lacking.map(|(key, value)| format!("{key}={value}")).collect()
+    lacking
+        .map(|(key, value)| format!("{key}={value}"))
+        .collect()
 }
 
 /// Whether two transports were given the same work, so that they can be held against each other.
 pub(super) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
     let of = |info: &RunInfo| {
         let (run, processes) = (&info.run, info.run.processes);
-        let messages = (info.message.bytes(), info.payload_file.as_ref().map(|file| file.records));
+        let messages = (
+            info.message.bytes(),
+            info.payload_file.as_ref().map(|file| file.records),
+        );
         let roles = (processes.producers, processes.consumers, processes.tables);
         (
             messages,
@@ -194,18 +248,36 @@ mod tests {
             let settings: BTreeMap<_, _> = settings.iter().copied().collect();
             let kafka = serde_json::json!({ "librdkafka_version": version, "brokers": 1, "partitions": 6,
                 "replication_factor": 1, "settings": settings, "durability": "", "is_durable": false });
-            Settings::planned(&RunInfo { kafka: serde_json::from_value(kafka).unwrap(), ..info_of("") })
+            Settings::planned(&RunInfo {
+                kafka: serde_json::from_value(kafka).unwrap(),
+                ..info_of("")
+            })
         };
-        let later = |more| of("2.17", &[&crate::model::kafka::LATER_DEFAULTS[..], &[more]].concat());
-        let differs = |runs: &[Settings]| Vec::from_iter(differing(runs, Settings::retain_comparable));
+        let later = |more| {
+            of(
+                "2.17",
+                &[&crate::model::kafka::LATER_DEFAULTS[..], &[more]].concat(),
+            )
+        };
+        let differs =
+            |runs: &[Settings]| Vec::from_iter(differing(runs, Settings::retain_comparable));
         let both = [of("2.16", &[]), later(("batch.size", "16384"))];
         assert_eq!(differs(&both), [""; 0]);
-        assert_eq!(differs(&[later((STICKY_MS, "10")), later((STICKY_MS, "200"))]), [""; 0]);
+        assert_eq!(
+            differs(&[later((STICKY_MS, "10")), later((STICKY_MS, "200"))]),
+            [""; 0]
+        );
         assert!(later_kafka_defaults(&both).contains("isolation.level=read_uncommitted"));
         for runs in [
             [of("2.16", &[]), later(("batch.size", "100"))],
-            [of("2.16", &[("batch.size", "100")]), later(("batch.size", "16384"))],
-            [later(("batch.size", "1000000")), later(("batch.size", "16384"))],
+            [
+                of("2.16", &[("batch.size", "100")]),
+                later(("batch.size", "16384")),
+            ],
+            [
+                later(("batch.size", "1000000")),
+                later(("batch.size", "16384")),
+            ],
         ] {
             assert_eq!(differs(&runs), ["kafka.settings.batch.size"]);
         }
@@ -218,13 +290,20 @@ mod tests {
             ..Settings::planned(&info_of(flags))
         };
         let base = of("", "s3mq/0.1.0");
-        let differs =
-            |other: &Settings, reduce| Vec::from_iter(differing(&[base.clone(), other.clone()], reduce));
+        let differs = |other: &Settings, reduce| {
+            Vec::from_iter(differing(&[base.clone(), other.clone()], reduce))
+        };
         let mut later = of("--percentiles 50", "s3mq/0.2.0");
         later.info.version = "0.2.0".to_owned();
         assert!(differs(&later, Settings::retain_comparable).is_empty());
-        assert_eq!(differs(&later, Settings::retain_sweep_wide), ["percentiles"]);
-        assert_eq!(differs(&of("", "MinIO"), Settings::retain_comparable), ["store_server"]);
+        assert_eq!(
+            differs(&later, Settings::retain_sweep_wide),
+            ["percentiles"]
+        );
+        assert_eq!(
+            differs(&of("", "MinIO"), Settings::retain_comparable),
+            ["store_server"]
+        );
 
         let mut faster = of("--autocommit-duration-ms 100 --keys 5", "s3mq/0.1.0");
         assert_eq!(

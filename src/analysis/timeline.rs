@@ -1,6 +1,7 @@
-//! The timeline of a rate, merged from the timelines of all its processes. Every process counts its intervals from the
-//! shared clock anchor, so intervals with the same index cover the same time: counts are summed, histograms merged. An
-//! interval is closed once every running process has reported it, so only the histograms of open intervals are kept apart.
+//! The timeline of a rate, merged from the timelines of all its processes. Every process counts its
+//! intervals from the shared clock anchor, so intervals with the same index cover the same time:
+//! counts are summed, histograms merged. An interval is closed once every running process has
+//! reported it, so only the histograms of open intervals are kept apart.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,16 +20,18 @@ pub(crate) struct TimelineRow {
     pub(crate) sent: u64,
     /// Messages delivered in the interval, summed over all consumers.
     pub(crate) received: u64,
-    /// Messages handed over by the end of the interval that not every group of consumers has received.
+    /// Messages handed over by the end of the interval that not every group of consumers has
+    /// received.
     pub(crate) backlog: u64,
     /// Latencies of the messages delivered in the interval, without the warm-up.
     pub(crate) latency: Option<LatencySummary>,
     /// The chosen percentiles of these latencies, in microseconds; empty if nothing was measured.
     pub(crate) percentiles_us: Vec<u64>,
-    /// The largest lag of any consumer at the end of the interval, in microseconds: how long ago its last delivered message
-    /// was due.
+    /// The largest lag of any consumer at the end of the interval, in microseconds: how long ago
+    /// its last delivered message was due.
     pub(crate) lag_us: Option<i64>,
-    /// Whether a consumer was paused, or still catching up after its pause, at the start or the end of the interval.
+    /// Whether a consumer was paused, or still catching up after its pause, at the start or the end
+    /// of the interval.
     pub(crate) is_paused: bool,
     /// Delays from due to hand-over of the messages handed over in the interval.
     pub(crate) send_delay: Option<LatencySummary>,
@@ -56,7 +59,8 @@ pub(crate) struct Timeline {
     latencies: Latencies,
     /// The measured latencies over time.
     pub(crate) sections: Sections,
-    /// Whether the pausing consumer was paused or catching up at the end of the last closed interval.
+    /// Whether the pausing consumer was paused or catching up at the end of the last closed
+    /// interval.
     is_behind: bool,
     during_pause: PauseLatencies,
     otherwise: PauseLatencies,
@@ -64,8 +68,8 @@ pub(crate) struct Timeline {
     cumulative: Vec<PercentileRow>,
 }
 
-/// What was reported for an interval. Histograms are merged when they arrive: otherwise, one late process would keep those
-/// of all others in memory.
+/// What was reported for an interval. Histograms are merged when they arrive: otherwise, one late
+/// process would keep those of all others in memory.
 #[derive(Default)]
 struct Interval {
     /// The row, without the values that are computed when the interval is closed.
@@ -95,7 +99,10 @@ impl PauseLatencies {
     }
 
     fn summary(&self) -> BesidePause {
-        BesidePause { other_consumers: self.latencies.summary(), commit_time: self.commit_times.summary() }
+        BesidePause {
+            other_consumers: self.latencies.summary(),
+            commit_time: self.commit_times.summary(),
+        }
     }
 }
 
@@ -110,9 +117,11 @@ struct ConsumerProgress {
 pub(crate) struct WholeTimeline {
     /// One row for each interval.
     pub(crate) rows: Vec<TimelineRow>,
-    /// Cumulative percentiles at the end of each interval, starting with the first in which something was measured.
+    /// Cumulative percentiles at the end of each interval, starting with the first in which
+    /// something was measured.
     pub(crate) cumulative: Vec<PercentileRow>,
-    /// The start of the first interval, in microseconds since the anchor; `None` if nothing was sent.
+    /// The start of the first interval, in microseconds since the anchor; `None` if nothing was
+    /// sent.
     pub(crate) start_us: Option<i64>,
     /// How a consumer's pause affected the others; `None` if none paused.
     pub(crate) pause_effect: Option<PauseEffect>,
@@ -134,7 +143,11 @@ impl Timeline {
             first: None,
             sent: 0,
             consumers: consumers
-                .map(|assignment| ConsumerProgress { assignment, messages: 0, lag_us: None })
+                .map(|assignment| ConsumerProgress {
+                    assignment,
+                    messages: 0,
+                    lag_us: None,
+                })
                 .collect(),
             sections,
             latencies: Latencies::default(),
@@ -148,7 +161,13 @@ impl Timeline {
 
     /// Adds an interval that a producer reported.
     pub(crate) fn sent(&mut self, interval: SentInterval) {
-        let SentInterval { index, messages, send_delays, commit_times, rss_bytes } = interval;
+        let SentInterval {
+            index,
+            messages,
+            send_delays,
+            commit_times,
+            rss_bytes,
+        } = interval;
         let open = self.open.entry(index).or_default();
         open.has_sent = true;
         open.row.sent += messages;
@@ -159,7 +178,14 @@ impl Timeline {
 
     /// Adds an interval that a consumer reported. Consumers are counted from 0.
     pub(crate) fn received(&mut self, consumer: usize, interval: ReceivedInterval) {
-        let ReceivedInterval { index, messages, latencies, lag_us, is_behind, rss_bytes } = interval;
+        let ReceivedInterval {
+            index,
+            messages,
+            latencies,
+            lag_us,
+            is_behind,
+            rss_bytes,
+        } = interval;
         let open = self.open.entry(index).or_default();
         open.row.received += messages;
         open.row.consumer_rss_bytes = open.row.consumer_rss_bytes.max(rss_bytes);
@@ -176,13 +202,17 @@ impl Timeline {
         self.rows.last()
     }
 
-    /// Whether a consumer was paused or catching up in the last closed interval in which messages were sent.
+    /// Whether a consumer was paused or catching up in the last closed interval in which messages
+    /// were sent.
     pub(crate) fn is_paused_while_sending(&self) -> bool {
-        self.rows.iter().rfind(|row| row.sent > 0).is_some_and(|row| row.is_paused)
+        self.rows
+            .iter()
+            .rfind(|row| row.sent > 0)
+            .is_some_and(|row| row.is_paused)
     }
 
-    /// Closes the intervals up to `index`, which all running processes have reported. Intervals before the first one of a
-    /// producer are dropped, as consumers start earlier.
+    /// Closes the intervals up to `index`, which all running processes have reported. Intervals
+    /// before the first one of a producer are dropped, as consumers start earlier.
     pub(crate) fn close_through(&mut self, index: i64) {
         while let Some(open) = self.open.first_entry().filter(|open| *open.key() <= index) {
             let (index, interval) = open.remove_entry();
@@ -200,8 +230,19 @@ impl Timeline {
 
     fn close(&mut self, interval: Interval) {
         let seconds = (self.rows.len() + 1) as f64 * self.interval_us as f64 / 1e6;
-        let Interval { row, send_delays, latencies, beside, is_behind, received, .. } = interval;
-        let mut row = TimelineRow { time_from_start_seconds: seconds, ..row };
+        let Interval {
+            row,
+            send_delays,
+            latencies,
+            beside,
+            is_behind,
+            received,
+            ..
+        } = interval;
+        let mut row = TimelineRow {
+            time_from_start_seconds: seconds,
+            ..row
+        };
         // The lag grows while nothing is delivered.
         for consumer in &mut self.consumers {
             consumer.lag_us = consumer.lag_us.map(|lag_us| lag_us + self.interval_us);
@@ -212,13 +253,25 @@ impl Timeline {
             consumer.lag_us = lag_us.or(consumer.lag_us);
         }
         self.sent += row.sent;
-        let had =
-            received_by_all(self.consumers.iter().map(|consumer| (consumer.assignment, consumer.messages)));
+        let had = received_by_all(
+            self.consumers
+                .iter()
+                .map(|consumer| (consumer.assignment, consumer.messages)),
+        );
         row.backlog = self.sent.saturating_sub(had);
-        row.lag_us = self.consumers.iter().filter_map(|consumer| consumer.lag_us).max();
+        row.lag_us = self
+            .consumers
+            .iter()
+            .filter_map(|consumer| consumer.lag_us)
+            .max();
         row.send_delay = send_delays.summary();
         row.latency = latencies.summary();
-        row.percentiles_us = self.percentiles.of(&latencies).iter().map(|chosen| chosen.us).collect();
+        row.percentiles_us = self
+            .percentiles
+            .of(&latencies)
+            .iter()
+            .map(|chosen| chosen.us)
+            .collect();
         let is_behind = is_behind.unwrap_or(self.is_behind);
         row.is_paused = is_behind || self.is_behind;
         self.is_behind = is_behind;
@@ -230,15 +283,18 @@ impl Timeline {
         }
         if row.latency.is_some() {
             let length = Duration::from_micros(self.interval_us as u64);
-            self.sections.interval(length * self.rows.len() as u32, length).merge(&latencies);
+            self.sections
+                .interval(length * self.rows.len() as u32, length)
+                .merge(&latencies);
         }
         self.latencies.merge(&latencies);
-        self.cumulative.extend(PercentileRow::of(&self.latencies, seconds));
+        self.cumulative
+            .extend(PercentileRow::of(&self.latencies, seconds));
         self.rows.push(row);
     }
 
-    /// Closes all intervals and returns the timeline. `checkpoints` has the start of each checkpoint, in microseconds since
-    /// the anchor.
+    /// Closes all intervals and returns the timeline. `checkpoints` has the start of each
+    /// checkpoint, in microseconds since the anchor.
     pub(crate) fn end(mut self, checkpoints: impl Iterator<Item = i64>) -> WholeTimeline {
         self.close_through(i64::MAX);
         let first = self.first.unwrap_or_default();
@@ -249,10 +305,14 @@ impl Timeline {
             }
         }
         let start_us = self.first.map(|index| index * self.interval_us);
-        let pause_effect = self.rows.iter().any(|row| row.is_paused).then(|| PauseEffect {
-            during_pause: self.during_pause.summary(),
-            otherwise: self.otherwise.summary(),
-        });
+        let pause_effect = self
+            .rows
+            .iter()
+            .any(|row| row.is_paused)
+            .then(|| PauseEffect {
+                during_pause: self.during_pause.summary(),
+                otherwise: self.otherwise.summary(),
+            });
         WholeTimeline {
             rows: self.rows,
             cumulative: self.cumulative,
@@ -300,27 +360,42 @@ mod tests {
         Timeline::new(
             SECOND,
             Percentiles::default(),
-            tables.iter().enumerate().map(|(group, &table)| Assignment { table, group }),
+            tables
+                .iter()
+                .enumerate()
+                .map(|(group, &table)| Assignment { table, group }),
             Sections::new(SECOND, false),
         )
     }
 
     fn flat(rows: &[TimelineRow]) -> Vec<(f64, u64, u64, u64, Option<i64>)> {
         rows.iter()
-            .map(|row| (row.time_from_start_seconds, row.sent, row.received, row.backlog, row.lag_us))
+            .map(|row| {
+                (
+                    row.time_from_start_seconds,
+                    row.sent,
+                    row.received,
+                    row.backlog,
+                    row.lag_us,
+                )
+            })
             .collect()
     }
 
     #[test]
     fn merges_intervals_by_time_and_fills_gaps_with_zeros() {
         let mut timeline = timeline(&[1]);
-        for interval in
-            [received(8, 0, None), received(11, 120, Some(300_000)), received(14, 130, Some(90_000))]
-        {
+        for interval in [
+            received(8, 0, None),
+            received(11, 120, Some(300_000)),
+            received(14, 130, Some(90_000)),
+        ] {
             timeline.received(0, interval);
         }
         timeline.close_through(9);
-        [sent(10, 100), sent(11, 100), sent(12, 50)].into_iter().for_each(|interval| timeline.sent(interval));
+        [sent(10, 100), sent(11, 100), sent(12, 50)]
+            .into_iter()
+            .for_each(|interval| timeline.sent(interval));
         let ended = timeline.end([11_500_000, 12_000_000, 12_999_999, 3].into_iter());
         assert_eq!(
             flat(&ended.rows),
@@ -332,7 +407,14 @@ mod tests {
                 (5.0, 0, 130, 0, Some(90_000)),
             ]
         );
-        assert_eq!(ended.rows.iter().map(|row| row.checkpoints).collect::<Vec<_>>(), [0, 1, 2, 0, 0]);
+        assert_eq!(
+            ended
+                .rows
+                .iter()
+                .map(|row| row.checkpoints)
+                .collect::<Vec<_>>(),
+            [0, 1, 2, 0, 0]
+        );
         assert_eq!(ended.start_us, Some(10_000_000));
     }
 
@@ -343,7 +425,10 @@ mod tests {
         timeline.sent(sent(0, 100));
         timeline.sent(sent(0, 100));
         for (consumer, messages, lag_us) in [(0, 100, 10), (1, 90, 20), (2, 0, 0), (3, 70, 30)] {
-            timeline.received(consumer, received(0, messages, (messages > 0).then_some(lag_us)));
+            timeline.received(
+                consumer,
+                received(0, messages, (messages > 0).then_some(lag_us)),
+            );
         }
         let rows = timeline.end(std::iter::empty()).rows;
         assert_eq!(flat(&rows), [(1.0, 200, 260, 130, Some(30))]);
@@ -355,14 +440,24 @@ mod tests {
         timeline.sent(sent(0, 6));
         for (consumer, us) in [(0, [10, 20, 30]), (1, [500, 600, 700])] {
             let latencies = latencies(&us);
-            timeline.received(consumer, ReceivedInterval { latencies, ..received(0, 3, None) });
+            timeline.received(
+                consumer,
+                ReceivedInterval {
+                    latencies,
+                    ..received(0, 3, None)
+                },
+            );
         }
         timeline.received(0, received(1, 0, None));
         let ended = timeline.end(std::iter::empty());
         // The latencies are 10, 20, 30, 500, 600 and 700.
         assert_eq!(ended.rows[0].percentiles_us, [30, 600, 700, 700, 700]);
         assert!(ended.rows[1].percentiles_us.is_empty());
-        let p50: Vec<_> = ended.cumulative.iter().map(|row| row.percentiles_seconds[0]).collect();
+        let p50: Vec<_> = ended
+            .cumulative
+            .iter()
+            .map(|row| row.percentiles_seconds[0])
+            .collect();
         assert_eq!(p50, [30e-6, 30e-6]);
     }
 
@@ -371,25 +466,55 @@ mod tests {
         let mut timeline = timeline(&[1, 1]);
         for index in 0..9 {
             let us = 1_000 * (index + 1);
-            timeline.sent(SentInterval { commit_times: latencies(&[us]), ..sent(index, 10) });
+            timeline.sent(SentInterval {
+                commit_times: latencies(&[us]),
+                ..sent(index, 10)
+            });
             // The consumer pauses in interval 2, reports nothing in 4, and has caught up in 6.
             let is_behind = (2..6).contains(&index);
             if index != 4 {
-                timeline.received(0, ReceivedInterval { is_behind, ..received(index, 10, None) });
+                timeline.received(
+                    0,
+                    ReceivedInterval {
+                        is_behind,
+                        ..received(index, 10, None)
+                    },
+                );
             }
             // Interval 0 is within the warm-up.
-            let latencies = latencies(if index == 0 { &[] } else { std::slice::from_ref(&us) });
-            timeline.received(1, ReceivedInterval { latencies, ..received(index, 10, None) });
+            let latencies = latencies(if index == 0 {
+                &[]
+            } else {
+                std::slice::from_ref(&us)
+            });
+            timeline.received(
+                1,
+                ReceivedInterval {
+                    latencies,
+                    ..received(index, 10, None)
+                },
+            );
         }
         let ended = timeline.end(std::iter::empty());
         let paused: Vec<_> = ended.rows.iter().map(|row| row.is_paused).collect();
-        assert_eq!(paused, [false, false, true, true, true, true, true, false, false]);
-        let PauseEffect { during_pause, otherwise } = ended.pause_effect.unwrap();
-        for (beside, count, min_us, max_us) in [(during_pause, 5, 3_000, 7_000), (otherwise, 3, 2_000, 9_000)]
-        {
+        assert_eq!(
+            paused,
+            [false, false, true, true, true, true, true, false, false]
+        );
+        let PauseEffect {
+            during_pause,
+            otherwise,
+        } = ended.pause_effect.unwrap();
+        for (beside, count, min_us, max_us) in [
+            (during_pause, 5, 3_000, 7_000),
+            (otherwise, 3, 2_000, 9_000),
+        ] {
             for figures in [beside.other_consumers, beside.commit_time] {
                 let figures = figures.unwrap();
-                assert_eq!((figures.count, figures.min_us, figures.max_us), (count, min_us, max_us));
+                assert_eq!(
+                    (figures.count, figures.min_us, figures.max_us),
+                    (count, min_us, max_us)
+                );
             }
         }
     }
@@ -402,7 +527,14 @@ mod tests {
             timeline.close_through(index);
             assert!(timeline.open.is_empty());
         }
-        assert_eq!(timeline.end(std::iter::empty()).rows.last().map(|row| row.backlog), Some(1_000));
+        assert_eq!(
+            timeline
+                .end(std::iter::empty())
+                .rows
+                .last()
+                .map(|row| row.backlog),
+            Some(1_000)
+        );
     }
 
     #[test]

@@ -1,11 +1,14 @@
-//! Statistics of the difference between two sets of runs. A run is one observation, however many messages it has: the load
-//! on the machine and the store during a run shifts all of its latencies together.
+//! Statistics of the difference between two sets of runs. A run is one observation, however many
+//! messages it has: the load on the machine and the store during a run shifts all of its latencies
+//! together.
 //!
-//! Latencies, rates and costs are compared by their ratio, that is, by the difference of their logarithms. Welch's t-test
-//! doesn't assume that the sets have equal variances (B. L. Welch: The generalization of "Student's" problem when several
-//! different population variances are involved, Biometrika 34, 1947). If many differences are tested, some look significant
-//! by chance; Holm's method limits the probability of that to the stated level for all of them together (S. Holm: A simple
-//! sequentially rejective multiple test procedure, Scandinavian Journal of Statistics 6, 1979).
+//! Latencies, rates and costs are compared by their ratio, that is, by the difference of their
+//! logarithms. Welch's t-test doesn't assume that the sets have equal variances (B. L. Welch: The
+//! generalization of "Student's" problem when several different population variances are involved,
+//! Biometrika 34, 1947). If many differences are tested, some look significant by chance; Holm's
+//! method limits the probability of that to the stated level for all of them together (S. Holm: A
+//! simple sequentially rejective multiple test procedure, Scandinavian Journal of Statistics 6,
+//! 1979).
 
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
@@ -25,9 +28,11 @@ pub(crate) struct LogRatio {
 }
 
 impl LogRatio {
-    /// The ratio of `after` to `before`. `None` unless each has at least two values, all of them above 0.
+    /// The ratio of `after` to `before`. `None` unless each has at least two values, all of them
+    /// above 0.
     pub(crate) fn new(before: &[f64], after: &[f64]) -> Option<Self> {
-        let [(before, before_variance), (after, after_variance)] = [moments(before)?, moments(after)?];
+        let [(before, before_variance), (after, after_variance)] =
+            [moments(before)?, moments(after)?];
         let variance = before_variance.of_mean + after_variance.of_mean;
         let part = |one: &Variance| one.of_mean.powi(2) / one.degrees_of_freedom;
         Some(Self {
@@ -45,17 +50,21 @@ impl LogRatio {
 
     /// The 95 % confidence interval of the ratio.
     pub(crate) fn interval(&self) -> [f64; 2] {
-        let quantile = self.distribution().map_or(f64::INFINITY, |t| t.inverse_cdf(1.0 - LEVEL / 2.0));
+        let quantile = self
+            .distribution()
+            .map_or(f64::INFINITY, |t| t.inverse_cdf(1.0 - LEVEL / 2.0));
         [-1.0, 1.0].map(|sign| (self.mean + sign * quantile * self.standard_error).exp())
     }
 
-    /// The two-sided p-value of the hypothesis that the true ratio differs from 1 by at most a factor of `1 + margin`.
+    /// The two-sided p-value of the hypothesis that the true ratio differs from 1 by at most a
+    /// factor of `1 + margin`.
     pub(crate) fn p_value(&self, margin: f64) -> f64 {
         (2.0 * self.tail_probability(self.mean.abs() - margin.ln_1p())).min(1.0)
     }
 
     fn tail_probability(&self, distance: f64) -> f64 {
-        self.distribution().map_or(1.0, |t| t.sf(distance / self.standard_error))
+        self.distribution()
+            .map_or(1.0, |t| t.sf(distance / self.standard_error))
     }
 
     fn distribution(&self) -> Option<StudentsT> {
@@ -76,9 +85,16 @@ fn moments(values: &[f64]) -> Option<(f64, Variance)> {
     let count = values.len() as f64;
     let mean = values.iter().map(|value| value.ln()).sum::<f64>() / count;
     let squares: f64 = values.iter().map(|value| (value.ln() - mean).powi(2)).sum();
-    // The variance is at least that of the rounding errors, which are distributed evenly over the resolution.
+    // The variance is at least that of the rounding errors, which are distributed evenly over the
+    // resolution.
     let variance = (squares / (count - 1.0)).max(RESOLUTION.powi(2) / 12.0);
-    Some((mean, Variance { of_mean: variance / count, degrees_of_freedom: count - 1.0 }))
+    Some((
+        mean,
+        Variance {
+            of_mean: variance / count,
+            degrees_of_freedom: count - 1.0,
+        },
+    ))
 }
 
 /// The p-values, adjusted for multiple comparisons by Holm's method.
@@ -88,7 +104,9 @@ pub(crate) fn holm(p_values: &[f64]) -> Vec<f64> {
     let mut adjusted = vec![0.0; p_values.len()];
     let mut highest = 0.0_f64;
     for (rank, index) in order.into_iter().enumerate() {
-        highest = highest.max(p_values[index] * (p_values.len() - rank) as f64).min(1.0);
+        highest = highest
+            .max(p_values[index] * (p_values.len() - rank) as f64)
+            .min(1.0);
         adjusted[index] = highest;
     }
     adjusted
@@ -98,10 +116,14 @@ pub(crate) fn holm(p_values: &[f64]) -> Vec<f64> {
 mod tests {
     use super::*;
 
-    /// The expected values are from `scipy.stats.ttest_ind(log(after), log(before), equal_var=False)`.
+    /// The expected values are from `scipy.stats.ttest_ind(log(after), log(before),
+    /// equal_var=False)`.
     #[test]
     fn matches_scipy() {
-        let (before, after) = ([50.0, 52.0, 51.0, 49.0, 53.0], [55.0, 57.0, 61.0, 54.0, 58.0]);
+        let (before, after) = (
+            [50.0, 52.0, 51.0, 49.0, 53.0],
+            [55.0, 57.0, 61.0, 54.0, 58.0],
+        );
         let ratio = LogRatio::new(&before, &after).unwrap();
         let close = |a: f64, b: f64| assert!((a - b).abs() < 1e-6, "{a} {b}");
         close(ratio.ratio(), EXPECTED[0]);
@@ -112,7 +134,13 @@ mod tests {
         assert!(ratio.p_value(0.05) > ratio.p_value(0.0) && ratio.p_value(0.2) == 1.0);
     }
 
-    const EXPECTED: [f64; 5] = [1.117_055_450, 6.870_616_534, 0.003_502_122_7, 1.051_592_029, 1.186_594_082];
+    const EXPECTED: [f64; 5] = [
+        1.117_055_450,
+        6.870_616_534,
+        0.003_502_122_7,
+        1.051_592_029,
+        1.186_594_082,
+    ];
 
     #[test]
     fn sets_without_any_spread_are_still_compared() {
@@ -131,7 +159,13 @@ mod tests {
     fn applies_the_holm_correction() {
         let adjusted = holm(&[0.04, 0.01, 0.03, 0.005]);
         let expected = [0.06, 0.03, 0.06, 0.02];
-        assert!(adjusted.iter().zip(expected).all(|(a, b)| (a - b).abs() < 1e-12), "{adjusted:?}");
+        assert!(
+            adjusted
+                .iter()
+                .zip(expected)
+                .all(|(a, b)| (a - b).abs() < 1e-12),
+            "{adjusted:?}"
+        );
         assert_eq!(holm(&[0.9, 0.8]), [1.0, 1.0]);
     }
 }

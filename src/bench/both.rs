@@ -1,4 +1,5 @@
-//! Runs Delta and Kafka on the same schedule, each with a directory of its own, and gives one answer.
+//! Runs Delta and Kafka on the same schedule, each with a directory of its own, and gives one
+//! answer.
 
 use super::capacity::Capacity;
 use super::runs::{Runs, announce, refuse_lossy, resume, say_how_to_resume};
@@ -8,28 +9,47 @@ use crate::exit::{Exit, Failure};
 use crate::model::result::{Invocation, RunInfo, TransportKind};
 use crate::model::units::Rate;
 
-/// Runs each rate on one transport and then on the other, so that both see the machine and the network alike.
+/// Runs each rate on one transport and then on the other, so that both see the machine and the
+/// network alike.
 pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Failure> {
     check(session, &runs.rates).await?;
     assign_directories(session, &runs.rates, runs.resumes)?;
     let (mut configs, mut steps) = (Vec::new(), Vec::new());
     for side in &session.sides {
-        let mut config = Config { rates: runs.rates.clone(), ..side.config.clone() };
-        steps.push(if runs.resumes { resume(&mut config, session)? } else { Vec::new() });
+        let mut config = Config {
+            rates: runs.rates.clone(),
+            ..side.config.clone()
+        };
+        steps.push(if runs.resumes {
+            resume(&mut config, session)?
+        } else {
+            Vec::new()
+        });
         configs.push(config);
     }
     // A transport that has finished no rate joins the bench that the other continues.
     if let Some(resumed) = steps.iter().position(|kept| !kept.is_empty()) {
-        let RunInfo { begun, invocation, .. } = configs[resumed].info.clone();
-        for (Config { info, .. }, _) in configs.iter_mut().zip(&steps).filter(|(_, kept)| kept.is_empty()) {
+        let RunInfo {
+            begun, invocation, ..
+        } = configs[resumed].info.clone();
+        for (Config { info, .. }, _) in configs
+            .iter_mut()
+            .zip(&steps)
+            .filter(|(_, kept)| kept.is_empty())
+        {
             let name = info.transport().to_string();
             info.begun.clone_from(&begun);
-            info.invocation = invocation
-                .clone()
-                .map(|one| Invocation { subdirectory: one.subdirectory.and(Some(name)), ..one });
+            info.invocation = invocation.clone().map(|one| Invocation {
+                subdirectory: one.subdirectory.and(Some(name)),
+                ..one
+            });
         }
     }
-    for (config, _) in configs.iter().zip(&steps).filter(|(_, kept)| !kept.is_empty()) {
+    for (config, _) in configs
+        .iter()
+        .zip(&steps)
+        .filter(|(_, kept)| !kept.is_empty())
+    {
         session.add_result_directory(&config.output.output_dir);
     }
     announce(session, &configs);
@@ -37,7 +57,15 @@ pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Fail
         for rate in &runs.rates {
             for (config, steps) in configs.iter().zip(&mut steps) {
                 if config.rates.contains(rate) {
-                    session.sweep(&Config { rates: vec![*rate], ..config.clone() }, steps).await?;
+                    session
+                        .sweep(
+                            &Config {
+                                rates: vec![*rate],
+                                ..config.clone()
+                            },
+                            steps,
+                        )
+                        .await?;
                 }
                 session.next_transport();
             }
@@ -45,7 +73,8 @@ pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Fail
         Ok::<_, Failure>(())
     }
     .await;
-    // The exit code says whether S3 is enough. Objectives that Kafka misses are only shown in the answer.
+    // The exit code says whether S3 is enough. Objectives that Kafka misses are only shown in the
+    // answer.
     let judged = runs.judge(std::iter::once("delta, ".to_owned()), &steps[..1]);
     if swept.is_err() && steps.iter().any(|steps| !steps.is_empty()) {
         say_how_to_resume(session.config());
@@ -86,7 +115,11 @@ pub(crate) async fn capacity(
 
 /// Checks both transports first, so that one doesn't fail after the other has run for a long time.
 async fn check(session: &Session, rates: &[Rate]) -> Result<(), Failure> {
-    for Side { config: Config { info, output, .. }, transport } in &session.sides {
+    for Side {
+        config: Config { info, output, .. },
+        transport,
+    } in &session.sides
+    {
         unless_stopped(&session.stop, transport.check(&info.run, rates)).await?;
         // Workers have credentials of their own.
         if info.workers.is_none() {
@@ -96,7 +129,8 @@ async fn check(session: &Session, rates: &[Rate]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Gives each transport its directory. Earlier results are replaced, unless the bench `resumes` them.
+/// Gives each transport its directory. Earlier results are replaced, unless the bench `resumes`
+/// them.
 fn assign_directories(session: &mut Session, rates: &[Rate], resumes: bool) -> Result<(), Failure> {
     if resumes && !rates_in(&session.output_dir).is_empty() {
         return Err(Failure::usage(
@@ -105,10 +139,19 @@ fn assign_directories(session: &mut Session, rates: &[Rate], resumes: bool) -> R
     }
     let mut configs = Vec::new();
     for side in &mut session.sides {
-        side.config = side.config.in_directory(&side.config.info.transport().to_string());
-        configs.push(Config { rates: rates.to_vec(), ..side.config.clone() });
+        side.config = side
+            .config
+            .in_directory(&side.config.info.transport().to_string());
+        configs.push(Config {
+            rates: rates.to_vec(),
+            ..side.config.clone()
+        });
     }
-    let replaced = if resumes { PreviousResults::reports } else { PreviousResults::all };
+    let replaced = if resumes {
+        PreviousResults::reports
+    } else {
+        PreviousResults::all
+    };
     session.earlier = replaced(&session.output_dir, &configs)?;
     Ok(())
 }

@@ -46,13 +46,22 @@ impl Capacity {
         }
         let max = max_rate(long).unwrap_or(Rate::MAX);
         let first = Rate::try_from(FIRST).map_err(Failure::usage)?.min(max);
-        Ok(Self { first, max, short, long, max_time: max_seconds })
+        Ok(Self {
+            first,
+            max,
+            short,
+            long,
+            max_time: max_seconds,
+        })
     }
 
     /// Refuses an objective that the commit interval leaves no room for, whatever the rate.
     pub(crate) fn check(objective: &[Assertion], run: &RunArgs) -> Result<(), Failure> {
         let interval = run.commit.interval();
-        let Some(limit) = objective.iter().find(|one| one.is_below_commit_wait(interval)) else {
+        let Some(limit) = objective
+            .iter()
+            .find(|one| one.is_below_commit_wait(interval))
+        else {
             return Ok(());
         };
         Err(Failure::usage(format!(
@@ -74,8 +83,12 @@ impl Capacity {
             .find(session, objective)
             .await
             .map(|capacity| found(session.config().info.transport(), capacity));
-        let is_over = |failure: &Failure| matches!(failure.exit, Exit::AssertionFailed | Exit::Lossy);
-        session.conclude_or_warn(objective, searched.as_ref().is_err_and(|failure| !is_over(failure)));
+        let is_over =
+            |failure: &Failure| matches!(failure.exit, Exit::AssertionFailed | Exit::Lossy);
+        session.conclude_or_warn(
+            objective,
+            searched.as_ref().is_err_and(|failure| !is_over(failure)),
+        );
         searched
     }
 
@@ -86,19 +99,32 @@ impl Capacity {
     ) -> Result<Found, Failure> {
         let output_dir = session.config().output.output_dir.clone();
         refuse_foreign([output_dir.join(Attempt::FILE)])?;
-        session.console.note(&format!("looking for the highest rate that is {}", in_words(objective)));
+        session.console.note(&format!(
+            "looking for the highest rate that is {}",
+            in_words(objective)
+        ));
         let mut steps = Vec::new();
         let found = self.search(session, objective, &mut steps).await?;
         steps.iter().try_for_each(refuse_lossy)?;
-        let goal = if objective.is_empty() { "is sustained" } else { "meets the objective" };
-        let message = format!("no rate that was tried {goal}; the results are in {}", output_dir.display());
-        found.ok_or(Failure { exit: Exit::AssertionFailed, message })
+        let goal = if objective.is_empty() {
+            "is sustained"
+        } else {
+            "meets the objective"
+        };
+        let message = format!(
+            "no rate that was tried {goal}; the results are in {}",
+            output_dir.display()
+        );
+        found.ok_or(Failure {
+            exit: Exit::AssertionFailed,
+            message,
+        })
     }
 
     /// Advises longer runs, and enough time for as many of them.
     fn options_for(&self, length: Seconds) -> String {
-        let seconds =
-            (self.max_time.as_f64() * length.as_f64() / self.short.as_f64()).min(Seconds::MAX.as_f64());
+        let seconds = (self.max_time.as_f64() * length.as_f64() / self.short.as_f64())
+            .min(Seconds::MAX.as_f64());
         format!("; give {} --max-seconds {seconds:.0}", flag(length))
     }
 
@@ -136,11 +162,20 @@ impl Capacity {
             };
             check_sweep(&config)?;
             session.sweep(&config, steps).await?;
-            let Some(step) = steps.iter().find(|step| step.rate == probe.rate) else { break };
+            let Some(step) = steps.iter().find(|step| step.rate == probe.rate) else {
+                break;
+            };
             let unmet = unmet(objective, step);
-            unmet.iter().for_each(|why| session.console.note(&format!("rate {}: {why}", probe.rate)));
+            unmet
+                .iter()
+                .for_each(|why| session.console.note(&format!("rate {}: {why}", probe.rate)));
             search.record(probe, unmet.is_none());
-            attempts.push(Attempt::new(step, length.as_f64(), unmet, &RunContext::new(&config.info)));
+            attempts.push(Attempt::new(
+                step,
+                length.as_f64(),
+                unmet,
+                &RunContext::new(&config.info),
+            ));
             write_attempts(&config.output.output_dir, &attempts).map_err(BenchError::Results)?;
             // Messages were lost, duplicated or reordered. A lower rate would not make up for that.
             if refuse_lossy(step).is_err() {
@@ -153,7 +188,9 @@ impl Capacity {
 
 fn write_attempts(output_dir: &Path, attempts: &[Attempt]) -> std::io::Result<()> {
     let mut writer = csv::Writer::from_writer(Vec::new());
-    attempts.iter().try_for_each(|attempt| writer.serialize(attempt))?;
+    attempts
+        .iter()
+        .try_for_each(|attempt| writer.serialize(attempt))?;
     let text = writer.into_inner().map_err(|error| error.into_error())?;
     PartialFile::write_whole(&output_dir.join(Attempt::FILE), &text)
 }

@@ -1,4 +1,5 @@
-//! How every command that runs rates ends: with the report and the answer of what it has measured, however far it got.
+//! How every command that runs rates ends: with the report and the answer of what it has measured,
+//! however far it got.
 
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -9,7 +10,8 @@ use crate::output::console::{say, warn};
 use crate::output::{PartialFile, page, short_answer};
 
 impl Session {
-    /// Reads what the command has measured; `None` if nothing. It `is_partial` if the command ended early.
+    /// Reads what the command has measured; `None` if nothing. It `is_partial` if the command ended
+    /// early.
     pub(super) fn study(
         &self,
         objective: &[Assertion],
@@ -18,10 +20,17 @@ impl Session {
         if self.directories.is_empty() {
             return Ok(None);
         }
-        let mut study =
-            ResultSet::from_command(&self.output_dir, &self.directories, self.upgrade, is_partial)?;
+        let mut study = ResultSet::from_command(
+            &self.output_dir,
+            &self.directories,
+            self.upgrade,
+            is_partial,
+        )?;
         // Rates that were kept may have been run with another objective.
-        study.sweeps.iter_mut().for_each(|sweep| sweep.context.objective = objective.to_vec());
+        study
+            .sweeps
+            .iter_mut()
+            .for_each(|sweep| sweep.context.objective = objective.to_vec());
         Ok(Some(study))
     }
 
@@ -42,11 +51,18 @@ impl Session {
 
     /// The results are whole without their report, so a failure is only a warning.
     fn write_report(&self, study: &ResultSet, answer: &Answer) -> Option<PathBuf> {
-        let name = if study.is_partial && self.earlier.is_kept() { page::PARTIAL_FILE } else { page::FILE };
+        let name = if study.is_partial && self.earlier.is_kept() {
+            page::PARTIAL_FILE
+        } else {
+            page::FILE
+        };
         let file = self.output_dir.join(name);
         let page = page::page(study, answer).map_err(std::io::Error::other);
         let written = page.and_then(|page| PartialFile::write_whole(&file, page.as_bytes()));
-        written.inspect_err(|error| self.warn_of_report(study.is_partial, error)).is_ok().then_some(file)
+        written
+            .inspect_err(|error| self.warn_of_report(study.is_partial, error))
+            .is_ok()
+            .then_some(file)
     }
 
     fn warn_of_report(&self, is_partial: bool, error: &dyn Display) {

@@ -1,4 +1,5 @@
-//! The progress of a bench, on standard error: that of the current rate, and a line for each finished one.
+//! The progress of a bench, on standard error: that of the current rate, and a line for each
+//! finished one.
 
 use std::time::Duration;
 
@@ -37,10 +38,13 @@ struct Remaining {
 impl Remaining {
     /// The remaining time of the current rate and of the sweep, as text.
     fn time_left(&self) -> String {
-        let passed = self.began.map_or(0.0, |began| began.elapsed().as_secs_f64());
+        let passed = self
+            .began
+            .map_or(0.0, |began| began.elapsed().as_secs_f64());
         let left = (self.seconds_a_rate - passed).max(0.0);
         let whole = left + self.rates as f64 * self.seconds_a_rate;
-        let words = |seconds: f64| format!("{:#}", HumanDuration(Duration::from_secs(seconds as u64)));
+        let words =
+            |seconds: f64| format!("{:#}", HumanDuration(Duration::from_secs(seconds as u64)));
         match self.rates {
             0 => format!("{} left", words(left)),
             _ => format!("{} left, {} for all rates", words(left), words(whole)),
@@ -51,13 +55,23 @@ impl Remaining {
 impl Console {
     /// `quiet` turns the progress off.
     pub(crate) fn new(quiet: bool) -> Self {
-        Self { progress: None, transport: None, quiet, notes: Vec::new(), remaining: Remaining::default() }
+        Self {
+            progress: None,
+            transport: None,
+            quiet,
+            notes: Vec::new(),
+            remaining: Remaining::default(),
+        }
     }
 
-    /// Says for how long a command sends at most, if that is minutes. `how` may complete the sentence.
+    /// Says for how long a command sends at most, if that is minutes. `how` may complete the
+    /// sentence.
     pub(crate) fn announce(&self, seconds: f64, how: &str) {
         if seconds > 60.0 && !self.quiet {
-            log(&format!("the runs send for at most {} minutes{how}", (seconds / 60.0).ceil()));
+            log(&format!(
+                "the runs send for at most {} minutes{how}",
+                (seconds / 60.0).ceil()
+            ));
         }
     }
 
@@ -74,12 +88,22 @@ impl Console {
 
     /// A sweep of `rates` rates begins, each of which streams for `seconds_a_rate`.
     pub(super) fn sweep_started(&mut self, rates: usize, seconds_a_rate: f64) {
-        self.remaining = Remaining { rates, seconds_a_rate, ..Remaining::default() };
+        self.remaining = Remaining {
+            rates,
+            seconds_a_rate,
+            ..Remaining::default()
+        };
     }
 
     /// Roles are started for `label`. They will handle `planned` messages or versions (`unit`).
     pub(super) fn started(&mut self, label: &str, planned: u64, unit: &'static str) {
-        self.progress = Some(Progress::below(&self.notes, label, Some(planned), unit, self.quiet));
+        self.progress = Some(Progress::below(
+            &self.notes,
+            label,
+            Some(planned),
+            unit,
+            self.quiet,
+        ));
     }
 
     /// The roles of a rate are started. They will send `messages` messages.
@@ -106,14 +130,25 @@ impl Console {
         ));
     }
 
-    /// Updates the progress: `received` messages so far, and the figures of `last`, the last closed interval of the
-    /// timeline.
-    pub(super) fn step_progress(&mut self, received: u64, last: Option<&TimelineRow>, interval_seconds: f64) {
-        let Some(progress) = &mut self.progress else { return };
+    /// Updates the progress: `received` messages so far, and the figures of `last`, the last closed
+    /// interval of the timeline.
+    pub(super) fn step_progress(
+        &mut self,
+        received: u64,
+        last: Option<&TimelineRow>,
+        interval_seconds: f64,
+    ) {
+        let Some(progress) = &mut self.progress else {
+            return;
+        };
         progress.set_time_left(&self.remaining.time_left());
         let text = match last {
             Some(row) => pace(row, interval_seconds),
-            None => format!("{} of {} messages", grouped(received), grouped(self.remaining.messages)),
+            None => format!(
+                "{} of {} messages",
+                grouped(received),
+                grouped(self.remaining.messages)
+            ),
         };
         progress.update(received, &text);
     }
@@ -121,13 +156,20 @@ impl Console {
     /// Notes the result of a finished rate, with a sparkline of its `timeline`.
     pub(super) fn step_ended(&mut self, step: &StepReport, timeline: &[TimelineRow]) {
         self.progress = None;
-        let transport = self.transport.map(|transport| format!(" on {transport}")).unwrap_or_default();
+        let transport = self
+            .transport
+            .map(|transport| format!(" on {transport}"))
+            .unwrap_or_default();
         let latencies = step.consumer.latency.as_ref().map(|all| {
             let [p50, p99] = [all.p50_us, all.p99_us].map(|us| latency(us as f64 / 1e6));
             format!(", p50 {p50}, p99 {p99} {}", sparkline(timeline))
         });
-        let line =
-            format!("rate {}{transport}: {}{}", step.rate, step.verdict, latencies.unwrap_or_default());
+        let line = format!(
+            "rate {}{transport}: {}{}",
+            step.rate,
+            step.verdict,
+            latencies.unwrap_or_default()
+        );
         self.note(line.trim_end());
         say_faults(&format!("rate {}: ", step.rate), &step.faults);
     }
@@ -142,9 +184,15 @@ impl Console {
 fn pace(row: &TimelineRow, interval_seconds: f64) -> String {
     let sent = grouped((row.sent as f64 / interval_seconds) as u64);
     let latency = row.latency.as_ref().map_or_else(String::new, |latency| {
-        format!(", p50 {:.1} ms, p99 {:.1} ms", latency.p50_us as f64 / 1e3, latency.p99_us as f64 / 1e3)
+        format!(
+            ", p50 {:.1} ms, p99 {:.1} ms",
+            latency.p50_us as f64 / 1e3,
+            latency.p99_us as f64 / 1e3
+        )
     });
-    let lag = row.lag_us.map_or_else(String::new, |us| format!(", lag {:.2} s", us as f64 / 1e6));
+    let lag = row
+        .lag_us
+        .map_or_else(String::new, |us| format!(", lag {:.2} s", us as f64 / 1e6));
     format!("{sent}/s{latency}{lag}")
 }
 
@@ -155,8 +203,10 @@ const SPARKS: usize = 10;
 fn sparkline(timeline: &[TimelineRow]) -> String {
     const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
     let p99_us = |row: &TimelineRow| row.latency.as_ref().map_or(0, |latency| latency.p99_us);
-    let measured =
-        timeline.iter().position(|row| row.latency.is_some()).map_or(&[][..], |first| &timeline[first..]);
+    let measured = timeline
+        .iter()
+        .position(|row| row.latency.is_some())
+        .map_or(&[][..], |first| &timeline[first..]);
     let highest = measured.iter().map(p99_us).max().unwrap_or(0).max(1);
     let spans = measured.chunks(measured.len().div_ceil(SPARKS).max(1));
     let spark = |span: &[TimelineRow]| match span.iter().map(p99_us).max().unwrap_or(0) {
@@ -176,12 +226,16 @@ mod tests {
         if p99_us > 0 {
             latencies.record(p99_us, 1);
         }
-        TimelineRow { latency: latencies.summary(), ..TimelineRow::default() }
+        TimelineRow {
+            latency: latencies.summary(),
+            ..TimelineRow::default()
+        }
     }
 
     #[test]
     fn a_sparkline_shows_a_spike_and_a_gap() {
-        let line = |p99_us: &[i64]| sparkline(&p99_us.iter().copied().map(interval).collect::<Vec<_>>());
+        let line =
+            |p99_us: &[i64]| sparkline(&p99_us.iter().copied().map(interval).collect::<Vec<_>>());
         assert_eq!(line(&[0, 0, 100, 100, 800, 0, 100]), "▁▁█ ▁");
         assert_eq!(line(&[500; 3]), "███");
         let mut long = [100; 200];

@@ -1,5 +1,5 @@
-//! The timeouts of a bench for its roles. They only count time in which the bench itself runs: its own pauses extend every
-//! deadline.
+//! The timeouts of a bench for its roles. They only count time in which the bench itself runs: its
+//! own pauses extend every deadline.
 
 use std::time::Duration;
 
@@ -20,7 +20,10 @@ impl Ticks {
         let second = Duration::from_secs(1);
         let mut seconds = tokio::time::interval_at(Instant::now() + second, second);
         seconds.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Self { seconds, longest_pause: Duration::ZERO }
+        Self {
+            seconds,
+            longest_pause: Duration::ZERO,
+        }
     }
 
     /// Waits for the next tick. Returns how long the bench stood still before it. Cancel safe.
@@ -43,7 +46,10 @@ pub(super) struct IdleTimeout {
 
 impl IdleTimeout {
     pub(super) fn new(max: Duration) -> Self {
-        Self { seconds: 0, max_seconds: max.as_secs() }
+        Self {
+            seconds: 0,
+            max_seconds: max.as_secs(),
+        }
     }
 
     /// The role reported something.

@@ -1,4 +1,5 @@
-//! How long a rate has to run to have enough messages: one of each producer, and ten beyond each percentile of the objective.
+//! How long a rate has to run to have enough messages: one of each producer, and ten beyond each
+//! percentile of the objective.
 
 use crate::analysis::Assertion;
 use crate::exit::Failure;
@@ -6,8 +7,8 @@ use crate::measure::{is_supported, values_to_support};
 use crate::model::config::RunArgs;
 use crate::model::units::{Rate, Seconds};
 
-/// Refuses rates with too few messages, and assertions that no run of the rates can meet. `option` is the one that has the
-/// assertions.
+/// Refuses rates with too few messages, and assertions that no run of the rates can meet. `option`
+/// is the one that has the assertions.
 pub(crate) fn check(
     option: &str,
     assertions: &[Assertion],
@@ -19,8 +20,15 @@ pub(crate) fn check(
         None => "no run is long enough".to_owned(),
     };
     let (producers, seconds) = (u64::from(run.processes.producers), run.seconds_to_stream);
-    if let Some(rate) = rates.iter().find(|rate| rate.messages_in(seconds) < producers) {
-        let each = if producers == 1 { "" } else { "of each producer " };
+    if let Some(rate) = rates
+        .iter()
+        .find(|rate| rate.messages_in(seconds) < producers)
+    {
+        let each = if producers == 1 {
+            ""
+        } else {
+            "of each producer "
+        };
         return Err(Failure::usage(format!(
             "at {rate} a second, not one message {each}is due in {seconds} s; {}",
             advice()
@@ -50,9 +58,15 @@ pub(crate) fn needed(assertions: &[Assertion], rates: &[Rate], run: &RunArgs) ->
         let seconds = values_to_support(percentile) / deliveries_a_second(rate, run)
             + 2.0 * run.commit.interval().as_secs_f64();
         // The default warm-up is a tenth of the run, and at most 30 s.
-        seconds + run.warmup_seconds.unwrap_or(0.0).max((seconds / 9.0).min(30.0))
+        seconds
+            + run
+                .warmup_seconds
+                .unwrap_or(0.0)
+                .max((seconds / 9.0).min(30.0))
     });
-    let one_each = rates.iter().map(|rate| f64::from(run.processes.producers) / rate.per_second());
+    let one_each = rates
+        .iter()
+        .map(|rate| f64::from(run.processes.producers) / rate.per_second());
     let seconds = with_warmup.chain(one_each).fold(0.0, f64::max);
     let unit = if seconds > 120.0 { 60.0 } else { 10.0 };
     Seconds::try_from((seconds / unit).ceil() * unit).ok()
@@ -67,8 +81,13 @@ pub(crate) fn flag(duration: Seconds) -> String {
 }
 
 /// Each of the `rates` at which an assertion limits a percentile, with that percentile.
-fn limits<'a>(assertion: &'a Assertion, rates: &'a [Rate]) -> impl Iterator<Item = (Rate, f64)> + 'a {
-    let concerned = rates.iter().filter(|&&rate| assertion.applies_to(Some(rate)));
+fn limits<'a>(
+    assertion: &'a Assertion,
+    rates: &'a [Rate],
+) -> impl Iterator<Item = (Rate, f64)> + 'a {
+    let concerned = rates
+        .iter()
+        .filter(|&&rate| assertion.applies_to(Some(rate)));
     concerned.filter_map(|&rate| Some((rate, assertion.bounded_percentile()?)))
 }
 
@@ -93,11 +112,19 @@ mod tests {
         ] {
             let checked = |duration: &str| {
                 let run = info_of(&format!("--seconds-to-stream {duration} {flags}")).run;
-                check("--slo", &[limit.parse().unwrap()], &[rate.parse().unwrap()], &run)
-                    .map_err(|failure| failure.message)
+                check(
+                    "--slo",
+                    &[limit.parse().unwrap()],
+                    &[rate.parse().unwrap()],
+                    &run,
+                )
+                .map_err(|failure| failure.message)
             };
             let refusal = checked("20s").unwrap_err();
-            assert!(refusal.ends_with(&format!("give --duration {duration}")), "{flags}: {refusal}");
+            assert!(
+                refusal.ends_with(&format!("give --duration {duration}")),
+                "{flags}: {refusal}"
+            );
             assert_eq!(checked(duration), Ok(()), "{flags}");
         }
     }

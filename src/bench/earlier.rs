@@ -1,5 +1,5 @@
-//! What earlier benches left in the output directory. It stays until this bench has finished a rate, so that a bench
-//! that is interrupted or fails before that takes no answer away.
+//! What earlier benches left in the output directory. It stays until this bench has finished a
+//! rate, so that a bench that is interrupted or fails before that takes no answer away.
 //!
 //! A bench deletes files only here. [`crate::analysis::ownership`] says which files are s3mq's.
 
@@ -24,7 +24,8 @@ pub(crate) struct PreviousResults {
 }
 
 impl PreviousResults {
-    /// Replaces only reports. Fails if one of the `sweeps` would write through a link, or over a file of the user.
+    /// Replaces only reports. Fails if one of the `sweeps` would write through a link, or over a
+    /// file of the user.
     pub(super) fn reports(output_dir: &Path, sweeps: &[Config]) -> Result<Self, Failure> {
         refuse_foreign(REPORTS.map(|name| output_dir.join(name)))?;
         let mut reports = vec![output_dir.to_owned()];
@@ -41,15 +42,26 @@ impl PreviousResults {
             }
             check_sweep(sweep)?;
         }
-        Ok(Self { reports, results: Vec::new() })
+        Ok(Self {
+            reports,
+            results: Vec::new(),
+        })
     }
 
-    /// Also replaces the results in `output_dir`, in the directories of `sweeps`, and in further subdirectories that the same
-    /// kind of command made.
+    /// Also replaces the results in `output_dir`, in the directories of `sweeps`, and in further
+    /// subdirectories that the same kind of command made.
     pub(super) fn all(output_dir: &Path, sweeps: &[Config]) -> Result<Self, Failure> {
         let mut reports = Self::reports(output_dir, sweeps)?.reports;
-        reports.extend(reports.get(1).map(|subdirectory| made_beside(subdirectory)).unwrap_or_default());
-        Ok(Self { results: reports.clone(), reports })
+        reports.extend(
+            reports
+                .get(1)
+                .map(|subdirectory| made_beside(subdirectory))
+                .unwrap_or_default(),
+        );
+        Ok(Self {
+            results: reports.clone(),
+            reports,
+        })
     }
 
     /// Whether the earlier results have not been replaced yet.
@@ -59,11 +71,16 @@ impl PreviousResults {
 
     pub(super) fn discard(&mut self) -> io::Result<()> {
         let Self { reports, results } = std::mem::take(self);
-        remove_ours(reports.iter().flat_map(|directory| REPORTS.map(|name| directory.join(name))))?;
+        remove_ours(
+            reports
+                .iter()
+                .flat_map(|directory| REPORTS.map(|name| directory.join(name))),
+        )?;
         for directory in results {
             let files = RateFile::all_in(&directory);
-            let finished =
-                files.iter().filter(|file| file.is_json && !file.is_partial && is_removable(&file.path));
+            let finished = files
+                .iter()
+                .filter(|file| file.is_json && !file.is_partial && is_removable(&file.path));
             discard_whole(&directory, &Vec::from_iter(finished.map(|file| file.rate)))?;
             remove_ours([SUMMARY, Attempt::FILE].map(|name| directory.join(name)))?;
             // This fails if the directory has other files, which then stay.
@@ -81,15 +98,26 @@ pub(super) fn check_sweep(sweep: &Config) -> Result<(), Failure> {
 
 /// Fails if one of these files has content that s3mq didn't write.
 pub(super) fn refuse_foreign(files: impl IntoIterator<Item = PathBuf>) -> Result<(), Failure> {
-    let has_content = |file: &Path| file.metadata().is_ok_and(|file| file.is_file() && file.len() > 0);
-    let foreign = files.into_iter().find(|file| has_content(file) && !is_ours(file));
+    let has_content = |file: &Path| {
+        file.metadata()
+            .is_ok_and(|file| file.is_file() && file.len() > 0)
+    };
+    let foreign = files
+        .into_iter()
+        .find(|file| has_content(file) && !is_ours(file));
     foreign.map_or(Ok(()), |file| {
-        Err(in_the_way(&file, "is damaged or wasn't written by s3mq, and results would replace it"))
+        Err(in_the_way(
+            &file,
+            "is damaged or wasn't written by s3mq, and results would replace it",
+        ))
     })
 }
 
 fn in_the_way(path: &Path, problem: &str) -> Failure {
-    Failure::usage(format!("{} {problem}; move it, or give another --output-dir", path.display()))
+    Failure::usage(format!(
+        "{} {problem}; move it, or give another --output-dir",
+        path.display()
+    ))
 }
 
 /// Removes the files of an earlier run that finished these rates.
@@ -97,7 +125,8 @@ pub(super) fn discard_whole(directory: &Path, rates: &[Rate]) -> io::Result<()> 
     remove_ours(files_of(directory, rates, false))
 }
 
-/// Removes the partial files of these rates. A partial file may end anywhere, so its name alone decides.
+/// Removes the partial files of these rates. A partial file may end anywhere, so its name alone
+/// decides.
 pub(super) fn discard_partial(directory: &Path, rates: &[Rate]) -> io::Result<()> {
     files_of(directory, rates, true).try_for_each(|file| output::remove(&file))
 }
@@ -105,7 +134,9 @@ pub(super) fn discard_partial(directory: &Path, rates: &[Rate]) -> io::Result<()
 /// Removes the figures of the rates that an interruption cut short.
 pub(super) fn discard_interrupted(directory: &Path) -> io::Result<()> {
     let files = RateFile::all_in(directory);
-    let cut = files.iter().filter(|file| file.is_json && file.is_partial && is_removable(&file.path));
+    let cut = files
+        .iter()
+        .filter(|file| file.is_json && file.is_partial && is_removable(&file.path));
     discard_partial(directory, &Vec::from_iter(cut.map(|file| file.rate)))
 }
 
@@ -121,5 +152,8 @@ fn is_removable(file: &Path) -> bool {
 }
 
 fn remove_ours(files: impl IntoIterator<Item = PathBuf>) -> io::Result<()> {
-    files.into_iter().filter(|file| is_removable(file)).try_for_each(|file| output::remove(&file))
+    files
+        .into_iter()
+        .filter(|file| is_removable(file))
+        .try_for_each(|file| output::remove(&file))
 }

@@ -1,5 +1,5 @@
-//! The result files of one rate. All are written as partial, and get their names together when the rate is finished.
-//! Until then, the files of an earlier run of the rate stay.
+//! The result files of one rate. All are written as partial, and get their names together when the
+//! rate is finished. Until then, the files of an earlier run of the rate stay.
 
 use std::fs::File;
 use std::io::{self, BufReader, Write};
@@ -21,7 +21,11 @@ pub(super) struct ConsumerPaths {
 impl ConsumerPaths {
     fn new(directory: &Path, name: &str) -> Self {
         let file = |ending: &str| directory.join(format!("{name}.{ending}"));
-        Self { rows: file("csv"), hlog: file("hlog"), raw: file("raw.csv") }
+        Self {
+            rows: file("csv"),
+            hlog: file("hlog"),
+            raw: file("raw.csv"),
+        }
     }
 
     fn all(&self) -> [&PathBuf; 3] {
@@ -46,7 +50,9 @@ impl Files {
             _ => format!("{rate}.consumer-{number}"),
         };
         Self {
-            consumers: (1..=consumers).map(|number| ConsumerPaths::new(directory, &name(number))).collect(),
+            consumers: (1..=consumers)
+                .map(|number| ConsumerPaths::new(directory, &name(number)))
+                .collect(),
             whole: ConsumerPaths::new(directory, &rate.to_string()),
             intervals: directory.join(format!("{rate}.intervals.csv")),
             json: directory.join(format!("{rate}.json")),
@@ -64,29 +70,46 @@ impl Files {
             let mut file = PartialFile::create(target)?;
             file.write_all(bytes).and_then(|()| file.flush())
         };
-        write(&self.intervals, &output::intervals_csv(&info.run.percentiles.percentiles, &timeline.rows))?;
+        write(
+            &self.intervals,
+            &output::intervals_csv(&info.run.percentiles.percentiles, &timeline.rows),
+        )?;
         if self.consumers.len() > 1 {
             self.add_up(&timeline.cumulative)?;
         }
         write(&self.json, &output::rate_json(info, step))
     }
 
-    /// Writes the files of the rate from the files of several consumers: the sum of their interval logs, and the rate's
-    /// `cumulative` percentiles.
+    /// Writes the files of the rate from the files of several consumers: the sum of their interval
+    /// logs, and the rate's `cumulative` percentiles.
     fn add_up(&self, cumulative: &[PercentileRow]) -> io::Result<()> {
         let mut rows = RateCsv::new(PartialFile::create(&self.whole.rows)?)?;
         cumulative.iter().try_for_each(|row| rows.row(row))?;
         rows.into_inner()?.flush()?;
-        let open = |consumer: &ConsumerPaths| File::open(partial_name(&consumer.hlog)).map(BufReader::new);
-        let run = self.consumers.first().map(|first| output::run_line(open(first)?)).transpose()?.flatten();
+        let open =
+            |consumer: &ConsumerPaths| File::open(partial_name(&consumer.hlog)).map(BufReader::new);
+        let run = self
+            .consumers
+            .first()
+            .map(|first| output::run_line(open(first)?))
+            .transpose()?
+            .flatten();
         let logs = self.consumers.iter().map(open).collect::<io::Result<_>>()?;
-        Hlog::new(PartialFile::create(&self.whole.hlog)?)?.add_up(run.as_deref(), logs)?.flush()
+        Hlog::new(PartialFile::create(&self.whole.hlog)?)?
+            .add_up(run.as_deref(), logs)?
+            .flush()
     }
 
-    /// Gives the files their final names. The JSON file comes last, since readers take a rate for finished once
-    /// it is there.
+    /// Gives the files their final names. The JSON file comes last, since readers take a rate for
+    /// finished once it is there.
     pub(super) fn promote(&self) -> io::Result<()> {
-        let received = self.consumers.iter().chain([&self.whole]).flat_map(ConsumerPaths::all);
-        received.chain([&self.intervals, &self.json]).try_for_each(|file| output::promote(file))
+        let received = self
+            .consumers
+            .iter()
+            .chain([&self.whole])
+            .flat_map(ConsumerPaths::all);
+        received
+            .chain([&self.intervals, &self.json])
+            .try_for_each(|file| output::promote(file))
     }
 }

@@ -5,8 +5,9 @@ use crate::analysis::timeline::TimelineRow;
 /// With fewer intervals than this, no growth is computed.
 const MIN_INTERVALS: usize = 10;
 
-/// The growth of a role's peak memory from the first tenth of the sending after the warm-up to the last tenth: 0.05 is 5 %
-/// more. `None` if the run was too short, or the system doesn't report memory.
+/// The growth of a role's peak memory from the first tenth of the sending after the warm-up to the
+/// last tenth: 0.05 is 5 % more. `None` if the run was too short, or the system doesn't report
+/// memory.
 pub(super) fn growth(
     timeline: &[TimelineRow],
     interval_seconds: f64,
@@ -15,7 +16,9 @@ pub(super) fn growth(
 ) -> Option<f64> {
     let held: Vec<_> = timeline
         .iter()
-        .filter(|row| row.sent > 0 && row.time_from_start_seconds - interval_seconds >= warmup_seconds)
+        .filter(|row| {
+            row.sent > 0 && row.time_from_start_seconds - interval_seconds >= warmup_seconds
+        })
         .map(rss_bytes)
         .filter(|&bytes| bytes > 0)
         .collect();
@@ -23,7 +26,10 @@ pub(super) fn growth(
         return None;
     }
     let tenth = held.len() / 10;
-    let (early, late) = (held[..tenth].iter().max()?, held[held.len() - tenth..].iter().max()?);
+    let (early, late) = (
+        held[..tenth].iter().max()?,
+        held[held.len() - tenth..].iter().max()?,
+    );
     Some(*late as f64 / *early as f64 - 1.0)
 }
 
@@ -42,7 +48,9 @@ mod tests {
     }
 
     fn grown(held: &[u64], warmup_seconds: f64) -> Option<f64> {
-        growth(&timeline(held), 1.0, warmup_seconds, |row| row.producer_rss_bytes)
+        growth(&timeline(held), 1.0, warmup_seconds, |row| {
+            row.producer_rss_bytes
+        })
     }
 
     #[test]

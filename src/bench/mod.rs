@@ -1,5 +1,5 @@
-//! The sweep. For each rate, it has a transport prepare topics and a launcher start consumers and producers on them, and
-//! writes the results when the rate is finished.
+//! The sweep. For each rate, it has a transport prepare topics and a launcher start consumers and
+//! producers on them, and writes the results when the rate is finished.
 
 mod auto;
 pub(crate) mod both;
@@ -62,8 +62,14 @@ pub(crate) struct Config {
 impl Config {
     /// This configuration with its results in a subdirectory.
     fn in_directory(&self, name: &str) -> Self {
-        let output = OutputArgs { output_dir: self.output.output_dir.join(name), ..self.output.clone() };
-        let mut config = Self { output, ..self.clone() };
+        let output = OutputArgs {
+            output_dir: self.output.output_dir.join(name),
+            ..self.output.clone()
+        };
+        let mut config = Self {
+            output,
+            ..self.clone()
+        };
         if let Some(invocation) = &mut config.info.invocation {
             invocation.subdirectory = Some(name.to_owned());
         }
@@ -106,15 +112,15 @@ pub(crate) struct Sweep<'a> {
     pub(crate) transport: &'a dyn Transport,
     /// Where the roles run.
     pub(crate) launcher: &'a dyn Launcher,
-    /// The directory that the launcher stores after each rate: the configuration's output directory, or a directory
-    /// above it.
+    /// The directory that the launcher stores after each rate: the configuration's output
+    /// directory, or a directory above it.
     pub(crate) output_dir: &'a Path,
     /// Interrupts the sweep when it is cancelled.
     pub(crate) stop: &'a CancellationToken,
     /// Prints the progress and the results.
     pub(crate) console: &'a mut Console,
-    /// The finished rates whose files are in the output directory, lowest first. The sweep adds its own, even if it fails
-    /// later.
+    /// The finished rates whose files are in the output directory, lowest first. The sweep adds its
+    /// own, even if it fails later.
     pub(crate) steps: &'a mut Vec<StepReport>,
     /// What the first finished rate replaces.
     pub(crate) earlier: &'a mut PreviousResults,
@@ -124,7 +130,11 @@ impl Sweep<'_> {
     /// Runs the sweep.
     pub(crate) async fn run(&mut self) -> Result<(), BenchError> {
         let transport = self.transport;
-        unless_stopped(self.stop, transport.check(&self.config.info.run, &self.config.rates)).await?;
+        unless_stopped(
+            self.stop,
+            transport.check(&self.config.info.run, &self.config.rates),
+        )
+        .await?;
         tokio::select! {
             swept = self.rates() => swept,
             failure = transport.superseded() => Err(BenchError::Failed(failure)),
@@ -134,7 +144,8 @@ impl Sweep<'_> {
     async fn rates(&mut self) -> Result<(), BenchError> {
         output::prepare_directory(&self.config.output.output_dir)?;
         let seconds_a_rate = self.config.info.run.seconds_to_stream.as_f64();
-        self.console.sweep_started(self.config.rates.len(), seconds_a_rate);
+        self.console
+            .sweep_started(self.config.rates.len(), seconds_a_rate);
         if !self.steps.is_empty() {
             self.write_summary()?;
         }
@@ -143,7 +154,10 @@ impl Sweep<'_> {
             let topics = unless_stopped(self.stop, self.transport.prepare(run, rate)).await?;
             if self.config.output.keep_data && self.config.info.kafka.is_some() {
                 // The user needs the topics' names, since they are random.
-                say(&format!("rate {rate}: keeping topic/run {}", topics.join(", ")));
+                say(&format!(
+                    "rate {rate}: keeping topic/run {}",
+                    topics.join(", ")
+                ));
             }
             let step = self.rate(rate, topics).await?;
             self.steps.retain(|earlier| earlier.rate != rate);
@@ -165,13 +179,20 @@ impl Sweep<'_> {
     /// Writes the summary of the finished rates.
     fn write_summary(&self) -> std::io::Result<()> {
         let summary = self.config.output.output_dir.join(SUMMARY);
-        PartialFile::write_whole(&summary, &output::summary_csv(&self.config.info, self.steps))
+        PartialFile::write_whole(
+            &summary,
+            &output::summary_csv(&self.config.info, self.steps),
+        )
     }
 
     /// Runs one rate over its empty tables and writes its files.
     async fn rate(&mut self, rate: Rate, topics: Vec<String>) -> Result<StepReport, BenchError> {
         let config = self.config;
-        let files = Files::new(&config.output.output_dir, rate, config.info.run.all_consumers());
+        let files = Files::new(
+            &config.output.output_dir,
+            rate,
+            config.info.run.all_consumers(),
+        );
         earlier::discard_partial(&config.output.output_dir, &[rate])?;
         let faults_before = self.transport.faults();
         let mut step = Step {
@@ -187,7 +208,10 @@ impl Sweep<'_> {
         let files = step.files;
         let faults = FaultCount::since(self.transport.faults(), &faults_before);
         let written = stepped.and_then(|(step, timeline)| {
-            let step = StepReport { faults: faults.clone(), ..step };
+            let step = StepReport {
+                faults: faults.clone(),
+                ..step
+            };
             files.write(&config.info, &step, &timeline)?;
             if step.producer.interrupted {
                 self.console.step_ended(&step, &timeline.rows);
@@ -218,5 +242,8 @@ async fn unless_stopped<T>(
     stop: &CancellationToken,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, BenchError> {
-    stop.run_until_cancelled(work).await.ok_or(BenchError::Interrupted)?.map_err(BenchError::Failed)
+    stop.run_until_cancelled(work)
+        .await
+        .ok_or(BenchError::Interrupted)?
+        .map_err(BenchError::Failed)
 }

@@ -12,7 +12,9 @@ use crate::exit::Exit;
 pub(crate) enum Problem {
     #[error("was interrupted by a signal that the bench did not send")]
     Interrupted,
-    #[error("ended while another producer was sending; nobody else may write to the tables of a bench")]
+    #[error(
+        "ended while another producer was sending; nobody else may write to the tables of a bench"
+    )]
     NotAlone,
     #[error("{0}")]
     Other(String),

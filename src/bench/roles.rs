@@ -49,8 +49,8 @@ pub(super) struct RoleProcess {
     pub(super) unanswered: Duration,
     /// A consumer's timeout for catching up, once the producers have ended, and then for ending.
     pub(super) drain: Option<Timeout>,
-    /// Whether the process was asked to end: it had not caught up when the drain deadline passed, or soon after an
-    /// interruption.
+    /// Whether the process was asked to end: it had not caught up when the drain deadline passed,
+    /// or soon after an interruption.
     pub(super) is_asked_to_end: bool,
     pub(super) lost_lease: Option<LeaseLoss>,
     /// How late a consumer's commits have come.
@@ -130,17 +130,24 @@ impl Roles {
         self.have_sent() && self.0.iter().all(|process| process.has_ended)
     }
 
-    /// Waits for the next event, or the end, of a running process. Returns it with the index of the process. Cancel safe.
+    /// Waits for the next event, or the end, of a running process. Returns it with the index of the
+    /// process. Cancel safe.
     pub(super) async fn next(&mut self) -> (usize, std::io::Result<WorkerEvent>) {
-        let running = self.0.iter_mut().enumerate().filter(|(_, process)| !process.has_ended);
-        let next =
-            running.map(|(index, process)| Box::pin(async move { (index, process.worker.next().await) }));
+        let running = self
+            .0
+            .iter_mut()
+            .enumerate()
+            .filter(|(_, process)| !process.has_ended);
+        let next = running
+            .map(|(index, process)| Box::pin(async move { (index, process.worker.next().await) }));
         select_all(next).await.0
     }
 
     /// When the first timeout of a consumer for catching up, or for ending, passes.
     pub(super) fn drain_ends(&mut self) -> Option<Instant> {
-        self.running().filter_map(|process| process.drain_ends()).min()
+        self.running()
+            .filter_map(|process| process.drain_ends())
+            .min()
     }
 
     /// The last interval that all running processes have reported.
@@ -152,17 +159,26 @@ impl Roles {
     /// The number of messages that every group has received.
     pub(super) fn received(&self) -> u64 {
         received_by_all(
-            self.with_kind(Kind::Consumer).map(|consumer| (consumer.assignment, consumer.messages)),
+            self.with_kind(Kind::Consumer)
+                .map(|consumer| (consumer.assignment, consumer.messages)),
         )
     }
 
     /// The lateness of each table's commits for each group.
     pub(super) fn lateness(&self, run: &RunArgs) -> Vec<Lateness> {
-        let new = || Lateness::new(run.commit.interval(), run.arrival.arrival != Arrival::Uniform);
+        let new = || {
+            Lateness::new(
+                run.commit.interval(),
+                run.arrival.arrival != Arrival::Uniform,
+            )
+        };
         let mut all = BTreeMap::new();
         for consumer in self.with_kind(Kind::Consumer) {
             let lateness = all.entry(consumer.assignment).or_insert_with(new);
-            consumer.commits.iter().for_each(|&commit| lateness.add(commit));
+            consumer
+                .commits
+                .iter()
+                .for_each(|&commit| lateness.add(commit));
         }
         all.into_values().collect()
     }
@@ -170,7 +186,12 @@ impl Roles {
     pub(super) fn lost_leases(&self) -> Vec<LostLease> {
         self.0
             .iter()
-            .filter_map(|one| Some(LostLease { consumer: one.number, loss: one.lost_lease? }))
+            .filter_map(|one| {
+                Some(LostLease {
+                    consumer: one.number,
+                    loss: one.lost_lease?,
+                })
+            })
             .collect()
     }
 
@@ -181,17 +202,25 @@ impl Roles {
             _ => None,
         });
         let seconds = sending_seconds.fold(0.0, f64::max);
-        self.0.iter().map(|process| Some(process.loads.as_ref()?.per_second(seconds))).sum()
+        self.0
+            .iter()
+            .map(|process| Some(process.loads.as_ref()?.per_second(seconds)))
+            .sum()
     }
 
     /// The window that held a role back for much of its time, if any did.
     pub(super) fn window_limit(&self) -> Option<ClientLimit> {
         let is_held_back = |kind| {
-            self.with_kind(kind).any(|one| one.transfers.held_back_seconds > one.transfers.seconds / 3.0)
+            self.with_kind(kind)
+                .any(|one| one.transfers.held_back_seconds > one.transfers.seconds / 3.0)
         };
-        let windows =
-            [(Kind::Producer, ClientLimit::UploadWindow), (Kind::Consumer, ClientLimit::DownloadWindow)];
-        windows.into_iter().find_map(|(kind, limit)| is_held_back(kind).then_some(limit))
+        let windows = [
+            (Kind::Producer, ClientLimit::UploadWindow),
+            (Kind::Consumer, ClientLimit::DownloadWindow),
+        ];
+        windows
+            .into_iter()
+            .find_map(|(kind, limit)| is_held_back(kind).then_some(limit))
     }
 
     /// The transfers that were too slow for `rate`, if any were.
@@ -226,13 +255,30 @@ impl Roles {
     /// The final reports of the producers and of the consumers.
     pub(super) fn accounts(self) -> (Vec<Process<Produced>>, Vec<Process<Consumed>>) {
         let (mut producers, mut consumers) = (Vec::new(), Vec::new());
-        for RoleProcess { name, number, assignment: Assignment { table, .. }, account, .. } in self.0 {
+        for RoleProcess {
+            name,
+            number,
+            assignment: Assignment { table, .. },
+            account,
+            ..
+        } in self.0
+        {
             match account {
                 Some(FinalReport::Produced(account)) => {
-                    producers.push(Process { name, number, table, account: *account });
+                    producers.push(Process {
+                        name,
+                        number,
+                        table,
+                        account: *account,
+                    });
                 }
                 Some(FinalReport::Consumed(account)) => {
-                    consumers.push(Process { name, number, table, account: *account });
+                    consumers.push(Process {
+                        name,
+                        number,
+                        table,
+                        account: *account,
+                    });
                 }
                 None => {}
             }

@@ -1,4 +1,5 @@
-//! Runs a sweep once or several times and judges it. The capacity search and the tuning share some of this code.
+//! Runs a sweep once or several times and judges it. The capacity search and the tuning share some
+//! of this code.
 
 use std::path::PathBuf;
 
@@ -22,30 +23,46 @@ pub(crate) struct Runs {
 }
 
 impl Runs {
-    /// Runs the sweeps. `compare` gets the directories of the runs, if all of them are finished and none is lossy.
+    /// Runs the sweeps. `compare` gets the directories of the runs, if all of them are finished and
+    /// none is lossy.
     pub(crate) async fn run(
         self,
         session: &mut Session,
         compare: impl FnOnce(&[PathBuf]) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let mut first = Config { rates: self.rates.clone(), ..session.config().clone() };
-        let kept = if self.resumes { resume(&mut first, session)? } else { Vec::new() };
+        let mut first = Config {
+            rates: self.rates.clone(),
+            ..session.config().clone()
+        };
+        let kept = if self.resumes {
+            resume(&mut first, session)?
+        } else {
+            Vec::new()
+        };
         let mut configs = match self.repeat {
             1 => vec![first],
             _ => {
                 if let Some(invocation) = &mut first.info.invocation {
                     invocation.repeat = Some(self.repeat);
                 }
-                (1..=self.repeat).map(|number| first.in_directory(&number.to_string())).collect()
+                (1..=self.repeat)
+                    .map(|number| first.in_directory(&number.to_string()))
+                    .collect()
             }
         };
-        let replaced = if self.repeat == 1 { PreviousResults::reports } else { PreviousResults::all };
+        let replaced = if self.repeat == 1 {
+            PreviousResults::reports
+        } else {
+            PreviousResults::all
+        };
         session.earlier = replaced(&session.output_dir, &configs)?;
         announce(session, &configs);
         let (mut runs, mut swept) = (Vec::new(), Ok(()));
         for (number, config) in (1..).zip(&mut configs) {
             if self.repeat > 1 {
-                session.console.note(&format!("run {number} of {}", self.repeat));
+                session
+                    .console
+                    .note(&format!("run {number} of {}", self.repeat));
                 config.info.begun = super::now();
             }
             let mut steps = kept.clone();
@@ -55,7 +72,13 @@ impl Runs {
                 break;
             }
         }
-        let name = |number| if self.repeat > 1 { format!("run {number}, ") } else { String::new() };
+        let name = |number| {
+            if self.repeat > 1 {
+                format!("run {number}, ")
+            } else {
+                String::new()
+            }
+        };
         let judged = self.judge((1..).map(name), &runs);
         let is_partial = swept.is_err();
         let whole = swept.and_then(|()| runs.iter().flatten().try_for_each(refuse_lossy));
@@ -67,7 +90,8 @@ impl Runs {
         compared.and(judged)
     }
 
-    /// Prints each condition that a rate doesn't meet, and fails if there is one. `names` begin the lines of each run.
+    /// Prints each condition that a rate doesn't meet, and fails if there is one. `names` begin the
+    /// lines of each run.
     pub(super) fn judge(
         &self,
         names: impl Iterator<Item = String>,
@@ -75,7 +99,10 @@ impl Runs {
     ) -> Result<(), Failure> {
         let mut failed = 0;
         for (run, steps) in names.zip(runs) {
-            for warning in steps.iter().filter_map(|step| analysis::misleading_pass(&self.objective, step)) {
+            for warning in steps
+                .iter()
+                .filter_map(|step| analysis::misleading_pass(&self.objective, step))
+            {
                 console::warn(&format!("{run}{warning}"));
             }
             for one in analysis::failed(&self.objective, steps) {
@@ -83,21 +110,38 @@ impl Runs {
                 failed += 1;
             }
         }
-        let message =
-            format!("the objective (--slo, --assert) is missed or undecided: {failed} of its checks failed");
-        if failed == 0 { Ok(()) } else { Err(Failure { exit: Exit::AssertionFailed, message }) }
+        let message = format!(
+            "the objective (--slo, --assert) is missed or undecided: {failed} of its checks failed"
+        );
+        if failed == 0 {
+            Ok(())
+        } else {
+            Err(Failure {
+                exit: Exit::AssertionFailed,
+                message,
+            })
+        }
     }
 }
 
 /// Says how long the rates that are left take.
 pub(super) fn announce(session: &Session, configs: &[Config]) {
-    let seconds = |config: &Config| config.rates.len() as f64 * config.info.run.seconds_to_stream.as_f64();
-    session.console.announce(configs.iter().map(seconds).sum(), "");
+    let seconds =
+        |config: &Config| config.rates.len() as f64 * config.info.run.seconds_to_stream.as_f64();
+    session
+        .console
+        .announce(configs.iter().map(seconds).sum(), "");
 }
 
 pub(super) fn say_how_to_resume(config: &Config) {
-    let fleet = if config.info.workers.is_some() { "; give it and its workers a new --run" } else { "" };
-    tell(&format!("the same command with --resume runs the rates that are left{fleet}"));
+    let fleet = if config.info.workers.is_some() {
+        "; give it and its workers a new --run"
+    } else {
+        ""
+    };
+    tell(&format!(
+        "the same command with --resume runs the rates that are left{fleet}"
+    ));
 }
 
 /// Fails if committed messages of a rate were lost, unreadable, duplicated or reordered.
@@ -106,36 +150,51 @@ pub(super) fn refuse_lossy(step: &StepReport) -> Result<(), Failure> {
         return Ok(());
     }
     let message = format!("rate {}: {}", step.rate, loss_reason(&step.subscriptions));
-    Err(Failure { exit: Exit::Lossy, message })
+    Err(Failure {
+        exit: Exit::Lossy,
+        message,
+    })
 }
 
-/// Continues the latest sweep. Removes the finished rates from the configuration, and returns all results of that sweep,
-/// since its report has them all.
+/// Continues the latest sweep. Removes the finished rates from the configuration, and returns all
+/// results of that sweep, since its report has them all.
 pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepReport>, Failure> {
     let directory = &config.output.output_dir;
     if rates_in(directory).is_empty()
-        || !RunDirectories::find(&session.output_dir).map_err(Failure::usage)?.directories.contains(directory)
+        || !RunDirectories::find(&session.output_dir)
+            .map_err(Failure::usage)?
+            .directories
+            .contains(directory)
     {
         return Ok(Vec::new());
     }
-    let (mut finished, _) = RateResult::read_directory(directory, session.upgrade).map_err(Failure::usage)?;
+    let (mut finished, _) =
+        RateResult::read_directory(directory, session.upgrade).map_err(Failure::usage)?;
     let is_asked_for = |result: &RateResult| config.rates.contains(&result.result.rate);
-    if let Some(setting) = finished.iter().find_map(|result| result.differs_from(&config.info)) {
-        let difference = format!("--resume: {} was made with another `{setting}`", directory.display());
+    if let Some(setting) = finished
+        .iter()
+        .find_map(|result| result.differs_from(&config.info))
+    {
+        let difference = format!(
+            "--resume: {} was made with another `{setting}`",
+            directory.display()
+        );
         if finished.iter().any(is_asked_for) {
             return Err(Failure::usage(format!(
                 "{difference}; give the same options, or another --output-dir"
             )));
         }
-        console::warn(&format!("{difference}, so this is a new sweep without those rates"));
+        console::warn(&format!(
+            "{difference}, so this is a new sweep without those rates"
+        ));
         finished.clear();
     }
     if let Some(first) = finished.first() {
         config.info.begun.clone_from(&first.run.begun);
         config.info.invocation.clone_from(&first.run.invocation);
     }
-    // An interrupted rate may come from a later bench than the kept rates, and would be mistaken for a result of this
-    // bench.
+    // An interrupted rate may come from a later bench than the kept rates, and would be mistaken
+    // for a result of this bench.
     discard_interrupted(directory).map_err(BenchError::Results)?;
     let mut versions = finished.iter().map(|result| &result.run.version);
     if let Some(version) = versions.find(|version| **version != config.info.version) {
@@ -147,7 +206,13 @@ pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepR
         .into_iter()
         .filter(|result| !is_asked_for(result) || result.has_its_files(config.output.raw_output));
     let steps: Vec<_> = whole.map(|result| result.result).collect();
-    config.rates.retain(|rate| !steps.iter().any(|step| step.rate == *rate));
-    tell(&format!("rates finished: {}, left: {}", steps.len(), config.rates.len()));
+    config
+        .rates
+        .retain(|rate| !steps.iter().any(|step| step.rate == *rate));
+    tell(&format!(
+        "rates finished: {}, left: {}",
+        steps.len(),
+        config.rates.len()
+    ));
     Ok(steps)
 }

@@ -1,4 +1,5 @@
-//! Everything that rates run on, from its setup to its release: one transport or two, and a launcher.
+//! Everything that rates run on, from its setup to its release: one transport or two, and a
+//! launcher.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -59,9 +60,15 @@ impl Session {
     pub(super) fn config_with(&self, change: impl FnOnce(&mut RunArgs)) -> Result<Config, Failure> {
         let (config, mut run) = (self.config().clone(), self.given.0.clone());
         change(&mut run);
-        let run = run.validated(config.info.transport()).map_err(Failure::usage)?;
+        let run = run
+            .validated(config.info.transport())
+            .map_err(Failure::usage)?;
         let poll = self.given.1.policy(&run.commit).map_err(Failure::usage)?;
-        let info = RunInfo { run, poll_interval_ms: poll.interval().as_secs_f64() * 1e3, ..config.info };
+        let info = RunInfo {
+            run,
+            poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
+            ..config.info
+        };
         Ok(Config { info, ..config })
     }
 
@@ -70,26 +77,46 @@ impl Session {
         self.sides.rotate_left(1);
     }
 
-    /// Runs the rates of `config`, and adds the finished ones to `steps`, which holds the results in the same
-    /// directory.
+    /// Runs the rates of `config`, and adds the finished ones to `steps`, which holds the results
+    /// in the same directory.
     pub(super) async fn sweep(
         &mut self,
         config: &Config,
         steps: &mut Vec<StepReport>,
     ) -> Result<(), Failure> {
-        let Self { sides, launcher, output_dir, stop, console, earlier, .. } = self;
+        let Self {
+            sides,
+            launcher,
+            output_dir,
+            stop,
+            console,
+            earlier,
+            ..
+        } = self;
         console.transport = (sides.len() > 1).then(|| config.info.transport());
         let (transport, launcher) = (&*sides[0].transport, &**launcher);
-        let swept =
-            Sweep { config, transport, launcher, output_dir, stop, console, steps, earlier }.run().await;
+        let swept = Sweep {
+            config,
+            transport,
+            launcher,
+            output_dir,
+            stop,
+            console,
+            steps,
+            earlier,
+        }
+        .run()
+        .await;
         self.has_results |= !steps.is_empty();
         if !steps.is_empty() || matches!(swept, Err(BenchError::CutShort)) {
             self.add_result_directory(&config.output.output_dir);
         }
         if self.directories.is_empty() && matches!(swept, Err(BenchError::Interrupted)) {
-            let message =
-                "interrupted before a rate had figures (the warm-up gives none), so there is no report";
-            return Err(Failure { message: message.to_owned(), ..interrupted() });
+            let message = "interrupted before a rate had figures (the warm-up gives none), so there is no report";
+            return Err(Failure {
+                message: message.to_owned(),
+                ..interrupted()
+            });
         }
         Ok(swept?)
     }
@@ -118,7 +145,11 @@ impl Session {
             side.transport.release().await;
         }
         if let (Err(_), Err(failure)) = (&outcome, &published) {
-            tracing::warn!("the results are only in {}: {}", self.output_dir.display(), failure.message);
+            tracing::warn!(
+                "the results are only in {}: {}",
+                self.output_dir.display(),
+                failure.message
+            );
         }
         outcome.and_then(|value| published.map(|()| value))
     }

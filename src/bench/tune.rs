@@ -1,5 +1,5 @@
-//! Runs one rate with several commit intervals, with and without group commit where either may serve, to
-//! find the cheapest that meets the objective.
+//! Runs one rate with several commit intervals, with and without group commit where either may
+//! serve, to find the cheapest that meets the objective.
 
 use std::cmp::Ordering;
 
@@ -13,8 +13,8 @@ use crate::model::config::{CommitInterval, GroupCommitArgs};
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::{Rate, Seconds};
 
-/// Finds the cheapest run that is sustained and meets the objective of the session's configuration, and passes its
-/// settings to `found`. A run that confirms an interval lasts for `max` at most.
+/// Finds the cheapest run that is sustained and meets the objective of the session's configuration,
+/// and passes its settings to `found`. A run that confirms an interval lasts for `max` at most.
 pub(crate) async fn run(
     session: &mut Session,
     rate: Rate,
@@ -26,7 +26,10 @@ pub(crate) async fn run(
     let mut tried = Vec::<Candidate>::new();
     for &interval in intervals {
         for config in candidates(session, rate, interval)? {
-            if tried.iter().all(|one| one.config.output.output_dir != config.output.output_dir) {
+            if tried
+                .iter()
+                .all(|one| one.config.output.output_dir != config.output.output_dir)
+            {
                 tried.push(Candidate { config, step: None });
             }
         }
@@ -48,35 +51,66 @@ pub(crate) async fn run(
         let best = cheapest(&study.sweeps)
             .filter(|_| ran.is_ok() && steps.iter().all(|step| refuse_lossy(step).is_ok()));
         let has_best = best.inspect(|best| found(&best.context)).is_some();
-        session.conclude(&ResultSet { kind: Kind::Tuning, ..study }).map(|()| has_best)
+        session
+            .conclude(&ResultSet {
+                kind: Kind::Tuning,
+                ..study
+            })
+            .map(|()| has_best)
     });
     ran?;
     let has_best = concluded.map_err(Failure::runtime)?;
     steps.iter().try_for_each(refuse_lossy)?;
-    let goal = if objective.is_empty() { "sustains the rate" } else { "meets the objective" };
+    let goal = if objective.is_empty() {
+        "sustains the rate"
+    } else {
+        "meets the objective"
+    };
     let message = format!("no commit interval {goal}; try other --commit-intervals");
-    if has_best { Ok(()) } else { Err(Failure { exit: Exit::AssertionFailed, message }) }
+    if has_best {
+        Ok(())
+    } else {
+        Err(Failure {
+            exit: Exit::AssertionFailed,
+            message,
+        })
+    }
 }
 
 /// Says how long tuning takes if every interval needs a longer run.
 fn announce(session: &Session, configs: &[Config], max: Seconds) {
     let objective = RunContext::new(&session.config().info).objective;
-    let trials: f64 = configs.iter().map(|config| config.info.run.seconds_to_stream.as_f64()).sum();
-    let may_run_longer = |config: &&Config| !objective.is_empty() && max > config.info.run.seconds_to_stream;
+    let trials: f64 = configs
+        .iter()
+        .map(|config| config.info.run.seconds_to_stream.as_f64())
+        .sum();
+    let may_run_longer =
+        |config: &&Config| !objective.is_empty() && max > config.info.run.seconds_to_stream;
     let longer = configs.iter().filter(may_run_longer).count() as f64 * max.as_f64();
-    let how = format!(": {trials:.0} s of trials, and the rest only while the objective is undecided");
-    session.console.announce(trials + longer, if longer > 0.0 { &how } else { "" });
+    let how =
+        format!(": {trials:.0} s of trials, and the rest only while the objective is undecided");
+    session
+        .console
+        .announce(trials + longer, if longer > 0.0 { &how } else { "" });
 }
 
-/// The runs to try for an interval: one with the given options, and one with group commit toggled if that may do
-/// better. Group commit saves requests where producers keep a table busy, and is slow where they send now and then.
-fn candidates(session: &Session, rate: Rate, interval: CommitInterval) -> Result<Vec<Config>, Failure> {
+/// The runs to try for an interval: one with the given options, and one with group commit toggled
+/// if that may do better. Group commit saves requests where producers keep a table busy, and is
+/// slow where they send now and then.
+fn candidates(
+    session: &Session,
+    rate: Rate,
+    interval: CommitInterval,
+) -> Result<Vec<Config>, Failure> {
     let with = |group_commit, ending: &str| {
         let config = session.config_with(|run| {
             (run.commit.autocommit_duration_ms, run.group_commit) = (interval, group_commit)
         })?;
         let name = interval_name(interval).replace(' ', "") + ending;
-        Ok::<_, Failure>(Config { rates: vec![rate], ..config.in_directory(&name) })
+        Ok::<_, Failure>(Config {
+            rates: vec![rate],
+            ..config.in_directory(&name)
+        })
     };
     let given = session.given.0.group_commit;
     let plain = with(given, "")?;
@@ -102,9 +136,15 @@ struct Candidate {
 impl Candidate {
     async fn run(&mut self, session: &mut Session) -> Result<(), Failure> {
         let info = &self.config.info;
-        let length =
-            if info.until_decided { ", until it is decided (--max-seconds limits that)" } else { "" };
-        session.console.note(&format!("commit interval {}{length}", RunContext::new(info).commits_name()));
+        let length = if info.until_decided {
+            ", until it is decided (--max-seconds limits that)"
+        } else {
+            ""
+        };
+        session.console.note(&format!(
+            "commit interval {}{length}",
+            RunContext::new(info).commits_name()
+        ));
         let mut finished = Vec::new();
         let ran = session.sweep(&self.config, &mut finished).await;
         self.step = finished.pop().or(self.step.take());
@@ -112,11 +152,22 @@ impl Candidate {
     }
 }
 
-/// Runs the cheapest interval that may meet the objective until that is decided, and the next if it doesn't.
-async fn confirm(session: &mut Session, tried: &mut [Candidate], max: Seconds) -> Result<(), Failure> {
-    let (context, run) = (RunContext::new(&session.config().info), &session.config().info.run);
+/// Runs the cheapest interval that may meet the objective until that is decided, and the next if it
+/// doesn't.
+async fn confirm(
+    session: &mut Session,
+    tried: &mut [Candidate],
+    max: Seconds,
+) -> Result<(), Failure> {
+    let (context, run) = (
+        RunContext::new(&session.config().info),
+        &session.config().info.run,
+    );
     // A lossy run outweighs any choice, and its files must stay.
-    let is_lossy = tried.iter().flat_map(|one| &one.step).any(|step| refuse_lossy(step).is_err());
+    let is_lossy = tried
+        .iter()
+        .flat_map(|one| &one.step)
+        .any(|step| refuse_lossy(step).is_err());
     if context.objective.is_empty()
         || max <= run.seconds_to_stream
         || run.consumer_pause.is_some()
@@ -129,7 +180,8 @@ async fn confirm(session: &mut Session, tried: &mut [Candidate], max: Seconds) -
     by_expense.sort_by(|a, b| of(a).partial_cmp(&of(b)).unwrap_or(Ordering::Equal));
     for one in by_expense {
         let is_worth_it = |step: &StepReport| {
-            decision(&context.objective, step) == Decision::Undecided && context.can_be_decided(step, max)
+            decision(&context.objective, step) == Decision::Undecided
+                && context.can_be_decided(step, max)
         };
         if one.step.as_ref().is_some_and(is_worth_it) && !one.config.info.until_decided {
             let longer = session.config_with(|run| {
@@ -138,7 +190,11 @@ async fn confirm(session: &mut Session, tried: &mut [Candidate], max: Seconds) -
                 run.limit_duration(max);
             })?;
             let invocation = one.config.info.invocation.take();
-            one.config.info = RunInfo { until_decided: true, invocation, ..longer.info };
+            one.config.info = RunInfo {
+                until_decided: true,
+                invocation,
+                ..longer.info
+            };
             one.run(session).await?;
         }
         if one.step.as_ref().is_some_and(|step| context.is_met(step)) {

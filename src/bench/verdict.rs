@@ -39,18 +39,29 @@ const MAX_LAG_INTERVALS: f64 = 3.0;
 pub(super) fn verdict(evidence: &Evidence<'_>) -> (Verdict, bool) {
     let is_whole = evidence.consumer.is_whole();
     let lost_lease = |consumer: &Process<Consumed>| {
-        evidence.lost_leases.iter().find(|lost| lost.consumer == consumer.number)
+        evidence
+            .lost_leases
+            .iter()
+            .find(|lost| lost.consumer == consumer.number)
     };
-    let of_lease =
-        |consumer: &Process<Consumed>| Some(format!("the {} {}", consumer.name, lost_lease(consumer)?.loss));
+    let of_lease = |consumer: &Process<Consumed>| {
+        Some(format!(
+            "the {} {}",
+            consumer.name,
+            lost_lease(consumer)?.loss
+        ))
+    };
     let mut reasons: Vec<_> = evidence.consumers.iter().filter_map(of_lease).collect();
     reasons.extend(evidence.never_caught_up());
-    let ProducerSummary { planned, committed, .. } = evidence.producer;
+    let ProducerSummary {
+        planned, committed, ..
+    } = evidence.producer;
     let is_open = evidence.trend == Trend::Unknown && reasons.is_empty() && committed >= planned;
     if is_whole {
         reasons.extend(evidence.falling_behind());
     } else {
-        // This isn't just a consumer that had not caught up: messages that it had not read yet don't count as lost.
+        // This isn't just a consumer that had not caught up: messages that it had not read yet
+        // don't count as lost.
         reasons.push(loss_reason(evidence.subscriptions));
     }
     let is_behind = |consumer: &&Process<Consumed>| {
@@ -58,11 +69,17 @@ pub(super) fn verdict(evidence: &Evidence<'_>) -> (Verdict, bool) {
         whole::is_behind(consumer, evidence.group_of(consumer), evidence.lost_leases)
             && !evidence.producer.interrupted
     };
-    let behind: Vec<_> =
-        evidence.consumers.iter().filter(is_behind).map(|consumer| consumer.name.as_str()).collect();
+    let behind: Vec<_> = evidence
+        .consumers
+        .iter()
+        .filter(is_behind)
+        .map(|consumer| consumer.name.as_str())
+        .collect();
     if !behind.is_empty() {
-        reasons
-            .push(format!("the {} had not caught up within --drain-timeout-seconds", behind.join(", the ")));
+        reasons.push(format!(
+            "the {} had not caught up within --drain-timeout-seconds",
+            behind.join(", the ")
+        ));
     }
     let outcome = match (is_whole, !behind.is_empty()) {
         (false, _) => Outcome::Lossy,
@@ -70,19 +87,38 @@ pub(super) fn verdict(evidence: &Evidence<'_>) -> (Verdict, bool) {
         (true, false) if reasons.is_empty() => Outcome::Sustained,
         (true, false) => Outcome::Degrading,
     };
-    let bounds =
-        machine_limits(evidence.producers, evidence.consumers, evidence.bench_pause_seconds, outcome);
+    let bounds = machine_limits(
+        evidence.producers,
+        evidence.consumers,
+        evidence.bench_pause_seconds,
+        outcome,
+    );
     let harness_bound = !bounds.is_empty()
-        || evidence.lost_leases.iter().any(|lost| lost.loss.cause == LeaseLossCause::NotScheduled);
+        || evidence
+            .lost_leases
+            .iter()
+            .any(|lost| lost.loss.cause == LeaseLossCause::NotScheduled);
     reasons.extend(bounds);
     let is_tentative = is_open && matches!(outcome, Outcome::Sustained | Outcome::Degrading);
-    (Verdict { outcome, harness_bound, reasons }, is_tentative)
+    (
+        Verdict {
+            outcome,
+            harness_bound,
+            reasons,
+        },
+        is_tentative,
+    )
 }
 
 impl Evidence<'_> {
     fn group_of(&self, consumer: &Process<Consumed>) -> impl Iterator<Item = &Process<Consumed>> {
-        let own = self.subscriptions.iter().find(|one| one.consumers.contains(&consumer.number));
-        self.consumers.iter().filter(move |other| own.is_none_or(|own| own.consumers.contains(&other.number)))
+        let own = self
+            .subscriptions
+            .iter()
+            .find(|one| one.consumers.contains(&consumer.number));
+        self.consumers
+            .iter()
+            .filter(move |other| own.is_none_or(|own| own.consumers.contains(&other.number)))
     }
 
     /// The trend decides. Where it can't, a rate is sustained unless it is plainly behind.
@@ -90,7 +126,9 @@ impl Evidence<'_> {
         let reasons = match self.trend {
             Trend::Growing { slope, margin } => {
                 let [ms, percent] = [1e3 * slope, 100.0 / (1.0 + slope)];
-                let margin = margin.map(|margin| format!(" ± {:.0}", 1e3 * margin)).unwrap_or_default();
+                let margin = margin
+                    .map(|margin| format!(" ± {:.0}", 1e3 * margin))
+                    .unwrap_or_default();
                 let growth = format!(
                     "the backlog grows: the latency rises by {ms:.0}{margin} ms a second, so messages arrive at {percent:.0} % of the rate"
                 );
@@ -102,10 +140,14 @@ impl Evidence<'_> {
         reasons.into_iter().flatten().collect()
     }
 
-    /// The reason to give if the paused consumer never caught up. What it receives while it is behind counts neither in
-    /// the latencies nor in the trend.
+    /// The reason to give if the paused consumer never caught up. What it receives while it is
+    /// behind counts neither in the latencies nor in the trend.
     fn never_caught_up(&self) -> Option<String> {
-        let pause = self.consumer.pause.as_ref().filter(|pause| pause.caught_up_seconds.is_none())?;
+        let pause = self
+            .consumer
+            .pause
+            .as_ref()
+            .filter(|pause| pause.caught_up_seconds.is_none())?;
         (!self.producer.interrupted).then(|| {
             format!(
                 "the paused consumer never caught up, so the latencies leave out its last {} messages",
@@ -121,28 +163,41 @@ impl Evidence<'_> {
     /// Whether the producers ended behind the schedule that was drawn, by a hundredth of the run.
     fn shortfall(&self) -> Option<String> {
         let late_seconds = self.last_sending()?.send_delay.as_ref()?.max_us as f64 / 1e6;
-        let is_late = late_seconds > MAX_LATE_WAKE_UP_SECONDS.max(self.producer.sending_seconds / 100.0);
+        let is_late =
+            late_seconds > MAX_LATE_WAKE_UP_SECONDS.max(self.producer.sending_seconds / 100.0);
         let (achieved, target) = (self.producer.achieved_rate?, self.rate.per_second());
-        (self.producer.committed < self.producer.planned || (is_late && achieved < 0.99 * target)).then(
-            || format!("achieved {achieved:.1} a second, {:.1} % of the target", 100.0 * achieved / target),
-        )
+        (self.producer.committed < self.producer.planned || (is_late && achieved < 0.99 * target))
+            .then(|| {
+                format!(
+                    "achieved {achieved:.1} a second, {:.1} % of the target",
+                    100.0 * achieved / target
+                )
+            })
     }
 
     fn lag(&self) -> Option<String> {
         let at_end = self.last_sending()?;
         // A table with rare keys has a lag where nothing was due, but no backlog.
-        let lag_seconds = (at_end.lag_us? as f64 / 1e6).min(at_end.backlog as f64 / self.rate.per_second());
-        let p99_seconds = self.consumer.latency.as_ref().map_or(0.0, |latency| latency.p99_us as f64 / 1e6);
+        let lag_seconds =
+            (at_end.lag_us? as f64 / 1e6).min(at_end.backlog as f64 / self.rate.per_second());
+        let p99_seconds = self
+            .consumer
+            .latency
+            .as_ref()
+            .map_or(0.0, |latency| latency.p99_us as f64 / 1e6);
         // A stall that lasts to the end is in the p99 itself.
         let usual_seconds = p99_seconds.min((self.producer.sending_seconds / 4.0).max(1.0));
-        // The row has the lag at the end of its interval, which is up to one interval after the last message was due.
-        let max_seconds =
-            MAX_LAG_INTERVALS * self.commit_interval.as_secs_f64() + usual_seconds + self.interval_seconds;
+        // The row has the lag at the end of its interval, which is up to one interval after the
+        // last message was due.
+        let max_seconds = MAX_LAG_INTERVALS * self.commit_interval.as_secs_f64()
+            + usual_seconds
+            + self.interval_seconds;
         (lag_seconds > max_seconds)
             .then(|| format!("at the end of sending the consumer was {lag_seconds:.2} s behind, more than {max_seconds:.2} s"))
     }
 
-    /// If messages are under way for most of the run, the run can't tell a slow store from one that falls behind.
+    /// If messages are under way for most of the run, the run can't tell a slow store from one that
+    /// falls behind.
     fn too_short(&self) -> Option<String> {
         let p50_seconds = self.consumer.latency.as_ref()?.p50_us as f64 / 1e6;
         let seconds = self.producer.sending_seconds;
@@ -159,7 +214,10 @@ mod tests {
     use crate::model::role::Kind;
     use serde_json::{Value, json};
 
-    const GROWING: Trend = Trend::Growing { slope: 0.25, margin: Some(0.01) };
+    const GROWING: Trend = Trend::Growing {
+        slope: 0.25,
+        margin: Some(0.01),
+    };
 
     fn latency(p99_us: u64) -> Value {
         json!({ "count": 1000, "min_us": 1, "mean_us": 50.0, "p50_us": 50, "p75_us": 75, "p85_us": 85, "p95_us": 95,
@@ -227,7 +285,12 @@ mod tests {
 
         fn judged(&self) -> (Verdict, bool) {
             let account: Produced = serde_json::from_value(self.producer.clone()).unwrap();
-            let producers = [Process { name: "producer".to_owned(), number: 1, table: 1, account }];
+            let producers = [Process {
+                name: "producer".to_owned(),
+                number: 1,
+                table: 1,
+                account,
+            }];
             let all = || std::iter::once(&self.consumer).chain(&self.other_consumers);
             let consumers = (1..).zip(all()).map(|(number, account)| Process {
                 name: Kind::Consumer.name(number, all().count()),
@@ -256,7 +319,10 @@ mod tests {
     #[test]
     fn a_healthy_rate_is_sustained() {
         let verdict = Run::well().verdict();
-        assert_eq!((verdict.outcome, verdict.reasons.as_slice()), (Outcome::Sustained, [].as_slice()));
+        assert_eq!(
+            (verdict.outcome, verdict.reasons.as_slice()),
+            (Outcome::Sustained, [].as_slice())
+        );
         assert_eq!(verdict.to_string(), "sustained");
     }
 
@@ -270,9 +336,14 @@ mod tests {
             (GROWING, Outcome::Degrading, false),
         ] {
             run.trend = trend;
-            assert_eq!((run.verdict().outcome, run.judged().1), (outcome, is_tentative));
+            assert_eq!(
+                (run.verdict().outcome, run.judged().1),
+                (outcome, is_tentative)
+            );
         }
-        assert!(run.verdict().reasons[0].contains("250 ± 10 ms a second, so messages arrive at 80 %"));
+        assert!(
+            run.verdict().reasons[0].contains("250 ± 10 ms a second, so messages arrive at 80 %")
+        );
     }
 
     #[test]
@@ -284,17 +355,25 @@ mod tests {
         for (change, reason) in [
             (late, "95.0 % of the target"),
             (
-                |run| (run.timeline[19].lag_us, run.timeline[19].backlog) = (Some(1_500_000), 1_500),
+                |run| {
+                    (run.timeline[19].lag_us, run.timeline[19].backlog) = (Some(1_500_000), 1_500)
+                },
                 "1.50 s behind",
             ),
-            (|run| run.consumer["latency"]["p50_us"] = json!(11_000_000), "raise --duration"),
+            (
+                |run| run.consumer["latency"]["p50_us"] = json!(11_000_000),
+                "raise --duration",
+            ),
         ] {
             let mut run = Run::well();
             change(&mut run);
             assert_eq!(run.verdict().outcome, Outcome::Sustained, "{reason}");
             run.trend = Trend::Unknown;
             let (verdict, is_tentative) = run.judged();
-            assert!(is_tentative && verdict.outcome == Outcome::Degrading, "{verdict:?}");
+            assert!(
+                is_tentative && verdict.outcome == Outcome::Degrading,
+                "{verdict:?}"
+            );
             assert!(verdict.reasons[0].contains(reason), "{verdict:?}");
         }
     }
@@ -310,7 +389,10 @@ mod tests {
     fn messages_that_were_never_sent_degrade_a_rate_for_sure() {
         let mut run = Run::well();
         run.producer["committed"] = json!(19_400);
-        assert_eq!((run.verdict().outcome, run.judged().1), (Outcome::Degrading, false));
+        assert_eq!(
+            (run.verdict().outcome, run.judged().1),
+            (Outcome::Degrading, false)
+        );
     }
 
     #[test]
@@ -374,7 +456,8 @@ mod tests {
         run.consumer["resources"]["throttled_share"] = json!(0.97);
         let verdict = run.verdict();
         assert_eq!(verdict.to_string(), "sustained (slow client)");
-        let said = "the consumer was throttled in 97 % of the periods of its quota of 0.10 processors";
+        let said =
+            "the consumer was throttled in 97 % of the periods of its quota of 0.10 processors";
         assert_eq!(verdict.reasons, [said]);
     }
 
@@ -393,7 +476,10 @@ mod tests {
         let verdict = stood_still.verdict();
         assert!(
             verdict.harness_bound
-                && verdict.reasons.iter().any(|why| why.contains("the bench itself stood still for 12.0 s"))
+                && verdict
+                    .reasons
+                    .iter()
+                    .any(|why| why.contains("the bench itself stood still for 12.0 s"))
         );
 
         let mut stopped = Run::well();
@@ -403,7 +489,10 @@ mod tests {
         let verdict = stopped.verdict();
         assert_eq!(verdict.to_string(), "collapsed (slow client)");
         assert!(
-            verdict.reasons.iter().any(|reason| reason == "the consumer stood still for 5.0 s"),
+            verdict
+                .reasons
+                .iter()
+                .any(|reason| reason == "the consumer stood still for 5.0 s"),
             "{verdict:?}"
         );
 

@@ -1,11 +1,11 @@
-//! The summary of all processes of a role. Counts are summed. Durations that ran in parallel give their maximum.
-//! Percentiles come from the merged histograms.
+//! The summary of all processes of a role. Counts are summed. Durations that ran in parallel give
+//! their maximum. Percentiles come from the merged histograms.
 
 use crate::measure::{Integrity, Percentiles, Sample};
 use crate::model::config::RunArgs;
 use crate::model::events::{
-    CheckpointCounts, Consumed, ConsumerSummary, Discovery, Produced, ProducerSummary, ProducerTimes,
-    Requests, StoreClock, StoreStalls,
+    CheckpointCounts, Consumed, ConsumerSummary, Discovery, Produced, ProducerSummary,
+    ProducerTimes, Requests, StoreClock, StoreStalls,
 };
 use crate::model::groups::SubscriptionReport;
 use crate::model::lease::LostLease;
@@ -21,7 +21,10 @@ pub(super) fn producer(processes: &mut [Process<Produced>]) -> Option<ProducerSu
             times.commit_time.merge(&own.commit_time);
         }
     }
-    let whole = processes.iter().map(|process| process.account.summary.clone()).reduce(add_producers)?;
+    let whole = processes
+        .iter()
+        .map(|process| process.account.summary.clone())
+        .reduce(add_producers)?;
     Some(ProducerSummary {
         send_delay: times.send_delay.summary(),
         commit_time: times.commit_time.summary(),
@@ -29,8 +32,8 @@ pub(super) fn producer(processes: &mut [Process<Produced>]) -> Option<ProducerSu
     })
 }
 
-/// The summary of all consumers, and a summary of each subscription; `None` if there are none. Takes the histograms out
-/// of `processes`.
+/// The summary of all consumers, and a summary of each subscription; `None` if there are none.
+/// Takes the histograms out of `processes`.
 pub(super) fn consumer(
     processes: &mut [Process<Consumed>],
     run: &RunArgs,
@@ -38,8 +41,8 @@ pub(super) fn consumer(
 ) -> Option<(ConsumerSummary, Vec<SubscriptionReport>)> {
     let (percentiles, mut names) = (&run.percentiles.percentiles, run.subscription.names());
     let (mut all, mut groups, mut subscriptions) = (Sample::default(), Vec::new(), Vec::new());
-    for members in
-        processes.chunk_by_mut(|a, b| run.assignment_of(a.number).group == run.assignment_of(b.number).group)
+    for members in processes
+        .chunk_by_mut(|a, b| run.assignment_of(a.number).group == run.assignment_of(b.number).group)
     {
         let mut sample = Sample::default();
         members
@@ -47,9 +50,14 @@ pub(super) fn consumer(
             .filter_map(|member| member.account.sample.take())
             .for_each(|own| sample.merge(&own));
         all.merge(&sample);
-        let mut group = members.iter().map(|member| member.account.summary.clone()).reduce(add_consumers)?;
+        let mut group = members
+            .iter()
+            .map(|member| member.account.summary.clone())
+            .reduce(add_consumers)?;
         if let Some(name) = names.next() {
-            let has_drained = members.iter().all(|member| !is_behind(member, &*members, lost_leases));
+            let has_drained = members
+                .iter()
+                .all(|member| !is_behind(member, &*members, lost_leases));
             group.integrity = Integrity::of_group(group.integrity, has_drained);
             subscriptions.push(SubscriptionReport {
                 name: name.clone(),
@@ -63,20 +71,30 @@ pub(super) fn consumer(
     Some((with_latencies(whole, &all, percentiles), subscriptions))
 }
 
-/// Whether a consumer has left messages unread. If it lost its lease, another member of its `group` may have read them.
+/// Whether a consumer has left messages unread. If it lost its lease, another member of its `group`
+/// may have read them.
 pub(super) fn is_behind<'a>(
     consumer: &Process<Consumed>,
     group: impl IntoIterator<Item = &'a Process<Consumed>>,
     lost_leases: &[LostLease],
 ) -> bool {
     let has_all = |one: &Process<Consumed>| one.account.summary.ended.has_all();
-    match lost_leases.iter().any(|lost| lost.consumer == consumer.number) {
-        true => !group.into_iter().any(|other| other.table == consumer.table && has_all(other)),
+    match lost_leases
+        .iter()
+        .any(|lost| lost.consumer == consumer.number)
+    {
+        true => !group
+            .into_iter()
+            .any(|other| other.table == consumer.table && has_all(other)),
         false => !has_all(consumer),
     }
 }
 
-fn with_latencies(summary: ConsumerSummary, sample: &Sample, percentiles: &Percentiles) -> ConsumerSummary {
+fn with_latencies(
+    summary: ConsumerSummary,
+    sample: &Sample,
+    percentiles: &Percentiles,
+) -> ConsumerSummary {
     ConsumerSummary {
         latency: sample.latencies.summary(),
         percentiles: percentiles.of(&sample.latencies),
@@ -146,7 +164,9 @@ fn add_consumers(a: ConsumerSummary, b: ConsumerSummary) -> ConsumerSummary {
         lost_files: a.lost_files + b.lost_files,
         retractions: a.retractions + b.retractions,
         open_streams: [a.open_streams, b.open_streams].concat(),
-        integrity: Integrity { streams: [a.integrity.streams, b.integrity.streams].concat() },
+        integrity: Integrity {
+            streams: [a.integrity.streams, b.integrity.streams].concat(),
+        },
         cold_open_seconds: longer(a.cold_open_seconds, b.cold_open_seconds),
         discovery: a.discovery.zip(b.discovery).map(|(a, b)| Discovery {
             notified: a.notified + b.notified,
@@ -200,12 +220,19 @@ fn larger_step(a_us: i64, b_us: i64) -> i64 {
     if a_us.abs() >= b_us.abs() { a_us } else { b_us }
 }
 
-/// The reading of the store's clock with the smaller uncertainty. On one host, it holds for all processes.
+/// The reading of the store's clock with the smaller uncertainty. On one host, it holds for all
+/// processes.
 fn more_precise_clock(a: Option<StoreClock>, b: Option<StoreClock>) -> Option<StoreClock> {
-    a.into_iter().chain(b).min_by_key(|clock| clock.uncertainty_us)
+    a.into_iter()
+        .chain(b)
+        .min_by_key(|clock| clock.uncertainty_us)
 }
 
 /// The stalls of the process that had the longest one.
 fn longer_stalls(a: StoreStalls, b: StoreStalls) -> StoreStalls {
-    if a.longest_seconds >= b.longest_seconds { a } else { b }
+    if a.longest_seconds >= b.longest_seconds {
+        a
+    } else {
+        b
+    }
 }

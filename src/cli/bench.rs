@@ -28,9 +28,10 @@ pub(super) use setup::SetupArgs;
 
 /// Measure latency, cost and losses at one message rate or several
 ///
-/// For each rate, a bench empties its test tables, starts producers and consumers (one of each by default), and sends
-/// messages for --duration. It waits until the consumers have caught up, writes {rate}.csv and {rate}.json, and deletes the
-/// tables. At the end it prints a verdict, and writes summary.csv and report.html.
+/// For each rate, a bench empties its test tables, starts producers and consumers (one of each by
+/// default), and sends messages for --duration. It waits until the consumers have caught up, writes
+/// {rate}.csv and {rate}.json, and deletes the tables. At the end it prints a verdict, and writes
+/// summary.csv and report.html.
 #[derive(Debug, ClapArgs)]
 #[command(override_usage = "s3mq bench [OPTIONS] --rate <PER_SECOND>
        s3mq bench [OPTIONS] --range-start <PER_SECOND> --range-end <PER_SECOND> --range-step <PER_SECOND>")]
@@ -52,12 +53,13 @@ pub(super) struct Args {
     #[arg(long, value_name = "PER_SECOND")]
     range_step: Option<Rate>,
 
-    /// Run the sweep this many times, with the results in OUTPUT_DIR/1, OUTPUT_DIR/2 and so on. `s3mq compare` needs five
-    /// repetitions to tell a difference from noise
+    /// Run the sweep this many times, with the results in OUTPUT_DIR/1, OUTPUT_DIR/2 and so on.
+    /// `s3mq compare` needs five repetitions to tell a difference from noise
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1000))]
     repeat: u16,
 
-    /// Continue an interrupted bench that had the same options: skip the rates that already have results in --output-dir
+    /// Continue an interrupted bench that had the same options: skip the rates that already have
+    /// results in --output-dir
     #[arg(long, conflicts_with = "repeat")]
     resume: bool,
 
@@ -87,10 +89,22 @@ pub(super) fn plan(args: Args) -> Result<Exit, Failure> {
     let limit = args.limit(&rates);
     let mut setup = args.length.read(args.setup, limit)?;
     setup.price_without_requests()?;
-    setup.info.objective = args.objective.all().iter().map(Assertion::to_text).collect();
+    setup.info.objective = args
+        .objective
+        .all()
+        .iter()
+        .map(Assertion::to_text)
+        .collect();
     duration::check("", &[], &rates, &setup.info.run)?;
     let (records, is_embedded) = (setup.args.records()?, setup.args.is_embedded());
-    let plan = Plan::new(&setup.info, records.as_ref(), &rates, args.repeat, &setup.args.output, is_embedded);
+    let plan = Plan::new(
+        &setup.info,
+        records.as_ref(),
+        &rates,
+        args.repeat,
+        &setup.args.output,
+        is_embedded,
+    );
     let plan = plan.map_err(Failure::usage)?;
     setup.warn_of_repeated_rows(&rates);
     if setup.args.output.json {
@@ -106,7 +120,11 @@ pub(super) fn plan(args: Args) -> Result<Exit, Failure> {
         tell("this plan covers only the Delta side; the runs on Kafka take as long again");
     }
     if let Some(answer) = plan.answer(&args.objective.all()) {
-        answer.sentences().further.iter().for_each(|sentence| tell(sentence));
+        answer
+            .sentences()
+            .further
+            .iter()
+            .for_each(|sentence| tell(sentence));
         say(&format!("\n{}", short_answer(&answer, None)));
     }
     Ok(Exit::Ok)
@@ -120,16 +138,26 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let limit = args.limit(&rates);
     let mut setup = args.length.read(args.setup, limit)?;
     let objective = args.objective.record(&mut setup.info, &rates)?;
-    let baseline = args.baseline.read(&setup.info, args.repeat, &setup.args.output.output_dir)?;
+    let baseline = args
+        .baseline
+        .read(&setup.info, args.repeat, &setup.args.output.output_dir)?;
     // Only a warning, since a missed objective has the exit code 4 and leaves results.
     if setup.args.transport.has_delta()
         && let Err(obstacle) = Capacity::check(&objective, &setup.info.run)
     {
-        console::warn(&format!("this bench will probably miss {}", obstacle.message));
+        console::warn(&format!(
+            "this bench will probably miss {}",
+            obstacle.message
+        ));
     }
     let mut session = setup.start(&rates).await?;
 
-    let runs = Runs { rates, objective, repeat: args.repeat, resumes: args.resume };
+    let runs = Runs {
+        rates,
+        objective,
+        repeat: args.repeat,
+        resumes: args.resume,
+    };
     let ran = async {
         if session.sides.len() > 1 {
             return both::sweep(&mut session, &runs).await;
@@ -149,9 +177,9 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 impl Args {
     /// The longest that each of `rates` may last with `--duration auto`.
     fn limit(&self, rates: &[Rate]) -> Seconds {
-        rates
-            .last()
-            .map_or(MAX_UNTIL_DECIDED, |&highest| DurationArg::limit(&self.setup, highest, MAX_UNTIL_DECIDED))
+        rates.last().map_or(MAX_UNTIL_DECIDED, |&highest| {
+            DurationArg::limit(&self.setup, highest, MAX_UNTIL_DECIDED)
+        })
     }
 
     fn rates(&self) -> Result<Vec<Rate>, Failure> {
@@ -163,7 +191,9 @@ impl Args {
             ));
         };
         if start > end {
-            return Err(Failure::usage(format!("--range-start {start} is above --range-end {end}")));
+            return Err(Failure::usage(format!(
+                "--range-start {start} is above --range-end {end}"
+            )));
         }
         let sweep = start.sweep(end, step);
         let rates: Vec<_> = sweep.take(MAX_RATES + 1).collect();

@@ -12,9 +12,10 @@ use crate::output::console::{say, say_json};
 
 /// Find the highest rate that is sustained and meets an objective
 ///
-/// The search starts at 1,000 messages a second, doubles the rate until a rate fails twice, and bisects to within 5 %. It
-/// then confirms the result with runs that are three times as long. It ends when the rate that it found has passed one long
-/// run, and the next higher rate has failed three.
+/// The search starts at 1,000 messages a second, doubles the rate until a rate fails twice, and
+/// bisects to within 5 %. It then confirms the result with runs that are three times as long. It
+/// ends when the rate that it found has passed one long run, and the next higher rate has failed
+/// three.
 #[derive(Debug, ClapArgs)]
 #[command(mut_arg("seconds_to_stream", |arg| DurationArg::option(arg).default_value("20").help("How long to send at each rate")),
           mut_arg("output_dir", |arg| arg.default_value("capacity-results")))]
@@ -44,9 +45,17 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         ));
     }
     let mut setup = args.setup.read()?;
-    let max_rate = |length| args.max_rate.into_iter().chain(setup.args.max_rate_in_memory(length)).min();
+    let max_rate = |length| {
+        args.max_rate
+            .into_iter()
+            .chain(setup.args.max_rate_in_memory(length))
+            .min()
+    };
     let capacity = Capacity::new(&setup.info.run, args.max_seconds, max_rate)?;
-    let objective = args.objective.only_for(None).record(&mut setup.info, &[capacity.first])?;
+    let objective = args
+        .objective
+        .only_for(None)
+        .record(&mut setup.info, &[capacity.first])?;
     if setup.args.transport.has_delta() {
         Capacity::check(&objective, &setup.info.run)?;
     }
@@ -58,11 +67,18 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
             line["transport"] = serde_json::json!(transport);
             say_json(&line);
         }
-        let of = if has_kafka { format!(" ({transport})") } else { String::new() };
+        let of = if has_kafka {
+            format!(" ({transport})")
+        } else {
+            String::new()
+        };
         say(&format!("capacity: {} messages/s{of}", found.rate));
     };
     let mut session = setup.start(&[capacity.first]).await?;
-    session.console.announce(session.sides.len() as f64 * args.max_seconds.as_f64(), " (--max-seconds)");
+    session.console.announce(
+        session.sides.len() as f64 * args.max_seconds.as_f64(),
+        " (--max-seconds)",
+    );
     let searched = match session.sides.len() {
         1 => capacity.run(&mut session, &objective, announce).await,
         _ => both::capacity(&mut session, &capacity, &objective, announce).await,

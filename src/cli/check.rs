@@ -53,9 +53,14 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let is_for_kafka = is_typed(|flag| flag.starts_with("kafka-") && !is_from_file(flag))
         && args.storage.bucket.is_none()
         && args.storage.endpoint.is_none();
-    let has_store =
-        args.transport.has_delta() && !is_for_kafka && args.storage.backend() != BackendArg::Embedded;
-    if transport.has_delta() || has_store { check_store(args).await } else { Ok(Exit::Ok) }
+    let has_store = args.transport.has_delta()
+        && !is_for_kafka
+        && args.storage.backend() != BackendArg::Embedded;
+    if transport.has_delta() || has_store {
+        check_store(args).await
+    } else {
+        Ok(Exit::Ok)
+    }
 }
 
 async fn check_store(args: Args) -> Result<Exit, Failure> {
@@ -67,20 +72,31 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
     } else {
         "with their bodies"
     };
-    tell(&format!("requests are signed for region {}, {body}", config.region));
-    if let Some(uploads) = UploadSettings::from_env().map_err(Failure::usage)?.describe() {
+    tell(&format!(
+        "requests are signed for region {}, {body}",
+        config.region
+    ));
+    if let Some(uploads) = UploadSettings::from_env()
+        .map_err(Failure::usage)?
+        .describe()
+    {
         tell(&format!("uploads use {uploads}"));
     }
     let connecting = connect(config, &args.prefix, args.storage.create_bucket, |check| {
         tell(&format!("ok  {check}"));
     });
-    let store = stop.run_until_cancelled(connecting).await.ok_or_else(interrupted)?.inspect_err(|error| {
-        if error.remedy() == Some(Remedy::OtherStore) {
-            tell_uses(["no"; 3]);
-        }
-    })?;
-    let conditions =
-        check_conditions(&store, &args.prefix, stop.cancelled()).await?.ok_or_else(interrupted)?;
+    let store = stop
+        .run_until_cancelled(connecting)
+        .await
+        .ok_or_else(interrupted)?
+        .inspect_err(|error| {
+            if error.remedy() == Some(Remedy::OtherStore) {
+                tell_uses(["no"; 3]);
+            }
+        })?;
+    let conditions = check_conditions(&store, &args.prefix, stop.cancelled())
+        .await?
+        .ok_or_else(interrupted)?;
     if let Some(violation) = &conditions.violation {
         tell("FAILED  in many races of conditional PUTs, several sometimes win");
         tell_uses(["no"; 3]);
@@ -91,16 +107,33 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
         "round trip", "p50 ms", "p99 ms", args.round_trips
     ));
     let count = usize::from(args.round_trips);
-    let trips =
-        measure_round_trips(&TRIPS, &store, &args.prefix, count, floor::BODY_BYTES, stop.cancelled()).await?;
+    let trips = measure_round_trips(
+        &TRIPS,
+        &store,
+        &args.prefix,
+        count,
+        floor::BODY_BYTES,
+        stop.cancelled(),
+    )
+    .await?;
     let trips = trips.ok_or_else(interrupted)?;
     for trip in &trips {
         let ms = |percentile| trip.percentile_us(percentile) as f64 / 1e3;
-        say(&format!("{:<16} {:>9.2} {:>9.2}", trip.request, ms(50.0), ms(99.0)));
+        say(&format!(
+            "{:<16} {:>9.2} {:>9.2}",
+            trip.request,
+            ms(50.0),
+            ms(99.0)
+        ));
     }
-    findings(&trips, store.why_no_notifications()).into_iter().flatten().for_each(|finding| tell(&finding));
-    let creates =
-        stop.run_until_cancelled(check_if_match(&store, &args.prefix)).await.ok_or_else(interrupted)??;
+    findings(&trips, store.why_no_notifications())
+        .into_iter()
+        .flatten()
+        .for_each(|finding| tell(&finding));
+    let creates = stop
+        .run_until_cancelled(check_if_match(&store, &args.prefix))
+        .await
+        .ok_or_else(interrupted)??;
     tell(match creates {
         true => {
             "If-Match on a missing key creates it, as on MinIO before September 2025; s3mq doesn't rely on a refusal"
@@ -115,9 +148,20 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
 }
 
 fn uses(conditions: &Conditions) -> [&'static str; 3] {
-    let together =
-        if conditions.are_decided { "yes" } else { "unknown, since most races of PUTs had no winner" };
-    ["yes", together, if conditions.has_if_match { together } else { "no, since If-Match doesn't work" }]
+    let together = if conditions.are_decided {
+        "yes"
+    } else {
+        "unknown, since most races of PUTs had no winner"
+    };
+    [
+        "yes",
+        together,
+        if conditions.has_if_match {
+            together
+        } else {
+            "no, since If-Match doesn't work"
+        },
+    ]
 }
 
 /// Says what the store can be used for.
@@ -146,7 +190,8 @@ fn findings(trips: &[RoundTrip], why_no_notifications: Option<String>) -> Option
     };
     let notifications = match (Trip::Notification.among(trips), why_no_notifications) {
         (Some(_), _) => {
-            "notifications work: consumers use them, with about one GET of the log a commit".to_owned()
+            "notifications work: consumers use them, with about one GET of the log a commit"
+                .to_owned()
         }
         (None, Some(why)) => format!("consumers poll, without notifications: {why}"),
         (None, None) => {
@@ -154,7 +199,12 @@ fn findings(trips: &[RoundTrip], why_no_notifications: Option<String>) -> Option
         }
     };
     let advice = floor::advice(trips).map(str::to_owned);
-    Some([floor, lock.to_owned(), notifications].into_iter().chain(advice).collect())
+    Some(
+        [floor, lock.to_owned(), notifications]
+            .into_iter()
+            .chain(advice)
+            .collect(),
+    )
 }
 
 #[cfg(test)]
@@ -167,19 +217,39 @@ mod tests {
 
     #[test]
     fn a_lock_of_keys_shows_only_where_there_is_one() {
-        let operations = ["get", "get-absent", "head", "put", "put-conditional", "list", "delete"];
-        let times =
-            operations.map(|name| format!("[operations.{name}]\np50_ms = 20\np99_ms = 20\n")).concat();
+        let operations = [
+            "get",
+            "get-absent",
+            "head",
+            "put",
+            "put-conditional",
+            "list",
+            "delete",
+        ];
+        let times = operations
+            .map(|name| format!("[operations.{name}]\np50_ms = 20\np99_ms = 20\n"))
+            .concat();
         for (lock_ms, words) in [(1_000, "writes delay reads"), (0, "don't noticeably delay")] {
-            let model =
-                Some(Model::parse(&format!("name = 'even'\nkey_lock_ms = {lock_ms}\n{times}")).unwrap());
+            let model = Some(
+                Model::parse(&format!("name = 'even'\nkey_lock_ms = {lock_ms}\n{times}")).unwrap(),
+            );
             let trips = s3mq_testkit::run(async {
-                let server = s3mq_server::Config { model, ..s3mq_server::Config::in_memory("s3mq") };
+                let server = s3mq_server::Config {
+                    model,
+                    ..s3mq_server::Config::in_memory("s3mq")
+                };
                 let server = Server::start(server).await.unwrap();
                 let keys = server.credentials();
-                let config =
-                    Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key);
-                let (store, prefix) = (connect_store(config.unwrap()).await.unwrap(), "t".parse().unwrap());
+                let config = Config::of_server(
+                    &server.endpoint(),
+                    "s3mq",
+                    &keys.access_key,
+                    &keys.secret_key,
+                );
+                let (store, prefix) = (
+                    connect_store(config.unwrap()).await.unwrap(),
+                    "t".parse().unwrap(),
+                );
                 let trips = measure_round_trips(
                     &TRIPS,
                     &store,
@@ -190,7 +260,10 @@ mod tests {
                 );
                 trips.await.unwrap().unwrap()
             });
-            assert!(findings(&trips, None).unwrap().concat().contains(words), "{trips:?}");
+            assert!(
+                findings(&trips, None).unwrap().concat().contains(words),
+                "{trips:?}"
+            );
         }
     }
 
@@ -201,7 +274,13 @@ mod tests {
                 request: trip.name(),
                 sorted_us: vec![if trip == Trip::Get { 41_000 } else { others_us }],
             });
-            assert_eq!(findings(&trips, None).unwrap().concat().contains("TCP_NODELAY"), is_advised);
+            assert_eq!(
+                findings(&trips, None)
+                    .unwrap()
+                    .concat()
+                    .contains("TCP_NODELAY"),
+                is_advised
+            );
         }
     }
 }

@@ -20,8 +20,8 @@ use s3mq_queue::{CheckpointOptions, Queue};
 
 /// Make the checkpoint of one version of a table
 ///
-/// A producer starts this command for each checkpoint, so that checkpoints don't add to the producer's own memory. Writes
-/// one JSON event to standard output (checkpointed or failed).
+/// A producer starts this command for each checkpoint, so that checkpoints don't add to the
+/// producer's own memory. Writes one JSON event to standard output (checkpointed or failed).
 #[derive(Debug, ClapArgs)]
 pub(super) struct Args {
     /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
@@ -38,8 +38,8 @@ pub(super) struct Args {
           value_parser = clap::value_parser!(u16).range(1..))]
     requests_at_once: u16,
 
-    /// Stop when standard input is closed, which means that the producer is gone. The first line of the input is a JSON
-    /// object with log entries by version, which then need not be fetched
+    /// Stop when standard input is closed, which means that the producer is gone. The first line of
+    /// the input is a JSON object with log entries by version, which then need not be fetched
     #[arg(long, hide = true)]
     exit_on_stdin_eof: bool,
 
@@ -68,7 +68,10 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         let made = queue.make_checkpoint(version, options).await;
         Ok((queue.url(), made))
     };
-    let made = stop.run_until_cancelled(work).await.unwrap_or_else(|| Err(interrupted()));
+    let made = stop
+        .run_until_cancelled(work)
+        .await
+        .unwrap_or_else(|| Err(interrupted()));
     let (place, (requests, made)) = made.map_err(report)?;
     match made {
         Ok(()) => {
@@ -76,17 +79,29 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
             Ok(Exit::Ok)
         }
         Err(problem) => {
-            let Failure { exit, message: error } = problem.into();
+            let Failure {
+                exit,
+                message: error,
+            } = problem.into();
             let message = format!("version {version} of {place} has no checkpoint: {error}");
-            // The event leaves out the version and the table, which the producer that reads it knows.
-            say_json(&Event::Failed { error, exit_code: exit.code(), requests: Some(requests) });
+            // The event leaves out the version and the table, which the producer that reads it
+            // knows.
+            say_json(&Event::Failed {
+                error,
+                exit_code: exit.code(),
+                requests: Some(requests),
+            });
             Err(Failure { exit, message })
         }
     }
 }
 
-/// Parses the log entries that the producer passed on. If they can't be parsed, the checkpoint fetches all entries.
+/// Parses the log entries that the producer passed on. If they can't be parsed, the checkpoint
+/// fetches all entries.
 fn parse_entries(line: &str) -> BTreeMap<u64, Bytes> {
     let entries: BTreeMap<u64, String> = serde_json::from_str(line).unwrap_or_default();
-    entries.into_iter().map(|(version, entry)| (version, Bytes::from(entry))).collect()
+    entries
+        .into_iter()
+        .map(|(version, entry)| (version, Bytes::from(entry)))
+        .collect()
 }

@@ -22,9 +22,9 @@ use s3mq_queue::{Lease, Queue};
 
 /// Delete what s3mq wrote: one table, or everything below a prefix
 ///
-/// Objects and tables that s3mq didn't create are left alone, and tables that a bench is using are refused. Producers and
-/// consumers of a deleted table stop with an error, and what they write until then is deleted too. The command also works
-/// on a store that is full.
+/// Objects and tables that s3mq didn't create are left alone, and tables that a bench is using are
+/// refused. Producers and consumers of a deleted table stop with an error, and what they write
+/// until then is deleted too. The command also works on a store that is full.
 #[derive(Debug, ClapArgs)]
 #[command(group = ArgGroup::new("place").args(["lake_path", "prefix"]))]
 pub(super) struct Args {
@@ -57,7 +57,9 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let stop = signals::watch(false)?;
-    stop.run_until_cancelled(clean(args, &stop)).await.unwrap_or_else(|| Err(interrupted()))
+    stop.run_until_cancelled(clean(args, &stop))
+        .await
+        .unwrap_or_else(|| Err(interrupted()))
 }
 
 async fn clean(args: Args, stop: &CancellationToken) -> Result<Exit, Failure> {
@@ -65,7 +67,11 @@ async fn clean(args: Args, stop: &CancellationToken) -> Result<Exit, Failure> {
     // A variable must not widen the deletion of a table or a run.
     let is_asked = !(has_tables || args.run.is_some())
         || is_typed(|flag| flag == "transport" || flag.starts_with("kafka-"));
-    let cluster = if is_asked { args.transport.clone().or_implied().cluster()? } else { None };
+    let cluster = if is_asked {
+        args.transport.clone().or_implied().cluster()?
+    } else {
+        None
+    };
     if let Some(run) = &args.run {
         clean_run(&args, run).await?;
     }
@@ -95,19 +101,30 @@ async fn clean_run(args: &Args, run: &LakePath) -> Result<(), Failure> {
         if args.results { "with" } else { "without" }
     ));
     match args.yes || confirm().await? {
-        true => say(&format!("deleted {} objects", fleet::clean(&store, &run.prefix, args.results).await?)),
+        true => say(&format!(
+            "deleted {} objects",
+            fleet::clean(&store, &run.prefix, args.results).await?
+        )),
         false => say("nothing was deleted"),
     }
     Ok(())
 }
 
 async fn clean_tables(args: Args) -> Result<Exit, Failure> {
-    let bucket = args.lake_path.as_ref().or(args.run.as_ref()).and_then(|path| path.bucket.as_deref());
+    let bucket = args
+        .lake_path
+        .as_ref()
+        .or(args.run.as_ref())
+        .and_then(|path| path.bucket.as_deref());
     let store = connect_store(args.storage.resolve(bucket)?).await?;
     let place = match (&args.lake_path, &args.prefix) {
         (Some(path), _) => path.prefix.clone(),
         (None, Some(prefix)) => prefix.clone(),
-        (None, None) => return Err(Failure::usage("give --lake-path, --prefix, --run or --kafka-bootstrap")),
+        (None, None) => {
+            return Err(Failure::usage(
+                "give --lake-path, --prefix, --run or --kafka-bootstrap",
+            ));
+        }
     };
     let queue = Queue::at(&store, place)?;
     let (place, is_prefix) = (queue.url(), args.prefix.is_some());
@@ -140,7 +157,10 @@ async fn clean_tables(args: Args) -> Result<Exit, Failure> {
         lock.release().await;
     }
     deleted?;
-    say(&format!("deleted {} objects", grouped(tables.iter().map(|(_, objects)| objects).sum())));
+    say(&format!(
+        "deleted {} objects",
+        grouped(tables.iter().map(|(_, objects)| objects).sum())
+    ));
     if let Some(foreign) = foreign {
         warn(&format!("{place} still has {foreign}"));
     }
@@ -157,7 +177,9 @@ async fn superseded(locks: &[Lease]) -> String {
     if locks.is_empty() {
         return std::future::pending().await;
     }
-    select_all(locks.iter().map(|lock| Box::pin(lock.superseded()))).await.0
+    select_all(locks.iter().map(|lock| Box::pin(lock.superseded())))
+        .await
+        .0
 }
 
 async fn confirm() -> Result<bool, Failure> {
@@ -170,6 +192,11 @@ async fn confirm() -> Result<bool, Failure> {
     // The process can end while this thread still waits for an answer.
     let (answer, answered) = oneshot::channel();
     std::thread::spawn(move || answer.send(stdin().lines().next()));
-    let answer = answered.await.ok().flatten().and_then(Result::ok).unwrap_or_default();
+    let answer = answered
+        .await
+        .ok()
+        .flatten()
+        .and_then(Result::ok)
+        .unwrap_or_default();
     Ok(["y", "yes"].contains(&answer.trim().to_lowercase().as_str()))
 }

@@ -11,8 +11,9 @@ use s3mq_queue::storage::LakePath;
 
 /// Measure the latency of a table's messages, and discard them
 ///
-/// May be started before the table exists. With --subscription it acknowledges the messages that it discards; `s3mq receive`
-/// prints them. Writes one JSON event a line to standard output (ready, progress, received, subscription, consumed, failed).
+/// May be started before the table exists. With --subscription it acknowledges the messages that it
+/// discards; `s3mq receive` prints them. Writes one JSON event a line to standard output (ready,
+/// progress, received, subscription, consumed, failed).
 #[derive(Debug, ClapArgs)]
 pub(super) struct Args {
     /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
@@ -33,5 +34,12 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
-    args.role.run_on(Task::Consumer(args.consumer), &args.transport, args.lake_path, &args.storage).await
+    args.role
+        .run_on(
+            Task::Consumer(args.consumer),
+            &args.transport,
+            args.lake_path,
+            &args.storage,
+        )
+        .await
 }

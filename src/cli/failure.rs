@@ -18,6 +18,9 @@ impl From<BenchError> for Failure {
             BenchError::Failed(failure) => return failure,
             _ => Exit::Failed,
         };
-        Self { exit, message: error.to_string() }
+        Self {
+            exit,
+            message: error.to_string(),
+        }
     }
 }

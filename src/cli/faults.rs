@@ -13,8 +13,8 @@ use s3mq_server::{Faults, FaultsError};
 /// Faults of the embedded server.
 #[derive(Clone, Debug, Args)]
 pub(super) struct FaultArgs {
-    /// Make the embedded store inject faults, such as delays, refusals, resets, lost responses and stalls. The TOML file
-    /// has rules that say which requests get which fault (docs/simulating.md)
+    /// Make the embedded store inject faults, such as delays, refusals, resets, lost responses and
+    /// stalls. The TOML file has rules that say which requests get which fault (docs/simulating.md)
     #[arg(long, value_name = "FILE")]
     faults: Option<PathBuf>,
 
@@ -28,19 +28,29 @@ impl FaultArgs {
         self.read(|_| Ok(()))
     }
 
-    /// The rules of the file, for a proxy. Fails if one of them can't be put in front of another store.
+    /// The rules of the file, for a proxy. Fails if one of them can't be put in front of another
+    /// store.
     pub(super) fn before_another_store(&self) -> Result<Option<Faults>, Failure> {
         self.read(Faults::check_for_a_proxy)
     }
 
-    /// The description of the file in the result files. `faults` are the rules that were read from it.
+    /// The description of the file in the result files. `faults` are the rules that were read from
+    /// it.
     pub(super) fn described(&self, faults: &Faults) -> result::FaultRules {
-        result::FaultRules { file: self.name(), seed: faults.seed(), rules: faults.written().to_vec() }
+        result::FaultRules {
+            file: self.name(),
+            seed: faults.seed(),
+            rules: faults.written().to_vec(),
+        }
     }
 
     /// The flag that the rules come from.
     pub(super) fn flag(&self) -> &'static str {
-        if self.faults.is_some() { "--faults" } else { "--delay" }
+        if self.faults.is_some() {
+            "--faults"
+        } else {
+            "--delay"
+        }
     }
 
     /// The file's path as it was given, then `--delay`; empty if there is neither.
@@ -49,17 +59,29 @@ impl FaultArgs {
         path.chain(self.delays.name()).collect::<Vec<_>>().join(" ")
     }
 
-    fn read(&self, check: impl Fn(&Faults) -> Result<(), FaultsError>) -> Result<Option<Faults>, Failure> {
+    fn read(
+        &self,
+        check: impl Fn(&Faults) -> Result<(), FaultsError>,
+    ) -> Result<Option<Faults>, Failure> {
         let read = |text: &str| {
-            Faults::parse(text).and_then(|faults| check(&faults).map(|()| (faults, text.to_owned())))
+            Faults::parse(text)
+                .and_then(|faults| check(&faults).map(|()| (faults, text.to_owned())))
         };
-        let file = self.faults.as_ref().map(|path| given_file::read("--faults", path, read));
+        let file = self
+            .faults
+            .as_ref()
+            .map(|path| given_file::read("--faults", path, read));
         let (faults, text) = file.transpose()?.unzip();
         if self.delays.name().is_none() {
             return Ok(faults);
         }
         let wrong = |error: String| Failure::usage(format!("--delay: {error}"));
-        let text = self.delays.added_to(&text.unwrap_or_default()).map_err(wrong)?;
-        Faults::parse(&text).map(Some).map_err(|error| wrong(error.to_string()))
+        let text = self
+            .delays
+            .added_to(&text.unwrap_or_default())
+            .map_err(wrong)?;
+        Faults::parse(&text)
+            .map(Some)
+            .map_err(|error| wrong(error.to_string()))
     }
 }

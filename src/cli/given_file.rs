@@ -6,7 +6,8 @@ use std::path::Path;
 use super::failure::Failure;
 use crate::input;
 
-/// Reads the file that `flag` names, and parses it with `read`. A failure names the flag and the file.
+/// Reads the file that `flag` names, and parses it with `read`. A failure names the flag and the
+/// file.
 pub fn read<T, E: Display>(
     flag: &str,
     path: &Path,

@@ -1,5 +1,6 @@
-//! The layout of the help. For commands with many options, `-h` fits a screen: the options of a first run, one line each,
-//! and examples. `--help` has all options, grouped by topic, with the text of their declarations.
+//! The layout of the help. For commands with many options, `-h` fits a screen: the options of a
+//! first run, one line each, and examples. `--help` has all options, grouped by topic, with the
+//! text of their declarations.
 
 use clap::{Arg, Command};
 
@@ -20,7 +21,10 @@ const COMMIT: Summary = ("commit-interval", "Time between commits");
 const START: Summary = ("start", "earliest, latest, snapshot, version, time");
 const SLO: Summary = ("slo", "The objective: 'p99<1s', 'cost<50'");
 const OUTPUT: Summary = ("output-dir", "Where results go");
-const MODEL: Summary = ("store-model", "Imitate s3-standard, s3-express or minio-lan");
+const MODEL: Summary = (
+    "store-model",
+    "Imitate s3-standard, s3-express or minio-lan",
+);
 
 const RANGE: &[Summary] = &[
     ("range-start", "First rate of a sweep"),
@@ -43,10 +47,14 @@ const WORKLOAD: &[Summary] = &[
     ("broker-cost-per-month", "What a broker would cost instead"),
     ("config", "Read options from a TOML file"),
 ];
-const KAFKA: &[Summary] =
-    &[("transport", "delta, kafka, or both: delta,kafka"), ("kafka-bootstrap", "Kafka's brokers")];
-const STORE: &[Summary] =
-    &[("bucket", "Your bucket"), ("endpoint", "URL of MinIO or another S3-compatible server")];
+const KAFKA: &[Summary] = &[
+    ("transport", "delta, kafka, or both: delta,kafka"),
+    ("kafka-bootstrap", "Kafka's brokers"),
+];
+const STORE: &[Summary] = &[
+    ("bucket", "Your bucket"),
+    ("endpoint", "URL of MinIO or another S3-compatible server"),
+];
 
 const PAGES: [Page; 8] = [
     Page {
@@ -57,8 +65,18 @@ const PAGES: [Page; 8] = [
             KAFKA,
             MESSAGES,
             STORE,
-            &[("run", "Path shared with workers on other hosts"), ("workers", "Number of workers")],
-            &[RATE, COMMIT, SLO, OUTPUT, MODEL, ("assert", "Exit with 4 unless this holds: 'p99<1s'")],
+            &[
+                ("run", "Path shared with workers on other hosts"),
+                ("workers", "Number of workers"),
+            ],
+            &[
+                RATE,
+                COMMIT,
+                SLO,
+                OUTPUT,
+                MODEL,
+                ("assert", "Exit with 4 unless this holds: 'p99<1s'"),
+            ],
         ],
         examples: &[
             "s3mq bench --rate 10k --duration 10s",
@@ -102,7 +120,13 @@ const PAGES: [Page; 8] = [
             WORKLOAD,
             MESSAGES,
             STORE,
-            &[RATE, SLO, OUTPUT, MODEL, ("commit-intervals", "What to try")],
+            &[
+                RATE,
+                SLO,
+                OUTPUT,
+                MODEL,
+                ("commit-intervals", "What to try"),
+            ],
         ],
         examples: &[
             "s3mq tune --rate 20k --slo 'p99<1s'",
@@ -138,7 +162,10 @@ const PAGES: [Page; 8] = [
                 ("output-path", "Write latency percentiles to this CSV file"),
                 ("expected-messages", "Stop after this many messages"),
                 ("producers", "Or after this many producers have ended"),
-                ("subscription", "Acknowledge and discard this subscription's messages"),
+                (
+                    "subscription",
+                    "Acknowledge and discard this subscription's messages",
+                ),
             ],
         ],
         examples: &[
@@ -177,7 +204,10 @@ const PAGES: [Page; 8] = [
                 ("count", "Stop after this many messages"),
                 ("follow", "Wait for new messages"),
                 ("format", "lines, length-prefixed or json"),
-                ("key-delimiter", "Print keys too, followed by this delimiter"),
+                (
+                    "key-delimiter",
+                    "Print keys too, followed by this delimiter",
+                ),
                 ("subscription", "Read and acknowledge as this subscription"),
             ],
         ],
@@ -189,37 +219,60 @@ const PAGES: [Page; 8] = [
     },
 ];
 
-/// The headings of `--help`, each with its options. Other options stay under the heading that precedes their declaration.
+/// The headings of `--help`, each with its options. Other options stay under the heading that
+/// precedes their declaration.
 const GROUPS: [(&str, &str); 9] = [
     ("Objective", "assert slo baseline fail-on"),
-    ("Workload", "duration messages producers consumers tables arrival seed schedule-share consumer-pause"),
+    (
+        "Workload",
+        "duration messages producers consumers tables arrival seed schedule-share consumer-pause",
+    ),
     ("Messages", "keys key-distribution partition-by"),
     (
         "Table",
         "commit-interval group-commit checkpoint-interval retention preload-versions prefix keep-data \
          append-to-existing data-encoding data-compression",
     ),
-    ("Measurement", "interval-seconds percentiles warmup-seconds log-frequency"),
+    (
+        "Measurement",
+        "interval-seconds percentiles warmup-seconds log-frequency",
+    ),
     (
         "Timeouts",
         "wait-timeout-seconds drain-timeout-seconds grace-seconds request-timeout-seconds retry-timeout-seconds \
          stall-timeout-seconds",
     ),
-    ("Output", "output-dir output-path raw-output raw-output-path hlog-output-path json tag verbose quiet"),
+    (
+        "Output",
+        "output-dir output-path raw-output raw-output-path hlog-output-path json tag verbose quiet",
+    ),
     ("Cost", "average-rate prices broker-cost-per-month"),
     ("Embedded store", "data-dir store-model faults"),
 ];
 
-/// The headings of `s3mq --help`, each with its commands and their summaries. A line fits 80 columns.
+/// The headings of `s3mq --help`, each with its commands and their summaries. A line fits 80
+/// columns.
 const COMMANDS: [(&str, &[Summary]); 6] = [
     (
         "Measure",
         &[
-            ("bench", "Measure latency, cost and losses at one rate or several"),
+            (
+                "bench",
+                "Measure latency, cost and losses at one rate or several",
+            ),
             ("capacity", "Find the highest rate that meets an objective"),
-            ("tune", "Find the cheapest commit interval that meets an objective"),
-            ("plan", "Estimate a bench's traffic and cost, without a store"),
-            ("profile", "Describe an existing Kafka topic as a file for --config"),
+            (
+                "tune",
+                "Find the cheapest commit interval that meets an objective",
+            ),
+            (
+                "plan",
+                "Estimate a bench's traffic and cost, without a store",
+            ),
+            (
+                "profile",
+                "Describe an existing Kafka topic as a file for --config",
+            ),
             ("check", "Test that a store can carry a queue"),
         ],
     ),
@@ -227,8 +280,14 @@ const COMMANDS: [(&str, &[Summary]); 6] = [
         "Read results",
         &[
             ("report", "Draw results as one HTML file"),
-            ("compare", "Tell whether one set of runs is better than another"),
-            ("merge", "Add up the interval logs (.hlog) of several runs or hosts"),
+            (
+                "compare",
+                "Tell whether one set of runs is better than another",
+            ),
+            (
+                "merge",
+                "Add up the interval logs (.hlog) of several runs or hosts",
+            ),
         ],
     ),
     (
@@ -236,13 +295,19 @@ const COMMANDS: [(&str, &[Summary]); 6] = [
         &[
             ("send", "Send messages from standard input to a table"),
             ("receive", "Print a table's messages"),
-            ("schema", "Propose the columns of a table from a sample of JSON"),
+            (
+                "schema",
+                "Propose the columns of a table from a sample of JSON",
+            ),
         ],
     ),
     (
         "Operate a queue",
         &[
-            ("stats", "Show the backlogs and consumers of a table's subscriptions"),
+            (
+                "stats",
+                "Show the backlogs and consumers of a table's subscriptions",
+            ),
             ("subscription", "List, move or delete subscriptions"),
             ("maintain", "Delete old messages"),
             ("clean", "Delete whole tables"),
@@ -253,14 +318,20 @@ const COMMANDS: [(&str, &[Summary]); 6] = [
         &[
             ("producer", "Send test messages at a rate"),
             ("consumer", "Measure the latency of test messages"),
-            ("worker", "Run producers and consumers for a bench on another host"),
+            (
+                "worker",
+                "Run producers and consumers for a bench on another host",
+            ),
             ("preload", "Age a table by adding many versions"),
             ("serve", "Run the embedded S3 server"),
         ],
     ),
     (
         "Other",
-        &[("completions", "Print the completion script of a shell"), ("help", "Print the help of a command")],
+        &[
+            ("completions", "Print the completion script of a shell"),
+            ("help", "Print the help of a command"),
+        ],
     ),
 ];
 
@@ -279,7 +350,10 @@ Exit codes:
 
 /// Lists the commands by purpose. clap has only one heading for all commands.
 pub(super) fn with_grouped_commands(definition: Command) -> Command {
-    let (header, literal) = (*definition.get_styles().get_header(), *definition.get_styles().get_literal());
+    let (header, literal) = (
+        *definition.get_styles().get_header(),
+        *definition.get_styles().get_literal(),
+    );
     let mut template = "{about}\n\n{usage-heading} {usage}\n".to_owned();
     for (heading, commands) in COMMANDS {
         template += &format!("\n{header}{heading}:{header:#}\n");
@@ -287,7 +361,9 @@ pub(super) fn with_grouped_commands(definition: Command) -> Command {
             template += &format!("  {literal}{name:12}{literal:#}  {summary}\n");
         }
     }
-    definition.help_template(format!("{template}\n{header}Options:{header:#}\n{{options}}{{after-help}}"))
+    definition.help_template(format!(
+        "{template}\n{header}Options:{header:#}\n{{options}}{{after-help}}"
+    ))
 }
 
 fn page_of(command: &Command) -> Option<&'static Page> {
@@ -296,38 +372,62 @@ fn page_of(command: &Command) -> Option<&'static Page> {
 
 /// Groups the options of a command and adds its examples.
 pub(super) fn arranged(command: Command) -> Command {
-    let Some(page) = page_of(&command) else { return command };
+    let Some(page) = page_of(&command) else {
+        return command;
+    };
     let header = command.get_styles().get_header();
-    let examples = format!("{header}Examples:{header:#}\n  {}", page.examples.join("\n  "));
-    let pointer =
-        format!("`s3mq {} --help` lists all options and their environment variables.", page.command);
-    command.after_help(format!("{pointer}\n\n{examples}")).after_long_help(examples).mut_args(|option| {
-        let has_it = |names: &str| names.split(' ').any(|name| option.get_long() == Some(name));
-        match GROUPS.into_iter().find(|(_, names)| has_it(names)) {
-            Some((heading, _)) => option.help_heading(heading),
-            None => option,
-        }
-    })
+    let examples = format!(
+        "{header}Examples:{header:#}\n  {}",
+        page.examples.join("\n  ")
+    );
+    let pointer = format!(
+        "`s3mq {} --help` lists all options and their environment variables.",
+        page.command
+    );
+    command
+        .after_help(format!("{pointer}\n\n{examples}"))
+        .after_long_help(examples)
+        .mut_args(|option| {
+            let has_it = |names: &str| names.split(' ').any(|name| option.get_long() == Some(name));
+            match GROUPS.into_iter().find(|(_, names)| has_it(names)) {
+                Some((heading, _)) => option.help_heading(heading),
+                None => option,
+            }
+        })
 }
 
-/// The definition for a command line with `-h`. It parses the same; clap can't hide variables in the short help alone.
+/// The definition for a command line with `-h`. It parses the same; clap can't hide variables in
+/// the short help alone.
 pub(super) fn shortened(definition: Command) -> Command {
     // In a narrow terminal, clap would give every option two lines.
-    definition.term_width(100).mut_subcommands(|command| match page_of(&command) {
-        Some(page) => command.mut_args(|option| summarized(option, page)),
-        None => command,
-    })
+    definition
+        .term_width(100)
+        .mut_subcommands(|command| match page_of(&command) {
+            Some(page) => command.mut_args(|option| summarized(option, page)),
+            None => command,
+        })
 }
 
 fn summarized(option: Arg, page: &Page) -> Arg {
-    match page.options.iter().copied().flatten().find(|(name, _)| option.get_long() == Some(name)) {
+    match page
+        .options
+        .iter()
+        .copied()
+        .flatten()
+        .find(|(name, _)| option.get_long() == Some(name))
+    {
         Some((_, summary)) => {
             let has_value = option.get_action().takes_values();
             // Only `--help` has room for the other names.
             let aliases = option.get_all_aliases().unwrap_or_default().into_iter();
-            let aliases: Vec<&'static str> = aliases.map(|alias| &*alias.to_owned().leak()).collect();
+            let aliases: Vec<&'static str> =
+                aliases.map(|alias| &*alias.to_owned().leak()).collect();
             let option = option.alias(None::<&str>).aliases(aliases);
-            option.help(summary).help_heading(None).hide_env(true).hide_possible_values(has_value)
+            option
+                .help(summary)
+                .help_heading(None)
+                .hide_env(true)
+                .hide_possible_values(has_value)
         }
         None => option.hide_short_help(true),
     }
@@ -344,10 +444,14 @@ mod tests {
     #[test]
     fn the_short_help_fits_a_screen_and_ends_with_examples() {
         for page in &PAGES {
-            let help = shortened(Cli::definition()).try_get_matches_from(["s3mq", page.command, "-h"]);
+            let help =
+                shortened(Cli::definition()).try_get_matches_from(["s3mq", page.command, "-h"]);
             let help = help.unwrap_err().to_string();
             assert!(help.lines().count() <= 45, "{help}");
-            assert!(help.trim_end().ends_with(page.examples.last().unwrap()), "{help}");
+            assert!(
+                help.trim_end().ends_with(page.examples.last().unwrap()),
+                "{help}"
+            );
             for (name, summary) in page.options.iter().copied().flatten() {
                 let is_shown = |line: &str| {
                     line.replace('[', " ").contains(&format!("--{name} ")) && line.contains(summary)
@@ -362,10 +466,16 @@ mod tests {
         let mut definition = Cli::definition();
         let help = definition.render_long_help().to_string();
         assert!(help.contains("<COMMAND>\n\nMeasure:\n  bench "), "{help}");
-        let shown = definition.get_subcommands().filter(|command| !command.is_hide_set());
+        let shown = definition
+            .get_subcommands()
+            .filter(|command| !command.is_hide_set());
         let mut defined = Vec::from_iter(shown.map(Command::get_name));
-        let mut listed =
-            Vec::from_iter(COMMANDS.iter().flat_map(|(_, commands)| *commands).map(|(name, _)| *name));
+        let mut listed = Vec::from_iter(
+            COMMANDS
+                .iter()
+                .flat_map(|(_, commands)| *commands)
+                .map(|(name, _)| *name),
+        );
         defined.sort_unstable();
         listed.sort_unstable();
         assert_eq!(listed, defined);
@@ -383,10 +493,14 @@ mod tests {
     #[test]
     fn only_the_options_of_subscriptions_are_under_their_heading() {
         let own = SubscriptionArgs::augment_args(Command::new(""));
-        for option in Cli::definition().get_subcommands().flat_map(Command::get_arguments) {
+        for option in Cli::definition()
+            .get_subcommands()
+            .flat_map(Command::get_arguments)
+        {
             if option.get_help_heading() == Some("Subscription") && !option.is_hide_set() {
                 assert!(
-                    own.get_arguments().any(|own| own.get_id() == option.get_id()),
+                    own.get_arguments()
+                        .any(|own| own.get_id() == option.get_id()),
                     "{}",
                     option.get_id()
                 );

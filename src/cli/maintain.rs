@@ -19,11 +19,12 @@ use s3mq_queue::{ErrorKind, Queue, RetentionOptions};
 
 /// Delete messages that are older than the retention from a table, its log and the store
 ///
-/// Runs one round, or with --every keeps running until it is interrupted. Producers and consumers can stay running. A
-/// consumer that is further behind than the retention reports what it missed, and stops unless it has a subscription. Only
-/// one process maintains a table at a time.
+/// Runs one round, or with --every keeps running until it is interrupted. Producers and consumers
+/// can stay running. A consumer that is further behind than the retention reports what it missed,
+/// and stops unless it has a subscription. Only one process maintains a table at a time.
 ///
-/// Writes the JSON event `maintained` to standard output after each round, or `failed` if the first round fails.
+/// Writes the JSON event `maintained` to standard output after each round, or `failed` if the first
+/// round fails.
 #[derive(Debug, ClapArgs)]
 pub(super) struct Args {
     /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
@@ -34,12 +35,14 @@ pub(super) struct Args {
     #[arg(long, value_name = "SECONDS", value_parser = parse_retention)]
     retention: Seconds,
 
-    /// How long to keep a data file in the store after it has left the table, so that readers of an earlier version can
-    /// finish. At least 10m. If the table's delta.deletedFileRetentionDuration is shorter, files may be deleted sooner
+    /// How long to keep a data file in the store after it has left the table, so that readers of an
+    /// earlier version can finish. At least 10m. If the table's delta.deletedFileRetentionDuration
+    /// is shorter, files may be deleted sooner
     #[arg(long, value_name = "SECONDS", default_value_t = DELETED_FILE_RETENTION, value_parser = parse_deleted_file_retention)]
     deleted_file_retention: Seconds,
 
-    /// Merge small data files, a thousand at a time. This speeds up queries of the table, and changes nothing for consumers
+    /// Merge small data files, a thousand at a time. This speeds up queries of the table, and
+    /// changes nothing for consumers
     #[arg(long)]
     compact: bool,
 
@@ -51,11 +54,13 @@ pub(super) struct Args {
     #[arg(long, value_name = "SECONDS")]
     every: Option<Seconds>,
 
-    /// Turn off the table's append-only property, so that messages can be removed. Older builds of s3mq set that property
+    /// Turn off the table's append-only property, so that messages can be removed. Older builds of
+    /// s3mq set that property
     #[arg(long)]
     clear_append_only: bool,
 
-    /// Stop when standard input is closed, which means that the producer that started this command is gone
+    /// Stop when standard input is closed, which means that the producer that started this command
+    /// is gone
     #[arg(long, hide = true)]
     exit_on_stdin_eof: bool,
 
@@ -70,13 +75,20 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         let queue = Queue::at(&connect_store(store).await?, args.lake_path.prefix.clone())?;
         rounds(&queue, &args).await
     };
-    stop.run_until_cancelled(work).await.unwrap_or_else(|| Err(interrupted())).map_err(report)
+    stop.run_until_cancelled(work)
+        .await
+        .unwrap_or_else(|| Err(interrupted()))
+        .map_err(report)
 }
 
 fn summary(round: &Maintained, seconds: f64, args: &Args) -> Vec<String> {
-    let [expired, compacted, data, log] =
-        [round.expired_files, round.compacted_files, round.deleted_data_files, round.deleted_log_files]
-            .map(grouped);
+    let [expired, compacted, data, log] = [
+        round.expired_files,
+        round.compacted_files,
+        round.deleted_data_files,
+        round.deleted_log_files,
+    ]
+    .map(grouped);
     let mut lines = vec![
         format!("The round took {seconds:.1} s."),
         format!(
@@ -84,10 +96,14 @@ fn summary(round: &Maintained, seconds: f64, args: &Args) -> Vec<String> {
         ),
     ];
     if round.expired_files + round.compacted_files > 0 {
-        lines.push("A later round deletes those data files, after --deleted-file-retention.".to_owned());
+        lines.push(
+            "A later round deletes those data files, after --deleted-file-retention.".to_owned(),
+        );
     }
     if args.keep_unacknowledged {
-        lines.push("Unacknowledged messages are kept. `s3mq stats` shows who holds them back.".to_owned());
+        lines.push(
+            "Unacknowledged messages are kept. `s3mq stats` shows who holds them back.".to_owned(),
+        );
     }
     lines
 }
@@ -109,7 +125,11 @@ async fn rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
                 has_worked = true;
                 let seconds = (monotonic_ns() - started_ns) as f64 / 1e9;
                 let summary = summary(&maintained, seconds, args);
-                say_json(&Event::Maintained(MaintenanceRound { maintained, started_us, seconds }));
+                say_json(&Event::Maintained(MaintenanceRound {
+                    maintained,
+                    started_us,
+                    seconds,
+                }));
                 if is_terminal(&std::io::stderr()) {
                     summary.iter().for_each(|line| log(line));
                 }
@@ -117,14 +137,20 @@ async fn rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
             // Once a round has succeeded, a failure may be temporary, so the next round is tried.
             Err(error) if has_worked => warn(&Failure::from(error).message),
             Err(error) if error.kind() == ErrorKind::Other => {
-                // The Delta kernel's error for a missing table is obscure. Listing the subscriptions gives a clear error.
-                let missing =
-                    queue.subscriptions().await.err().filter(|error| error.kind() == ErrorKind::NotFound);
+                // The Delta kernel's error for a missing table is obscure. Listing the
+                // subscriptions gives a clear error.
+                let missing = queue
+                    .subscriptions()
+                    .await
+                    .err()
+                    .filter(|error| error.kind() == ErrorKind::NotFound);
                 return Err(missing.unwrap_or(error).into());
             }
             Err(error) => return Err(error.into()),
         }
-        let Some(every) = args.every else { return Ok(Exit::Ok) };
+        let Some(every) = args.every else {
+            return Ok(Exit::Ok);
+        };
         tokio::time::sleep(every.as_duration()).await;
     }
 }

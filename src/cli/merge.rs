@@ -15,9 +15,10 @@ use crate::output::{HlogSum, aligned};
 
 /// Add up the interval logs (.hlog) of several runs or hosts into one summary
 ///
-/// Percentiles can't be averaged, so this command adds the histograms in the logs. The runs must have had the same store,
-/// message size, commit interval and polling. Logs that would count a message twice are refused: the same log given twice,
-/// or a bench's combined log together with the log of one of its consumers.
+/// Percentiles can't be averaged, so this command adds the histograms in the logs. The runs must
+/// have had the same store, message size, commit interval and polling. Logs that would count a
+/// message twice are refused: the same log given twice, or a bench's combined log together with the
+/// log of one of its consumers.
 #[derive(Debug, ClapArgs)]
 pub(super) struct Args {
     /// HdrHistogram interval logs, in microseconds
@@ -29,7 +30,8 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
     let mut sum = HlogSum::default();
     for path in &args.logs {
         let name = path.display().to_string();
-        let log = fs::read(path).map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
+        let log = fs::read(path)
+            .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
         sum.add(&name, log).map_err(Failure::usage)?;
     }
     let unknown = sum.unknown_runs();
@@ -39,7 +41,10 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
             unknown.join(", ")
         ));
     }
-    let bounds = sum.sections().map(|sections| sections.bounds([50.0, 99.0], CONFIDENCE)).unwrap_or_default();
+    let bounds = sum
+        .sections()
+        .map(|sections| sections.bounds([50.0, 99.0], CONFIDENCE))
+        .unwrap_or_default();
     let rows = sum.tags().into_iter().filter_map(|(tag, latencies)| {
         let summary = latencies.summary()?;
         let ms = |us: f64| format!("{:.3}", us / 1e3);
@@ -56,12 +61,20 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
         ])
     });
     let table = aligned(rows, &[]);
-    say(if table.is_empty() { "nothing was measured" } else { table.trim_end() });
+    say(if table.is_empty() {
+        "nothing was measured"
+    } else {
+        table.trim_end()
+    });
     let known = bounds.iter().filter(|bounds| bounds.low_us > 0);
-    let sure: Vec<_> =
-        known.map(|bounds| format!("p{} is {}", bounds.percentile, interval_in_words(bounds))).collect();
+    let sure: Vec<_> = known
+        .map(|bounds| format!("p{} is {}", bounds.percentile, interval_in_words(bounds)))
+        .collect();
     if !sure.is_empty() {
-        say(&format!("95 % sure, if the rate was sustained: {}", sure.join(", ")));
+        say(&format!(
+            "95 % sure, if the rate was sustained: {}",
+            sure.join(", ")
+        ));
     }
     Ok(Exit::Ok)
 }

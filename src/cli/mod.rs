@@ -1,5 +1,6 @@
-//! The command line: turns flags and environment variables into the validated configuration of the layer below, and its
-//! result into lines and an exit code. The flags that several commands share are in [`crate::config`].
+//! The command line: turns flags and environment variables into the validated configuration of the
+//! layer below, and its result into lines and an exit code. The flags that several commands share
+//! are in [`crate::config`].
 
 mod bench;
 mod capacity;
@@ -61,8 +62,8 @@ use crate::output::console;
 use crate::system::first_process;
 use crate::system::machine::reuse_memory;
 
-/// s3mq's version and the commit it was built from. A build that isn't fully optimized says so, and a debug
-/// build names no commit.
+/// s3mq's version and the commit it was built from. A build that isn't fully optimized says so, and
+/// a debug build names no commit.
 pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("S3MQ_BUILD"), ")");
 
 /// Measures a Delta Lake table on S3 or MinIO as a message queue.
@@ -109,17 +110,28 @@ enum Command {
 
 /// Adds `--config` and `--print-config` to the commands that take them.
 fn with_config_file(command: clap::Command) -> clap::Command {
-    if config_file::with_file(&command) { command.args(config_file::options()) } else { command }
+    if config_file::with_file(&command) {
+        command.args(config_file::options())
+    } else {
+        command
+    }
 }
 
-/// The options that Pathway's benchmark names differently, as pairs of the usual name and Pathway's name.
-const PATHWAY_NAMES: [(&str, &str); 2] =
-    [("commit-interval", "autocommit-duration-ms"), ("duration", "seconds-to-stream")];
+/// The options that Pathway's benchmark names differently, as pairs of the usual name and Pathway's
+/// name.
+const PATHWAY_NAMES: [(&str, &str); 2] = [
+    ("commit-interval", "autocommit-duration-ms"),
+    ("duration", "seconds-to-stream"),
+];
 
 /// The name that an option was first released with, which `--print-config` keeps.
 fn first_name(option: &Arg) -> Option<&str> {
     let aliases = option.get_visible_aliases().unwrap_or_default();
-    PATHWAY_NAMES.into_iter().map(|(_, name)| name).find(|name| aliases.contains(name)).or(option.get_long())
+    PATHWAY_NAMES
+        .into_iter()
+        .map(|(_, name)| name)
+        .find(|name| aliases.contains(name))
+        .or(option.get_long())
 }
 
 /// The environment variable for an option's name.
@@ -129,30 +141,47 @@ fn variable_of(name: &str) -> String {
 
 /// Makes the usual name primary and Pathway's name an alias, and accepts underscores for hyphens.
 fn with_aliases(option: Arg) -> Arg {
-    let option = match PATHWAY_NAMES.into_iter().find(|&(_, name)| option.get_long() == Some(name)) {
+    let option = match PATHWAY_NAMES
+        .into_iter()
+        .find(|&(_, name)| option.get_long() == Some(name))
+    {
         Some((usual, name)) => option.long(usual).visible_alias(name),
         None => option,
     };
-    let names = option.get_long_and_visible_aliases().into_iter().flatten().filter(|name| name.contains('-'));
-    let underscored: Vec<&'static str> = names.map(|name| &*name.replace('-', "_").leak()).collect();
+    let names = option
+        .get_long_and_visible_aliases()
+        .into_iter()
+        .flatten()
+        .filter(|name| name.contains('-'));
+    let underscored: Vec<&'static str> =
+        names.map(|name| &*name.replace('-', "_").leak()).collect();
     option.aliases(underscored)
 }
 
-/// Sets what the options of all commands have in common: the environment variable, the unit in the help, and the parsing of
-/// values.
+/// Sets what the options of all commands have in common: the environment variable, the unit in the
+/// help, and the parsing of values.
 fn common(option: Arg) -> Arg {
     let option = with_aliases(option);
     let is_empty = |name: &String| std::env::var_os(name).is_some_and(|value| value.is_empty());
     // The released variable comes first, so that an environment with both keeps its meaning.
-    let released = first_name(&option).map(variable_of).filter(|name| storage::variable(name).is_some());
+    let released = first_name(&option)
+        .map(variable_of)
+        .filter(|name| storage::variable(name).is_some());
     let variable = released.or_else(|| option.get_long().map(variable_of));
     let option = match variable.filter(|name| !is_empty(name)) {
-        // clap needs a `'static` name. Leaking it is fine, since a process builds the definition only once.
+        // clap needs a `'static` name. Leaking it is fine, since a process builds the definition
+        // only once.
         Some(name) => option.env(&*name.leak()),
         None => option,
     };
-    let unit = option.get_value_names().and_then(|names| units::unit(names.first()?));
-    let option = match option.get_help().zip(unit).map(|(help, unit)| format!("{help} [unit: {unit}]")) {
+    let unit = option
+        .get_value_names()
+        .and_then(|names| units::unit(names.first()?));
+    let option = match option
+        .get_help()
+        .zip(unit)
+        .map(|(help, unit)| format!("{help} [unit: {unit}]"))
+    {
         Some(help) => option.help(help),
         None => option,
     };
@@ -165,7 +194,8 @@ fn common(option: Arg) -> Arg {
     }
 }
 
-/// People export `S3MQ_GROUP_COMMIT`, `S3MQ_METRICS_LISTEN` and `S3MQ_CONFIG` for measuring, so other commands ignore them.
+/// People export `S3MQ_GROUP_COMMIT`, `S3MQ_METRICS_LISTEN` and `S3MQ_CONFIG` for measuring, so
+/// other commands ignore them.
 fn without_variables_of_benches(command: clap::Command) -> clap::Command {
     let ignored: &[&str] = match command.get_name() {
         "send" => &["group_commit", "metrics_listen"],
@@ -179,26 +209,43 @@ fn without_variables_of_benches(command: clap::Command) -> clap::Command {
     })
 }
 
-/// Lets a flag override the variables of the options that it conflicts with, as a range does with `S3MQ_RATE`.
+/// Lets a flag override the variables of the options that it conflicts with, as a range does with
+/// `S3MQ_RATE`.
 fn without_overridden_variables(definition: clap::Command, typed: &[OsString]) -> clap::Command {
-    let Some(command) = typed.get(1).and_then(|name| definition.find_subcommand(name)) else {
+    let Some(command) = typed
+        .get(1)
+        .and_then(|name| definition.find_subcommand(name))
+    else {
         return definition;
     };
-    let flags =
-        Vec::from_iter(typed.iter().filter_map(|word| option_named(command, name_in(word.to_str()?)?)));
+    let flags = Vec::from_iter(
+        typed
+            .iter()
+            .filter_map(|word| option_named(command, name_in(word.to_str()?)?)),
+    );
     let is_overridden = |option: &&Arg| {
         option.get_env().and_then(std::env::var_os).is_some()
             && flags.iter().any(|flag| conflict(command, option, flag))
     };
-    let overridden = Vec::from_iter(command.get_arguments().filter(is_overridden).map(Arg::get_id).cloned());
+    let overridden = Vec::from_iter(
+        command
+            .get_arguments()
+            .filter(is_overridden)
+            .map(Arg::get_id)
+            .cloned(),
+    );
     if overridden.is_empty() {
         return definition;
     }
     let name = command.get_name().to_owned();
     definition.mut_subcommand(name, |command| {
-        command.mut_args(
-            |option| if overridden.contains(option.get_id()) { option.env(None::<&str>) } else { option },
-        )
+        command.mut_args(|option| {
+            if overridden.contains(option.get_id()) {
+                option.env(None::<&str>)
+            } else {
+                option
+            }
+        })
     })
 }
 
@@ -215,7 +262,10 @@ pub fn main() -> ExitCode {
     let _ = s3mq_system::this_program();
     if first_process::is_pid_one() {
         return first_process::run().unwrap_or_else(|error| {
-            exit_code(Err(Failure::runtime(format!("cannot run as the first process: {error}")))).into()
+            exit_code(Err(Failure::runtime(format!(
+                "cannot run as the first process: {error}"
+            ))))
+            .into()
         });
     }
     s3mq_system::raise_file_limit();
@@ -232,7 +282,10 @@ pub fn main() -> ExitCode {
 pub fn simulated_main(arguments: Vec<String>) -> BoxFuture<'static, u8> {
     static LOGGING: Once = Once::new();
     LOGGING.call_once(start_logging);
-    let typed = ["s3mq".to_owned()].into_iter().chain(arguments).map(OsString::from);
+    let typed = ["s3mq".to_owned()]
+        .into_iter()
+        .chain(arguments)
+        .map(OsString::from);
     Box::pin(async {
         exit_code(match parse_line(typed.collect()) {
             Ok(Parsed::Command(command)) => command.await,
@@ -261,14 +314,22 @@ fn parse_line(typed: Vec<OsString>) -> Result<Parsed, Failure> {
     let definition = without_overridden_variables(Cli::definition(), &typed);
     let line = config_file::expanded(typed.clone(), &definition)?;
     let wants_summary = line.iter().any(|word| word == "-h");
-    let parser = if wants_summary { help::shortened(definition.clone()) } else { definition.clone() };
+    let parser = if wants_summary {
+        help::shortened(definition.clone())
+    } else {
+        definition.clone()
+    };
     let matches = parser.try_get_matches_from(line);
     if let Ok(matches) = &matches {
         mistakes::warn_of_misreadings(&typed, &definition);
         config_file::remember(matches);
         transport::refuse_unused(matches, &definition)?;
     }
-    if let Some(file) = matches.as_ref().ok().and_then(|matches| config_file::printed(matches, &definition)) {
+    if let Some(file) = matches
+        .as_ref()
+        .ok()
+        .and_then(|matches| config_file::printed(matches, &definition))
+    {
         say(file.trim_end());
         return Ok(Parsed::Done(Exit::Ok));
     }
@@ -278,16 +339,22 @@ fn parse_line(typed: Vec<OsString>) -> Result<Parsed, Failure> {
         Err(error) => {
             let error = mistakes::with_suggestion(error, &typed, &definition);
             console::show(&error);
-            Ok(Parsed::Done(if error.use_stderr() { Exit::Usage } else { Exit::Ok }))
+            Ok(Parsed::Done(if error.use_stderr() {
+                Exit::Usage
+            } else {
+                Exit::Ok
+            }))
         }
     }
 }
 
-/// Prints a failure and returns the exit code. A command that succeeded fails if standard output could not be written. A
-/// command that already failed keeps its own message, which says more.
+/// Prints a failure and returns the exit code. A command that succeeded fails if standard output
+/// could not be written. A command that already failed keeps its own message, which says more.
 fn exit_code(outcome: Result<Exit, Failure>) -> u8 {
     let outcome = match outcome {
-        Ok(Exit::Ok) => console::check_stdout().map_err(Failure::runtime).map(|()| Exit::Ok),
+        Ok(Exit::Ok) => console::check_stdout()
+            .map_err(Failure::runtime)
+            .map(|()| Exit::Ok),
         outcome => outcome,
     };
     let exit = outcome.unwrap_or_else(|failure| {
@@ -302,7 +369,9 @@ impl Cli {
     fn definition() -> clap::Command {
         static DEFINITION: LazyLock<clap::Command> = LazyLock::new(|| {
             help::with_grouped_commands(Cli::command())
-                .mut_subcommands(|command| with_earlier_options(with_config_file(command).mut_args(common)))
+                .mut_subcommands(|command| {
+                    with_earlier_options(with_config_file(command).mut_args(common))
+                })
                 .mut_subcommands(without_variables_of_benches)
                 .mut_subcommands(help::arranged)
         });
@@ -314,7 +383,10 @@ impl Cli {
         if !s3mq_seam::is_simulated()
             && matches!(
                 self.command,
-                Command::Send(_) | Command::Receive(_) | Command::Producer(_) | Command::Consumer(_)
+                Command::Send(_)
+                    | Command::Receive(_)
+                    | Command::Producer(_)
+                    | Command::Consumer(_)
             )
         {
             s3mq_system::share_one_heap();
@@ -362,13 +434,17 @@ fn run_to_end(command: Work) -> u8 {
         .build()
         .map_err(|error| Failure::runtime(format!("cannot start the runtime: {error}")))
         .and_then(|runtime| {
-            // Run the command on a worker thread: the main thread would have to be woken for every answer.
+            // Run the command on a worker thread: the main thread would have to be woken for every
+            // answer.
             let exit = runtime
                 .block_on(runtime.spawn(command))
-                .unwrap_or_else(|error| Err(Failure::runtime(format!("a defect of s3mq: {error}"))));
+                .unwrap_or_else(|error| {
+                    Err(Failure::runtime(format!("a defect of s3mq: {error}")))
+                });
             runtime.block_on(s3mq_queue::leases_released());
-            // Don't shut the runtime down. That would wait for threads that are blocked by the disk or the network. It
-            // would also drop tasks that threads of delta-rs's kernel wait for, and these would panic.
+            // Don't shut the runtime down. That would wait for threads that are blocked by the disk
+            // or the network. It would also drop tasks that threads of delta-rs's kernel wait for,
+            // and these would panic.
             std::mem::forget(runtime);
             exit
         });
@@ -382,11 +458,15 @@ fn start_logging() {
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| console::Log)
-        // Colours are used if standard error is a terminal that shows them and the user wants them (NO_COLOR, TERM=dumb,
-        // CLICOLOR).
-        .with_ansi(!s3mq_seam::is_simulated() && AutoStream::choice(&std::io::stderr()) != ColorChoice::Never)
+        // Colours are used if standard error is a terminal that shows them and the user wants them
+        // (NO_COLOR, TERM=dumb, CLICOLOR).
+        .with_ansi(
+            !s3mq_seam::is_simulated()
+                && AutoStream::choice(&std::io::stderr()) != ColorChoice::Never,
+        )
         .with_target(false)
-        // If standard error can't be written, the subscriber would report that on standard error, and panic.
+        // If standard error can't be written, the subscriber would report that on standard error,
+        // and panic.
         .log_internal_errors(false)
         .init();
 }

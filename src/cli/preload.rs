@@ -16,14 +16,17 @@ use s3mq_queue::{OptionalColumn, PreloadOptions, Writers};
 
 /// Age a table: add many versions to it, with data files of one message each
 ///
-/// No other process may read or write the table meanwhile. Each version takes about 4 KB. Checkpoints are written as a
-/// producer would write them, and also at the last version, unless --checkpoint-interval is 0. To skip the preloaded
-/// messages, give a consumer --start with the printed `last_version` + 1.
+/// No other process may read or write the table meanwhile. Each version takes about 4 KB.
+/// Checkpoints are written as a producer would write them, and also at the last version, unless
+/// --checkpoint-interval is 0. To skip the preloaded messages, give a consumer --start with the
+/// printed `last_version` + 1.
 ///
-/// Writes one JSON event a line to standard output (ready, progress with versions, preloaded, failed).
+/// Writes one JSON event a line to standard output (ready, progress with versions, preloaded,
+/// failed).
 #[derive(Debug, ClapArgs)]
 pub(super) struct Args {
-    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket. It is created if it doesn't exist
+    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket. It is created if it
+    /// doesn't exist
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
 
@@ -31,7 +34,8 @@ pub(super) struct Args {
     #[arg(long, value_name = "COUNT", value_parser = count::<u64>(1..=MAX_PRELOADED_VERSIONS))]
     versions: u64,
 
-    /// Imitate this many producers. They take turns, or with --group-commit each adds a data file to every version
+    /// Imitate this many producers. They take turns, or with --group-commit each adds a data file
+    /// to every version
     #[arg(long, value_name = "COUNT", default_value = "1")]
     producers: NonZeroU16,
 
@@ -64,6 +68,15 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         append_to_existing: args.write.append_to_existing,
         anchor: args.role.anchor(),
     };
-    let writers = Writers { producers: args.producers, group_commit: args.group_commit == Some(true) };
-    args.role.run(Task::Preload(Preload { options, writers }), &args.lake_path, &args.storage).await
+    let writers = Writers {
+        producers: args.producers,
+        group_commit: args.group_commit == Some(true),
+    };
+    args.role
+        .run(
+            Task::Preload(Preload { options, writers }),
+            &args.lake_path,
+            &args.storage,
+        )
+        .await
 }

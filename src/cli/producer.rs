@@ -44,5 +44,12 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
         args.producer.rows.as_ref(),
         &args.storage,
     )?;
-    args.role.run_on(Task::Producer(args.producer), &args.transport, args.lake_path, &args.storage).await
+    args.role
+        .run_on(
+            Task::Producer(args.producer),
+            &args.transport,
+            args.lake_path,
+            &args.storage,
+        )
+        .await
 }

@@ -19,9 +19,10 @@ use crate::transport::kafka::Cluster;
 
 /// Describe an existing Kafka topic as a file for --config
 ///
-/// Prints the topic's average and peak rate, message size, compression, keys, consumer groups, retention, partitions and
-/// replication. The command only reads from the cluster: offsets by time, and a sample of about 20,000 records. If it can't
-/// find a value, it warns and leaves a comment for you to fill in.
+/// Prints the topic's average and peak rate, message size, compression, keys, consumer groups,
+/// retention, partitions and replication. The command only reads from the cluster: offsets by time,
+/// and a sample of about 20,000 records. If it can't find a value, it warns and leaves a comment
+/// for you to fill in.
 #[derive(Debug, ClapArgs)]
 #[command(
     after_help = "Example:\n  s3mq profile --kafka-bootstrap kafka:9092 --kafka-topic orders > topic.toml"
@@ -43,19 +44,27 @@ pub(super) struct Args {
     #[arg(long, value_name = "KEY=VALUE", hide_env_values = true)]
     kafka_config: Vec<Property>,
 
-    /// Save the values of the sampled records in this new file, so that a bench can send them. Only you can read the file
-    /// [default: none is saved]
+    /// Save the values of the sampled records in this new file, so that a bench can send them. Only
+    /// you can read the file [default: none is saved]
     #[arg(long, value_name = "FILE")]
     save_payloads: Option<PathBuf>,
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let stop = signals::watch(false)?;
-    stop.run_until_cancelled(describe(args)).await.unwrap_or_else(|| Err(interrupted()))
+    stop.run_until_cancelled(describe(args))
+        .await
+        .unwrap_or_else(|| Err(interrupted()))
 }
 
 async fn describe(args: Args) -> Result<Exit, Failure> {
-    let Args { kafka_bootstrap, kafka_topic: topic, kafka_properties, kafka_config, save_payloads } = args;
+    let Args {
+        kafka_bootstrap,
+        kafka_topic: topic,
+        kafka_properties,
+        kafka_config,
+        save_payloads,
+    } = args;
     let kafka_topic = Some(topic.clone());
     let cluster = Cluster::new(&KafkaArgs {
         kafka_bootstrap,
@@ -73,11 +82,15 @@ async fn describe(args: Args) -> Result<Exit, Failure> {
     if let Some((path, file)) = save_payloads.as_deref().zip(unnamed) {
         match profile.payloads() {
             Some(payloads) => {
-                let cannot = |error| Failure::runtime(format!("cannot write {}: {error}", path.display()));
+                let cannot =
+                    |error| Failure::runtime(format!("cannot write {}: {error}", path.display()));
                 save(file, &payloads, path).map_err(cannot)?;
                 saved = Some(path);
             }
-            None => warn(&format!("no payload could be read, so {} is not written", path.display())),
+            None => warn(&format!(
+                "no payload could be read, so {} is not written",
+                path.display()
+            )),
         }
     }
     let file = profile.file(&topic, saved);
@@ -89,14 +102,19 @@ async fn describe(args: Args) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// Creates the temporary file that will become `path`, so that a bad path fails before the cluster is contacted.
+/// Creates the temporary file that will become `path`, so that a bad path fails before the cluster
+/// is contacted.
 fn reserve(path: &Path) -> Result<NamedTempFile, Failure> {
     let wrong = |problem: &dyn std::fmt::Display| cannot_use("--save-payloads", path, problem);
     if path.symlink_metadata().is_ok() {
         return Err(wrong(&"it exists; name another file"));
     }
-    let directory = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
-    NamedTempFile::new_in(directory).map_err(|error| wrong(&format!("cannot write there: {}", error.kind())))
+    let directory = path
+        .parent()
+        .filter(|parent| *parent != Path::new(""))
+        .unwrap_or(Path::new("."));
+    NamedTempFile::new_in(directory)
+        .map_err(|error| wrong(&format!("cannot write there: {}", error.kind())))
 }
 
 fn save(mut file: NamedTempFile, payloads: &[u8], path: &Path) -> io::Result<()> {

@@ -13,8 +13,8 @@ use crate::output::console::{say, warn};
 
 /// Propose a schema that all rows of a sample fit
 ///
-/// Prints a file for --schema, and says on standard error where it had to guess. It takes the same input as `s3mq send`: a
-/// JSON object on each line, which may be compressed with gzip.
+/// Prints a file for --schema, and says on standard error where it had to guess. It takes the same
+/// input as `s3mq send`: a JSON object on each line, which may be compressed with gzip.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// The sample. Without it, or with -, standard input is read
@@ -28,14 +28,21 @@ pub(super) struct Args {
 
 pub(super) fn run(args: &Args) -> Result<Exit, Failure> {
     let (source, proposal) = match args.sample.as_ref().filter(|path| path.as_os_str() != "-") {
-        Some(path) => {
-            (path.display().to_string(), File::open(path).and_then(|file| propose(file, args.format)))
-        }
-        None => ("standard input".to_owned(), Stream::input().and_then(|stdin| propose(stdin, args.format))),
+        Some(path) => (
+            path.display().to_string(),
+            File::open(path).and_then(|file| propose(file, args.format)),
+        ),
+        None => (
+            "standard input".to_owned(),
+            Stream::input().and_then(|stdin| propose(stdin, args.format)),
+        ),
     };
     let proposal = proposal.map_err(|error| Failure::usage(format!("{source}: {error}")))?;
     say(&proposal.json);
-    proposal.guesses.iter().for_each(|guess| warn(&guess.to_string()));
+    proposal
+        .guesses
+        .iter()
+        .for_each(|guess| warn(&guess.to_string()));
     Ok(Exit::Ok)
 }
 
@@ -45,10 +52,14 @@ fn propose(source: impl Read, format: PayloadFormat) -> io::Result<Proposal> {
     loop {
         let count = source.read(&mut chunk)?;
         splitter.feed(&chunk[..count], |row| {
-            sample.push_json(row).map_err(|error| format!("can't be a row: {error}"))
+            sample
+                .push_json(row)
+                .map_err(|error| format!("can't be a row: {error}"))
         })?;
         if count == 0 {
-            return sample.propose().map_err(|error| input::invalid(error.to_string()));
+            return sample
+                .propose()
+                .map_err(|error| input::invalid(error.to_string()));
         }
     }
 }

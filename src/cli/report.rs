@@ -14,11 +14,12 @@ use crate::output::{PartialFile, markdown, page, short_answer};
 
 /// Draw the results of a bench, or of several, as one HTML file
 ///
-/// The file is self-contained. It opens with the verdict, the key figures and the chart that fits the results: a sweep, a
-/// single rate, a tuning, a capacity search, repeated runs or a comparison.
+/// The file is self-contained. It opens with the verdict, the key figures and the chart that fits
+/// the results: a sweep, a single rate, a tuning, a capacity search, repeated runs or a comparison.
 #[derive(Debug, ClapArgs)]
 pub(super) struct Args {
-    /// Result directories: the --output-dir of `bench`, `capacity` or `tune`, or their --run, s3://BUCKET/PATH
+    /// Result directories: the --output-dir of `bench`, `capacity` or `tune`, or their --run,
+    /// s3://BUCKET/PATH
     #[arg(default_value = "benchmark-results", value_name = "DIR")]
     directories: Vec<PathBuf>,
 
@@ -35,16 +36,24 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
-    let _copies = stored_results::fetch(args.directories.iter_mut().collect(), &args.storage).await?;
+    let _copies =
+        stored_results::fetch(args.directories.iter_mut().collect(), &args.storage).await?;
     let study = ResultSet::read(&args.directories, upgrade).map_err(Failure::usage)?;
-    study.sweeps.iter().flat_map(|sweep| &sweep.notes).for_each(|note| warn(note));
+    study
+        .sweeps
+        .iter()
+        .flat_map(|sweep| &sweep.notes)
+        .for_each(|note| warn(note));
     let answer = study.answer().map_err(Failure::usage)?;
     match (args.markdown, args.output) {
         (true, Some(output)) => write_text(&output, &markdown::render_results(&study, &answer))?,
         (true, None) => say(markdown::render_results(&study, &answer).trim_end()),
         (false, output) => {
             let output = output.unwrap_or_else(|| page::FILE.into());
-            write_text(&output, &page::page(&study, &answer).map_err(Failure::usage)?)?;
+            write_text(
+                &output,
+                &page::page(&study, &answer).map_err(Failure::usage)?,
+            )?;
             say(&short_answer(&answer, Some(&output)));
         }
     }

@@ -10,9 +10,14 @@ use crate::model::workload::RowTable;
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Messages")]
 pub(super) struct SchemaArgs {
-    /// Send the JSON objects of --payload-file as rows of a table with this schema, in Delta's JSON form. The table also
-    /// gets the column `due_us`, and `key` with --keys. Kafka gets the JSON
-    #[arg(long, value_name = "FILE", requires = "payload_file", conflicts_with = "data_encoding")]
+    /// Send the JSON objects of --payload-file as rows of a table with this schema, in Delta's JSON
+    /// form. The table also gets the column `due_us`, and `key` with --keys. Kafka gets the JSON
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "payload_file",
+        conflicts_with = "data_encoding"
+    )]
     schema: Option<PathBuf>,
 }
 
@@ -20,6 +25,9 @@ impl SchemaArgs {
     /// Reads the file, if one was given.
     pub(super) fn read(&self, keys: &KeyArgs) -> Result<Option<RowTable>, Failure> {
         let table = |json: &str| RowTable::new(json, keys.keys.is_some());
-        self.schema.as_ref().map(|path| given_file::read("--schema", path, table)).transpose()
+        self.schema
+            .as_ref()
+            .map(|path| given_file::read("--schema", path, table))
+            .transpose()
     }
 }

@@ -15,16 +15,17 @@ use s3mq_queue::storage::{LakePath, Needs};
 
 /// Send your own messages from standard input to a table
 ///
-/// Creates the table if it doesn't exist. Old messages stay until `s3mq maintain` deletes them. The input may be compressed
-/// with gzip. The exit code is 0 only if every message was committed, or saved by --rejected. Otherwise the error says how
-/// many messages were committed.
+/// Creates the table if it doesn't exist. Old messages stay until `s3mq maintain` deletes them. The
+/// input may be compressed with gzip. The exit code is 0 only if every message was committed, or
+/// saved by --rejected. Otherwise the error says how many messages were committed.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
 
-    /// Create a table of rows with this schema, in Delta's JSON form. Each message for such a table is a JSON object
+    /// Create a table of rows with this schema, in Delta's JSON form. Each message for such a table
+    /// is a JSON object
     #[arg(long, value_name = "FILE", conflicts_with = "key_delimiter")]
     schema: Option<PathBuf>,
 
@@ -40,15 +41,35 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
-    let Args { lake_path, schema, options, quiet, storage } = args;
+    let Args {
+        lake_path,
+        schema,
+        options,
+        quiet,
+        storage,
+    } = args;
     options.check()?;
-    let schema =
-        schema.map(|path| given_file::read("--schema", &path, |json| Schema::from_json(json))).transpose()?;
+    let schema = schema
+        .map(|path| given_file::read("--schema", &path, |json| Schema::from_json(json)))
+        .transpose()?;
     let stop = signals::watch(false)?;
     let config = storage.resolve_lake(&lake_path)?;
-    let connecting = connect_for(Needs::Write, config, &lake_path.prefix, storage.create_bucket, |_| {});
-    let store = stop.run_until_cancelled(connecting).await.ok_or_else(interrupted)??;
-    let table = Table::new(&store.with_hedging(!storage.no_hedging), &lake_path, storage.flags())?;
+    let connecting = connect_for(
+        Needs::Write,
+        config,
+        &lake_path.prefix,
+        storage.create_bucket,
+        |_| {},
+    );
+    let store = stop
+        .run_until_cancelled(connecting)
+        .await
+        .ok_or_else(interrupted)??;
+    let table = Table::new(
+        &store.with_hedging(!storage.no_hedging),
+        &lake_path,
+        storage.flags(),
+    )?;
     let sent = send(&table.queue, &options, schema, table.checkpoints(), &stop).await?;
     if !quiet {
         let skipped = match sent.blank_lines {

@@ -18,9 +18,9 @@ use s3mq_server::{Config, Credentials, Limits, Server, Upstream};
 
 /// Run the embedded S3 server on its own
 ///
-/// Prints the environment variables that connect other commands to the server. The access keys are random, unless
-/// S3MQ_SERVE_ACCESS_KEY and S3MQ_SERVE_SECRET_KEY are set. With --data-dir, objects survive if the server is killed, but
-/// may be lost in a power cut.
+/// Prints the environment variables that connect other commands to the server. The access keys are
+/// random, unless S3MQ_SERVE_ACCESS_KEY and S3MQ_SERVE_SECRET_KEY are set. With --data-dir, objects
+/// survive if the server is killed, but may be lost in a power cut.
 #[derive(Debug, ClapArgs)]
 pub(super) struct Args {
     /// Address to listen on; port 0 takes a free one
@@ -31,7 +31,8 @@ pub(super) struct Args {
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
-    /// Bucket that is created at start; one named BASE--ZONE--x-s3 imitates S3 Express One Zone [default: s3mq]
+    /// Bucket that is created at start; one named BASE--ZONE--x-s3 imitates S3 Express One Zone
+    /// [default: s3mq]
     #[arg(long, value_name = "NAME")]
     bucket: Option<String>,
 
@@ -40,14 +41,15 @@ pub(super) struct Args {
           value_parser = clap::value_parser!(u64).range(1..=5120))]
     max_object_mib: u64,
 
-    /// The memory limit in MiB. It covers unfinished uploads, the list of objects and, without --data-dir, the objects
-    /// themselves. A write beyond the limit fails with 400 InsufficientStorage [default: three quarters of the machine's
-    /// memory]
+    /// The memory limit in MiB. It covers unfinished uploads, the list of objects and, without
+    /// --data-dir, the objects themselves. A write beyond the limit fails with 400
+    /// InsufficientStorage [default: three quarters of the machine's memory]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=1 << 40))]
     max_memory_mib: Option<u64>,
 
-    /// Run as a proxy that injects --faults in front of the store at http://host:port. Clients use that store's bucket and
-    /// keys. If the store only speaks HTTPS, put a TLS tunnel such as stunnel between the proxy and the store
+    /// Run as a proxy that injects --faults in front of the store at http://host:port. Clients use
+    /// that store's bucket and keys. If the store only speaks HTTPS, put a TLS tunnel such as
+    /// stunnel between the proxy and the store
     #[arg(long, value_name = "URL")]
     proxy: Option<Upstream>,
 
@@ -76,9 +78,13 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let endpoint = server.endpoint();
     match &args.proxy {
         Some(upstream) => {
-            say(&format!("# proxy at {endpoint}, until Ctrl-C; bucket and keys are those of {upstream}"));
+            say(&format!(
+                "# proxy at {endpoint}, until Ctrl-C; bucket and keys are those of {upstream}"
+            ));
         }
-        None => say(&format!("# S3 server at {endpoint}, until Ctrl-C; reach it with")),
+        None => say(&format!(
+            "# S3 server at {endpoint}, until Ctrl-C; reach it with"
+        )),
     }
     if let Some(name) = modelled {
         say(&format!("# its times are modelled: {name}"));
@@ -92,7 +98,10 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         let keys = server.credentials();
         say(&format!("export MINIO_S3_BUCKET={bucket}"));
         say(&format!("export MINIO_S3_ACCESS_KEY={}", keys.access_key));
-        say(&format!("export MINIO_S3_SECRET_ACCESS_KEY={}", keys.secret_key));
+        say(&format!(
+            "export MINIO_S3_SECRET_ACCESS_KEY={}",
+            keys.secret_key
+        ));
     }
     stop.cancelled().await;
     say_faults("# ", &fired(server.fault_counts()));
@@ -107,7 +116,10 @@ impl Args {
             ("--bucket", self.bucket.is_some()),
             ("--max-memory-mib", self.max_memory_mib.is_some()),
         ];
-        let given: Vec<_> = its_own.into_iter().filter_map(|(flag, given)| given.then_some(flag)).collect();
+        let given: Vec<_> = its_own
+            .into_iter()
+            .filter_map(|(flag, given)| given.then_some(flag))
+            .collect();
         if !given.is_empty() {
             return Err(Failure::usage(format!(
                 "{} together with --proxy: a proxy keeps nothing, and has the buckets of the store behind it",
@@ -120,13 +132,23 @@ impl Args {
             ));
         }
         let faults = self.faults.before_another_store()?;
-        Ok(Config { listen: self.listen, faults, ..Config::proxy(upstream) })
+        Ok(Config {
+            listen: self.listen,
+            faults,
+            ..Config::proxy(upstream)
+        })
     }
 
     fn store_config(&self, bucket: &str) -> Result<Config, Failure> {
         let (model, faults) = (self.model.model()?, self.faults.faults()?);
-        let credentials = match (variable("S3MQ_SERVE_ACCESS_KEY"), variable("S3MQ_SERVE_SECRET_KEY")) {
-            (Some(access_key), Some(secret_key)) => Some(Credentials { access_key, secret_key }),
+        let credentials = match (
+            variable("S3MQ_SERVE_ACCESS_KEY"),
+            variable("S3MQ_SERVE_SECRET_KEY"),
+        ) {
+            (Some(access_key), Some(secret_key)) => Some(Credentials {
+                access_key,
+                secret_key,
+            }),
             (None, None) => None,
             _ => {
                 return Err(Failure::usage(
@@ -134,11 +156,22 @@ impl Args {
                 ));
             }
         };
-        let mut limits = Limits { max_object_bytes: self.max_object_mib << 20, ..Limits::default() };
+        let mut limits = Limits {
+            max_object_bytes: self.max_object_mib << 20,
+            ..Limits::default()
+        };
         if let Some(mib) = self.max_memory_mib {
             limits.max_memory_bytes = mib << 20;
         }
         let (listen, data_dir) = (self.listen, self.data_dir.clone());
-        Ok(Config { listen, data_dir, credentials, model, faults, limits, ..Config::in_memory(bucket) })
+        Ok(Config {
+            listen,
+            data_dir,
+            credentials,
+            model,
+            faults,
+            limits,
+            ..Config::in_memory(bucket)
+        })
     }
 }

@@ -44,7 +44,9 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let stop = signals::watch(false)?;
-    stop.run_until_cancelled(show(args)).await.unwrap_or_else(|| Err(interrupted()))
+    stop.run_until_cancelled(show(args))
+        .await
+        .unwrap_or_else(|| Err(interrupted()))
 }
 
 async fn show(args: Args) -> Result<Exit, Failure> {
@@ -80,7 +82,12 @@ async fn show(args: Args) -> Result<Exit, Failure> {
 }
 
 fn row(stats: &SubscriptionStats) -> Vec<(&'static str, String)> {
-    let place = |position: Position| format!("{}/{}/{}", position.version, position.file, position.message);
+    let place = |position: Position| {
+        format!(
+            "{}/{}/{}",
+            position.version, position.file, position.message
+        )
+    };
     vec![
         ("subscription", stats.name.to_string()),
         ("type", stats.subscription_type.to_string()),
@@ -91,6 +98,9 @@ fn row(stats: &SubscriptionStats) -> Vec<(&'static str, String)> {
         ("versions behind", grouped(stats.versions_behind)),
         ("ack holes", grouped(stats.ack_holes as u64)),
         ("consumers", stats.consumers.to_string()),
-        ("held by", stats.held_by.clone().unwrap_or_else(|| "nobody".to_owned())),
+        (
+            "held by",
+            stats.held_by.clone().unwrap_or_else(|| "nobody".to_owned()),
+        ),
     ]
 }

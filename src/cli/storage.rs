@@ -21,11 +21,11 @@ use s3mq_queue::storage::{
 pub enum BackendArg {
     /// A built-in S3 server (bench only)
     Embedded,
-    /// MinIO or another S3-compatible server: MINIO_S3_ENDPOINT, MINIO_S3_BUCKET, MINIO_S3_ACCESS_KEY,
-    /// MINIO_S3_SECRET_ACCESS_KEY
+    /// MinIO or another S3-compatible server: MINIO_S3_ENDPOINT, MINIO_S3_BUCKET,
+    /// MINIO_S3_ACCESS_KEY, MINIO_S3_SECRET_ACCESS_KEY
     Minio,
-    /// AWS S3, or the store of AWS_ENDPOINT_URL: the standard AWS_* variables and profiles, or AWS_S3_BUCKET,
-    /// AWS_S3_ACCESS_KEY, AWS_S3_SECRET_ACCESS_KEY
+    /// AWS S3, or the store of AWS_ENDPOINT_URL: the standard AWS_* variables and profiles, or
+    /// AWS_S3_BUCKET, AWS_S3_ACCESS_KEY, AWS_S3_SECRET_ACCESS_KEY
     S3,
 }
 
@@ -33,18 +33,21 @@ pub enum BackendArg {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Store")]
 pub struct StorageArgs {
-    /// Kind of store [default: minio if MINIO_S3_ENDPOINT is set, s3 if a bucket is given, else embedded]
+    /// Kind of store [default: minio if MINIO_S3_ENDPOINT is set, s3 if a bucket is given, else
+    /// embedded]
     #[arg(long, value_enum)]
     pub s3_backend: Option<BackendArg>,
 
-    /// URL of the S3 server: http://HOST:PORT, https://HOST or, behind a reverse proxy, https://HOST/PATH
+    /// URL of the S3 server: http://HOST:PORT, https://HOST or, behind a reverse proxy,
+    /// https://HOST/PATH
     #[arg(long, value_name = "URL", hide_env_values = true)]
     pub endpoint: Option<String>,
 
     /// Bucket name
     ///
-    /// If the bucket requires encryption headers, set AWS_SERVER_SIDE_ENCRYPTION (AES256 or aws:kms) and, for a key of your
-    /// own, AWS_SSE_KMS_KEY_ID. If it requires checksums, set AWS_CHECKSUM_ALGORITHM=SHA256.
+    /// If the bucket requires encryption headers, set AWS_SERVER_SIDE_ENCRYPTION (AES256 or
+    /// aws:kms) and, for a key of your own, AWS_SSE_KMS_KEY_ID. If it requires checksums, set
+    /// AWS_CHECKSUM_ALGORITHM=SHA256.
     #[arg(long, value_name = "NAME")]
     pub bucket: Option<String>,
 
@@ -78,8 +81,8 @@ pub struct StorageArgs {
     pub deadlines: DeadlineArgs,
 }
 
-/// Upper limits of the timeouts during the preflight. They are short because an unreachable store should be reported soon,
-/// and isn't a stall of a run.
+/// Upper limits of the timeouts during the preflight. They are short because an unreachable store
+/// should be reported soon, and isn't a stall of a run.
 const PREFLIGHT_REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 const PREFLIGHT_RETRY_TIMEOUT: Duration = Duration::from_secs(12);
 
@@ -109,18 +112,27 @@ impl StorageArgs {
             ("--insecure", self.insecure),
         ];
         if let Some((flag, _)) = flags.iter().find(|(_, given)| *given) {
-            let needed = if self.s3_backend.is_some() { "--s3-backend minio or s3" } else { "--bucket" };
-            return Err(Failure::usage(format!("{flag} goes with {needed}; the embedded store has its own")));
+            let needed = if self.s3_backend.is_some() {
+                "--s3-backend minio or s3"
+            } else {
+                "--bucket"
+            };
+            return Err(Failure::usage(format!(
+                "{flag} goes with {needed}; the embedded store has its own"
+            )));
         }
-        // A user who has set variables of another store would mistake the figures of the embedded store for those of that
-        // store.
+        // A user who has set variables of another store would mistake the figures of the embedded
+        // store for those of that store.
         let forgotten = [
             ("MINIO_S3_BUCKET", "set that too"),
             ("MINIO_S3_ACCESS_KEY", "set that too"),
             ("MINIO_S3_SECRET_ACCESS_KEY", "set that too"),
             ("AWS_S3_BUCKET", "give --s3-backend s3"),
         ];
-        match forgotten.iter().find(|(name, _)| self.s3_backend.is_none() && variable(name).is_some()) {
+        match forgotten
+            .iter()
+            .find(|(name, _)| self.s3_backend.is_none() && variable(name).is_some())
+        {
             Some((name, remedy)) => Err(Failure::usage(format!(
                 "{name} is set and MINIO_S3_ENDPOINT is not; {remedy}, or --s3-backend embedded to bench the \
                  embedded store"
@@ -137,17 +149,37 @@ impl StorageArgs {
             ("--bucket", self.bucket.clone()),
             ("--region", self.region.clone()),
             ("--addressing", self.addressing.as_ref().map(value_name)),
-            ("--ca-cert", self.ca_cert.as_ref().map(|path| path.display().to_string())),
-            ("--request-timeout-seconds", Some(self.deadlines.request_timeout_seconds.to_string())),
-            ("--retry-timeout-seconds", Some(self.deadlines.retry_timeout_seconds.to_string())),
-            ("--stall-timeout-seconds", Some(self.deadlines.stall_timeout_seconds.to_string())),
+            (
+                "--ca-cert",
+                self.ca_cert.as_ref().map(|path| path.display().to_string()),
+            ),
+            (
+                "--request-timeout-seconds",
+                Some(self.deadlines.request_timeout_seconds.to_string()),
+            ),
+            (
+                "--retry-timeout-seconds",
+                Some(self.deadlines.retry_timeout_seconds.to_string()),
+            ),
+            (
+                "--stall-timeout-seconds",
+                Some(self.deadlines.stall_timeout_seconds.to_string()),
+            ),
         ];
-        let given = given.into_iter().filter_map(|(flag, value)| Some(format!("{flag}={}", value?)));
-        let switches = [self.insecure.then_some("--insecure"), self.no_hedging.then_some("--no-hedging")];
-        given.chain(switches.into_iter().flatten().map(str::to_owned)).collect()
+        let given = given
+            .into_iter()
+            .filter_map(|(flag, value)| Some(format!("{flag}={}", value?)));
+        let switches = [
+            self.insecure.then_some("--insecure"),
+            self.no_hedging.then_some("--no-hedging"),
+        ];
+        given
+            .chain(switches.into_iter().flatten().map(str::to_owned))
+            .collect()
     }
 
-    /// The configuration of a store that isn't embedded. `bucket` is the one in the lake path, if there is one.
+    /// The configuration of a store that isn't embedded. `bucket` is the one in the lake path, if
+    /// there is one.
     pub fn resolve(&self, bucket: Option<&str>) -> Result<Config, Failure> {
         let backend = match self.backend_of(bucket.or(self.bucket.as_deref())) {
             BackendArg::Minio => Backend::Minio,
@@ -185,9 +217,13 @@ impl StorageArgs {
             stall_timeout: Some(self.deadlines.stall_timeout_seconds.as_duration()),
             trust,
         };
-        Config::resolve(backend, &overrides, variable).map_err(|error| match (error, &self.ca_cert) {
-            (ConfigError::Authorities(problem), Some(path)) => cannot_use("--ca-cert", path, &problem),
-            (error, _) => error.into(),
+        Config::resolve(backend, &overrides, variable).map_err(|error| {
+            match (error, &self.ca_cert) {
+                (ConfigError::Authorities(problem), Some(path)) => {
+                    cannot_use("--ca-cert", path, &problem)
+                }
+                (error, _) => error.into(),
+            }
         })
     }
 
@@ -197,8 +233,8 @@ impl StorageArgs {
     }
 }
 
-/// Runs the preflight, which checks that the store does what the queue depends on, and connects. Creates the bucket if
-/// `create_bucket` is set.
+/// Runs the preflight, which checks that the store does what the queue depends on, and connects.
+/// Creates the bucket if `create_bucket` is set.
 pub async fn connect(
     config: Config,
     prefix: &Prefix,
@@ -217,7 +253,9 @@ pub async fn connect_for(
     report: impl FnMut(&'static str),
 ) -> Result<Store, s3mq_queue::Error> {
     if config.trust == Trust::Anyone {
-        warn("--insecure: TLS certificates are not verified, so anyone on the path can read the messages");
+        warn(
+            "--insecure: TLS certificates are not verified, so anyone on the path can read the messages",
+        );
     }
     let asking = connect_store(config.with_timeouts(
         config.request_timeout.min(PREFLIGHT_REQUEST_TIMEOUT),

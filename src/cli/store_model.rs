@@ -10,8 +10,9 @@ use s3mq_server::Model;
 /// The latency model of the embedded server.
 #[derive(Clone, Debug, Args)]
 pub(super) struct ModelArgs {
-    /// Make the embedded store imitate the latencies of another store. Give s3-standard, s3-express or minio-lan, which
-    /// follow published figures, or a TOML file of your own. Results are marked as modelled (docs/simulating.md)
+    /// Make the embedded store imitate the latencies of another store. Give s3-standard, s3-express
+    /// or minio-lan, which follow published figures, or a TOML file of your own. Results are marked
+    /// as modelled (docs/simulating.md)
     #[arg(long, value_name = "MODEL|FILE")]
     store_model: Option<String>,
 }
@@ -22,13 +23,18 @@ impl ModelArgs {
         let Some(name) = &self.store_model else {
             return Ok(None);
         };
-        let wrong = |error: &dyn std::fmt::Display| Failure::usage(format!("--store-model {name}: {error}"));
+        let wrong = |error: &dyn std::fmt::Display| {
+            Failure::usage(format!("--store-model {name}: {error}"))
+        };
         if let Some(model) = Model::built_in(name).map_err(|error| wrong(&error))? {
             return Ok(Some(model));
         }
         let text = input::read_text(name.as_ref()).map_err(|error| {
             let known: Vec<_> = Model::built_in_names().collect();
-            wrong(&format!("{error}; the built-in models are {}", known.join(", ")))
+            wrong(&format!(
+                "{error}; the built-in models are {}",
+                known.join(", ")
+            ))
         })?;
         Ok(Some(Model::parse(&text).map_err(|error| wrong(&error))?))
     }

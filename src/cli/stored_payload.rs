@@ -1,4 +1,5 @@
-//! A `--payload-file` that is an object of the store, `s3://BUCKET/KEY`: a Pod has no other place for a large file.
+//! A `--payload-file` that is an object of the store, `s3://BUCKET/KEY`: a Pod has no other place
+//! for a large file.
 
 use std::path::Path;
 
@@ -19,67 +20,106 @@ const FLAG: &str = "--payload-file";
 /// How much one request fetches, so that a large object meets no timeout.
 const PART_BYTES: u64 = 8 << 20;
 
-/// A local copy, if `file` names an object. It blocks, as reading any other file of the options does.
+/// A local copy, if `file` names an object. It blocks, as reading any other file of the options
+/// does.
 pub(super) fn copy_of(file: &Path, storage: &StorageArgs) -> Result<Option<Rereadable>, Failure> {
-    let Some(place) = file.to_str().and_then(|text| text.strip_prefix("s3://")) else { return Ok(None) };
+    let Some(place) = file.to_str().and_then(|text| text.strip_prefix("s3://")) else {
+        return Ok(None);
+    };
     let (bucket, key) = place.split_once('/').unwrap_or_default();
-    let key = Key::parse(key).ok().filter(|_| !key.is_empty() && !key.ends_with('/'));
+    let key = Key::parse(key)
+        .ok()
+        .filter(|_| !key.is_empty() && !key.ends_with('/'));
     let key = key.ok_or_else(|| cannot_use(FLAG, file, &"give an object as s3://BUCKET/KEY"))?;
     // The tables may be in another bucket, or on the embedded store.
-    let s3_backend = storage.s3_backend.filter(|backend| *backend != BackendArg::Embedded);
-    let storage = StorageArgs { bucket: None, s3_backend, ..storage.clone() };
+    let s3_backend = storage
+        .s3_backend
+        .filter(|backend| *backend != BackendArg::Embedded);
+    let storage = StorageArgs {
+        bucket: None,
+        s3_backend,
+        ..storage.clone()
+    };
     let fetching = async {
         let mut config = storage.resolve(Some(bucket))?;
-        // Fail early: the endpoint may be wrong, and no run has started that would justify waiting out an outage.
+        // Fail early: the endpoint may be wrong, and no run has started that would justify waiting
+        // out an outage.
         config.stall_timeout = config.stall_timeout.min(config.request_timeout);
         download(&connect_store(config).await?, &key).await
     };
-    let content = tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(fetching))
-        .map_err(|failure| Failure { exit: failure.exit, ..cannot_use(FLAG, file, &failure.message) })?;
-    Rereadable::copy(&content).map(Some).map_err(|error| cannot_use(FLAG, file, &error))
+    let content =
+        tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(fetching))
+            .map_err(|failure| Failure {
+                exit: failure.exit,
+                ..cannot_use(FLAG, file, &failure.message)
+            })?;
+    Rereadable::copy(&content)
+        .map(Some)
+        .map_err(|error| cannot_use(FLAG, file, &error))
 }
 
-/// Points `args` at a local copy of the object. The copy exists for as long as the returned value lives.
+/// Points `args` at a local copy of the object. The copy exists for as long as the returned value
+/// lives.
 pub(super) fn localize(
     args: &mut PayloadFileArgs,
     rows: Option<&RowTable>,
     storage: &StorageArgs,
 ) -> Result<Option<Rereadable>, Failure> {
-    let Some(file) = &mut args.payload_file else { return Ok(None) };
-    let Some(copy) = copy_of(file, storage)? else { return Ok(None) };
+    let Some(file) = &mut args.payload_file else {
+        return Ok(None);
+    };
+    let Some(copy) = copy_of(file, storage)? else {
+        return Ok(None);
+    };
     // Validate the records now, since a later error would name the copy instead of the object.
     let records = Records::read(copy.path(), args.payload_format, MAX_MESSAGE_BYTES)
         .map_err(|error| cannot_use(FLAG, file, &error))?;
-    rows.map(|table| table.check(&records)).transpose().map_err(|error| cannot_use(FLAG, file, &error))?;
+    rows.map(|table| table.check(&records))
+        .transpose()
+        .map_err(|error| cannot_use(FLAG, file, &error))?;
     *file = copy.path().to_owned();
     Ok(Some(copy))
 }
 
 async fn download(store: &Store, key: &Key) -> Result<Vec<u8>, Failure> {
     let failure = |error| match error {
-        object_store::Error::NotFound { .. } => {
-            Failure::usage(format!("there is no such object in {}", store.config().describe()))
-        }
+        object_store::Error::NotFound { .. } => Failure::usage(format!(
+            "there is no such object in {}",
+            store.config().describe()
+        )),
         object_store::Error::Precondition { .. } => {
             Failure::runtime("it changed while it was read; start again")
         }
-        error => Failure::runtime(format!("{} ({})", one_line(&error), store.config().describe())),
+        error => Failure::runtime(format!(
+            "{} ({})",
+            one_line(&error),
+            store.config().describe()
+        )),
     };
     let object = match store.objects().head(key).await {
         // The answer to a HEAD has no body that says why.
-        Err(denied @ object_store::Error::PermissionDenied { .. }) => {
-            Err(store.objects().get_range(key, 0..1).await.err().unwrap_or(denied))
-        }
+        Err(denied @ object_store::Error::PermissionDenied { .. }) => Err(store
+            .objects()
+            .get_range(key, 0..1)
+            .await
+            .err()
+            .unwrap_or(denied)),
         object => object,
     };
     let object = object.map_err(failure)?;
     if object.size > Records::MAX_FILE_BYTES {
-        return Err(Failure::usage(too_large(Records::MAX_FILE_BYTES).to_string()));
+        return Err(Failure::usage(
+            too_large(Records::MAX_FILE_BYTES).to_string(),
+        ));
     }
     let mut content = Vec::with_capacity(object.size as usize);
     for from in (0..object.size).step_by(PART_BYTES as usize) {
         let range = Some((from..object.size.min(from + PART_BYTES)).into());
-        let options = GetOptions { range, if_match: object.e_tag.clone(), ..GetOptions::default() };
+        let options = GetOptions {
+            range,
+            if_match: object.e_tag.clone(),
+            ..GetOptions::default()
+        };
         let part = async { store.objects().get_opts(key, options).await?.bytes().await };
         content.extend_from_slice(&part.await.map_err(failure)?);
     }

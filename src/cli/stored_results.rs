@@ -11,26 +11,47 @@ use crate::launch::fleet;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{Config, LakePath, Prefix};
 
-/// The command that makes a report of the run at this place. It names the store, since the leader's variables may be a Pod's.
+/// The command that makes a report of the run at this place. It names the store, since the leader's
+/// variables may be a Pod's.
 pub(super) fn report_command(store: &Config, run: &Prefix) -> String {
     let place = format!("s3://{}/{run}", store.bucket);
     // Quoting fails only for a NUL, which no path has.
-    let mut words = vec![format!("s3mq report {}", shlex::try_quote(&place).unwrap_or_default())];
-    words.extend(store.endpoint.as_ref().map(|url| flag("endpoint", url.as_str().trim_end_matches('/'))));
+    let mut words = vec![format!(
+        "s3mq report {}",
+        shlex::try_quote(&place).unwrap_or_default()
+    )];
+    words.extend(
+        store
+            .endpoint
+            .as_ref()
+            .map(|url| flag("endpoint", url.as_str().trim_end_matches('/'))),
+    );
     words.extend((store.region != "us-east-1").then(|| flag("region", &store.region)));
-    words.extend(given_flags(|name| ["s3-backend", "addressing", "ca-cert", "insecure"].contains(&name)));
+    words.extend(given_flags(|name| {
+        ["s3-backend", "addressing", "ca-cert", "insecure"].contains(&name)
+    }));
     words.join(" ")
 }
 
-/// Replaces each `s3://` path with a directory of its downloaded results, which lasts as long as the returned value.
-pub(super) async fn fetch(paths: Vec<&mut PathBuf>, storage: &StorageArgs) -> Result<Vec<TempDir>, Failure> {
+/// Replaces each `s3://` path with a directory of its downloaded results, which lasts as long as
+/// the returned value.
+pub(super) async fn fetch(
+    paths: Vec<&mut PathBuf>,
+    storage: &StorageArgs,
+) -> Result<Vec<TempDir>, Failure> {
     let mut copies = Vec::new();
     for path in paths {
-        let Some(text) = path.to_str().filter(|text| text.starts_with("s3://")) else { continue };
-        let run: LakePath = text.parse().map_err(|error| Failure::usage(format!("{text}: {error}")))?;
+        let Some(text) = path.to_str().filter(|text| text.starts_with("s3://")) else {
+            continue;
+        };
+        let run: LakePath = text
+            .parse()
+            .map_err(|error| Failure::usage(format!("{text}: {error}")))?;
         let store = connect_store(storage.resolve_lake(&run)?).await?;
         let copy = TempDir::new().map_err(|error| {
-            Failure::runtime(format!("cannot download {run}: {error}; set TMPDIR to a writable directory"))
+            Failure::runtime(format!(
+                "cannot download {run}: {error}; set TMPDIR to a writable directory"
+            ))
         })?;
         // Reports call a sweep by the name of its directory.
         *path = copy.path().join(path.file_name().unwrap_or_default());

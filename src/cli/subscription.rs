@@ -27,8 +27,8 @@ pub(super) struct Args {
     #[arg(long, value_name = "NAME", required_if_eq_any([("action", "delete"), ("action", "seek")]))]
     subscription: Option<SubscriptionName>,
 
-    /// The cursor's new position: `earliest`, `latest`, `snapshot`, a version, a time such as 2026-12-24T08:00:00Z, a date,
-    /// an age such as 2h, or a message as VERSION/FILE/MESSAGE
+    /// The cursor's new position: `earliest`, `latest`, `snapshot`, a version, a time such as
+    /// 2026-12-24T08:00:00Z, a date, an age such as 2h, or a message as VERSION/FILE/MESSAGE
     #[arg(long, value_name = "WHERE", value_parser = parse_target, required_if_eq("action", "seek"))]
     to: Option<Target>,
 
@@ -54,42 +54,67 @@ enum Target {
 
 fn parse_target(text: &str) -> Result<Target, String> {
     match text.contains('/') {
-        true => text.parse().map(Target::Position).map_err(|error| error.to_string()),
-        false => {
-            text.parse().map(Target::Start).map_err(|error| format!("{error}; a position (17/0/3) works too"))
-        }
+        true => text
+            .parse()
+            .map(Target::Position)
+            .map_err(|error| error.to_string()),
+        false => text
+            .parse()
+            .map(Target::Start)
+            .map_err(|error| format!("{error}; a position (17/0/3) works too")),
     }
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let stop = signals::watch(false)?;
-    stop.run_until_cancelled(act(args)).await.unwrap_or_else(|| Err(interrupted()))
+    stop.run_until_cancelled(act(args))
+        .await
+        .unwrap_or_else(|| Err(interrupted()))
 }
 
 async fn act(args: Args) -> Result<Exit, Failure> {
     let store = connect_store(args.storage.resolve_lake(&args.lake_path)?).await?;
     let queue = Queue::at(&store, args.lake_path.prefix.clone())?;
-    match (args.action, args.subscription.map(|name| name.to_string()), args.to) {
+    match (
+        args.action,
+        args.subscription.map(|name| name.to_string()),
+        args.to,
+    ) {
         (Action::Delete, Some(name), _) => {
             queue.delete_subscription(&name).await?;
             say(&format!("deleted the subscription `{name}`"));
         }
         (Action::Seek, Some(name), Some(Target::Start(StartAt::Snapshot))) => {
             let version = queue.seek(&name, StartAt::Snapshot).await?.version;
-            say(&format!("the subscription `{name}` goes on with a snapshot of version {version}"));
+            say(&format!(
+                "the subscription `{name}` goes on with a snapshot of version {version}"
+            ));
         }
         (Action::Seek, Some(name), Some(Target::Start(start))) => {
             let queue = queue.bound();
-            let position = queue.seek(&name, resolve_start(start, &queue, None).await?.into()).await?;
-            say(&format!("the subscription `{name}` goes on with version {}", position.version));
+            let position = queue
+                .seek(&name, resolve_start(start, &queue, None).await?.into())
+                .await?;
+            say(&format!(
+                "the subscription `{name}` goes on with version {}",
+                position.version
+            ));
         }
         (Action::Seek, Some(name), Some(Target::Position(to))) => {
-            let Position { version, file, message } = queue.seek_position(&name, to).await?;
+            let Position {
+                version,
+                file,
+                message,
+            } = queue.seek_position(&name, to).await?;
             say(&format!(
                 "the subscription `{name}` goes on with message {message} of file {file} of version {version}"
             ));
         }
-        _ => queue.subscriptions().await?.iter().for_each(|name| say(name)),
+        _ => queue
+            .subscriptions()
+            .await?
+            .iter()
+            .for_each(|name| say(name)),
     }
     Ok(Exit::Ok)
 }

@@ -12,7 +12,8 @@ use crate::transport::kafka::Cluster;
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct TransportArgs {
-    /// What carries the messages. With `delta,kafka`, a bench measures both and compares them [default: delta]
+    /// What carries the messages. With `delta,kafka`, a bench measures both and compares them
+    /// [default: delta]
     #[arg(
         long,
         value_enum,
@@ -38,7 +39,9 @@ impl TransportArgs {
 
     /// The cluster, if Kafka is chosen.
     pub(super) fn cluster(&self) -> Result<Option<Cluster>, Failure> {
-        self.has_kafka().then(|| Cluster::new(&self.kafka)).transpose()
+        self.has_kafka()
+            .then(|| Cluster::new(&self.kafka))
+            .transpose()
     }
 
     /// For a command that measures nothing, naming a cluster is enough to choose Kafka.
@@ -52,9 +55,11 @@ impl TransportArgs {
 
 pub(super) fn names_a_cluster(kafka: &KafkaArgs) -> bool {
     // A file may describe a topic, with its compression, and no cluster.
-    let is_address = |(key, _): (&str, &str)| ["bootstrap.servers", "metadata.broker.list"].contains(&key);
-    let counts =
-        |property: &Property| !is_from_file("kafka-config") || property.split().is_some_and(is_address);
+    let is_address =
+        |(key, _): (&str, &str)| ["bootstrap.servers", "metadata.broker.list"].contains(&key);
+    let counts = |property: &Property| {
+        !is_from_file("kafka-config") || property.split().is_some_and(is_address)
+    };
     kafka.kafka_bootstrap.is_some()
         || kafka.kafka_properties.is_some()
         || kafka.kafka_config.iter().any(counts)
@@ -73,16 +78,32 @@ const OF_HANDLERS: &str =
     "receivers work-time-us ack-timeout-seconds nack-rate nack-delay-ms max-redeliveries";
 const OF_ONE_TRANSPORT: &str = "repeat baseline fail-on";
 
-/// Refuses the first option that was given and means nothing to the chosen transports. Variables and the options of a
-/// `--config` file are left alone, since they are set for many commands at once.
+/// Refuses the first option that was given and means nothing to the chosen transports. Variables
+/// and the options of a `--config` file are left alone, since they are set for many commands at
+/// once.
 pub(super) fn refuse_unused(matches: &ArgMatches, definition: &Command) -> Result<(), Failure> {
-    let Some((name, matches)) = matches.subcommand() else { return Ok(()) };
-    let options = || definition.find_subcommand(name).into_iter().flat_map(Command::get_arguments);
+    let Some((name, matches)) = matches.subcommand() else {
+        return Ok(());
+    };
+    let options = || {
+        definition
+            .find_subcommand(name)
+            .into_iter()
+            .flat_map(Command::get_arguments)
+    };
     if options().all(|option| option.get_id() != "transport") {
         return Ok(());
     }
-    let chosen: Vec<TransportKind> = matches.get_many("transport").into_iter().flatten().copied().collect();
-    let (has_kafka, has_delta) = (chosen.contains(&Kafka), chosen.is_empty() || chosen.contains(&Delta));
+    let chosen: Vec<TransportKind> = matches
+        .get_many("transport")
+        .into_iter()
+        .flatten()
+        .copied()
+        .collect();
+    let (has_kafka, has_delta) = (
+        chosen.contains(&Kafka),
+        chosen.is_empty() || chosen.contains(&Delta),
+    );
     match (name, has_delta, has_kafka) {
         ("tune", _, true) | ("plan", false, _) => {
             return Err(Failure::usage(format!(
@@ -98,11 +119,13 @@ pub(super) fn refuse_unused(matches: &ArgMatches, definition: &Command) -> Resul
     }
     let has_fleet = matches.try_contains_id("run").unwrap_or(false);
     let implies_kafka = chosen.is_empty() && ["check", "clean"].contains(&name);
-    let given = options()
-        .filter(|option| matches.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine));
+    let given = options().filter(|option| {
+        matches.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine)
+    });
     for flag in given.filter_map(|option| option.get_long()) {
         let is = |list: &str| list.split(' ').any(|listed| listed == flag);
-        // Ignoring these options would mislead the user, so they are refused even in a `--config` file.
+        // Ignoring these options would mislead the user, so they are refused even in a `--config`
+        // file.
         let distorts = (!has_delta && is("faults delay store-model dry-run"))
             || (has_kafka && is(OF_HANDLERS))
             || (has_kafka && has_delta && is(OF_ONE_TRANSPORT));
@@ -136,21 +159,41 @@ mod tests {
     #[test]
     fn an_option_without_a_meaning_is_refused_by_name() {
         for (line, refused) in [
-            ("bench --transport kafka --checkpoint-interval 9", "--checkpoint-interval"),
+            (
+                "bench --transport kafka --checkpoint-interval 9",
+                "--checkpoint-interval",
+            ),
             ("bench --transport kafka --retention 1h", ""),
-            ("bench --transport kafka --commit-interval 5ms", "--commit-interval"),
+            (
+                "bench --transport kafka --commit-interval 5ms",
+                "--commit-interval",
+            ),
             ("bench --transport kafka --bucket b", "--bucket"),
             ("bench --transport kafka --bucket b --run r --workers 2", ""),
-            ("bench --transport delta,kafka --retention 1h --bucket b", ""),
-            ("bench --transport delta,kafka --subscription s --nack-rate 0.1", "--nack-rate"),
+            (
+                "bench --transport delta,kafka --retention 1h --bucket b",
+                "",
+            ),
+            (
+                "bench --transport delta,kafka --subscription s --nack-rate 0.1",
+                "--nack-rate",
+            ),
             ("bench --transport delta,kafka --repeat 2", "--repeat"),
             ("bench --kafka-bootstrap k", "--kafka-bootstrap"),
             ("consumer --transport kafka --lake-path t", "--lake-path"),
             ("check --kafka-bootstrap k", ""),
         ] {
-            let matches = Cli::definition().try_get_matches_from(format!("s3mq {line}").split(' ')).unwrap();
-            let said = refuse_unused(&matches, &Cli::definition()).err().map(|failure| failure.message);
-            assert_eq!(said.unwrap_or_default().split(' ').next(), Some(refused), "{line}");
+            let matches = Cli::definition()
+                .try_get_matches_from(format!("s3mq {line}").split(' '))
+                .unwrap();
+            let said = refuse_unused(&matches, &Cli::definition())
+                .err()
+                .map(|failure| failure.message);
+            assert_eq!(
+                said.unwrap_or_default().split(' ').next(),
+                Some(refused),
+                "{line}"
+            );
         }
     }
 
@@ -162,7 +205,10 @@ mod tests {
             .flat_map(Command::get_arguments)
             .map(|option| option.get_long())
             .collect();
-        for name in [OF_TABLES, OF_THE_STORE, OF_HANDLERS, OF_ONE_TRANSPORT].join(" ").split(' ') {
+        for name in [OF_TABLES, OF_THE_STORE, OF_HANDLERS, OF_ONE_TRANSPORT]
+            .join(" ")
+            .split(' ')
+        {
             assert!(all.contains(&Some(name)), "{name}");
         }
     }

@@ -16,9 +16,10 @@ const DURATION_HELP: &str = "How long each interval runs, or `auto`: until its o
 
 /// Find the cheapest commit interval that meets an objective at one rate
 ///
-/// A shorter interval lowers the latency, but takes more requests and so costs more. This command runs each interval, both
-/// with and without group commit if several producers share a table. It then runs the cheapest promising interval until the
-/// objective is clearly met or missed. At the end it prints a bench command with the winner.
+/// A shorter interval lowers the latency, but takes more requests and so costs more. This command
+/// runs each interval, both with and without group commit if several producers share a table. It
+/// then runs the cheapest promising interval until the objective is clearly met or missed. At the
+/// end it prints a bench command with the winner.
 #[derive(Debug, ClapArgs)]
 #[command(mut_arg("seconds_to_stream", |arg| DurationArg::option(arg).default_value("20").help(DURATION_HELP)),
           mut_arg("output_dir", |arg| arg.default_value("tune-results")),
@@ -40,7 +41,8 @@ pub(super) struct Args {
     )]
     commit_intervals: Vec<CommitInterval>,
 
-    /// Time limit of each longer run that confirms an interval. That run is skipped if it couldn't decide within the limit
+    /// Time limit of each longer run that confirms an interval. That run is skipped if it couldn't
+    /// decide within the limit
     #[arg(long, value_name = "SECONDS", default_value = "10m")]
     max_seconds: Seconds,
 
@@ -53,19 +55,30 @@ pub(super) struct Args {
 
 pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
     if is_typed(|name| name == "commit-interval") {
-        return Err(Failure::usage("tune chooses --commit-interval itself: give --commit-intervals to try"));
+        return Err(Failure::usage(
+            "tune chooses --commit-interval itself: give --commit-intervals to try",
+        ));
     }
     let limit = DurationArg::limit(&args.setup, args.rate, args.max_seconds);
     let objective = args.objective.only_for(Some(args.rate));
     // Only whole commit intervals are measured, so the longest one needs the longest run.
-    let commits =
-        args.commit_intervals.iter().map(|&autocommit_duration_ms| CommitArgs { autocommit_duration_ms });
-    let slowest = commits.max_by_key(CommitArgs::interval).unwrap_or_else(defaults);
-    let run = RunArgs { commit: slowest.clone(), ..args.setup.run.clone() };
+    let commits = args
+        .commit_intervals
+        .iter()
+        .map(|&autocommit_duration_ms| CommitArgs {
+            autocommit_duration_ms,
+        });
+    let slowest = commits
+        .max_by_key(CommitArgs::interval)
+        .unwrap_or_else(defaults);
+    let run = RunArgs {
+        commit: slowest.clone(),
+        ..args.setup.run.clone()
+    };
     let needed = duration::needed(&objective.all(), &[args.rate], &run);
-    if let Some(needed) =
-        needed.filter(|&needed| args.length.is_default && run.seconds_to_stream < needed && needed <= limit)
-    {
+    if let Some(needed) = needed.filter(|&needed| {
+        args.length.is_default && run.seconds_to_stream < needed && needed <= limit
+    }) {
         args.setup.run.seconds_to_stream = needed;
     }
     let mut setup = args.length.read(args.setup, limit)?;
@@ -112,12 +125,16 @@ fn bench_command(rate: Rate, best: &RunContext, objective: &[Assertion], run: &R
     let needed = duration::needed(objective, &[rate], run)
         .filter(|&needed| needed > defaults::<RunArgs>().seconds_to_stream);
     words.extend(needed.map(duration::flag));
-    // A config file may have Kafka's options. Without Kafka, only the replication factor matters, for the cost estimate.
+    // A config file may have Kafka's options. Without Kafka, only the replication factor matters,
+    // for the cost estimate.
     let is_unused = |name: &str| name.starts_with("kafka-") && name != "kafka-replication-factor";
     words.extend(given_flags(|name| !own.contains(&name) && !is_unused(name)));
     words.push("--assert sustained".to_owned());
     words.extend(
-        objective.iter().filter(|&one| *one != Assertion::SUSTAINED).map(|one| format!("--assert '{one}'")),
+        objective
+            .iter()
+            .filter(|&one| *one != Assertion::SUSTAINED)
+            .map(|one| format!("--assert '{one}'")),
     );
     words.join(" ")
 }

@@ -19,8 +19,8 @@ use s3mq_queue::storage::LakePath;
 
 /// Run producers and consumers for a bench on another host
 ///
-/// A worker waits for an `s3mq bench` with the same --run, and ends when that bench ends. The two communicate through the
-/// bucket, so no port is opened.
+/// A worker waits for an `s3mq bench` with the same --run, and ends when that bench ends. The two
+/// communicate through the bucket, so no port is opened.
 #[derive(Clone, Debug, ClapArgs)]
 pub(super) struct Args {
     /// The path that the bench was given as its --run
@@ -54,17 +54,45 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let config = args.storage.resolve_lake(&args.run)?;
     let stop = signals::watch(false)?;
     // The children inherit the variables with the secrets.
-    let flags = StorageArgs { bucket: Some(config.bucket.clone()), ..args.storage.clone() }.flags();
-    let cluster = names_a_cluster(&args.kafka).then(|| Cluster::for_worker(&args.kafka)).transpose()?;
-    let environment = cluster.iter().flat_map(Cluster::child_environment).collect();
-    let launcher = Local { store: StoreFlags { flags, environment }, verbose: args.verbose };
+    let flags = StorageArgs {
+        bucket: Some(config.bucket.clone()),
+        ..args.storage.clone()
+    }
+    .flags();
+    let cluster = names_a_cluster(&args.kafka)
+        .then(|| Cluster::for_worker(&args.kafka))
+        .transpose()?;
+    let environment = cluster
+        .iter()
+        .flat_map(Cluster::child_environment)
+        .collect();
+    let launcher = Local {
+        store: StoreFlags { flags, environment },
+        verbose: args.verbose,
+    };
     let connecting = connect(config, &args.run.prefix, args.storage.create_bucket, |_| {});
-    let store = stop.run_until_cancelled(connecting).await.ok_or_else(interrupted)??;
-    let (run, mut hello) =
-        (Run::new(store, &args.run.prefix), Registration::new(VERSION, args.name, args.role));
+    let store = stop
+        .run_until_cancelled(connecting)
+        .await
+        .ok_or_else(interrupted)??;
+    let (run, mut hello) = (
+        Run::new(store, &args.run.prefix),
+        Registration::new(VERSION, args.name, args.role),
+    );
     hello.has_kafka = cluster.is_some();
-    say(&format!("s3mq {VERSION}, worker {} for {run}", hello.host.name));
-    work(&run, &hello, &launcher, Anchor::now(), args.join_timeout_seconds.as_duration(), &stop).await?;
+    say(&format!(
+        "s3mq {VERSION}, worker {} for {run}",
+        hello.host.name
+    ));
+    work(
+        &run,
+        &hello,
+        &launcher,
+        Anchor::now(),
+        args.join_timeout_seconds.as_duration(),
+        &stop,
+    )
+    .await?;
     say(&format!("{run} is over"));
     Ok(Exit::Ok)
 }

@@ -1,4 +1,5 @@
-//! The flags that several commands share. Their validated values are used for the run and written to `{rate}.json`.
+//! The flags that several commands share. Their validated values are used for the run and written
+//! to `{rate}.json`.
 
 use s3mq_queue::command::ConsumerSettings;
 use s3mq_queue::{ConsumerOptions, Lake, SubscriptionName, SubscriptionOptions};
@@ -24,7 +25,14 @@ pub struct SubscriptionConfig {
 
 impl SubscriptionConfig {
     pub(super) fn on(self, lake: &Lake) -> Subscribed {
-        let Self { name, options, receivers, receiver_queue_size, work_time, nack_rate } = self;
+        let Self {
+            name,
+            options,
+            receivers,
+            receiver_queue_size,
+            work_time,
+            nack_rate,
+        } = self;
         Subscribed {
             name,
             options: (options, lake).into(),
@@ -39,8 +47,14 @@ impl SubscriptionConfig {
 impl SubscriptionArgs {
     /// The settings for a consumer of the subscription; `None` without a subscription.
     pub fn subscribed(&self, consumer: ConsumerOptions) -> Option<SubscriptionConfig> {
-        let Subscribed { name, options, receivers, receiver_queue_size, work_time, nack_rate } =
-            self.settings(ConsumerSettings::default())?;
+        let Subscribed {
+            name,
+            options,
+            receivers,
+            receiver_queue_size,
+            work_time,
+            nack_rate,
+        } = self.settings(ConsumerSettings::default())?;
         let options = SubscriptionOptions {
             consumer,
             subscription_type: options.subscription_type,
@@ -53,6 +67,13 @@ impl SubscriptionArgs {
             max_entries: options.max_entries,
             max_read_bytes: options.max_read_bytes,
         };
-        Some(SubscriptionConfig { name, options, receivers, receiver_queue_size, work_time, nack_rate })
+        Some(SubscriptionConfig {
+            name,
+            options,
+            receivers,
+            receiver_queue_size,
+            work_time,
+            nack_rate,
+        })
     }
 }

@@ -32,15 +32,16 @@ pub struct Config {
     pub log_frequency: u64,
     /// Messages that were due within this time after the first one are in no latency figure.
     pub warmup: Duration,
-    /// How long messages are measured after the warm-up. Messages that were due later are in no latency figure; `None`
-    /// means no limit.
+    /// How long messages are measured after the warm-up. Messages that were due later are in no
+    /// latency figure; `None` means no limit.
     pub measured: Option<Duration>,
-    /// Give up if no message was received or lost within this time after the start. Time in which the store doesn't answer
-    /// is not counted, here and in `drain_timeout`.
+    /// Give up if no message was received or lost within this time after the start. Time in which
+    /// the store doesn't answer is not counted, here and in `drain_timeout`.
     pub wait_timeout: Duration,
     /// After the first message: give up if no further one comes within this time.
     pub drain_timeout: Duration,
-    /// The producers' commit interval. If the store doesn't answer for about ten intervals, that is a stall.
+    /// The producers' commit interval. If the store doesn't answer for about ten intervals, that is
+    /// a stall.
     pub commit_interval: Duration,
     /// When to stop consuming for a while, if at all.
     pub pause: Option<Pause>,
@@ -57,8 +58,8 @@ pub trait Sink {
     /// Takes an event.
     fn report(&mut self, event: Event);
 
-    /// Called with the size of the first message in bytes, 0 for the user's own messages, and the `Server` header of the
-    /// store.
+    /// Called with the size of the first message in bytes, 0 for the user's own messages, and the
+    /// `Server` header of the store.
     fn first_message(&mut self, _bytes: usize, _store_server: Option<String>) -> io::Result<()> {
         Ok(())
     }
@@ -69,14 +70,15 @@ pub trait Sink {
     /// Takes the due and received times of a message, in Unix microseconds.
     fn message(&mut self, due_us: i64, received_us: i64) -> io::Result<()>;
 
-    /// Takes messages of a subscription, with their received time in Unix microseconds. They are acknowledged next, so
-    /// anything written about them must survive a crash of this process once this returns.
+    /// Takes messages of a subscription, with their received time in Unix microseconds. They are
+    /// acknowledged next, so anything written about them must survive a crash of this process once
+    /// this returns.
     fn delivered(&mut self, _messages: &Messages, _received_us: i64) -> io::Result<()> {
         Ok(())
     }
 
-    /// Takes an interval of the timeline that has ended: its start in Unix microseconds, its length in microseconds, and
-    /// what was measured in it, without the warm-up.
+    /// Takes an interval of the timeline that has ended: its start in Unix microseconds, its length
+    /// in microseconds, and what was measured in it, without the warm-up.
     fn interval(&mut self, start_us: i64, length_us: i64, sample: &Sample) -> io::Result<()>;
 }
 
@@ -124,7 +126,9 @@ pub async fn run(
     let settings = Settings {
         anchor: config.queue.anchor.clone(),
         started_ns: s3mq_clock::monotonic_ns(),
-        until: config.expected_messages.map_or(Until::Producers(config.producers), Until::Messages),
+        until: config
+            .expected_messages
+            .map_or(Until::Producers(config.producers), Until::Messages),
         log_frequency: config.log_frequency,
         warmup: config.warmup,
         measured: config.measured,
@@ -138,9 +142,20 @@ pub async fn run(
     };
     let report = |event| pass_on(event, |event| sink.report(event));
     let (queue, options) = (Queue::of_checked(lake.clone()), (config.queue, lake).into());
-    let subscription = config.subscription.map(|subscription| subscription.on(lake));
-    let receiver = delta::receiver(&queue, options, subscription, config.commit_interval, &stop, report)
+    let subscription = config
+        .subscription
+        .map(|subscription| subscription.on(lake));
+    let receiver = delta::receiver(
+        &queue,
+        options,
+        subscription,
+        config.commit_interval,
+        &stop,
+        report,
+    )
+    .await
+    .map_err(consumer_error)?;
+    consumer::consume(&settings, receiver, &stop, None, sink)
         .await
-        .map_err(consumer_error)?;
-    consumer::consume(&settings, receiver, &stop, None, sink).await.map_err(consumer_error)
+        .map_err(consumer_error)
 }

@@ -99,7 +99,8 @@ mod tests {
 
     use super::*;
 
-    /// The exit codes of a command and of the consumer role, and the same for programs that convert the released errors.
+    /// The exit codes of a command and of the consumer role, and the same for programs that convert
+    /// the released errors.
     const EXIT_CODES: [([u8; 4], &str); 5] = [
         (
             [1, 1, 1, 1],
@@ -115,7 +116,9 @@ mod tests {
     ];
 
     fn samples() -> BTreeMap<String, Error> {
-        sample_errors(&"billing".parse().unwrap()).into_iter().collect()
+        sample_errors(&"billing".parse().unwrap())
+            .into_iter()
+            .collect()
     }
 
     #[test]
@@ -130,19 +133,38 @@ mod tests {
                     error.clone().into_released().into(),
                     consumer_error(error.into()).into(),
                 ];
-                assert!(failures.iter().all(|one| one.message == failures[0].message), "{failures:?}");
+                assert!(
+                    failures
+                        .iter()
+                        .all(|one| one.message == failures[0].message),
+                    "{failures:?}"
+                );
                 assert_eq!(failures.map(|one| one.exit.code()), codes, "{name}");
             }
         }
-        assert!(samples.is_empty(), "no exit code is pinned for {:?}", samples.keys());
+        assert!(
+            samples.is_empty(),
+            "no exit code is pinned for {:?}",
+            samples.keys()
+        );
     }
 
     #[test]
     fn every_error_has_a_sample() {
         let source = std::fs::read_to_string("crates/queue/src/error.rs").unwrap();
-        let body = source.split_once("enum CoreError {").unwrap().1.split_once("\n}").unwrap().0;
-        let names = body.lines().filter_map(|line| line.strip_prefix("    ")?.split([' ', '(', ',']).next());
-        let mut variants: Vec<_> = names.filter(|name| name.starts_with(char::is_uppercase)).collect();
+        let body = source
+            .split_once("enum CoreError {")
+            .unwrap()
+            .1
+            .split_once("\n}")
+            .unwrap()
+            .0;
+        let names = body
+            .lines()
+            .filter_map(|line| line.strip_prefix("    ")?.split([' ', '(', ',']).next());
+        let mut variants: Vec<_> = names
+            .filter(|name| name.starts_with(char::is_uppercase))
+            .collect();
         variants.sort_unstable();
         assert_eq!(variants, Vec::from_iter(samples().into_keys()));
     }

@@ -1,5 +1,6 @@
-//! The events that a role reports while it runs, for `s3mq bench` and for scripts: one JSON object per line on its standard
-//! output. Every event has a field `event`. Readers must ignore events that they don't know.
+//! The events that a role reports while it runs, for `s3mq bench` and for scripts: one JSON object
+//! per line on its standard output. Every event has a field `event`. Readers must ignore events
+//! that they don't know.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +16,8 @@ pub enum Event {
     Ready,
     /// The role's progress, reported about once a second.
     Progress {
-        /// Messages that a producer handed over or a consumer received, or versions that a preload added.
+        /// Messages that a producer handed over or a consumer received, or versions that a preload
+        /// added.
         messages: u64,
         /// How long the store has left requests unanswered so far, in seconds.
         #[serde(default)]
@@ -67,16 +69,26 @@ pub enum Event {
 pub(super) fn pass_on(event: Present, mut report: impl FnMut(Event)) {
     report(match event {
         Present::Ready => Event::Ready,
-        Present::Progress { messages, unanswered_seconds } => {
-            Event::Progress { messages, unanswered_seconds }
-        }
+        Present::Progress {
+            messages,
+            unanswered_seconds,
+        } => Event::Progress {
+            messages,
+            unanswered_seconds,
+        },
         Present::Sent(interval) => Event::Sent(interval),
         Present::Received(interval) => Event::Received(interval),
         Present::Mark(mark) => Event::Mark(mark),
         Present::Checkpointed { version, requests } => Event::Checkpointed { version, requests },
-        Present::Preloaded { last_version, checkpoints, seconds } => {
-            Event::Preloaded { last_version, checkpoints, seconds }
-        }
+        Present::Preloaded {
+            last_version,
+            checkpoints,
+            seconds,
+        } => Event::Preloaded {
+            last_version,
+            checkpoints,
+            seconds,
+        },
         Present::Maintained(round) => Event::Maintained(round),
         Present::Subscription(summary) => Event::Subscription(summary),
         Present::Produced(produced) => Event::Produced(produced),
@@ -88,6 +100,14 @@ pub(super) fn pass_on(event: Present, mut report: impl FnMut(Event)) {
         | Present::Lateness { .. } => {
             return;
         }
-        Present::Failed { error, exit_code, requests } => Event::Failed { error, exit_code, requests },
+        Present::Failed {
+            error,
+            exit_code,
+            requests,
+        } => Event::Failed {
+            error,
+            exit_code,
+            requests,
+        },
     });
 }

@@ -12,8 +12,8 @@ use crate::transport::delta::TableSender;
 use s3mq_queue::{Lake, ProducerOptions, Queue, QueueError};
 
 pub use crate::model::workload::{
-    Arrival, KeyDistribution, Keys, MAX_BATCH_BYTES, Padding, PartitionBy, Payload, PayloadFormat, Records,
-    STAMP_BYTES, Schedule, Share,
+    Arrival, KeyDistribution, Keys, MAX_BATCH_BYTES, Padding, PartitionBy, Payload, PayloadFormat,
+    Records, STAMP_BYTES, Schedule, Share,
 };
 
 /// The validated configuration of a producer.
@@ -33,7 +33,8 @@ pub struct Config {
     pub message_size: Option<usize>,
     /// What fills a message up to its size.
     pub padding: Padding,
-    /// The user's messages, if they are sent instead of generated ones. `queue` then needs the column of the due times.
+    /// The user's messages, if they are sent instead of generated ones. `queue` then needs the
+    /// column of the due times.
     pub records: Option<Arc<Records>>,
     /// The messages' keys, if they have any. `queue` then needs their column.
     pub keys: Option<Keys>,
@@ -41,9 +42,9 @@ pub struct Config {
     pub interval: Duration,
 }
 
-/// Runs a producer until all messages are sent, or `stop` is cancelled, and everything that was handed over is committed.
-/// `start` is awaited once the producer is ready. It returns the start of the schedule, in nanoseconds of the monotonic
-/// clock.
+/// Runs a producer until all messages are sent, or `stop` is cancelled, and everything that was
+/// handed over is committed. `start` is awaited once the producer is ready. It returns the start of
+/// the schedule, in nanoseconds of the monotonic clock.
 ///
 /// # Errors
 /// The error that ended the queue, or the error of `start`.
@@ -76,7 +77,9 @@ pub async fn run<Error: From<QueueError>>(
         .map_err(producer_error)?;
     report(Event::Ready);
     let start_ns = stop.run_until_cancelled(start).await.transpose()?;
-    Ok(produce(&settings, sender, &stop, start_ns, |event| pass_on(event, &mut report))
-        .await
-        .map_err(producer_error)?)
+    Ok(produce(&settings, sender, &stop, start_ns, |event| {
+        pass_on(event, &mut report)
+    })
+    .await
+    .map_err(producer_error)?)
 }

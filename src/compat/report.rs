@@ -1,6 +1,7 @@
 //! The results of a run, and their files.
 //!
-//! [`RunInfo`] and [`StepReport`] are as they were released. Result files have more fields, which reading leaves out.
+//! [`RunInfo`] and [`StepReport`] are as they were released. Result files have more fields, which
+//! reading leaves out.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::model::config::{CommitInterval, MessageArgs, PollArgs, RunArgs};
-use crate::model::events::{Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary};
+use crate::model::events::{
+    Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary,
+};
 use crate::model::units::Rate;
 use crate::model::workload::MAX_BATCH_BYTES;
 use crate::system::machine::Machine;
@@ -18,8 +21,8 @@ pub use crate::model::cost::{Cost, Load, Prices, Usage};
 pub use crate::model::fleet::{Bounds, FleetReport, Host, HostReport};
 pub use crate::model::kafka::KafkaInfo;
 pub use crate::model::result::{
-    BesidePause, Deadlines, FaultCount, FaultRules, Outcome, PauseEffect, PayloadFile, Process, RssGrowth,
-    StoreModel, TransportKind, Verdict,
+    BesidePause, Deadlines, FaultCount, FaultRules, Outcome, PauseEffect, PayloadFile, Process,
+    RssGrowth, StoreModel, TransportKind, Verdict,
 };
 pub use crate::output::{PartialFile, prepare_file};
 
@@ -41,8 +44,8 @@ pub struct RunInfo {
     pub tags: BTreeMap<String, String>,
     /// The store, without secrets.
     pub store: String,
-    /// The cluster and the client's settings, if Kafka carried the messages. The options of tables and stores then have
-    /// no meaning.
+    /// The cluster and the client's settings, if Kafka carried the messages. The options of tables
+    /// and stores then have no meaning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kafka: Option<KafkaInfo>,
     /// The number of workers that ran the roles; `None` if they ran on the machine of the bench.
@@ -65,7 +68,8 @@ pub struct RunInfo {
     /// How the consumer polled.
     #[serde(flatten)]
     pub poll: PollArgs,
-    /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive one.
+    /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive
+    /// one.
     pub poll_interval_ms: f64,
     /// Whether the roles were allowed to use notifications of the store.
     pub notifications: bool,
@@ -94,20 +98,32 @@ fn leaked<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<BuildText
 impl RunInfo {
     /// Why the figures don't describe the real store: a latency model, or injected faults.
     pub fn injected(&self) -> Vec<String> {
-        let model = self.store_model.as_ref().map(|model| format!("modelled: {}", model.name));
-        let faults = self.faults.as_ref().map(|faults| format!("faults injected: {}", faults.file));
+        let model = self
+            .store_model
+            .as_ref()
+            .map(|model| format!("modelled: {}", model.name));
+        let faults = self
+            .faults
+            .as_ref()
+            .map(|faults| format!("faults injected: {}", faults.file));
         model.into_iter().chain(faults).collect()
     }
 
-    /// Megabytes of messages (10^6 bytes, without Parquet's overhead) that were handed over per second.
+    /// Megabytes of messages (10^6 bytes, without Parquet's overhead) that were handed over per
+    /// second.
     pub fn megabytes_per_second(&self, step: &StepReport) -> Option<f64> {
-        step.producer.achieved_rate.map(|rate| rate * self.mean_message_bytes() / 1e6)
+        step.producer
+            .achieved_rate
+            .map(|rate| rate * self.mean_message_bytes() / 1e6)
     }
 
-    /// How long it takes at `rate` to fill a producer's data file, in milliseconds; `None` if that is longer than the
-    /// commit interval. Full files are committed before the interval is over, if the store is fast enough.
+    /// How long it takes at `rate` to fill a producer's data file, in milliseconds; `None` if that
+    /// is longer than the commit interval. Full files are committed before the interval is over, if
+    /// the store is fast enough.
     pub fn full_file_ms(&self, rate: Rate) -> Option<f64> {
-        let CommitInterval::Ms(interval_ms) = self.run.commit.autocommit_duration_ms else { return None };
+        let CommitInterval::Ms(interval_ms) = self.run.commit.autocommit_duration_ms else {
+            return None;
+        };
         let bytes_a_second =
             rate.per_second() * self.mean_message_bytes() / f64::from(self.run.processes.producers);
         let ms = MAX_BATCH_BYTES as f64 / bytes_a_second * 1e3;
@@ -116,7 +132,9 @@ impl RunInfo {
 
     /// Mean size of a message, in bytes.
     pub fn mean_message_bytes(&self) -> f64 {
-        self.payload_file.as_ref().map_or(self.message.bytes() as f64, |file| file.mean_bytes)
+        self.payload_file
+            .as_ref()
+            .map_or(self.message.bytes() as f64, |file| file.mean_bytes)
     }
 }
 
@@ -125,8 +143,8 @@ impl RunInfo {
 pub struct StepReport {
     /// The target, in messages a second.
     pub rate: Rate,
-    /// What carried the messages. Kafka has no files, commits, stages or requests, and its only cost is
-    /// `machines_usd_per_month`, which is 0 if it wasn't given.
+    /// What carried the messages. Kafka has no files, commits, stages or requests, and its only
+    /// cost is `machines_usd_per_month`, which is 0 if it wasn't given.
     #[serde(default)]
     pub transport: TransportKind,
     /// The hosts of the roles, if these ran on workers.
@@ -136,13 +154,13 @@ pub struct StepReport {
     pub verdict: Verdict,
     /// The cost of requests and storage.
     pub cost: Cost,
-    /// The sum of the median times of a PUT, a conditional PUT and two GETs of small objects, in microseconds. They are
-    /// measured before the first rate; `None` if they weren't.
+    /// The sum of the median times of a PUT, a conditional PUT and two GETs of small objects, in
+    /// microseconds. They are measured before the first rate; `None` if they weren't.
     pub round_trips_us: Option<u64>,
     /// Messages planned and never committed.
     pub unsent: u64,
-    /// The start of the first interval of `{rate}.intervals.csv`, in Unix microseconds of the same clock as the raw output;
-    /// `null` if the file has no rows.
+    /// The start of the first interval of `{rate}.intervals.csv`, in Unix microseconds of the same
+    /// clock as the raw output; `null` if the file has no rows.
     pub timeline_start_us: Option<i64>,
     /// Events that may affect latencies, such as checkpoints, in the order in which they ended.
     pub marks: Vec<Mark>,
@@ -150,7 +168,8 @@ pub struct StepReport {
     pub retention: Vec<MaintenanceRound>,
     /// The faults that the store injected, by rule; empty if it had no rules.
     pub faults: Vec<FaultCount>,
-    /// The longest time that the bench process, and with it an embedded store, stood still, in seconds.
+    /// The longest time that the bench process, and with it an embedded store, stood still, in
+    /// seconds.
     pub bench_pause_seconds: f64,
     /// How much the memory of each role grew.
     pub rss_growth: RssGrowth,
@@ -167,23 +186,37 @@ pub struct StepReport {
 }
 
 impl StepReport {
-    /// The number of messages that all consumers together should receive: each consumer all messages of its table or, with
-    /// a subscription, its share of them.
+    /// The number of messages that all consumers together should receive: each consumer all
+    /// messages of its table or, with a subscription, its share of them.
     pub fn to_receive(&self) -> u64 {
-        let of_table = |table| self.producers.iter().filter(move |producer| producer.table == table);
-        let planned = |table| of_table(table).map(|producer| producer.account.summary.planned).sum::<u64>();
+        let of_table = |table| {
+            self.producers
+                .iter()
+                .filter(move |producer| producer.table == table)
+        };
+        let planned = |table| {
+            of_table(table)
+                .map(|producer| producer.account.summary.planned)
+                .sum::<u64>()
+        };
         // Consumers of a subscription share the messages.
         if self.consumer.subscription.is_some() {
             return self.producer.planned;
         }
-        self.consumers.iter().map(|consumer| planned(consumer.table)).sum()
+        self.consumers
+            .iter()
+            .map(|consumer| planned(consumer.table))
+            .sum()
     }
 }
 
 /// The content of `{rate}.json`.
 pub fn step_json(info: &RunInfo, step: &StepReport) -> Vec<u8> {
     let mut file = json!({ "format_version": 3, "run": info, "result": step });
-    file["run"]["delays"] =
-        info.faults.as_ref().map_or("", |faults| super::names::delays(&faults.file)).into();
+    file["run"]["delays"] = info
+        .faults
+        .as_ref()
+        .map_or("", |faults| super::names::delays(&faults.file))
+        .into();
     crate::output::rate_json_of(file)
 }

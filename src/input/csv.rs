@@ -1,14 +1,21 @@
-//! Detects CSV rows with a line break in a quoted field. Each line is sent as a message, which would cut such a row in two.
+//! Detects CSV rows with a line break in a quoted field. Each line is sent as a message, which
+//! would cut such a row in two.
 
 /// The delimiter, if the line is evidently a CSV header: two or more names, and nothing else.
 pub(super) fn delimiter_of_header(line: &[u8]) -> Option<u8> {
     let is_name = |field: &[u8]| {
-        let name = field.strip_prefix(b"\"").and_then(|name| name.strip_suffix(b"\"")).unwrap_or(field);
+        let name = field
+            .strip_prefix(b"\"")
+            .and_then(|name| name.strip_suffix(b"\""))
+            .unwrap_or(field);
         let is_letter = |byte: &u8| byte.is_ascii_alphabetic() || !byte.is_ascii();
         name.first().is_some_and(is_letter)
-            && name.iter().all(|byte| is_letter(byte) || byte.is_ascii_digit() || b"_-. ".contains(byte))
+            && name
+                .iter()
+                .all(|byte| is_letter(byte) || byte.is_ascii_digit() || b"_-. ".contains(byte))
     };
-    let is_delimiter = |mark: &u8| line.contains(mark) && line.split(|byte| byte == mark).all(is_name);
+    let is_delimiter =
+        |mark: &u8| line.contains(mark) && line.split(|byte| byte == mark).all(is_name);
     [b',', b';'].into_iter().find(is_delimiter)
 }
 

@@ -16,29 +16,73 @@ enum Encoding {
     Refused(&'static str),
 }
 
-/// The first bytes of each format. None can begin a length-prefixed record: as a length, each exceeds the largest message.
+/// The first bytes of each format. None can begin a length-prefixed record: as a length, each
+/// exceeds the largest message.
 const SIGNATURES: [(&[u8], Encoding); 17] = [
     (b"\x1f\x8b\x08", Encoding::Gzip),
     (b"\xef\xbb\xbf", Encoding::Utf8),
-    (b"\xff\xfe\0\0", Encoding::Refused("UTF-32 text; save it as UTF-8")),
+    (
+        b"\xff\xfe\0\0",
+        Encoding::Refused("UTF-32 text; save it as UTF-8"),
+    ),
     (b"\xff\xfe", Encoding::Utf16(u16::from_le_bytes)),
     (b"\xfe\xff", Encoding::Utf16(u16::from_be_bytes)),
-    (b"\x28\xb5\x2f\xfd", Encoding::Refused("compressed with zstd; decompress it first")),
-    (b"\xfd7zXZ\0", Encoding::Refused("compressed with xz; decompress it first")),
-    (b"\x04\x22\x4d\x18", Encoding::Refused("compressed with lz4; decompress it first")),
-    (b"BZh91AY&SY", Encoding::Refused("compressed with bzip2; decompress it first")),
-    (b"\xff\x06\0\0sNaPpY", Encoding::Refused("compressed with snappy; decompress it first")),
-    (b"7z\xbc\xaf", Encoding::Refused("a 7z archive; extract it first")),
-    (b"\xd0\xcf\x11\xe0", Encoding::Refused("a spreadsheet or another Office file; export it as text first")),
-    (b"ARROW1\0", Encoding::Refused("an Arrow file; export its rows as lines first")),
-    (b"%PDF-1.", Encoding::Refused("a PDF file; send it as one record in the format `length-prefixed`")),
-    (b"PK\x03\x04", Encoding::Refused("a zip archive or a spreadsheet; extract or export it first")),
-    (b"PAR1\x15", Encoding::Refused("a Parquet file; export its rows as lines first")),
-    (b"Obj\x01", Encoding::Refused("an Avro file; export its records as lines first")),
+    (
+        b"\x28\xb5\x2f\xfd",
+        Encoding::Refused("compressed with zstd; decompress it first"),
+    ),
+    (
+        b"\xfd7zXZ\0",
+        Encoding::Refused("compressed with xz; decompress it first"),
+    ),
+    (
+        b"\x04\x22\x4d\x18",
+        Encoding::Refused("compressed with lz4; decompress it first"),
+    ),
+    (
+        b"BZh91AY&SY",
+        Encoding::Refused("compressed with bzip2; decompress it first"),
+    ),
+    (
+        b"\xff\x06\0\0sNaPpY",
+        Encoding::Refused("compressed with snappy; decompress it first"),
+    ),
+    (
+        b"7z\xbc\xaf",
+        Encoding::Refused("a 7z archive; extract it first"),
+    ),
+    (
+        b"\xd0\xcf\x11\xe0",
+        Encoding::Refused("a spreadsheet or another Office file; export it as text first"),
+    ),
+    (
+        b"ARROW1\0",
+        Encoding::Refused("an Arrow file; export its rows as lines first"),
+    ),
+    (
+        b"%PDF-1.",
+        Encoding::Refused("a PDF file; send it as one record in the format `length-prefixed`"),
+    ),
+    (
+        b"PK\x03\x04",
+        Encoding::Refused("a zip archive or a spreadsheet; extract or export it first"),
+    ),
+    (
+        b"PAR1\x15",
+        Encoding::Refused("a Parquet file; export its rows as lines first"),
+    ),
+    (
+        b"Obj\x01",
+        Encoding::Refused("an Avro file; export its records as lines first"),
+    ),
 ];
 
-/// The decompressed content of `source`; text comes as UTF-8 without a byte order mark. Anything else passes unchanged.
-pub(crate) fn decoded<'a>(source: impl Read + 'a, format: PayloadFormat) -> io::Result<Box<dyn Read + 'a>> {
+/// The decompressed content of `source`; text comes as UTF-8 without a byte order mark. Anything
+/// else passes unchanged.
+pub(crate) fn decoded<'a>(
+    source: impl Read + 'a,
+    format: PayloadFormat,
+) -> io::Result<Box<dyn Read + 'a>> {
     let (encoding, source) = match sniff(Box::new(source))? {
         (Some(Encoding::Gzip), source) => sniff(Box::new(Gzip(MultiGzDecoder::new(source))))?,
         plain => plain,
@@ -46,41 +90,58 @@ pub(crate) fn decoded<'a>(source: impl Read + 'a, format: PayloadFormat) -> io::
     match encoding {
         None if format == PayloadFormat::Lines => refuse_unmarked_utf16(source),
         None => Ok(source),
-        Some(Encoding::Gzip) => Err(invalid("it is compressed with gzip twice; decompress it first")),
+        Some(Encoding::Gzip) => Err(invalid(
+            "it is compressed with gzip twice; decompress it first",
+        )),
         Some(Encoding::Refused(what)) => Err(invalid(format!("it is {what}"))),
-        Some(_) if format != PayloadFormat::Lines => Err(invalid("it is text; use the format `lines`")),
-        Some(Encoding::Utf8) => Ok(source),
-        Some(Encoding::Utf16(unit)) => {
-            Ok(Box::new(Utf16 { source, unit, raw: Vec::new(), text: VecDeque::new() }))
+        Some(_) if format != PayloadFormat::Lines => {
+            Err(invalid("it is text; use the format `lines`"))
         }
+        Some(Encoding::Utf8) => Ok(source),
+        Some(Encoding::Utf16(unit)) => Ok(Box::new(Utf16 {
+            source,
+            unit,
+            raw: Vec::new(),
+            text: VecDeque::new(),
+        })),
     }
 }
 
-/// The encoding of `source`, and its bytes after the byte order mark. Reads only while a signature can still match, so that
-/// a short first message in a pipe isn't held back.
+/// The encoding of `source`, and its bytes after the byte order mark. Reads only while a signature
+/// can still match, so that a short first message in a pipe isn't held back.
 fn sniff<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<(Option<Encoding>, Box<dyn Read + 'a>)> {
     let mut head = Vec::new();
-    while SIGNATURES.iter().any(|(bytes, _)| bytes.len() > head.len() && bytes.starts_with(&head)) {
+    while SIGNATURES
+        .iter()
+        .any(|(bytes, _)| bytes.len() > head.len() && bytes.starts_with(&head))
+    {
         if source.by_ref().take(1).read_to_end(&mut head)? == 0 {
             // A terminal would wait for a second end of input.
             source = Box::new(io::empty());
             break;
         }
     }
-    let found = SIGNATURES.into_iter().find(|(bytes, _)| head.starts_with(bytes));
+    let found = SIGNATURES
+        .into_iter()
+        .find(|(bytes, _)| head.starts_with(bytes));
     if let Some((mark, Encoding::Utf8 | Encoding::Utf16(_))) = found {
         head.drain(..mark.len());
     }
-    Ok((found.map(|(_, encoding)| encoding), Box::new(Cursor::new(head).chain(source))))
+    Ok((
+        found.map(|(_, encoding)| encoding),
+        Box::new(Cursor::new(head).chain(source)),
+    ))
 }
 
-/// Refuses lines that begin with two ASCII characters in UTF-16. Like [`sniff`], it reads only while a match is still
-/// possible.
+/// Refuses lines that begin with two ASCII characters in UTF-16. Like [`sniff`], it reads only
+/// while a match is still possible.
 fn refuse_unmarked_utf16<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<Box<dyn Read + 'a>> {
     let mut head = Vec::new();
     while head.is_ascii() && head.windows(2).all(|two| (two[0] == 0) != (two[1] == 0)) {
         if head.len() == 4 {
-            return Err(invalid("it is UTF-16 text without a byte order mark; save it as UTF-8"));
+            return Err(invalid(
+                "it is UTF-16 text without a byte order mark; save it as UTF-8",
+            ));
         }
         if source.by_ref().take(1).read_to_end(&mut head)? == 0 {
             return Ok(Box::new(Cursor::new(head)));
@@ -94,9 +155,9 @@ struct Gzip<R>(MultiGzDecoder<R>);
 
 impl<R: Read> Read for Gzip<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0
-            .read(buffer)
-            .map_err(|error| io::Error::new(error.kind(), format!("cannot decompress its gzip: {error}")))
+        self.0.read(buffer).map_err(|error| {
+            io::Error::new(error.kind(), format!("cannot decompress its gzip: {error}"))
+        })
     }
 }
 
@@ -118,11 +179,21 @@ impl<R: Read> Read for Utf16<R> {
                 0 => return Err(damaged()),
                 count => self.raw.extend_from_slice(&buffer[..count]),
             }
-            let mut units: Vec<_> = self.raw.as_chunks().0.iter().copied().map(self.unit).collect();
+            let mut units: Vec<_> = self
+                .raw
+                .as_chunks()
+                .0
+                .iter()
+                .copied()
+                .map(self.unit)
+                .collect();
             // The first half of a surrogate pair waits for the second.
             units.pop_if(|last| (0xd800..0xdc00).contains(last));
             self.raw.drain(..2 * units.len());
-            self.text = String::from_utf16(&units).map_err(|_| damaged())?.into_bytes().into();
+            self.text = String::from_utf16(&units)
+                .map_err(|_| damaged())?
+                .into_bytes()
+                .into();
         }
         self.text.read(buffer)
     }
@@ -143,7 +214,9 @@ mod tests {
 
     fn gzip(content: &[u8]) -> Vec<u8> {
         let mut file = Vec::new();
-        GzEncoder::new(content, Compression::fast()).read_to_end(&mut file).unwrap();
+        GzEncoder::new(content, Compression::fast())
+            .read_to_end(&mut file)
+            .unwrap();
         file
     }
 
@@ -171,7 +244,10 @@ mod tests {
             (&gzip(b"cut off")[..15], "gzip"),
             (&gzip(&gzip(b"a")), "twice"),
         ] {
-            assert!(text_of(file).unwrap_err().to_string().contains(name), "{name}");
+            assert!(
+                text_of(file).unwrap_err().to_string().contains(name),
+                "{name}"
+            );
         }
     }
 }

@@ -7,12 +7,19 @@ use serde_json::value::RawValue;
 
 use super::invalid;
 
-/// Converts a JSON array or pretty-printed records to one record per line; `None` for any other file. Numbers, escapes and
-/// the order of keys are kept.
+/// Converts a JSON array or pretty-printed records to one record per line; `None` for any other
+/// file. Numbers, escapes and the order of keys are kept.
 pub(crate) fn as_json_lines(file: &[u8]) -> io::Result<Option<Vec<u8>>> {
-    let first_line = file.trim_ascii_start().split(|byte| *byte == b'\n').next().unwrap_or_default();
+    let first_line = file
+        .trim_ascii_start()
+        .split(|byte| *byte == b'\n')
+        .next()
+        .unwrap_or_default();
     let as_lines = |records: Vec<&RawValue>| {
-        records.iter().flat_map(|record| compact(record.get()).chain(*b"\n")).collect()
+        records
+            .iter()
+            .flat_map(|record| compact(record.get()).chain(*b"\n"))
+            .collect()
     };
     match records(file) {
         Ok(records) => Ok(records.map(as_lines)),
@@ -24,12 +31,20 @@ pub(crate) fn as_json_lines(file: &[u8]) -> io::Result<Option<Vec<u8>>> {
 }
 
 fn records(file: &[u8]) -> serde_json::Result<Option<Vec<&RawValue>>> {
-    let mut values = Deserializer::from_slice(file).into_iter::<&RawValue>().peekable();
-    let Some(first) = values.next().transpose()? else { return Ok(None) };
+    let mut values = Deserializer::from_slice(file)
+        .into_iter::<&RawValue>()
+        .peekable();
+    let Some(first) = values.next().transpose()? else {
+        return Ok(None);
+    };
     if first.get().starts_with('[') && values.peek().is_none() {
         serde_json::from_str(first.get())
     } else {
-        first.get().contains('\n').then(|| std::iter::once(Ok(first)).chain(values).collect()).transpose()
+        first
+            .get()
+            .contains('\n')
+            .then(|| std::iter::once(Ok(first)).chain(values).collect())
+            .transpose()
     }
 }
 
@@ -60,7 +75,13 @@ mod tests {
 
     #[test]
     fn lines_are_left_alone() {
-        for file in ["{\"a\": 1}\n{\"a\": 2}\n", "[1, 2]\n[3]\n", "[INFO] started\n", "[1] started\n", ""] {
+        for file in [
+            "{\"a\": 1}\n{\"a\": 2}\n",
+            "[1, 2]\n[3]\n",
+            "[INFO] started\n",
+            "[1] started\n",
+            "",
+        ] {
             assert_eq!(as_json_lines(file.as_bytes()).unwrap(), None, "{file}");
         }
     }

@@ -1,5 +1,6 @@
-//! Reads what users give us in files and pipes. Text means the same however it was saved: with a byte order mark, as UTF-16,
-//! with Windows line endings or compressed with gzip. Other well-known formats are refused by name.
+//! Reads what users give us in files and pipes. Text means the same however it was saved: with a
+//! byte order mark, as UTF-16, with Windows line endings or compressed with gzip. Other well-known
+//! formats are refused by name.
 
 mod csv;
 mod decode;
@@ -17,7 +18,8 @@ pub(crate) use rereadable::Rereadable;
 pub use split::PayloadFormat;
 pub(crate) use split::Splitter;
 
-/// The largest message. A message is stored in one data file, of which both roles hold several copies in memory.
+/// The largest message. A message is stored in one data file, of which both roles hold several
+/// copies in memory.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 32 << 20;
 
 /// The largest file of settings.
@@ -32,12 +34,21 @@ pub(crate) fn read(path: &Path, format: PayloadFormat, max_bytes: u64) -> io::Re
     }
     // The size of a pipe or of compressed content is only known once it is read.
     let mut content = Vec::with_capacity(size as usize);
-    decoded(file, format)?.take(max_bytes + 1).read_to_end(&mut content)?;
-    if content.len() as u64 > max_bytes { Err(too_large(max_bytes)) } else { Ok(content) }
+    decoded(file, format)?
+        .take(max_bytes + 1)
+        .read_to_end(&mut content)?;
+    if content.len() as u64 > max_bytes {
+        Err(too_large(max_bytes))
+    } else {
+        Ok(content)
+    }
 }
 
 pub(crate) fn too_large(max_bytes: u64) -> io::Error {
-    invalid(format!("it is larger than {} MiB, the limit for such a file", max_bytes >> 20))
+    invalid(format!(
+        "it is larger than {} MiB, the limit for such a file",
+        max_bytes >> 20
+    ))
 }
 
 /// Reads a file of settings.
@@ -50,7 +61,11 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
 
 /// The number of the line that has the byte at `offset`, counted from 1.
 pub(crate) fn line_at(text: &[u8], offset: usize) -> usize {
-    text.iter().take(offset).filter(|byte| **byte == b'\n').count() + 1
+    text.iter()
+        .take(offset)
+        .filter(|byte| **byte == b'\n')
+        .count()
+        + 1
 }
 
 /// The error for content that can't be used.

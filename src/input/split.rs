@@ -10,7 +10,9 @@ use serde::{Deserialize, Serialize};
 use super::{csv, invalid};
 
 /// How records are delimited.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum PayloadFormat {
     /// One record per line, without its LF or CRLF; blank lines are skipped
@@ -62,9 +64,13 @@ impl Splitter {
         }
     }
 
-    /// Sets whether lines begin with a key. If they do, the key's delimiter isn't taken as a sign of CSV.
+    /// Sets whether lines begin with a key. If they do, the key's delimiter isn't taken as a sign
+    /// of CSV.
     pub(crate) fn with_keys(self, has_keys: bool) -> Self {
-        Self { may_be_csv: !has_keys, ..self }
+        Self {
+            may_be_csv: !has_keys,
+            ..self
+        }
     }
 
     /// How many blank lines were skipped.
@@ -72,21 +78,29 @@ impl Splitter {
         self.blank_lines
     }
 
-    /// The place of a record of the last chunk, such as "line 7". `later` records were taken after it.
+    /// The place of a record of the last chunk, such as "line 7". `later` records were taken after
+    /// it.
     pub(crate) fn place(&self, later: usize) -> String {
-        let unit = if self.format == PayloadFormat::Lines { "line" } else { "record" };
+        let unit = if self.format == PayloadFormat::Lines {
+            "line"
+        } else {
+            "record"
+        };
         format!("{unit} {}", self.number(later))
     }
 
     /// The number in [`Self::place`].
     pub(crate) fn number(&self, later: usize) -> u64 {
         let number = self.records - later as u64;
-        let later_blanks =
-            self.recent_blanks.len() - self.recent_blanks.partition_point(|before| *before < number);
+        let later_blanks = self.recent_blanks.len()
+            - self
+                .recent_blanks
+                .partition_point(|before| *before < number);
         number + self.blank_lines - later_blanks as u64
     }
 
-    /// Takes a first line that seems to be an object which was cut short, instead of refusing the input as pretty-printed.
+    /// Takes a first line that seems to be an object which was cut short, instead of refusing the
+    /// input as pretty-printed.
     pub(crate) fn allow_cut_first_line(&mut self) {
         self.allows_cut_first_line = true;
     }
@@ -96,8 +110,8 @@ impl Splitter {
         !self.pending.is_empty()
     }
 
-    /// Calls `take` with each record that ends in `chunk`. Like a read, an empty chunk is the end of the stream. An error of
-    /// `take` completes the sentence "line 7 ...".
+    /// Calls `take` with each record that ends in `chunk`. Like a read, an empty chunk is the end
+    /// of the stream. An error of `take` completes the sentence "line 7 ...".
     pub(crate) fn feed(
         &mut self,
         chunk: &[u8],
@@ -130,10 +144,16 @@ impl Splitter {
             PayloadFormat::Lines => ("line", self.lines(buffer, searched, is_last, take)),
             PayloadFormat::LengthPrefixed => ("record", self.prefixed(buffer, is_last, take)),
         };
-        used.map_err(|problem| invalid(format!("{unit} {} {problem}", self.records + self.blank_lines + 1)))
+        used.map_err(|problem| {
+            invalid(format!(
+                "{unit} {} {problem}",
+                self.records + self.blank_lines + 1
+            ))
+        })
     }
 
-    /// Takes the whole lines of `buffer`, and returns their length. There is no line feed before `end`.
+    /// Takes the whole lines of `buffer`, and returns their length. There is no line feed before
+    /// `end`.
     fn lines(
         &mut self,
         buffer: &[u8],
@@ -148,7 +168,10 @@ impl Splitter {
             let line = ended.unwrap_or(&buffer[start..end]);
             let line = line.strip_suffix(b"\r").unwrap_or(line);
             if line.len() > self.max_bytes {
-                return Err(format!("is longer than a message may be, {} bytes", self.max_bytes));
+                return Err(format!(
+                    "is longer than a message may be, {} bytes",
+                    self.max_bytes
+                ));
             }
             if ended.is_none() && !is_last {
                 break;
@@ -163,7 +186,10 @@ impl Splitter {
                     self.is_recognized = !line.starts_with(b"//");
                     self.csv_delimiter = csv::delimiter_of_header(line).filter(|_| self.may_be_csv);
                 }
-                if self.csv_delimiter.is_some_and(|delimiter| csv::ends_within_quotes(line, delimiter)) {
+                if self
+                    .csv_delimiter
+                    .is_some_and(|delimiter| csv::ends_within_quotes(line, delimiter))
+                {
                     return Err(
                         "ends within a quoted CSV field; write one record a line, as JSON for example"
                             .to_owned(),
@@ -200,7 +226,9 @@ impl Splitter {
                     self.max_bytes
                 ));
             }
-            let Some((record, after)) = after.split_at_checked(length) else { break };
+            let Some((record, after)) = after.split_at_checked(length) else {
+                break;
+            };
             take(record)?;
             self.records += 1;
             rest = after;
@@ -222,14 +250,16 @@ fn check_first_line(line: &[u8], has_line_feed: bool) -> Result<(), &'static str
         start @ [b'{', ..] if is_unfinished_json(start) => {
             Err("begins pretty-printed JSON; write one record a line, as `jq -c .` does")
         }
-        start if start.starts_with(b"<?xml") && start.ends_with(b"?>") => {
-            Err("begins an XML document; write one record a line, or use the format `length-prefixed`")
-        }
+        start if start.starts_with(b"<?xml") && start.ends_with(b"?>") => Err(
+            "begins an XML document; write one record a line, or use the format `length-prefixed`",
+        ),
         [b' '..=b'~', 0, b' '..=b'~', 0, ..] | [0, b' '..=b'~', 0, b' '..=b'~', ..] => {
             Err("looks like UTF-16 without a byte order mark; save it as UTF-8")
         }
         [b'`', b'`', b'`', ..] => Err("is a Markdown code fence; remove it"),
-        line if line.contains(&0) => Err("is not text; binary records need the format `length-prefixed`"),
+        line if line.contains(&0) => {
+            Err("is not text; binary records need the format `length-prefixed`")
+        }
         line if !has_line_feed && line.contains(&b'\r') => {
             Err("ends with CR alone; save it with LF or CRLF line endings")
         }
@@ -244,7 +274,9 @@ fn begins_longer_record(line: &[u8]) -> bool {
         [b'{' | b'['] => true,
         line @ [b'{' | b'[', .., b'{' | b'[' | b','] => is_unfinished_json(line),
         [b'<', tag @ .., b'>'] => {
-            tag.first().is_some_and(u8::is_ascii_alphabetic) && !tag.contains(&b'>') && !tag.ends_with(b"/")
+            tag.first().is_some_and(u8::is_ascii_alphabetic)
+                && !tag.contains(&b'>')
+                && !tag.ends_with(b"/")
         }
         _ => false,
     }
@@ -268,14 +300,20 @@ mod tests {
     use PayloadFormat::{LengthPrefixed, Lines};
     use proptest::prelude::*;
 
-    fn split(stream: &[u8], format: PayloadFormat, chunk_bytes: usize) -> Result<Vec<Vec<u8>>, String> {
+    fn split(
+        stream: &[u8],
+        format: PayloadFormat,
+        chunk_bytes: usize,
+    ) -> Result<Vec<Vec<u8>>, String> {
         let (mut splitter, mut records) = (Splitter::new(format, 5), Vec::new());
         for chunk in stream.chunks(chunk_bytes).chain([&[][..]]) {
             let take = |record: &[u8]| {
                 records.push(record.to_vec());
                 Ok(())
             };
-            splitter.feed(chunk, take).map_err(|error| error.to_string())?;
+            splitter
+                .feed(chunk, take)
+                .map_err(|error| error.to_string())?;
         }
         Ok(records)
     }
@@ -296,9 +334,17 @@ mod tests {
     #[test]
     fn records_with_a_length_are_kept_as_they_are() {
         let stream = b"\0\0\0\x02a\n\0\0\0\0\0\0\0\x01b";
-        assert_eq!(split(stream, LengthPrefixed, 3).unwrap(), [b"a\n".as_slice(), b"", b"b"]);
+        assert_eq!(
+            split(stream, LengthPrefixed, 3).unwrap(),
+            [b"a\n".as_slice(), b"", b"b"]
+        );
         for end in [1, 3, 5, 8, 11, 14] {
-            assert!(split(&stream[..end], LengthPrefixed, 3).unwrap_err().contains("is cut off"), "{end}");
+            assert!(
+                split(&stream[..end], LengthPrefixed, 3)
+                    .unwrap_err()
+                    .contains("is cut off"),
+                "{end}"
+            );
         }
     }
 
@@ -311,7 +357,11 @@ mod tests {
             ("[{},\n{}]", Lines, "line 1 begins a JSON array"),
             (" [ {\n}]", Lines, "line 1 begins a JSON array"),
             ("{\"a\":\n1}", Lines, "line 1 begins pretty-printed JSON"),
-            ("a,b\n1,\"x\ny\"", Lines, "line 2 ends within a quoted CSV field"),
+            (
+                "a,b\n1,\"x\ny\"",
+                Lines,
+                "line 2 ends within a quoted CSV field",
+            ),
             ("ab\0cd\n", Lines, "not text"),
             ("```\na", Lines, "Markdown"),
             ("a\rb\r", Lines, "CR alone"),
@@ -319,7 +369,12 @@ mod tests {
             ("\0\0\0\x01a", Lines, "length-prefixed"),
             ("\0\0\0\0\0\0\0\x06", LengthPrefixed, "record 2 has 6 bytes"),
         ] {
-            assert!(split(stream.as_bytes(), format, 3).unwrap_err().contains(words), "{words}");
+            assert!(
+                split(stream.as_bytes(), format, 3)
+                    .unwrap_err()
+                    .contains(words),
+                "{words}"
+            );
         }
     }
 

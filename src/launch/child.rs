@@ -1,6 +1,7 @@
-//! Runs a command of this program as a child process. Its output pipes are always drained, so that the child can't block on
-//! them. Its standard input is held open: if this process ends in any way, it closes, and the child ends too. The child has
-//! its own process group, so that Ctrl-C only reaches the parent, which then ends its children in order.
+//! Runs a command of this program as a child process. Its output pipes are always drained, so that
+//! the child can't block on them. Its standard input is held open: if this process ends in any way,
+//! it closes, and the child ends too. The child has its own process group, so that Ctrl-C only
+//! reaches the parent, which then ends its children in order.
 
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -26,15 +27,21 @@ pub(crate) struct Child {
 }
 
 impl Child {
-    /// Starts this program with `arguments`. The child inherits our environment without the `S3MQ_` variables, and
-    /// `environment` is added. If `stderr` is a pipe, the child's log lines are passed on.
+    /// Starts this program with `arguments`. The child inherits our environment without the `S3MQ_`
+    /// variables, and `environment` is added. If `stderr` is a pipe, the child's log lines are
+    /// passed on.
     pub(crate) fn start(
         name: String,
         arguments: &[String],
         environment: &[(String, String)],
         stderr: Stdio,
     ) -> std::io::Result<Self> {
-        let Started { child, stdin, stdout, stderr } = match s3mq_seam::world() {
+        let Started {
+            child,
+            stdin,
+            stdout,
+            stderr,
+        } = match s3mq_seam::world() {
             Some(world) => world.start(arguments, environment),
             None => Process::start(arguments, environment, stderr)?,
         };
@@ -45,7 +52,11 @@ impl Child {
         if let Some(stderr) = stderr {
             tokio::spawn(s3mq_seam::in_this_process(pass_on(name, stderr)));
         }
-        Ok(Self { process: child, stdin, events })
+        Ok(Self {
+            process: child,
+            stdin,
+            events,
+        })
     }
 
     /// Returns the next event, or the exit status after the last event. Cancel safe.
@@ -56,7 +67,8 @@ impl Child {
         self.process.wait().await.map(WorkerEvent::Ended)
     }
 
-    /// Writes `text` to the child's standard input. Ignores errors: [`next`](Self::next) reports the end of the child.
+    /// Writes `text` to the child's standard input. Ignores errors: [`next`](Self::next) reports
+    /// the end of the child.
     pub(crate) async fn tell(&mut self, text: &str) {
         if let Some(stdin) = &mut self.stdin {
             let _ = stdin.write_all(text.as_bytes()).await;
@@ -71,7 +83,10 @@ impl Child {
     /// Ends the child with SIGTERM, or with SIGKILL if it takes longer than [`GRACE`].
     pub(crate) async fn end(mut self) {
         self.ask_to_end();
-        if tokio::time::timeout(GRACE, self.process.wait()).await.is_err() {
+        if tokio::time::timeout(GRACE, self.process.wait())
+            .await
+            .is_err()
+        {
             self.process.kill();
             let _ = self.process.wait().await;
         }
@@ -131,22 +146,32 @@ impl s3mq_seam::Child for Process {
     }
 }
 
-async fn read_events(stdout: impl AsyncRead + Unpin, events: mpsc::UnboundedSender<std::io::Result<Event>>) {
+async fn read_events(
+    stdout: impl AsyncRead + Unpin,
+    events: mpsc::UnboundedSender<std::io::Result<Event>>,
+) {
     let (mut reader, mut line) = (BufReader::new(stdout), Vec::new());
-    // A last line without a line break comes from a child that was killed, as the exit status will say.
+    // A last line without a line break comes from a child that was killed, as the exit status will
+    // say.
     while reader.read_until(b'\n', &mut line).await.is_ok() && line.ends_with(b"\n") {
-        let no_event =
-            |error| std::io::Error::other(format!("it wrote a line that is not an event ({error})"));
+        let no_event = |error| {
+            std::io::Error::other(format!("it wrote a line that is not an event ({error})"))
+        };
         let _ = events.send(serde_json::from_slice(&line).map_err(no_event));
         line.clear();
     }
 }
 
-/// Passes log lines on. Leaves out the child's own line about its failure, which also arrives as an event.
+/// Passes log lines on. Leaves out the child's own line about its failure, which also arrives as an
+/// event.
 async fn pass_on(name: String, stderr: impl AsyncRead + Unpin) {
     let mut reader = BufReader::new(stderr);
     let mut line = Vec::new();
-    while reader.read_until(b'\n', &mut line).await.is_ok_and(|read| read > 0) {
+    while reader
+        .read_until(b'\n', &mut line)
+        .await
+        .is_ok_and(|read| read > 0)
+    {
         let text = String::from_utf8_lossy(&line);
         let text = text.trim_end();
         if !text.starts_with("error: ") {
@@ -163,9 +188,21 @@ mod tests {
     #[tokio::test]
     async fn a_whole_line_that_is_no_event_is_an_error() {
         let (sender, mut events) = mpsc::unbounded_channel();
-        read_events(&b"{\"event\":\"ready\"}\n{\"event\":\"newer\"}\n{\"event\":\"cut o"[..], sender).await;
+        read_events(
+            &b"{\"event\":\"ready\"}\n{\"event\":\"newer\"}\n{\"event\":\"cut o"[..],
+            sender,
+        )
+        .await;
         assert!(matches!(events.recv().await, Some(Ok(Event::Ready))));
-        assert!(events.recv().await.unwrap().unwrap_err().to_string().contains("`newer`"));
+        assert!(
+            events
+                .recv()
+                .await
+                .unwrap()
+                .unwrap_err()
+                .to_string()
+                .contains("`newer`")
+        );
         assert!(events.recv().await.is_none());
     }
 }

@@ -42,12 +42,18 @@ impl Actor {
 
     /// Waits for the start of a producer's schedule, on the monotonic clock.
     pub(crate) async fn start_ns(&mut self) -> u64 {
-        self.role.anchor.ns_at(*self.start_us.wait_for(|us| *us > 0).await.unwrap()).unwrap()
+        self.role
+            .anchor
+            .ns_at(*self.start_us.wait_for(|us| *us > 0).await.unwrap())
+            .unwrap()
     }
 
     /// Moves the start of a producer's schedule to now, so that a late producer doesn't give it up.
     pub(crate) fn starting_now(self) -> Self {
-        Self { start_us: watch::channel(self.role.anchor.at_us(s3mq_clock::monotonic_ns())).1, ..self }
+        Self {
+            start_us: watch::channel(self.role.anchor.at_us(s3mq_clock::monotonic_ns())).1,
+            ..self
+        }
     }
 
     /// Runs the real role, and returns its events too.
@@ -75,16 +81,33 @@ impl Actor {
         let report = move |event| drop(events.send(event));
         if role.kind == Kind::Consumer {
             let files = consumer::Files::create(&role.consumer(), report).unwrap();
-            let first_due =
-                Box::pin(async move { self.start_us.wait_for(|us| *us > 0).await.ok().map(|us| *us) });
-            consumer::run(&role.consumer(), topic, &role.anchor, &stop, Some(first_due), files)
-                .await
-                .map(drop)
+            let first_due = Box::pin(async move {
+                self.start_us
+                    .wait_for(|us| *us > 0)
+                    .await
+                    .ok()
+                    .map(|us| *us)
+            });
+            consumer::run(
+                &role.consumer(),
+                topic,
+                &role.anchor,
+                &stop,
+                Some(first_due),
+                files,
+            )
+            .await
+            .map(drop)
         } else {
             let settings = producer::Settings::new(&role.producer(), role.anchor.clone())?;
-            let settings = producer::Settings { end: self.end.clone(), ..settings };
+            let settings = producer::Settings {
+                end: self.end.clone(),
+                ..settings
+            };
             let start = async { Ok(self.start_ns().await) };
-            producer::run(&role.producer(), &settings, topic, &stop, start, report).await.map(drop)
+            producer::run(&role.producer(), &settings, topic, &stop, start, report)
+                .await
+                .map(drop)
         }
     }
 }
@@ -95,8 +118,11 @@ impl<Script: Fn(Actor) -> Play + Send + Sync, Play: Future<Output = ()> + Send +
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>> {
         // Serialize the role, as on the way to another process.
         let role = json::parse(&serde_json::to_vec(role)?)?;
-        let ((events, heard), (start, start_us), stop) =
-            (mpsc::unbounded_channel(), watch::channel(0), CancellationToken::new());
+        let ((events, heard), (start, start_us), stop) = (
+            mpsc::unbounded_channel(),
+            watch::channel(0),
+            CancellationToken::new(),
+        );
         let end = producer::EarlyEnd::default();
         let task = JoinSet::from_iter([self.0(Actor {
             role,
@@ -105,7 +131,13 @@ impl<Script: Fn(Actor) -> Play + Send + Sync, Play: Future<Output = ()> + Send +
             end: end.clone(),
             events,
         })]);
-        Ok(Box::new(Task { heard, start, end, stop, task }))
+        Ok(Box::new(Task {
+            heard,
+            start,
+            end,
+            stop,
+            task,
+        }))
     }
 }
 
@@ -120,7 +152,10 @@ struct Task {
 #[async_trait]
 impl Worker for Task {
     async fn next(&mut self) -> io::Result<WorkerEvent> {
-        Ok(self.heard.recv().await.map_or(WorkerEvent::Ended(ExitStatus::from_raw(0)), WorkerEvent::Event))
+        Ok(self.heard.recv().await.map_or(
+            WorkerEvent::Ended(ExitStatus::from_raw(0)),
+            WorkerEvent::Event,
+        ))
     }
 
     async fn start_at(&mut self, start_us: i64) {

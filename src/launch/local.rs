@@ -14,8 +14,8 @@ use crate::system::machine::LoadMeter;
 /// The environment variable in which a child gets its [`Role`], as JSON.
 pub(crate) const ROLE_VARIABLE: &str = "S3MQ_BENCH_ROLE";
 
-/// The flags and secrets that tell the children which store to use. `Debug` isn't derived, so that no panic shows the
-/// secrets.
+/// The flags and secrets that tell the children which store to use. `Debug` isn't derived, so that
+/// no panic shows the secrets.
 #[derive(Clone)]
 pub(crate) struct StoreFlags {
     /// Flags.
@@ -37,18 +37,33 @@ impl Launcher for Local {
 
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>> {
         let mut role = role.clone();
-        // Only the server needs the fault rules, and they may be too large for an environment variable.
+        // Only the server needs the fault rules, and they may be too large for an environment
+        // variable.
         role.info.faults = None;
         let json = serde_json::to_string(&role)?;
-        let label = [role.kind.to_string(), role.number.to_string(), format!("topic={}", role.topic)];
+        let label = [
+            role.kind.to_string(),
+            role.number.to_string(),
+            format!("topic={}", role.topic),
+        ];
         let arguments = [&label[..], &self.store.flags].concat();
         if self.verbose {
             let json = shlex::try_quote(&json).map_err(io::Error::other)?;
-            let line = shlex::try_join(arguments.iter().map(String::as_str)).map_err(io::Error::other)?;
+            let line =
+                shlex::try_join(arguments.iter().map(String::as_str)).map_err(io::Error::other)?;
             say(&format!("{ROLE_VARIABLE}={json} s3mq {line}"));
         }
-        let environment = [&self.store.environment[..], &[(ROLE_VARIABLE.to_owned(), json)]].concat();
-        Ok(Box::new(Child::start(role.name(), &arguments, &environment, Stdio::piped())?))
+        let environment = [
+            &self.store.environment[..],
+            &[(ROLE_VARIABLE.to_owned(), json)],
+        ]
+        .concat();
+        Ok(Box::new(Child::start(
+            role.name(),
+            &arguments,
+            &environment,
+            Stdio::piped(),
+        )?))
     }
 }
 

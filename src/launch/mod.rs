@@ -41,7 +41,8 @@ pub(crate) trait Launcher: Send + Sync {
         None
     }
 
-    /// Called when the roles of a rate have ended. Afterwards, the consumers' files are on this host.
+    /// Called when the roles of a rate have ended. Afterwards, the consumers' files are on this
+    /// host.
     async fn end_rate(&self) -> Result<Option<FleetReport>, Failure> {
         Ok(None)
     }
@@ -61,10 +62,12 @@ pub(crate) trait Worker: Send {
     /// Returns the next event, or the end after the last one. Cancel safe.
     async fn next(&mut self) -> io::Result<WorkerEvent>;
 
-    /// Tells a producer when its schedule starts, or a consumer when the first message is due, in Unix microseconds.
+    /// Tells a producer when its schedule starts, or a consumer when the first message is due, in
+    /// Unix microseconds.
     async fn start_at(&mut self, start_us: i64);
 
-    /// Tells a producer that has started to end its schedule once all producers together have sent `messages`.
+    /// Tells a producer that has started to end its schedule once all producers together have sent
+    /// `messages`.
     async fn end_after(&mut self, messages: u64);
 
     /// Asks the role to end in order. Its remaining events can still be read.

@@ -1,12 +1,13 @@
 //! Confidence intervals of percentiles, by sectioning; BENCHMARKS.md names the source.
 //!
-//! The messages of a commit share their fate, and a slow commit delays the next ones. So the run is cut into a few long
-//! sections, which are nearly independent, and the scatter of their percentiles around the whole run's percentile gives
-//! a Student's t interval. The interval is calculated on logarithms, since latencies scatter by factors.
+//! The messages of a commit share their fate, and a slow commit delays the next ones. So the run is
+//! cut into a few long sections, which are nearly independent, and the scatter of their percentiles
+//! around the whole run's percentile gives a Student's t interval. The interval is calculated on
+//! logarithms, since latencies scatter by factors.
 //!
-//! A run that happened to meet no long stall has sections that agree on too low a tail. Two guards keep the upper end
-//! from trusting them: it is unknown with too few commits, and it lies at least as far above the percentile as
-//! `error_of_tail` requires.
+//! A run that happened to meet no long stall has sections that agree on too low a tail. Two guards
+//! keep the upper end from trusting them: it is unknown with too few commits, and it lies at least
+//! as far above the percentile as `error_of_tail` requires.
 
 use std::time::Duration;
 
@@ -23,13 +24,14 @@ pub(crate) const CONFIDENCE: f64 = 0.95;
 const SECTIONS: usize = 8;
 /// Sections are made of stretches. When there are this many stretches, neighbours are merged.
 const MAX_STRETCHES: usize = 32;
-/// How many commits must be expected beyond a percentile for it to have an upper end: p99 takes 250.
+/// How many commits must be expected beyond a percentile for it to have an upper end: p99
+/// takes 250.
 const MIN_COMMITS_BEYOND: f64 = 2.5;
-/// Commits that are closer together than this count as one. On Kafka, all messages within this time count as one
-/// commit.
+/// Commits that are closer together than this count as one. On Kafka, all messages within this time
+/// count as one commit.
 const MIN_SPACING: Duration = Duration::from_millis(100);
-/// The tail's shape is estimated from a lower percentile, which has this many times as many messages beyond it: p80 for
-/// p99.
+/// The tail's shape is estimated from a lower percentile, which has this many times as many
+/// messages beyond it: p80 for p99.
 const BODY: f64 = 20.0;
 /// The precision of the histograms.
 const RESOLUTION: f64 = 0.001;
@@ -66,12 +68,19 @@ pub(crate) struct Sections {
 impl Sections {
     /// Creates the sections of a run with this commit interval. Bursts come once a second.
     pub(crate) fn new(commit_interval: Duration, has_bursts: bool) -> Self {
-        let least = if has_bursts { Duration::from_secs(1) } else { MIN_SPACING };
-        Self { spacing: commit_interval.max(least), ..Self::default() }
+        let least = if has_bursts {
+            Duration::from_secs(1)
+        } else {
+            MIN_SPACING
+        };
+        Self {
+            spacing: commit_interval.max(least),
+            ..Self::default()
+        }
     }
 
-    /// Returns the histogram for the timeline's next interval that has latencies. A commit is delivered at once, so an
-    /// interval has whole commits.
+    /// Returns the histogram for the timeline's next interval that has latencies. A commit is
+    /// delivered at once, so an interval has whole commits.
     pub(crate) fn interval(&mut self, start: Duration, length: Duration) -> &mut Latencies {
         if self.intervals == 0 {
             self.first = start;
@@ -87,16 +96,24 @@ impl Sections {
     }
 
     /// The interval of each of `percentiles`; none if nothing was measured.
-    pub(crate) fn bounds(&self, percentiles: impl IntoIterator<Item = f64>, confidence: f64) -> Vec<Bounds> {
+    pub(crate) fn bounds(
+        &self,
+        percentiles: impl IntoIterator<Item = f64>,
+        confidence: f64,
+    ) -> Vec<Bounds> {
         let whole = sum(&self.stretches);
         let sections = self.sections(whole.count());
-        let measurable =
-            percentiles.into_iter().filter(|&percentile| whole.count() > 0 && percentile < 100.0);
-        measurable.map(|percentile| self.bounds_of(percentile, &sections, &whole, confidence)).collect()
+        let measurable = percentiles
+            .into_iter()
+            .filter(|&percentile| whole.count() > 0 && percentile < 100.0);
+        measurable
+            .map(|percentile| self.bounds_of(percentile, &sections, &whole, confidence))
+            .collect()
     }
 
-    /// Sections with about the same number of `messages`. The end of the warm-up cuts a commit, and what is left of that
-    /// has only its shortest latencies, so it must not be a section of its own.
+    /// Sections with about the same number of `messages`. The end of the warm-up cuts a commit, and
+    /// what is left of that has only its shortest latencies, so it must not be a section of its
+    /// own.
     fn sections(&self, messages: u64) -> Vec<Latencies> {
         let count = self.stretches.len().min(SECTIONS);
         let (mut sections, mut before) = (vec![Latencies::default(); count], 0);
@@ -118,7 +135,10 @@ impl Sections {
     ) -> Bounds {
         let (share, level) = (percentile / 100.0, 0.5 + confidence / 2.0);
         let (beyond, spacing) = (1.0 - share, self.spacing.as_secs_f64());
-        let (messages, commits) = (whole.count() as f64, self.commits().min(whole.count() as f64));
+        let (messages, commits) = (
+            whole.count() as f64,
+            self.commits().min(whole.count() as f64),
+        );
         let seconds = (self.last - self.first).max(self.length).as_secs_f64();
         let needs_seconds = (MIN_COMMITS_BEYOND / beyond * spacing)
             .max(MIN_MESSAGES_BEYOND / beyond * seconds / messages)
@@ -126,16 +146,27 @@ impl Sections {
         // The tolerance is for rounding errors.
         let has_upper_end = commits * beyond > MIN_COMMITS_BEYOND - 1e-6;
         let count = sections.len() as f64;
-        let Some(t) =
-            StudentsT::new(0.0, 1.0, count - 1.0).ok().filter(|_| is_supported(percentile, whole.count()))
+        let Some(t) = StudentsT::new(0.0, 1.0, count - 1.0)
+            .ok()
+            .filter(|_| is_supported(percentile, whole.count()))
         else {
-            return Bounds { percentile, low_us: 0, high_us: None, needs_seconds };
+            return Bounds {
+                percentile,
+                low_us: 0,
+                high_us: None,
+                needs_seconds,
+            };
         };
         let center = ln_us(whole, share);
-        let squares: f64 = sections.iter().map(|section| (ln_us(section, share) - center).powi(2)).sum();
-        let reach = (t.inverse_cdf(level) * (squares / (count - 1.0) / count).sqrt()).max(RESOLUTION);
-        let reach_up =
-            reach.max(Normal::standard().inverse_cdf(level) * self.error_of_tail(whole, beyond, commits));
+        let squares: f64 = sections
+            .iter()
+            .map(|section| (ln_us(section, share) - center).powi(2))
+            .sum();
+        let reach =
+            (t.inverse_cdf(level) * (squares / (count - 1.0) / count).sqrt()).max(RESOLUTION);
+        let reach_up = reach.max(
+            Normal::standard().inverse_cdf(level) * self.error_of_tail(whole, beyond, commits),
+        );
         Bounds {
             percentile,
             low_us: (center - reach).exp().floor() as u64,
@@ -147,13 +178,15 @@ impl Sections {
     /// About how many commits were measured. The first and the last interval make one together.
     fn commits(&self) -> f64 {
         let by_time = ((self.last - self.first).div_duration_f64(self.spacing)).round();
-        let by_intervals = (self.intervals - 1) as f64 * self.length.div_duration_f64(self.spacing).max(1.0);
+        let by_intervals =
+            (self.intervals - 1) as f64 * self.length.div_duration_f64(self.spacing).max(1.0);
         1.0 + by_time.min(by_intervals)
     }
 
-    /// The standard error of the logarithm of a percentile above the median, if the tail goes on as the power law that
-    /// leads up to it: the law's index, over the root of the number of independent commits `beyond` the percentile. Commits
-    /// that are under way together count as one.
+    /// The standard error of the logarithm of a percentile above the median, if the tail goes on as
+    /// the power law that leads up to it: the law's index, over the root of the number of
+    /// independent commits `beyond` the percentile. Commits that are under way together count as
+    /// one.
     fn error_of_tail(&self, whole: &Latencies, beyond: f64, commits: f64) -> f64 {
         let beyond_body = (BODY * beyond).min(0.5);
         if beyond_body <= beyond {
@@ -173,7 +206,8 @@ fn sum(parts: &[Latencies]) -> Latencies {
     sum
 }
 
-/// The logarithm of a quantile. It uses the histogram alone, so that an interval log gives the same.
+/// The logarithm of a quantile. It uses the histogram alone, so that an interval log gives the
+/// same.
 fn ln_us(latencies: &Latencies, share: f64) -> f64 {
     (latencies.histogram().value_at_quantile(share).max(1) as f64).ln()
 }
@@ -184,17 +218,22 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// A run with 1,000 messages in each second, all of which have the latency that `us` gives for that second.
+    /// A run with 1,000 messages in each second, all of which have the latency that `us` gives for
+    /// that second.
     fn run(commit_ms: u64, has_bursts: bool, seconds: u32, us: impl Fn(u32) -> i64) -> Sections {
         let mut sections = Sections::new(Duration::from_millis(commit_ms), has_bursts);
-        (0..seconds).for_each(|second| sections.interval(SECOND * second, SECOND).record(us(second), 1_000));
+        (0..seconds).for_each(|second| {
+            sections
+                .interval(SECOND * second, SECOND)
+                .record(us(second), 1_000)
+        });
         sections
     }
 
     #[test]
     fn the_interval_is_that_of_the_formula() {
-        // The median is 1,300 us. The logarithms scatter around its logarithm with a standard error of 0.06604, and t
-        // is 2.3646.
+        // The median is 1,300 us. The logarithms scatter around its logarithm with a standard error
+        // of 0.06604, and t is 2.3646.
         let sections = run(100, false, 8, |second| 1_000 + 100 * i64::from(second));
         let bounds = sections.bounds([50.0], CONFIDENCE)[0];
         assert_eq!((bounds.low_us, bounds.high_us), (1_112, Some(1_520)));
@@ -202,12 +241,20 @@ mod tests {
 
     #[test]
     fn an_upper_bound_needs_enough_commits_not_messages() {
-        for (commit_ms, has_bursts, enough_seconds) in
-            [(100, false, 25), (1, false, 25), (1_000, false, 250), (100, true, 250)]
-        {
-            let p99 = |seconds| run(commit_ms, has_bursts, seconds, |_| 1_500).bounds([99.0], CONFIDENCE)[0];
+        for (commit_ms, has_bursts, enough_seconds) in [
+            (100, false, 25),
+            (1, false, 25),
+            (1_000, false, 250),
+            (100, true, 250),
+        ] {
+            let p99 = |seconds| {
+                run(commit_ms, has_bursts, seconds, |_| 1_500).bounds([99.0], CONFIDENCE)[0]
+            };
             let (short, long) = (p99(enough_seconds - 1), p99(enough_seconds + 1));
-            assert_eq!((short.low_us, short.high_us, long.high_us), (1_498, None, Some(1_502)));
+            assert_eq!(
+                (short.low_us, short.high_us, long.high_us),
+                (1_498, None, Some(1_502))
+            );
             assert_eq!(short.needs_seconds.round(), f64::from(enough_seconds));
         }
     }
@@ -221,15 +268,28 @@ mod tests {
                 let commit = sections.interval(SECOND * second, SECOND);
                 (1..=1_000).for_each(|ms| commit.record(ms * 1_000, 1));
             }
-            let Bounds { low_us, high_us, .. } = sections.bounds([50.0], CONFIDENCE)[0];
-            assert!(low_us > 495_000 && high_us < Some(505_000), "{commits}: {low_us} to {high_us:?}");
+            let Bounds {
+                low_us, high_us, ..
+            } = sections.bounds([50.0], CONFIDENCE)[0];
+            assert!(
+                low_us > 495_000 && high_us < Some(505_000),
+                "{commits}: {low_us} to {high_us:?}"
+            );
         }
     }
 
     #[test]
     fn one_interval_bounds_nothing() {
         let bounds = run(100, false, 1, |_| 1_500).bounds([50.0, 100.0], CONFIDENCE);
-        assert_eq!(bounds, [Bounds { percentile: 50.0, low_us: 0, high_us: None, needs_seconds: 2.0 }]);
+        assert_eq!(
+            bounds,
+            [Bounds {
+                percentile: 50.0,
+                low_us: 0,
+                high_us: None,
+                needs_seconds: 2.0
+            }]
+        );
         assert_eq!(run(100, false, 0, |_| 0).bounds([50.0], CONFIDENCE), []);
     }
 

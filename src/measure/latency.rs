@@ -1,5 +1,6 @@
-//! A histogram of latencies in microseconds, with three significant digits. It grows to hold any value. Negative latencies
-//! (a clock was set back, or the clocks of two hosts disagree) are counted separately and never clamped to zero.
+//! A histogram of latencies in microseconds, with three significant digits. It grows to hold any
+//! value. Negative latencies (a clock was set back, or the clocks of two hosts disagree) are
+//! counted separately and never clamped to zero.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -10,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::percentiles::is_supported;
 
-/// Latencies in microseconds. In an event, the histogram is encoded as in the interval logs of HdrHistogram, so that those
-/// of several processes can be merged.
+/// Latencies in microseconds. In an event, the histogram is encoded as in the interval logs of
+/// HdrHistogram, so that those of several processes can be merged.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "Encoded", into = "Encoded")]
 pub struct Latencies {
@@ -24,7 +25,13 @@ pub struct Latencies {
 
 impl Default for Latencies {
     fn default() -> Self {
-        Self { histogram: empty_histogram(), sum_us: 0, max_us: 0, min_us: u64::MAX, negative: 0 }
+        Self {
+            histogram: empty_histogram(),
+            sum_us: 0,
+            max_us: 0,
+            min_us: u64::MAX,
+            negative: 0,
+        }
     }
 }
 
@@ -33,8 +40,8 @@ impl Default for Latencies {
 struct Encoded {
     /// The compressed histogram, in base64.
     histogram: String,
-    // The histogram doesn't keep the following values exactly. The sum is a float, because an event can't contain a 128-bit
-    // integer.
+    // The histogram doesn't keep the following values exactly. The sum is a float, because an event
+    // can't contain a 128-bit integer.
     sum_us: f64,
     min_us: u64,
     max_us: u64,
@@ -43,11 +50,23 @@ struct Encoded {
 
 impl From<Latencies> for Encoded {
     fn from(latencies: Latencies) -> Self {
-        let Latencies { histogram, sum_us, max_us, min_us, negative } = latencies;
+        let Latencies {
+            histogram,
+            sum_us,
+            max_us,
+            min_us,
+            negative,
+        } = latencies;
         let mut bytes = Vec::new();
         // Writing to memory can't fail.
         let _ = V2DeflateSerializer::new().serialize(&histogram, &mut bytes);
-        Self { histogram: BASE64.encode(bytes), sum_us: sum_us as f64, min_us, max_us, negative }
+        Self {
+            histogram: BASE64.encode(bytes),
+            sum_us: sum_us as f64,
+            min_us,
+            max_us,
+            negative,
+        }
     }
 }
 
@@ -55,17 +74,36 @@ impl TryFrom<Encoded> for Latencies {
     type Error = String;
 
     fn try_from(encoded: Encoded) -> Result<Self, String> {
-        let Encoded { histogram, sum_us, min_us, max_us, negative } = encoded;
-        let bytes = BASE64.decode(histogram).map_err(|error| error.to_string())?;
+        let Encoded {
+            histogram,
+            sum_us,
+            min_us,
+            max_us,
+            negative,
+        } = encoded;
+        let bytes = BASE64
+            .decode(histogram)
+            .map_err(|error| error.to_string())?;
         let decoded = Deserializer::new().deserialize(&mut bytes.as_slice());
         let mut histogram = empty_histogram();
         // The decoded histogram can't grow, so its values are added to one that can.
-        histogram.add(decoded.map_err(|error| error.to_string())?).map_err(|error| format!("{error:?}"))?;
-        Ok(Self { histogram, sum_us: sum_us as u128, min_us, max_us, negative })
+        histogram
+            .add(decoded.map_err(|error| error.to_string())?)
+            .map_err(|error| format!("{error:?}"))?;
+        Ok(Self {
+            histogram,
+            sum_us: sum_us as u128,
+            min_us,
+            max_us,
+            negative,
+        })
     }
 }
 
-#[expect(clippy::expect_used, reason = "three significant digits are within the crate's bounds")]
+#[expect(
+    clippy::expect_used,
+    reason = "three significant digits are within the crate's bounds"
+)]
 fn empty_histogram() -> Histogram<u64> {
     Histogram::new(3).expect("a histogram of three significant digits")
 }
@@ -108,11 +146,15 @@ impl Latencies {
         &self.histogram
     }
 
-    /// Adds the values of a histogram that was read from a log. Extremes are then known to within 0.1 % only.
+    /// Adds the values of a histogram that was read from a log. Extremes are then known to within
+    /// 0.1 % only.
     ///
     /// # Errors
     /// When its values don't fit.
-    pub fn add_histogram(&mut self, histogram: &Histogram<u64>) -> Result<(), hdrhistogram::AdditionError> {
+    pub fn add_histogram(
+        &mut self,
+        histogram: &Histogram<u64>,
+    ) -> Result<(), hdrhistogram::AdditionError> {
         self.histogram.add(histogram)?;
         if !histogram.is_empty() {
             self.sum_us += (histogram.mean() * histogram.len() as f64).round() as u128;
@@ -132,11 +174,14 @@ impl Latencies {
         self.negative
     }
 
-    /// The nearest-rank percentile in microseconds. It is at most 0.1 % too high, and never above the largest value. `None`
-    /// if nothing was recorded.
+    /// The nearest-rank percentile in microseconds. It is at most 0.1 % too high, and never above
+    /// the largest value. `None` if nothing was recorded.
     pub fn percentile_us(&self, percentile: f64) -> Option<u64> {
-        (self.count() > 0)
-            .then(|| self.histogram.value_at_quantile(percentile / 100.0).clamp(self.min_us, self.max_us))
+        (self.count() > 0).then(|| {
+            self.histogram
+                .value_at_quantile(percentile / 100.0)
+                .clamp(self.min_us, self.max_us)
+        })
     }
 
     /// The figures of a summary; `None` if nothing was recorded.
@@ -159,7 +204,11 @@ impl Latencies {
 
 /// Returns the percentiles for which `count` values are too few.
 pub(super) fn unsupported_percentiles(count: u64, percentiles: &[u8]) -> Vec<u8> {
-    percentiles.iter().copied().filter(|&percentile| !is_supported(f64::from(percentile), count)).collect()
+    percentiles
+        .iter()
+        .copied()
+        .filter(|&percentile| !is_supported(f64::from(percentile), count))
+        .collect()
 }
 
 /// Figures of a set of latencies, in microseconds. Percentiles are nearest-rank, within 0.1 %.
@@ -291,7 +340,11 @@ mod tests {
         ] {
             let mut latencies = Latencies::default();
             latencies.record(5, count);
-            assert_eq!(latencies.summary().unwrap().unsupported_percentiles, unsupported, "{count}");
+            assert_eq!(
+                latencies.summary().unwrap().unsupported_percentiles,
+                unsupported,
+                "{count}"
+            );
         }
     }
 

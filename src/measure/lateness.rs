@@ -1,7 +1,8 @@
 //! Whether commits come later and later: the trend that decides a rate's verdict.
 //!
-//! A commit is as late as its newest message, counted from when the schedule had it ready to be sent. A store that carries
-//! the rate keeps that level. One that carries a share `s` of it adds `1 / s - 1` seconds to it every second.
+//! A commit is as late as its newest message, counted from when the schedule had it ready to be
+//! sent. A store that carries the rate keeps that level. One that carries a share `s` of it adds
+//! `1 / s - 1` seconds to it every second.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,33 +15,36 @@ const MAX_POINTS: usize = 16;
 const MIN_POINTS: usize = 4;
 /// Points of the warm-up are left out as long as this many points remain.
 const ENOUGH_POINTS: usize = 6;
-/// A slow commit delays the next ones, so a point covers this many times the least lateness, if the run allows.
+/// A slow commit delays the next ones, so a point covers this many times the least lateness, if the
+/// run allows.
 const INDEPENDENT: f64 = 4.0;
 /// How often chance may put the true slope beyond one end of its interval.
 const ERROR_RATE: f64 = 0.002;
-/// The error rate for a store that is never idle and always late by more than `SLOW_SECONDS`, which a healthy store
-/// rarely is.
+/// The error rate for a store that is never idle and always late by more than `SLOW_SECONDS`, which
+/// a healthy store rarely is.
 const ERROR_RATE_IF_SLOW: f64 = 0.025;
 const SLOW_SECONDS: f64 = 0.5;
-/// The lateness grows if its slope is surely above `GROWING`, and is level if the slope is surely below `LEVEL`.
+/// The lateness grows if its slope is surely above `GROWING`, and is level if the slope is surely
+/// below `LEVEL`.
 const GROWING: f64 = 0.01;
 const LEVEL: f64 = 0.05;
-/// Growth by less than this many seconds, or this share of a commit interval, may come from the scheduler or from
-/// polling.
+/// Growth by less than this many seconds, or this share of a commit interval, may come from the
+/// scheduler or from polling.
 const JITTER_SECONDS: f64 = 0.05;
 const JITTER_INTERVALS: f64 = 0.125;
 
 /// In a run shorter than this, only a store that is never idle can be behind.
 const BRIEF_SECONDS: f64 = 2.5;
-/// A collapse at the end of a run hardly moves the fitted line, so a last point that is this much later than the mean
-/// leaves the trend unknown.
+/// A collapse at the end of a run hardly moves the fitted line, so a last point that is this much
+/// later than the mean leaves the trend unknown.
 const LATE_END_SECONDS: f64 = 1.0;
 
-/// A climb lasts at least `MIN_CLIMB_SECONDS`, and keeps the lateness `CLIMB_HEIGHT_SECONDS` above what a level trend
-/// allows.
+/// A climb lasts at least `MIN_CLIMB_SECONDS`, and keeps the lateness `CLIMB_HEIGHT_SECONDS` above
+/// what a level trend allows.
 const MIN_CLIMB_SECONDS: f64 = 10.0;
 const CLIMB_HEIGHT_SECONDS: f64 = 1.0;
-/// One jump of the lateness can show as two rises, since a point may average commits from before and after it.
+/// One jump of the lateness can show as two rises, since a point may average commits from before
+/// and after it.
 const MIN_RISES: usize = 3;
 
 /// A commit, or the mean of several. Times are seconds since the clock anchor.
@@ -97,7 +101,13 @@ impl Lateness {
     pub(crate) fn new(commit_interval: Duration, has_uneven_arrivals: bool) -> Self {
         let interval_seconds = commit_interval.as_secs_f64();
         let width = jitter_seconds(interval_seconds);
-        Self { interval_seconds, has_uneven_arrivals, origin: None, width, points: BTreeMap::new() }
+        Self {
+            interval_seconds,
+            has_uneven_arrivals,
+            origin: None,
+            width,
+            points: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn add(&mut self, commit: Commit) {
@@ -117,7 +127,11 @@ impl Lateness {
     }
 
     fn coarser(&self) -> Self {
-        let mut coarser = Self { width: 2.0 * self.width, points: BTreeMap::new(), ..*self };
+        let mut coarser = Self {
+            width: 2.0 * self.width,
+            points: BTreeMap::new(),
+            ..*self
+        };
         self.points.values().for_each(|&point| coarser.place(point));
         coarser
     }
@@ -130,9 +144,10 @@ impl Lateness {
     pub(crate) fn trend(all: &[Self], warm: f64) -> Trend {
         let trends = all.iter().filter(|one| !one.points.is_empty());
         let trends = trends.map(|one| match one.fitted_trend(warm, all.len()) {
-            Trend::Unknown => {
-                one.climb().map_or(Trend::Unknown, |slope| Trend::Growing { slope, margin: None })
-            }
+            Trend::Unknown => one.climb().map_or(Trend::Unknown, |slope| Trend::Growing {
+                slope,
+                margin: None,
+            }),
             trend => trend,
         });
         let worse = |a, b| match (a, b) {
@@ -142,53 +157,84 @@ impl Lateness {
         trends.reduce(worse).unwrap_or(Trend::Unknown)
     }
 
-    /// The mean slope of a lateness that rose again and again, and stayed high for the whole second half of the run.
+    /// The mean slope of a lateness that rose again and again, and stayed high for the whole second
+    /// half of the run.
     ///
-    /// A line fits a plain overload badly. Its batches grow, so there are few commits. Once they fill data files, several
-    /// uploads share the bandwidth and the lateness leaps; it falls again at the end, when no new upload joins them.
+    /// A line fits a plain overload badly. Its batches grow, so there are few commits. Once they
+    /// fill data files, several uploads share the bandwidth and the lateness leaps; it falls again
+    /// at the end, when no new upload joins them.
     fn climb(&self) -> Option<f64> {
         let points = self.points();
-        let [first, _, .., last] = &points[..] else { return None };
-        let (early, late) =
-            points.split_at(points.partition_point(|point| 2.0 * point.ready < first.ready + last.ready));
-        let base = early.iter().min_by(|a, b| a.lateness().total_cmp(&b.lateness()))?;
-        let above_level =
-            |from: &Commit, to: &Commit| to.lateness() - from.lateness() - LEVEL * (to.ready - from.ready);
+        let [first, _, .., last] = &points[..] else {
+            return None;
+        };
+        let (early, late) = points
+            .split_at(points.partition_point(|point| 2.0 * point.ready < first.ready + last.ready));
+        let base = early
+            .iter()
+            .min_by(|a, b| a.lateness().total_cmp(&b.lateness()))?;
+        let above_level = |from: &Commit, to: &Commit| {
+            to.lateness() - from.lateness() - LEVEL * (to.ready - from.ready)
+        };
         let next_rise = |top: &&Commit| {
-            points.iter().find(|point| point.ready > top.ready && above_level(top, point) > 0.0)
+            points
+                .iter()
+                .find(|point| point.ready > top.ready && above_level(top, point) > 0.0)
         };
         let rises = std::iter::successors(Some(base), next_rise).count() - 1;
         let seconds = last.ready - base.ready;
         let climbs = seconds >= MIN_CLIMB_SECONDS
             && rises >= MIN_RISES.min(points.len() - 1)
-            && late.iter().all(|point| above_level(base, point) > CLIMB_HEIGHT_SECONDS);
+            && late
+                .iter()
+                .all(|point| above_level(base, point) > CLIMB_HEIGHT_SECONDS);
         climbs.then(|| (last.lateness() - base.lateness()) / seconds)
     }
 
     /// The trend according to a fitted line. The error rate is divided among the `tested` series.
     fn fitted_trend(&self, warm: f64, tested: usize) -> Trend {
         let points = self.independent_points(warm);
-        let t =
-            StudentsT::new(0.0, 1.0, points.len() as f64 - 2.0).ok().filter(|_| points.len() >= MIN_POINTS);
-        let (Some(t), [first, .., last]) = (t, &points[..]) else { return Trend::Unknown };
-        let Fit { slope, mut residue, spread } = Fit::new(&points, |point| (point.ready, point.lateness()));
+        let t = StudentsT::new(0.0, 1.0, points.len() as f64 - 2.0)
+            .ok()
+            .filter(|_| points.len() >= MIN_POINTS);
+        let (Some(t), [first, .., last]) = (t, &points[..]) else {
+            return Trend::Unknown;
+        };
+        let Fit {
+            slope,
+            mut residue,
+            spread,
+        } = Fit::new(&points, |point| (point.ready, point.lateness()));
         let is_always_above = |seconds: f64| points.iter().all(|point| point.lateness() > seconds);
         let is_slow = is_always_above(self.interval_seconds.max(SLOW_SECONDS));
-        let error_rate = if is_slow { ERROR_RATE_IF_SLOW } else { ERROR_RATE } / tested as f64;
-        // A store that is never idle delivers at its own pace, so uneven arrivals are no noise of the store.
+        let error_rate = if is_slow {
+            ERROR_RATE_IF_SLOW
+        } else {
+            ERROR_RATE
+        } / tested as f64;
+        // A store that is never idle delivers at its own pace, so uneven arrivals are no noise of
+        // the store.
         if self.has_uneven_arrivals && is_always_above(self.interval_seconds) {
-            residue = residue.min(Fit::new(&points, |point| (point.received, point.delivered)).residue);
+            residue =
+                residue.min(Fit::new(&points, |point| (point.received, point.delivered)).residue);
         }
-        let margin = t.inverse_cdf(1.0 - error_rate) * (residue / (points.len() - 2) as f64 / spread).sqrt();
+        let margin =
+            t.inverse_cdf(1.0 - error_rate) * (residue / (points.len() - 2) as f64 / spread).sqrt();
         let seconds = last.ready - first.ready;
         let is_plausible = slope * seconds > jitter_seconds(self.interval_seconds)
             && (seconds >= BRIEF_SECONDS || is_always_above(self.interval_seconds));
         let mean = points.iter().map(Commit::lateness).sum::<f64>() / points.len() as f64;
-        // Transfers that share a thin line may all end together after the run. Their lateness then falls, but shows nothing.
+        // Transfers that share a thin line may all end together after the run. Their lateness then
+        // falls, but shows nothing.
         let arrived_while_sending = first.delivered <= last.ready;
         if slope - margin > GROWING && is_plausible {
-            Trend::Growing { slope, margin: Some(margin) }
-        } else if slope + margin < LEVEL && last.lateness() < mean + LATE_END_SECONDS && arrived_while_sending
+            Trend::Growing {
+                slope,
+                margin: Some(margin),
+            }
+        } else if slope + margin < LEVEL
+            && last.lateness() < mean + LATE_END_SECONDS
+            && arrived_while_sending
         {
             Trend::Level
         } else {
@@ -199,13 +245,21 @@ impl Lateness {
     fn independent_points(&self, warm: f64) -> Vec<Commit> {
         let mut kept = self.clone();
         while kept.points.len() > ENOUGH_POINTS
-            && let Some(first) = kept.points.first_entry().filter(|first| first.get().ready <= warm)
+            && let Some(first) = kept
+                .points
+                .first_entry()
+                .filter(|first| first.get().ready <= warm)
         {
             first.remove();
         }
-        let least = kept.points.values().map(Commit::lateness).fold(f64::INFINITY, f64::min);
+        let least = kept
+            .points
+            .values()
+            .map(Commit::lateness)
+            .fold(f64::INFINITY, f64::min);
         while kept.width < INDEPENDENT * least
-            && let Some(coarser) = Some(kept.coarser()).filter(|coarser| coarser.points.len() >= MIN_POINTS)
+            && let Some(coarser) =
+                Some(kept.coarser()).filter(|coarser| coarser.points.len() >= MIN_POINTS)
         {
             kept = coarser;
         }
@@ -228,13 +282,20 @@ struct Fit {
 impl Fit {
     fn new(points: &[Commit], xy: impl Fn(&Commit) -> (f64, f64)) -> Self {
         let sum = |term: &dyn Fn(f64, f64) -> f64| -> f64 {
-            points.iter().map(|point| point.messages * term(xy(point).0, xy(point).1)).sum()
+            points
+                .iter()
+                .map(|point| point.messages * term(xy(point).0, xy(point).1))
+                .sum()
         };
         let weight = sum(&|_, _| 1.0);
         let (mean_x, mean_y) = (sum(&|x, _| x) / weight, sum(&|_, y| y) / weight);
         let spread = sum(&|x, _| (x - mean_x).powi(2));
         let slope = sum(&|x, y| (x - mean_x) * (y - mean_y)) / spread;
-        Self { slope, residue: sum(&|x, y| (y - mean_y - slope * (x - mean_x)).powi(2)), spread }
+        Self {
+            slope,
+            residue: sum(&|x, y| (y - mean_y - slope * (x - mean_x)).powi(2)),
+            spread,
+        }
     }
 }
 
@@ -261,14 +322,17 @@ mod tests {
         let growing = |second| 1.0 + 0.2 * second;
         assert_eq!(Lateness::trend(&[run(3, growing)], 1.0), Trend::Unknown);
         let trend = Lateness::trend(&[run(4, growing)], 1.0);
-        assert!(matches!(trend, Trend::Growing { slope, .. } if (slope - 0.2).abs() < 1e-9), "{trend:?}");
+        assert!(
+            matches!(trend, Trend::Growing { slope, .. } if (slope - 0.2).abs() < 1e-9),
+            "{trend:?}"
+        );
         assert_eq!(Lateness::trend(&[run(4, |_| 3.0)], 1.0), Trend::Level);
     }
 
     #[test]
     fn bursts_that_share_a_commit_do_not_hide_an_overload() {
-        // These commits are from a real run. The third commit was closed soon after a burst, and so seems later than
-        // the others.
+        // These commits are from a real run. The third commit was closed soon after a burst, and so
+        // seems later than the others.
         let mut lateness = Lateness::new(Duration::from_secs(1), true);
         for (messages, ready, delivered, received) in [
             (100.0, 0.5, 1.894, 100.0),
@@ -276,25 +340,48 @@ mod tests {
             (200.0, 3.16, 5.755, 400.0),
             (100.0, 4.5, 7.039, 500.0),
         ] {
-            lateness.add(Commit { messages, ready, delivered, received });
+            lateness.add(Commit {
+                messages,
+                ready,
+                delivered,
+                received,
+            });
         }
-        assert!(matches!(Lateness::trend(&[lateness], 1.0), Trend::Growing { .. }));
+        assert!(matches!(
+            Lateness::trend(&[lateness], 1.0),
+            Trend::Growing { .. }
+        ));
     }
 
     #[test]
     fn polling_and_scheduling_jitter_is_no_growth() {
-        assert_eq!(Lateness::trend(&[run(8, |second| 0.015 * second)], 0.0), Trend::Level);
+        assert_eq!(
+            Lateness::trend(&[run(8, |second| 0.015 * second)], 0.0),
+            Trend::Level
+        );
         let mut brief = Lateness::new(Duration::from_millis(100), false);
         for ready in (1..=20).map(|commit| f64::from(commit) / 10.0) {
-            brief.add(Commit { messages: 10.0, ready, delivered: 1.04 * ready, received: 100.0 * ready });
+            brief.add(Commit {
+                messages: 10.0,
+                ready,
+                delivered: 1.04 * ready,
+                received: 100.0 * ready,
+            });
         }
         assert_eq!(Lateness::trend(&[brief], 0.0), Trend::Level);
     }
 
     #[test]
     fn a_stall_that_is_worked_off_is_no_growth() {
-        let stalled =
-            |commits| run(commits, |second| if (12.0..18.0).contains(&second) { 18.1 - second } else { 0.1 });
+        let stalled = |commits| {
+            run(commits, |second| {
+                if (12.0..18.0).contains(&second) {
+                    18.1 - second
+                } else {
+                    0.1
+                }
+            })
+        };
         assert_eq!(Lateness::trend(&[stalled(20)], 2.0), Trend::Unknown);
         assert_eq!(Lateness::trend(&[stalled(200)], 2.0), Trend::Level);
     }
@@ -309,7 +396,10 @@ mod tests {
 
     #[test]
     fn commits_that_all_arrive_after_the_run_are_not_level() {
-        assert_eq!(Lateness::trend(&[run(24, |second| 72.0 - second)], 2.0), Trend::Unknown);
+        assert_eq!(
+            Lateness::trend(&[run(24, |second| 72.0 - second)], 2.0),
+            Trend::Unknown
+        );
     }
 
     #[test]
@@ -323,20 +413,35 @@ mod tests {
     fn the_worst_consumer_counts_and_one_without_messages_does_not() {
         let [idle, level, short] = [0, 60, 2].map(|commits| run(commits, |_| 0.1));
         assert_eq!(Lateness::trend(&[idle, level.clone()], 0.0), Trend::Level);
-        assert_eq!(Lateness::trend(&[short.clone(), level.clone()], 0.0), Trend::Unknown);
+        assert_eq!(
+            Lateness::trend(&[short.clone(), level.clone()], 0.0),
+            Trend::Unknown
+        );
         let behind = run(50_000, |second| 0.02 * second);
         assert!(behind.points.len() <= MAX_POINTS);
-        assert!(matches!(Lateness::trend(&[short, behind, level], 0.0), Trend::Growing { .. }));
+        assert!(matches!(
+            Lateness::trend(&[short, behind, level], 0.0),
+            Trend::Growing { .. }
+        ));
     }
 
     #[test]
     fn a_climb_that_bends_is_growth_and_one_jump_is_no_climb() {
         let bent = run(60, |second| 2.0 + (0.5 * second).min(24.0 - 0.2 * second));
         assert_eq!(bent.fitted_trend(6.0, 1), Trend::Unknown);
-        assert!(matches!(Lateness::trend(&[bent], 6.0), Trend::Growing { .. }));
+        assert!(matches!(
+            Lateness::trend(&[bent], 6.0),
+            Trend::Growing { .. }
+        ));
         for jump in (2..60).map(f64::from) {
             for recovery in [0.0, 0.1] {
-                let late = |second| if second < jump { 0.1 } else { 20.0 - recovery * (second - jump) };
+                let late = |second| {
+                    if second < jump {
+                        0.1
+                    } else {
+                        20.0 - recovery * (second - jump)
+                    }
+                };
                 assert_eq!(run(60, late).climb(), None, "at {jump} s");
             }
         }

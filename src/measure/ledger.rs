@@ -1,5 +1,5 @@
-//! Counts lost, duplicated and reordered messages for each producer epoch. The messages of such a stream are numbered from
-//! 0; the ledger keeps the ranges of numbers that were received.
+//! Counts lost, duplicated and reordered messages for each producer epoch. The messages of such a
+//! stream are numbered from 0; the ledger keeps the ranges of numbers that were received.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -8,8 +8,8 @@ use rangemap::RangeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The most ranges of a stream that a consumer reports. Only consumers that share a stream message by message have
-/// more.
+/// The most ranges of a stream that a consumer reports. Only consumers that share a stream message
+/// by message have more.
 const MAX_REPORTED_RANGES: usize = 1_000;
 
 /// The account of one stream.
@@ -38,7 +38,10 @@ impl Stream {
         self.received += numbers.end - numbers.start;
         let already = self.seen_of(&numbers);
         self.duplicated += already;
-        let below_highest = numbers.end.min(self.highest()).saturating_sub(numbers.start);
+        let below_highest = numbers
+            .end
+            .min(self.highest())
+            .saturating_sub(numbers.start);
         self.out_of_order += below_highest.saturating_sub(already);
         self.seen.insert(numbers);
     }
@@ -46,23 +49,35 @@ impl Stream {
     /// Returns how many of `numbers` were received before.
     fn seen_of(&self, numbers: &Range<u64>) -> u64 {
         let seen = self.seen.overlapping(numbers);
-        seen.map(|range| range.end.min(numbers.end) - range.start.max(numbers.start)).sum()
+        seen.map(|range| range.end.min(numbers.end) - range.start.max(numbers.start))
+            .sum()
     }
 
     /// The ranges of numbers that were expected but not received.
     fn gaps(&self) -> Vec<Range<u64>> {
-        let end = self.committed.max(self.ended_with.unwrap_or(0)).max(self.highest());
-        if self.from < end { self.seen.gaps(&(self.from..end)).collect() } else { Vec::new() }
+        let end = self
+            .committed
+            .max(self.ended_with.unwrap_or(0))
+            .max(self.highest());
+        if self.from < end {
+            self.seen.gaps(&(self.from..end)).collect()
+        } else {
+            Vec::new()
+        }
     }
 
     /// The ranges that were skipped and haven't come since.
     fn still_skipped(&self) -> Vec<Range<u64>> {
-        self.skipped.iter().flat_map(|range| self.seen.gaps(range)).collect()
+        self.skipped
+            .iter()
+            .flat_map(|range| self.seen.gaps(range))
+            .collect()
     }
 
     /// Messages numbered beyond the count that the stream ended with.
     fn beyond_end(&self) -> u64 {
-        self.ended_with.map_or(0, |count| self.seen_of(&(count..u64::MAX)))
+        self.ended_with
+            .map_or(0, |count| self.seen_of(&(count..u64::MAX)))
     }
 }
 
@@ -81,15 +96,19 @@ pub enum Follows {
     All,
     /// All messages from the first one on that is received or known to be lost.
     FromTheFirst,
-    /// A part of the messages: other consumers get the rest, or have got it. Lost messages can only be counted over all
-    /// consumers together.
+    /// A part of the messages: other consumers get the rest, or have got it. Lost messages can only
+    /// be counted over all consumers together.
     APart,
 }
 
 impl<K> Ledger<K> {
     /// Creates a ledger that expects these messages of each stream.
     pub fn new(follows: Follows) -> Self {
-        Self { streams: BTreeMap::new(), follows, expects_order: follows != Follows::APart }
+        Self {
+            streams: BTreeMap::new(),
+            follows,
+            expects_order: follows != Follows::APart,
+        }
     }
 
     /// Sets whether messages that come after a later one are counted.
@@ -106,8 +125,8 @@ impl<K: Ord + Copy> Ledger<K> {
         }
     }
 
-    /// Records that the messages `numbers` of a stream were committed. If these or earlier ones aren't received, they count
-    /// as lost, even if no later message is received.
+    /// Records that the messages `numbers` of a stream were committed. If these or earlier ones
+    /// aren't received, they count as lost, even if no later message is received.
     pub fn committed(&mut self, stream: &K, numbers: Range<u64>) {
         let stream = self.stream(stream, numbers.start);
         stream.committed = stream.committed.max(numbers.end);
@@ -128,12 +147,17 @@ impl<K: Ord + Copy> Ledger<K> {
 
     /// Whether a stream has ended.
     pub fn has_ended(&self, stream: &K) -> bool {
-        self.streams.get(stream).is_some_and(|stream| stream.ended_with.is_some())
+        self.streams
+            .get(stream)
+            .is_some_and(|stream| stream.ended_with.is_some())
     }
 
     /// How many streams have ended.
     pub fn ended(&self) -> usize {
-        self.streams.values().filter(|stream| stream.ended_with.is_some()).count()
+        self.streams
+            .values()
+            .filter(|stream| stream.ended_with.is_some())
+            .count()
     }
 
     /// Whether other consumers get the rest of the streams.
@@ -147,7 +171,11 @@ impl<K: Ord + Copy> Ledger<K> {
             .streams
             .iter()
             .map(|(key, stream)| {
-                let gaps = if self.is_part() { stream.still_skipped() } else { stream.gaps() };
+                let gaps = if self.is_part() {
+                    stream.still_skipped()
+                } else {
+                    stream.gaps()
+                };
                 let has_ranges = self.is_part() && stream.seen.len() <= MAX_REPORTED_RANGES;
                 StreamIntegrity {
                     stream: *key,
@@ -156,20 +184,32 @@ impl<K: Ord + Copy> Ledger<K> {
                     lost: total(&gaps),
                     first_lost: first_of(&gaps),
                     duplicated: stream.duplicated,
-                    out_of_order: if self.expects_order { stream.out_of_order } else { 0 },
+                    out_of_order: if self.expects_order {
+                        stream.out_of_order
+                    } else {
+                        0
+                    },
                     beyond_end: stream.beyond_end(),
-                    received_ranges: has_ranges.then(|| stream.seen.iter().map(inclusive).collect()),
+                    received_ranges: has_ranges
+                        .then(|| stream.seen.iter().map(inclusive).collect()),
                 }
             })
             .collect();
         Integrity { streams }
     }
 
-    /// Returns the account of a stream, and creates it if there is none. Then `number` is the first that is known of the
-    /// stream.
+    /// Returns the account of a stream, and creates it if there is none. Then `number` is the first
+    /// that is known of the stream.
     fn stream(&mut self, key: &K, number: u64) -> &mut Stream {
-        let from = if self.follows == Follows::All { 0 } else { number };
-        self.streams.entry(*key).or_insert_with(|| Stream { from, ..Stream::default() })
+        let from = if self.follows == Follows::All {
+            0
+        } else {
+            number
+        };
+        self.streams.entry(*key).or_insert_with(|| Stream {
+            from,
+            ..Stream::default()
+        })
     }
 }
 
@@ -181,41 +221,65 @@ pub struct Integrity<K> {
 }
 
 impl<K: Ord + Copy> Integrity<K> {
-    /// Merges the accounts of consumers that each got a part of the streams. A message is lost if none of them got it.
+    /// Merges the accounts of consumers that each got a part of the streams. A message is lost if
+    /// none of them got it.
     pub fn of_parts(parts: Self) -> Self {
         Self::of_group(parts, true)
     }
 
-    /// Like `of_parts`. Unless the group `has_drained`, a message that none of them got may still be waiting for them.
+    /// Like `of_parts`. Unless the group `has_drained`, a message that none of them got may still
+    /// be waiting for them.
     pub(crate) fn of_group(parts: Self, has_drained: bool) -> Self {
         let mut streams: BTreeMap<K, Vec<StreamIntegrity<K>>> = BTreeMap::new();
         for part in parts.streams {
             streams.entry(part.stream).or_default().push(part);
         }
-        Self { streams: streams.into_iter().map(|(key, parts)| merge(key, &parts, has_drained)).collect() }
+        Self {
+            streams: streams
+                .into_iter()
+                .map(|(key, parts)| merge(key, &parts, has_drained))
+                .collect(),
+        }
     }
 }
 
 /// Merges the accounts of a stream's parts.
 fn merge<K>(key: K, parts: &[StreamIntegrity<K>], has_drained: bool) -> StreamIntegrity<K> {
     let sum = |count: fn(&StreamIntegrity<K>) -> u64| parts.iter().map(count).sum::<u64>();
-    let mut whole =
-        Stream { ended_with: parts.iter().filter_map(|part| part.ended_with).max(), ..Stream::default() };
-    for range in parts.iter().filter_map(|part| part.received_ranges.as_deref()).flat_map(exclusive) {
+    let mut whole = Stream {
+        ended_with: parts.iter().filter_map(|part| part.ended_with).max(),
+        ..Stream::default()
+    };
+    for range in parts
+        .iter()
+        .filter_map(|part| part.received_ranges.as_deref())
+        .flat_map(exclusive)
+    {
         whole.record(range);
     }
     let (received, duplicated) = (sum(|part| part.received), sum(|part| part.duplicated));
     let is_exact = parts.iter().all(|part| part.received_ranges.is_some());
     // `shared` are the messages that several consumers got.
     let (lost, first_lost, shared) = match whole.ended_with.filter(|_| has_drained) {
-        Some(_) if is_exact => (total(&whole.gaps()), first_of(&whole.gaps()), whole.duplicated),
+        Some(_) if is_exact => (
+            total(&whole.gaps()),
+            first_of(&whole.gaps()),
+            whole.duplicated,
+        ),
         Some(sent) => {
             let distinct = received - duplicated;
-            (sent.saturating_sub(distinct), Vec::new(), distinct.saturating_sub(sent))
+            (
+                sent.saturating_sub(distinct),
+                Vec::new(),
+                distinct.saturating_sub(sent),
+            )
         }
         // A gap may be a message that was still to come, unless a consumer reported it as lost.
         None => {
-            let listed: Vec<_> = parts.iter().flat_map(|part| exclusive(&part.first_lost)).collect();
+            let listed: Vec<_> = parts
+                .iter()
+                .flat_map(|part| exclusive(&part.first_lost))
+                .collect();
             let unlisted = sum(|part| part.lost).saturating_sub(total(&listed));
             whole.skipped.extend(listed);
             let gaps = whole.still_skipped();
@@ -230,7 +294,11 @@ fn merge<K>(key: K, parts: &[StreamIntegrity<K>], has_drained: bool) -> StreamIn
         first_lost,
         duplicated: duplicated + shared,
         out_of_order: sum(|part| part.out_of_order),
-        beyond_end: if is_exact { whole.beyond_end() } else { sum(|part| part.beyond_end) },
+        beyond_end: if is_exact {
+            whole.beyond_end()
+        } else {
+            sum(|part| part.beyond_end)
+        },
         received_ranges: None,
     }
 }
@@ -244,7 +312,10 @@ fn first_of(gaps: &[Range<u64>]) -> Vec<(u64, u64)> {
 }
 
 fn exclusive(ranges: &[(u64, u64)]) -> impl Iterator<Item = Range<u64>> {
-    ranges.iter().map(|&(first, last)| first..last.saturating_add(1)).filter(|range| !range.is_empty())
+    ranges
+        .iter()
+        .map(|&(first, last)| first..last.saturating_add(1))
+        .filter(|range| !range.is_empty())
 }
 
 fn inclusive(range: &Range<u64>) -> (u64, u64) {
@@ -292,8 +363,8 @@ pub struct StreamIntegrity<K> {
     pub out_of_order: u64,
     /// Messages numbered beyond the stream's end.
     pub beyond_end: u64,
-    /// The numbers that one consumer of a subscription received, both ends included. Left out if they are more than 1,000
-    /// ranges; the consumers' accounts are then merged by their counts.
+    /// The numbers that one consumer of a subscription received, both ends included. Left out if
+    /// they are more than 1,000 ranges; the consumers' accounts are then merged by their counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub received_ranges: Option<Vec<(u64, u64)>>,
 }
@@ -306,7 +377,9 @@ mod tests {
 
     fn account(ranges: &[Range<u64>], end: Option<u64>) -> StreamIntegrity<u8> {
         let mut ledger = Ledger::new(Follows::All);
-        ranges.iter().for_each(|range| ledger.record(&0u8, range.clone()));
+        ranges
+            .iter()
+            .for_each(|range| ledger.record(&0u8, range.clone()));
         if let Some(count) = end {
             ledger.end(&0, count);
         }
@@ -318,18 +391,30 @@ mod tests {
         let mut stream = Stream::default();
         (0..10_000).for_each(|i| stream.record(i * 3..i * 3 + 3));
         assert_eq!(stream.seen.len(), 1);
-        assert_eq!((stream.received, stream.duplicated, stream.out_of_order), (30_000, 0, 0));
+        assert_eq!(
+            (stream.received, stream.duplicated, stream.out_of_order),
+            (30_000, 0, 0)
+        );
     }
 
     #[test]
     fn distinguishes_loss_duplication_and_reordering() {
         let lost = account(&[0..10, 15..20], Some(25));
-        assert_eq!((lost.lost, lost.first_lost.as_slice()), (10, [(10, 14), (20, 24)].as_slice()));
+        assert_eq!(
+            (lost.lost, lost.first_lost.as_slice()),
+            (10, [(10, 14), (20, 24)].as_slice())
+        );
         assert_eq!((lost.duplicated, lost.out_of_order), (0, 0));
         let doubled = account(&[0..10, 5..10], Some(10));
-        assert_eq!((doubled.lost, doubled.duplicated, doubled.out_of_order), (0, 5, 0));
+        assert_eq!(
+            (doubled.lost, doubled.duplicated, doubled.out_of_order),
+            (0, 5, 0)
+        );
         let swapped = account(&[0..5, 10..15, 5..10], Some(15));
-        assert_eq!((swapped.lost, swapped.duplicated, swapped.out_of_order), (0, 0, 5));
+        assert_eq!(
+            (swapped.lost, swapped.duplicated, swapped.out_of_order),
+            (0, 0, 5)
+        );
         let longer = account(&[0..5, 5..10], Some(8));
         assert_eq!((longer.lost, longer.beyond_end), (0, 2));
         let never_came = account(&[], Some(8));
@@ -347,10 +432,18 @@ mod tests {
         ledger.record(&1, 60..70);
         ledger.end(&2, 1000);
         ledger.record(&3, 0..10);
-        let lost: Vec<_> =
-            ledger.integrity().streams.into_iter().map(|one| (one.lost, one.first_lost)).collect();
-        let expected =
-            [(10, vec![(110, 114), (120, 124)]), (10, vec![(50, 59)]), (0, Vec::new()), (0, Vec::new())];
+        let lost: Vec<_> = ledger
+            .integrity()
+            .streams
+            .into_iter()
+            .map(|one| (one.lost, one.first_lost))
+            .collect();
+        let expected = [
+            (10, vec![(110, 114), (120, 124)]),
+            (10, vec![(50, 59)]),
+            (0, Vec::new()),
+            (0, Vec::new()),
+        ];
         assert_eq!(lost, expected);
     }
 
@@ -358,7 +451,9 @@ mod tests {
     fn shares_of_a_stream_merge_without_gaps() {
         let part = |ranges: &[Range<u64>]| {
             let mut ledger = Ledger::new(Follows::APart);
-            ranges.iter().for_each(|range| ledger.record(&0u8, range.clone()));
+            ranges
+                .iter()
+                .for_each(|range| ledger.record(&0u8, range.clone()));
             ledger.end(&0, 20);
             ledger.integrity().streams.remove(0)
         };
@@ -371,7 +466,11 @@ mod tests {
         assert_eq!(whole(&[&[10..15, 0..5], &[5..8, 8..10]]), (5, 0, 0));
         assert_eq!(whole(&[&[0..5, 5..15], &[5..8, 8..20]]), (0, 10, 0));
         assert_eq!(whole(&[&[0..20, 3..5]]), (0, 2, 0));
-        assert_eq!(whole(&[&[0..5, 5..10], &[5..10, 15..20]]), (5, 5, 0), "a duplicate makes up for no loss");
+        assert_eq!(
+            whole(&[&[0..5, 5..10], &[5..10, 15..20]]),
+            (5, 5, 0),
+            "a duplicate makes up for no loss"
+        );
     }
 
     #[test]
@@ -383,7 +482,10 @@ mod tests {
         ledger.record(&0, 120..130);
         ledger.record(&0, 110..113);
         for account in [ledger.integrity(), Integrity::of_parts(ledger.integrity())] {
-            assert_eq!((account.lost(), account.duplicated(), account.out_of_order()), (7, 0, 3));
+            assert_eq!(
+                (account.lost(), account.duplicated(), account.out_of_order()),
+                (7, 0, 3)
+            );
         }
     }
 

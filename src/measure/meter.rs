@@ -1,4 +1,5 @@
-//! The latencies of one run without the warm-up: cumulative percentiles at any time, and the latencies of each interval.
+//! The latencies of one run without the warm-up: cumulative percentiles at any time, and the
+//! latencies of each interval.
 
 use std::ops::Range;
 
@@ -28,7 +29,10 @@ impl PercentileRow {
         for (value, percentile) in percentiles_seconds.iter_mut().zip(REPORTED_PERCENTILES) {
             *value = latencies.percentile_us(percentile)? as f64 / 1e6;
         }
-        Some(Self { time_from_start_seconds, percentiles_seconds })
+        Some(Self {
+            time_from_start_seconds,
+            percentiles_seconds,
+        })
     }
 }
 
@@ -71,7 +75,10 @@ pub struct Meter {
 impl Meter {
     /// Measures messages that were due within `window`, in microseconds after the first.
     pub fn new(window: Range<i64>) -> Self {
-        Self { window, ..Self::default() }
+        Self {
+            window,
+            ..Self::default()
+        }
     }
 
     /// Counts the window from the first message of the whole run, which may go to another consumer.
@@ -79,8 +86,9 @@ impl Meter {
         self.first_due_us = Some(first_due_us);
     }
 
-    /// Records that `count` messages due at `due_us` were received at `received_us`, both in Unix microseconds. Returns
-    /// whether they are measured. That depends on when they were *due*, however late they came.
+    /// Records that `count` messages due at `due_us` were received at `received_us`, both in Unix
+    /// microseconds. Returns whether they are measured. That depends on when they were *due*,
+    /// however late they came.
     pub fn record(&mut self, due_us: i64, received_us: i64, count: u64) -> bool {
         let since_first_us = due_us.saturating_sub(*self.first_due_us.get_or_insert(due_us));
         // Without a warm-up, messages that were due before the first received one are measured too.
@@ -102,7 +110,8 @@ impl Meter {
         self.interval.stages.record(stage, us, count);
     }
 
-    /// Records that `count` measured messages took `us` microseconds from being handed over to being delivered.
+    /// Records that `count` measured messages took `us` microseconds from being handed over to
+    /// being delivered.
     pub fn record_since_handed_over(&mut self, us: i64, count: u64) {
         self.interval.since_handed_over.record(us, count);
     }
@@ -169,7 +178,10 @@ mod tests {
         assert!(meter.record(11_000, 11_500, 1)); // due at its end: counts
         assert!(meter.record(12_000, 11_900, 1)); // a clock ran back: counted apart
         assert!(!meter.record(13_000, 13_001, 1)); // due at the end of the window: left out
-        assert_eq!((meter.warmup_messages(), meter.messages_beyond_window()), (2, 1));
+        assert_eq!(
+            (meter.warmup_messages(), meter.messages_beyond_window()),
+            (2, 1)
+        );
         assert_eq!(meter.row(2.5).unwrap().percentiles_seconds, [0.0005; 5]);
         let total = meter.into_total().latencies;
         assert_eq!((total.count(), total.negative()), (1, 1));
@@ -190,7 +202,8 @@ mod tests {
         let mut sum = Sample::default();
         for interval in 0..4 {
             for message in 0..1_000 {
-                let (due_us, latency_us) = (interval * 1_000 + message, 100 + message / 7 * interval);
+                let (due_us, latency_us) =
+                    (interval * 1_000 + message, 100 + message / 7 * interval);
                 assert!(meter.record(due_us, due_us + latency_us, 1));
                 meter.record_stage(Stage::Sealed, latency_us - 40, 1);
                 meter.record_stage(Stage::Delivered, 40, 1);
@@ -200,7 +213,12 @@ mod tests {
         let total = meter.into_total();
         assert_eq!(total.latencies.summary(), sum.latencies.summary());
         assert_eq!(total.stages.summary(), sum.stages.summary());
-        let stages: f64 = total.stages.summary().iter().map(|stage| stage.mean_us).sum();
+        let stages: f64 = total
+            .stages
+            .summary()
+            .iter()
+            .map(|stage| stage.mean_us)
+            .sum();
         assert!((stages - total.latencies.summary().unwrap().mean_us).abs() < 1e-6);
     }
 }

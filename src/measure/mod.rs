@@ -1,4 +1,5 @@
-//! Pure calculations: histograms, percentiles, and the account of a run's messages. No storage, no files, no clock.
+//! Pure calculations: histograms, percentiles, and the account of a run's messages. No storage, no
+//! files, no clock.
 
 mod confidence;
 mod latency;

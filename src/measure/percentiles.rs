@@ -41,7 +41,11 @@ impl Percentiles {
             .filter_map(|percentile| {
                 let us = latencies.percentile_us(percentile)?;
                 let supported = is_supported(percentile, latencies.count());
-                Some(ChosenPercentile { percentile, us, supported })
+                Some(ChosenPercentile {
+                    percentile,
+                    us,
+                    supported,
+                })
             })
             .collect()
     }
@@ -61,7 +65,9 @@ impl FromStr for Percentiles {
             .split(',')
             .map(|part| match part.trim().parse::<f64>() {
                 Ok(percentile) if percentile > 0.0 && percentile <= 100.0 => Ok(percentile),
-                _ => Err(format!("`{part}` is not a percentile above 0 and at most 100")),
+                _ => Err(format!(
+                    "`{part}` is not a percentile above 0 and at most 100"
+                )),
             })
             .collect::<Result<Vec<_>, _>>()?;
         percentiles.sort_by(f64::total_cmp);
@@ -75,15 +81,19 @@ impl FromStr for Percentiles {
 
 impl fmt::Display for Percentiles {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let texts: Vec<_> = self.iter().map(|percentile| percentile.to_string()).collect();
+        let texts: Vec<_> = self
+            .iter()
+            .map(|percentile| percentile.to_string())
+            .collect();
         f.write_str(&texts.join(","))
     }
 }
 
 pub(super) const MIN_MESSAGES_BEYOND: f64 = 10.0;
 
-/// Whether `count` values support a percentile, which means that ten of them are expected beyond it. With fewer, another
-/// run may well give a very different value. The 99th needs a thousand values, the median twenty.
+/// Whether `count` values support a percentile, which means that ten of them are expected beyond
+/// it. With fewer, another run may well give a very different value. The 99th needs a thousand
+/// values, the median twenty.
 pub(crate) fn is_supported(percentile: f64, count: u64) -> bool {
     // A tolerance for rounding errors: 99.9 % of 10,000 leave 9.999999999999432.
     count as f64 * (100.0 - percentile) / 100.0 > MIN_MESSAGES_BEYOND - 1e-6
@@ -114,14 +124,27 @@ mod tests {
         let percentiles: Percentiles = "99.9, 50,75,50".parse().unwrap();
         assert_eq!(percentiles.to_string(), "50,75,99.9");
         assert_eq!(percentiles.to_string().parse(), Ok(percentiles.clone()));
-        assert_eq!(percentiles.names().collect::<Vec<_>>(), ["p50", "p75", "p99.9"]);
+        assert_eq!(
+            percentiles.names().collect::<Vec<_>>(),
+            ["p50", "p75", "p99.9"]
+        );
         assert_eq!(Percentiles::default().to_string(), "50,75,85,95,99");
     }
 
     #[test]
     fn invalid_percentiles_are_refused() {
         let many: Vec<_> = (1..=21).map(|percentile| percentile.to_string()).collect();
-        for text in ["", "0", "-1", "101", "x", "50,", "nan", "inf", &many.join(",")] {
+        for text in [
+            "",
+            "0",
+            "-1",
+            "101",
+            "x",
+            "50,",
+            "nan",
+            "inf",
+            &many.join(","),
+        ] {
             assert!(text.parse::<Percentiles>().is_err(), "{text}");
         }
     }
@@ -137,7 +160,11 @@ mod tests {
             (99.9, 9_999, false),
             (100.0, u64::MAX, false),
         ] {
-            assert_eq!(is_supported(percentile, count), supported, "{percentile} of {count}");
+            assert_eq!(
+                is_supported(percentile, count),
+                supported,
+                "{percentile} of {count}"
+            );
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Groups consecutive equal values, so that a histogram is updated once for all of them.
 
-/// The current run of equal values. At a million messages a second, most messages have the same time in microseconds as a
-/// neighbour.
+/// The current run of equal values. At a million messages a second, most messages have the same
+/// time in microseconds as a neighbour.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Run {
     value: i64,
@@ -9,7 +9,8 @@ pub struct Run {
 }
 
 impl Run {
-    /// Adds `value` `count` times. If this ends the run of another value, returns that value and its count.
+    /// Adds `value` `count` times. If this ends the run of another value, returns that value and
+    /// its count.
     #[inline]
     #[must_use]
     pub fn add(&mut self, value: i64, count: u64) -> Option<(i64, u64)> {

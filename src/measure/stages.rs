@@ -1,5 +1,5 @@
-//! The stages of a message's latency. Their times add up to the latency, and their means to the mean latency. Percentiles
-//! do not add up.
+//! The stages of a message's latency. Their times add up to the latency, and their means to the
+//! mean latency. Percentiles do not add up.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,20 +7,30 @@ use strum::{IntoStaticStr, VariantArray};
 
 use super::latency::{Latencies, unsupported_percentiles};
 
-/// The stages in chronological order. Each is named after the stamp that ends it, and begins where the previous one ends.
+/// The stages in chronological order. Each is named after the stamp that ends it, and begins where
+/// the previous one ends.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, VariantArray, JsonSchema,
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    Serialize,
+    Deserialize,
+    IntoStaticStr,
+    VariantArray,
+    JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Stage {
     /// From when the message was due until the producer has handed it over.
     HandedOver,
-    /// Until the batch is closed: waiting for the commit interval to end and, beyond that, for the store to take earlier
-    /// batches.
+    /// Until the batch is closed: waiting for the commit interval to end and, beyond that, for the
+    /// store to take earlier batches.
     Sealed,
-    /// Until the encoding of the Parquet file begins: waiting for the producer to take another batch, a thread, or the
-    /// processor.
+    /// Until the encoding of the Parquet file begins: waiting for the producer to take another
+    /// batch, a thread, or the processor.
     Queued,
     /// Until the Parquet file is encoded: processor time.
     Encoded,
@@ -28,14 +38,15 @@ pub enum Stage {
     Stored,
     /// Until the commit is sent: waiting for the previous commit.
     CommitSent,
-    /// Until the consumer has the log entry: the commit PUT, the wait for the next poll, and the GET.
+    /// Until the consumer has the log entry: the commit PUT, the wait for the next poll, and the
+    /// GET.
     Discovered,
     /// Until the consumer has the file.
     Fetched,
     /// Until the file is decoded: processor time.
     Decoded,
-    /// Until the message is delivered: waiting for a thread, the processor, the files before it, and the earlier messages
-    /// of its own file.
+    /// Until the message is delivered: waiting for a thread, the processor, the files before it,
+    /// and the earlier messages of its own file.
     Delivered,
 }
 
@@ -53,7 +64,10 @@ impl Waterfall {
 
     /// Adds the times of `other`.
     pub fn merge(&mut self, other: &Self) {
-        self.stages.iter_mut().zip(&other.stages).for_each(|(mine, theirs)| mine.merge(theirs));
+        self.stages
+            .iter_mut()
+            .zip(&other.stages)
+            .for_each(|(mine, theirs)| mine.merge(theirs));
     }
 
     /// The times of one stage.
@@ -63,18 +77,21 @@ impl Waterfall {
 
     /// The figures of each stage; empty if nothing was recorded.
     pub fn summary(&self) -> Vec<StageSummary> {
-        let figures = Stage::VARIANTS.iter().zip(&self.stages).map(|(&stage, times)| {
-            let figures = times.summary()?;
-            Some(StageSummary {
-                stage,
-                count: figures.count,
-                negative: times.negative(),
-                mean_us: figures.mean_us,
-                p50_us: figures.p50_us,
-                p99_us: figures.p99_us,
-                unsupported_percentiles: unsupported_percentiles(figures.count, &[50, 99]),
-            })
-        });
+        let figures = Stage::VARIANTS
+            .iter()
+            .zip(&self.stages)
+            .map(|(&stage, times)| {
+                let figures = times.summary()?;
+                Some(StageSummary {
+                    stage,
+                    count: figures.count,
+                    negative: times.negative(),
+                    mean_us: figures.mean_us,
+                    p50_us: figures.p50_us,
+                    p99_us: figures.p99_us,
+                    unsupported_percentiles: unsupported_percentiles(figures.count, &[50, 99]),
+                })
+            });
         figures.flatten().collect()
     }
 }
@@ -86,7 +103,8 @@ pub struct StageSummary {
     pub stage: Stage,
     /// Messages with a time of 0 or more. All figures are calculated from these.
     pub count: u64,
-    /// Messages with a negative time, because the stamps are of two clocks that disagree. They are not part of `count`.
+    /// Messages with a negative time, because the stamps are of two clocks that disagree. They are
+    /// not part of `count`.
     pub negative: u64,
     /// Mean, in microseconds; the stages' means add up to the mean latency.
     pub mean_us: f64,
@@ -109,7 +127,10 @@ mod tests {
         waterfall.record(Stage::HandedOver, 300, 10);
         let summary = waterfall.summary();
         assert_eq!(
-            summary.iter().map(|row| row.stage.into()).collect::<Vec<&str>>(),
+            summary
+                .iter()
+                .map(|row| row.stage.into())
+                .collect::<Vec<&str>>(),
             ["handed_over", "fetched"]
         );
         assert_eq!(summary.iter().map(|row| row.mean_us).sum::<f64>(), 1000.0);

@@ -1,16 +1,21 @@
 //! Whether a series grows. This module is kept for programs that were written against a release.
 
-/// The Theil-Sen slope of `(x, y)` points: the median of the slopes of all pairs, which outliers hardly move. `None`
-/// for fewer than two distinct `x`.
+/// The Theil-Sen slope of `(x, y)` points: the median of the slopes of all pairs, which outliers
+/// hardly move. `None` for fewer than two distinct `x`.
 pub fn theil_sen_slope(points: &[(f64, f64)]) -> Option<f64> {
-    // The number of pairs is quadratic in the number of points, so a long series is thinned out evenly first.
+    // The number of pairs is quadratic in the number of points, so a long series is thinned out
+    // evenly first.
     const MAX_POINTS: usize = 500;
     let step = points.len().div_ceil(MAX_POINTS).max(1);
     let points: Vec<_> = points.iter().step_by(step).collect();
     let mut slopes: Vec<f64> = points
         .iter()
         .enumerate()
-        .flat_map(|(i, a)| points[i + 1..].iter().map(move |b| (b.1 - a.1) / (b.0 - a.0)))
+        .flat_map(|(i, a)| {
+            points[i + 1..]
+                .iter()
+                .map(move |b| (b.1 - a.1) / (b.0 - a.0))
+        })
         .filter(|slope| slope.is_finite())
         .collect();
     if slopes.is_empty() {
@@ -18,7 +23,11 @@ pub fn theil_sen_slope(points: &[(f64, f64)]) -> Option<f64> {
     }
     slopes.sort_unstable_by(f64::total_cmp);
     let middle = slopes.len() / 2;
-    Some(if slopes.len() % 2 == 1 { slopes[middle] } else { (slopes[middle - 1] + slopes[middle]) / 2.0 })
+    Some(if slopes.len() % 2 == 1 {
+        slopes[middle]
+    } else {
+        (slopes[middle - 1] + slopes[middle]) / 2.0
+    })
 }
 
 #[cfg(test)]
@@ -27,7 +36,9 @@ mod tests {
 
     #[test]
     fn the_slope_is_robust_to_outliers() {
-        let mut line: Vec<_> = (0..30).map(|x| (f64::from(x), 5.0 + 2.0 * f64::from(x))).collect();
+        let mut line: Vec<_> = (0..30)
+            .map(|x| (f64::from(x), 5.0 + 2.0 * f64::from(x)))
+            .collect();
         assert_eq!(theil_sen_slope(&line), Some(2.0));
         for outlier in [3, 11, 25] {
             line[outlier].1 = 1e6;
@@ -37,7 +48,9 @@ mod tests {
 
     #[test]
     fn a_saw_tooth_does_not_grow() {
-        let saw: Vec<_> = (0..600).map(|x| (f64::from(x), f64::from(x % 10))).collect();
+        let saw: Vec<_> = (0..600)
+            .map(|x| (f64::from(x), f64::from(x % 10)))
+            .collect();
         assert!(theil_sen_slope(&saw).unwrap().abs() < 0.02);
     }
 

@@ -36,11 +36,20 @@ impl Losses {
             (true, messages) => format!("at least {}", grouped(messages)),
             (false, messages) => grouped(messages),
         };
-        let files = (self.files > 0)
-            .then(|| format!("data files: {}, their messages: {messages}", grouped(self.files)));
-        let versions = (self.versions > 0).then(|| format!("expired versions: {}", grouped(self.versions)));
-        let counts =
-            files.into_iter().chain(versions).reduce(|files, versions| format!("{files}, {versions}"))?;
-        Some(format!("committed messages are lost ({counts}); the warnings above say which"))
+        let files = (self.files > 0).then(|| {
+            format!(
+                "data files: {}, their messages: {messages}",
+                grouped(self.files)
+            )
+        });
+        let versions =
+            (self.versions > 0).then(|| format!("expired versions: {}", grouped(self.versions)));
+        let counts = files
+            .into_iter()
+            .chain(versions)
+            .reduce(|files, versions| format!("{files}, {versions}"))?;
+        Some(format!(
+            "committed messages are lost ({counts}); the warnings above say which"
+        ))
     }
 }

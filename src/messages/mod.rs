@@ -1,5 +1,5 @@
-//! Moves the user's own messages between a pipe and a table, and measures nothing. Both directions stream: their memory
-//! depends on the size of a data file, not on the number of messages.
+//! Moves the user's own messages between a pipe and a table, and measures nothing. Both directions
+//! stream: their memory depends on the size of a data file, not on the number of messages.
 
 mod losses;
 mod output;
@@ -19,7 +19,11 @@ pub(crate) use send::{SendOptions, send};
 const STOP_GRACE: Duration = Duration::from_secs(3);
 
 /// Runs `work`, and gives up on it `grace` after `stop`.
-async fn within<T>(grace: Duration, stop: &CancellationToken, work: impl Future<Output = T>) -> Option<T> {
+async fn within<T>(
+    grace: Duration,
+    stop: &CancellationToken,
+    work: impl Future<Output = T>,
+) -> Option<T> {
     let given_up = async {
         stop.cancelled().await;
         tokio::time::sleep(grace).await;
@@ -31,7 +35,8 @@ async fn within<T>(grace: Duration, stop: &CancellationToken, work: impl Future<
     }
 }
 
-/// Parses what separates a key from its message. `\t` stands for a tab, which is hard to type in a shell.
+/// Parses what separates a key from its message. `\t` stands for a tab, which is hard to type in a
+/// shell.
 fn parse_key_delimiter(text: &str) -> Result<String, &'static str> {
     if text.is_empty() || text.contains('\n') {
         return Err("must be one or more characters without a line break, such as : or \\t");

@@ -23,7 +23,8 @@ pub(super) enum Format {
     /// Each message is preceded by its length in four bytes, big-endian
     #[value(alias = "length_prefixed")]
     LengthPrefixed,
-    /// One object per line, with position, commit_time, key, data (data_base64 if it is not UTF-8) or row, and dead_letter for a dead letter
+    /// One object per line, with position, commit_time, key, data (data_base64 if it is not UTF-8)
+    /// or row, and dead_letter for a dead letter
     Json,
 }
 
@@ -40,7 +41,8 @@ struct Envelope<'a> {
     dead_letter: Option<DeadLetter>,
 }
 
-/// Formats a time in UTC and always with milliseconds, so that times sort as text. `None` beyond the years 1970 to 9999.
+/// Formats a time in UTC and always with milliseconds, so that times sort as text. `None` beyond
+/// the years 1970 to 9999.
 fn rfc3339(time: SystemTime) -> Option<String> {
     let ms = time.duration_since(UNIX_EPOCH).ok()?.as_millis();
     let time = DateTime::from_timestamp_millis(ms.try_into().ok()?)?;
@@ -62,7 +64,13 @@ pub(super) struct Printer {
 
 impl Printer {
     pub(super) fn new(format: Format, key_delimiter: Option<String>) -> io::Result<Self> {
-        Ok(Self { output: Output::open()?, buffer: Vec::new(), format, key_delimiter, has_warned: false })
+        Ok(Self {
+            output: Output::open()?,
+            buffer: Vec::new(),
+            format,
+            key_delimiter,
+            has_warned: false,
+        })
     }
 
     /// Makes sure that new messages don't merge with one that an earlier process left incomplete.
@@ -75,17 +83,28 @@ impl Printer {
 
     /// Returns once the operating system has taken all of the messages.
     pub(super) fn print(&mut self, batch: &MessageBatch) -> io::Result<()> {
-        let commit_time = batch.commit_time().filter(|_| self.format == Format::Json).and_then(rfc3339);
+        let commit_time = batch
+            .commit_time()
+            .filter(|_| self.format == Format::Json)
+            .and_then(rfc3339);
         let is_json = self.format == Format::Json;
         let envelopes =
-            batch.keys().zip(batch.positions()).enumerate().map(|(index, (key, position))| Envelope {
-                position,
-                commit_time: commit_time.as_deref(),
-                key,
-                data: None,
-                data_base64: None,
-                dead_letter: if is_json { batch.dead_letter(index) } else { None },
-            });
+            batch
+                .keys()
+                .zip(batch.positions())
+                .enumerate()
+                .map(|(index, (key, position))| Envelope {
+                    position,
+                    commit_time: commit_time.as_deref(),
+                    key,
+                    data: None,
+                    data_base64: None,
+                    dead_letter: if is_json {
+                        batch.dead_letter(index)
+                    } else {
+                        None
+                    },
+                });
         let Some(rows) = batch.rows() else {
             batch
                 .data()
@@ -93,7 +112,8 @@ impl Printer {
                 .try_for_each(|(message, envelope)| self.push(message, envelope, false))?;
             return self.flush();
         };
-        // Convert one row at a time, since the JSON of all rows may be many times as large as the batch.
+        // Convert one row at a time, since the JSON of all rows may be many times as large as the
+        // batch.
         let mut json = Vec::new();
         for (row, envelope) in envelopes.enumerate() {
             json.clear();
@@ -112,19 +132,27 @@ impl Printer {
         let pieces = [head.as_bytes(), delimiter.as_bytes(), message];
         match self.format {
             Format::Lines => {
-                if !self.has_warned && pieces.iter().any(|piece| memchr::memchr(b'\n', piece).is_some()) {
+                if !self.has_warned
+                    && pieces
+                        .iter()
+                        .any(|piece| memchr::memchr(b'\n', piece).is_some())
+                {
                     self.has_warned = true;
                     warn(
                         "a message has several lines; --format json or length-prefixed keeps messages apart",
                     );
                 }
-                pieces.iter().for_each(|piece| self.buffer.extend_from_slice(piece));
+                pieces
+                    .iter()
+                    .for_each(|piece| self.buffer.extend_from_slice(piece));
                 self.buffer.push(b'\n');
             }
             Format::LengthPrefixed => {
                 let length: usize = pieces.iter().map(|piece| piece.len()).sum();
                 self.buffer.extend((length as u32).to_be_bytes());
-                pieces.iter().for_each(|piece| self.buffer.extend_from_slice(piece));
+                pieces
+                    .iter()
+                    .for_each(|piece| self.buffer.extend_from_slice(piece));
             }
             Format::Json if is_row => {
                 serde_json::to_writer(&mut self.buffer, &envelope)?;
@@ -137,11 +165,22 @@ impl Printer {
             Format::Json => {
                 let data = str::from_utf8(message).ok();
                 let data_base64 = data.is_none().then(|| BASE64_STANDARD.encode(message));
-                serde_json::to_writer(&mut self.buffer, &Envelope { data, data_base64, ..envelope })?;
+                serde_json::to_writer(
+                    &mut self.buffer,
+                    &Envelope {
+                        data,
+                        data_base64,
+                        ..envelope
+                    },
+                )?;
                 self.buffer.push(b'\n');
             }
         }
-        if self.buffer.len() >= WRITE_BYTES { self.flush() } else { Ok(()) }
+        if self.buffer.len() >= WRITE_BYTES {
+            self.flush()
+        } else {
+            Ok(())
+        }
     }
 
     fn flush(&mut self) -> io::Result<()> {

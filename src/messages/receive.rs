@@ -1,5 +1,5 @@
-//! From a table to standard output. A subscription acknowledges messages after they were written, and a file
-//! synced, so a failure repeats messages and skips none.
+//! From a table to standard output. A subscription acknowledges messages after they were written,
+//! and a file synced, so a failure repeats messages and skips none.
 
 use std::io;
 use std::time::Duration;
@@ -24,7 +24,8 @@ use s3mq_queue::{
 
 /// How much of the data files is fetched ahead of the output, unless more raises the throughput.
 const INFLIGHT_BYTES: usize = 20 << 20;
-/// How often a subscription is checked for having reached the tip: the version that was the latest at the start.
+/// How often a subscription is checked for having reached the tip: the version that was the latest
+/// at the start.
 const TIP_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a write may go on after a signal, so that the output ends with a whole message.
 const WRITE_GRACE: Duration = Duration::from_secs(1);
@@ -36,8 +37,8 @@ pub(crate) struct ReceiveOptions {
     #[arg(long, short, value_name = "COUNT", value_parser = count::<u64>(1..))]
     count: Option<u64>,
 
-    /// Wait for new messages, and for the table if there is none yet [default: stop at the version that is the latest at
-    /// the start]
+    /// Wait for new messages, and for the table if there is none yet [default: stop at the version
+    /// that is the latest at the start]
     #[arg(long, short)]
     follow: bool,
 
@@ -49,37 +50,48 @@ pub(crate) struct ReceiveOptions {
     #[arg(long, short = 'K', value_name = "DELIMITER", value_parser = parse_key_delimiter)]
     key_delimiter: Option<String>,
 
-    /// Print whole rows as JSON even if the table has a column `data`; a subscription keeps the choice that it was created with
+    /// Print whole rows as JSON even if the table has a column `data`; a subscription keeps the
+    /// choice that it was created with
     #[arg(long)]
     rows: bool,
 
-    /// The column that holds each row's key, if the table doesn't name one. A subscription remembers this choice
+    /// The column that holds each row's key, if the table doesn't name one. A subscription
+    /// remembers this choice
     #[arg(long, value_name = "COLUMN")]
     key: Option<String>,
 
-    /// Resume this subscription, or create it at --start, and acknowledge each message once it is written. A pipe takes
-    /// messages before its reader has processed them: use --count, not `head`
+    /// Resume this subscription, or create it at --start, and acknowledge each message once it is
+    /// written. A pipe takes messages before its reader has processed them: use --count, not `head`
     #[arg(long, value_name = "NAME")]
     pub(crate) subscription: Option<SubscriptionName>,
 
-    /// How the subscription's messages are divided among its consumers [default: its current type, or exclusive for a new one]
+    /// How the subscription's messages are divided among its consumers [default: its current type,
+    /// or exclusive for a new one]
     #[arg(long, value_enum, requires = "subscription")]
     subscription_type: Option<SubscriptionType>,
 
     /// How long the messages of a crashed or frozen consumer stay reserved for it
-    #[arg(long, value_name = "SECONDS", default_value = "3", requires = "subscription")]
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        default_value = "3",
+        requires = "subscription"
+    )]
     lease_seconds: Seconds,
 
-    /// Longest time between two saves of acknowledgements; never more than a third of --lease-seconds
+    /// Longest time between two saves of acknowledgements; never more than a third of
+    /// --lease-seconds
     #[arg(long, value_name = "MS", default_value_t = 1000, value_parser = parse_ms, requires = "subscription")]
     ack_interval_ms: u64,
 
-    /// Pass over each version that deletes, updates or restores rows, with a warning, instead of stopping. No row comes twice, but
-    /// new rows of such a version are left out too. Overrides --ignore-removes
+    /// Pass over each version that deletes, updates or restores rows, with a warning, instead of
+    /// stopping. No row comes twice, but new rows of such a version are left out too. Overrides
+    /// --ignore-removes
     #[arg(long)]
     skip_change_commits: bool,
 
-    /// Continue past a version that removes rows, instead of stopping. The rows that it rewrites come again
+    /// Continue past a version that removes rows, instead of stopping. The rows that it rewrites
+    /// come again
     #[arg(long)]
     ignore_removes: bool,
 
@@ -93,7 +105,8 @@ impl ReceiveOptions {
     }
 }
 
-/// Prints messages until `--count` or the tip is reached, `stop` is cancelled, or the reader closes the pipe.
+/// Prints messages until `--count` or the tip is reached, `stop` is cancelled, or the reader closes
+/// the pipe.
 pub(crate) async fn receive(
     queue: &Queue,
     start: StartAt,
@@ -101,13 +114,19 @@ pub(crate) async fn receive(
     stop: &CancellationToken,
 ) -> Result<Exit, Failure> {
     let queue = queue.bound();
-    let printer = Printer::new(options.format, options.key_delimiter.clone()).map_err(cannot_write)?;
-    let Some(resolved) =
-        stop.run_until_cancelled(resolve_start(start, &queue, options.subscription.as_ref())).await
+    let printer =
+        Printer::new(options.format, options.key_delimiter.clone()).map_err(cannot_write)?;
+    let Some(resolved) = stop
+        .run_until_cancelled(resolve_start(start, &queue, options.subscription.as_ref()))
+        .await
     else {
         return Ok(Exit::Interrupted);
     };
-    let start = if start == StartAt::Snapshot { start } else { resolved?.into() };
+    let start = if start == StartAt::Snapshot {
+        start
+    } else {
+        resolved?.into()
+    };
     let left = options.count.map_or(usize::MAX, |count| count as usize);
     options.metrics.serve(&queue).map_err(Failure::usage)?;
     let mut receiver = Receiver {
@@ -125,12 +144,27 @@ pub(crate) async fn receive(
     };
     let losses = receiver.losses.summary();
     if !stop.is_cancelled() && read.is_ok() {
-        return losses.map_or(Ok(Exit::Ok), |message| Err(Failure { exit: Exit::Lossy, message }));
+        return losses.map_or(Ok(Exit::Ok), |message| {
+            Err(Failure {
+                exit: Exit::Lossy,
+                message,
+            })
+        });
     }
-    // Another exit code takes precedence over losses. Still sum them up, since their warnings may be days old.
+    // Another exit code takes precedence over losses. Still sum them up, since their warnings may
+    // be days old.
     losses.iter().for_each(|summary| warn(summary));
-    let exit = |failure: &Failure| if stop.is_cancelled() { Exit::Interrupted } else { failure.exit };
-    read.map(|()| Exit::Interrupted).map_err(|failure| Failure { exit: exit(&failure), ..failure })
+    let exit = |failure: &Failure| {
+        if stop.is_cancelled() {
+            Exit::Interrupted
+        } else {
+            failure.exit
+        }
+    };
+    read.map(|()| Exit::Interrupted).map_err(|failure| Failure {
+        exit: exit(&failure),
+        ..failure
+    })
 }
 
 struct Receiver<'a> {
@@ -149,7 +183,9 @@ struct Receiver<'a> {
 fn warn_of_retractions(has_some: bool) {
     static WARNED: std::sync::Once = std::sync::Once::new();
     if has_some {
-        WARNED.call_once(|| warn("the table has retractions (rows with diff < 0), which are not printed"));
+        WARNED.call_once(|| {
+            warn("the table has retractions (rows with diff < 0), which are not printed")
+        });
     }
 }
 
@@ -167,10 +203,16 @@ impl Receiver<'_> {
         if let Some(column) = &self.options.key {
             builder = builder.key(column);
         }
-        let Some(opened) = self.stop.run_until_cancelled(builder.open()).await else { return Ok(()) };
+        let Some(opened) = self.stop.run_until_cancelled(builder.open()).await else {
+            return Ok(());
+        };
         let mut consumer = opened.map_err(failure)?;
         if let Some(gone) = consumer.missing_history() {
-            warn(&format!("versions {} to {} have expired", gone.start(), gone.end()));
+            warn(&format!(
+                "versions {} to {} have expired",
+                gone.start(),
+                gone.end()
+            ));
         }
         if !self.options.follow {
             let tip = self.tip(&consumer)?;
@@ -182,7 +224,10 @@ impl Receiver<'_> {
             consumer.end_after(tip);
         }
         while self.wants_more()
-            && let Some(next) = self.stop.run_until_cancelled(consumer.receive_batch(self.left)).await
+            && let Some(next) = self
+                .stop
+                .run_until_cancelled(consumer.receive_batch(self.left))
+                .await
         {
             warn_of_retractions(consumer.has_retractions());
             match next {
@@ -194,9 +239,17 @@ impl Receiver<'_> {
         Ok(())
     }
 
-    async fn read_subscription(&mut self, name: &SubscriptionName, start: StartAt) -> Result<(), Failure> {
+    async fn read_subscription(
+        &mut self,
+        name: &SubscriptionName,
+        start: StartAt,
+    ) -> Result<(), Failure> {
         self.with_printer(Printer::resume).await?;
-        let Some(opened) = self.stop.run_until_cancelled(self.subscribe(name, start)).await else {
+        let Some(opened) = self
+            .stop
+            .run_until_cancelled(self.subscribe(name, start))
+            .await
+        else {
             return Ok(());
         };
         let (mut subscription, tip) = opened?;
@@ -250,7 +303,8 @@ impl Receiver<'_> {
         subscription: &mut QueueSubscription,
         tip: Option<u64>,
     ) -> Result<(), Failure> {
-        // Versions without messages move the cursor and deliver nothing, so the tip is checked by time.
+        // Versions without messages move the cursor and deliver nothing, so the tip is checked by
+        // time.
         let mut checks = interval(TIP_CHECK_INTERVAL);
         while self.wants_more() {
             let next = tokio::select! {
@@ -304,38 +358,57 @@ impl Receiver<'_> {
     }
 
     fn is_to_a_file(&self) -> bool {
-        self.printer.as_ref().is_none_or(|printer| printer.output.is_file())
+        self.printer
+            .as_ref()
+            .is_none_or(|printer| printer.output.is_file())
     }
 
     /// Acknowledges what was written, once a file has it on its disk.
     async fn acknowledge(&mut self) -> Result<(), Failure> {
-        // Take the receipts first: after a failed sync, the next sync may succeed without the bytes.
+        // Take the receipts first: after a failed sync, the next sync may succeed without the
+        // bytes.
         let written = std::mem::take(&mut self.written);
         let needs_sync = !written.is_empty() && self.is_to_a_file();
-        if !needs_sync || self.with_printer(|printer| printer.output.sync()).await?.is_some() {
+        if !needs_sync
+            || self
+                .with_printer(|printer| printer.output.sync())
+                .await?
+                .is_some()
+        {
             written.iter().for_each(Receipt::ack);
         }
         Ok(())
     }
 
-    /// Prints a batch, and returns its receipt if all of it was written. If not, no more messages are wanted.
+    /// Prints a batch, and returns its receipt if all of it was written. If not, no more messages
+    /// are wanted.
     async fn write(&mut self, batch: MessageBatch) -> Result<Option<Receipt>, Failure> {
         let count = batch.len();
-        let receipt =
-            self.with_printer(move |printer| printer.print(&batch).map(|()| batch.into_receipt())).await?;
-        self.left = if receipt.is_some() { self.left - count } else { 0 };
+        let receipt = self
+            .with_printer(move |printer| printer.print(&batch).map(|()| batch.into_receipt()))
+            .await?;
+        self.left = if receipt.is_some() {
+            self.left - count
+        } else {
+            0
+        };
         Ok(receipt)
     }
 
-    /// Runs `work` on another thread, so that a slow reader or disk holds up neither leases nor signals. Returns `None` if it
-    /// wasn't done. A reader that has seen enough, such as `head`, is no failure.
+    /// Runs `work` on another thread, so that a slow reader or disk holds up neither leases nor
+    /// signals. Returns `None` if it wasn't done. A reader that has seen enough, such as `head`, is
+    /// no failure.
     async fn with_printer<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&mut Printer) -> io::Result<T> + Send + 'static,
     ) -> Result<Option<T>, Failure> {
-        let Some(mut printer) = self.printer.take() else { return Ok(None) };
+        let Some(mut printer) = self.printer.take() else {
+            return Ok(None);
+        };
         let working = spawn_blocking(move || (work(&mut printer), printer));
-        let Some(ended) = within(WRITE_GRACE, self.stop, working).await else { return Ok(None) };
+        let Some(ended) = within(WRITE_GRACE, self.stop, working).await else {
+            return Ok(None);
+        };
         let (done, printer) = ended.map_err(|error| cannot_write(error.into()))?;
         self.printer = Some(printer);
         match done {
@@ -352,7 +425,10 @@ fn cannot_write(error: io::Error) -> Failure {
 
 fn failure(error: Error) -> Failure {
     if error.kind() == ErrorKind::Broken {
-        Failure { exit: Exit::Lossy, ..error.into() }
+        Failure {
+            exit: Exit::Lossy,
+            ..error.into()
+        }
     } else {
         error.into()
     }

@@ -1,5 +1,6 @@
-//! From standard input to a table. A thread reads chunks, which are split into messages here while the library's producer
-//! commits earlier ones. Every queue between them is bounded, so a slow store slows the reading down.
+//! From standard input to a table. A thread reads chunks, which are split into messages here while
+//! the library's producer commits earlier ones. Every queue between them is bounded, so a slow
+//! store slows the reading down.
 
 use std::io::{self, Read};
 use std::path::PathBuf;
@@ -20,14 +21,17 @@ use crate::output::console::warn;
 use crate::output::metrics::MetricsArgs;
 use s3mq_queue::command::MakeCheckpoint;
 use s3mq_queue::rows::{RowBuilder, RowError};
-use s3mq_queue::{Batch, DataCompression, Error, ErrorKind, ProducerBuilder, Queue, QueueProducer, Schema};
+use s3mq_queue::{
+    Batch, DataCompression, Error, ErrorKind, ProducerBuilder, Queue, QueueProducer, Schema,
+};
 
 /// The most that is read at a time.
 const CHUNK_BYTES: usize = 128 << 10;
 /// Chunks that may be read ahead.
 const CHUNKS_AHEAD: usize = 8;
-/// How long a signal is waited for when a pipe ends within a line. The wait is split into several short ones, so that a
-/// process which gets no processor for a while still has its turn at the signal.
+/// How long a signal is waited for when a pipe ends within a line. The wait is split into several
+/// short ones, so that a process which gets no processor for a while still has its turn at the
+/// signal.
 const SIGNAL_WAITS: [Duration; 5] = [Duration::from_millis(50); 5];
 const REJECTED_HINT: &str = "--rejected FILE saves such lines and goes on";
 
@@ -38,8 +42,8 @@ pub(crate) struct SendOptions {
     #[arg(long, value_enum, default_value = "lines")]
     format: PayloadFormat,
 
-    /// Take what precedes the first DELIMITER in each message as its key; \t is a tab. A table that `send` creates
-    /// has the column `key` only with this option
+    /// Take what precedes the first DELIMITER in each message as its key; \t is a tab. A table that
+    /// `send` creates has the column `key` only with this option
     #[arg(long, short = 'K', value_name = "DELIMITER", value_parser = parse_key_delimiter)]
     key_delimiter: Option<String>,
 
@@ -51,7 +55,8 @@ pub(crate) struct SendOptions {
     #[arg(long, requires = "schema")]
     add_columns: bool,
 
-    /// If a line doesn't fit the table, append it to this file with its line number and the reason, and go on
+    /// If a line doesn't fit the table, append it to this file with its line number and the reason,
+    /// and go on
     #[arg(long, value_name = "FILE")]
     rejected: Option<PathBuf>,
 
@@ -83,7 +88,9 @@ pub(crate) struct Sent {
 impl Sent {
     /// The number of committed messages, followed by the number of rejected lines.
     pub(crate) fn counts(&self) -> String {
-        let rejected = self.rejected_lines.map(|lines| format!(", lines rejected: {}", grouped(lines)));
+        let rejected = self
+            .rejected_lines
+            .map(|lines| format!(", lines rejected: {}", grouped(lines)));
         grouped(self.messages) + &rejected.unwrap_or_default()
     }
 }
@@ -94,15 +101,23 @@ type Misfit = (usize, String);
 impl SendOptions {
     /// Refuses options that can't be combined.
     pub(crate) fn check(&self) -> Result<(), Failure> {
-        if self.rejected.as_ref().is_some_and(|path| path.as_os_str() == "-") {
-            return Err(Failure::usage("--rejected can't write to standard output; give it a file's name"));
+        if self
+            .rejected
+            .as_ref()
+            .is_some_and(|path| path.as_os_str() == "-")
+        {
+            return Err(Failure::usage(
+                "--rejected can't write to standard output; give it a file's name",
+            ));
         }
-        self.group_commit.check(&self.commit).map_err(Failure::usage)
+        self.group_commit
+            .check(&self.commit)
+            .map_err(Failure::usage)
     }
 }
 
-/// Commits all of standard input. After bad input or `stop`, commits the messages before it and fails. Every failure says how
-/// many messages are committed.
+/// Commits all of standard input. After bad input or `stop`, commits the messages before it and
+/// fails. Every failure says how many messages are committed.
 pub(crate) async fn send(
     queue: &Queue,
     options: &SendOptions,
@@ -130,14 +145,36 @@ pub(crate) async fn send(
     }
     let splitter =
         Splitter::new(options.format, MAX_MESSAGE_BYTES).with_keys(options.key_delimiter.is_some());
-    let mut sender =
-        Sender { options, stop, splitter, queue, schema, builder, producer: None, rejected: None };
+    let mut sender = Sender {
+        options,
+        stop,
+        splitter,
+        queue,
+        schema,
+        builder,
+        producer: None,
+        rejected: None,
+    };
     let ended = within(STOP_GRACE, stop, sender.run()).await;
-    let messages = sender.producer.as_ref().map_or(0, QueueProducer::committed_messages);
+    let messages = sender
+        .producer
+        .as_ref()
+        .map_or(0, QueueProducer::committed_messages);
     let rejected_lines = sender.rejected.as_ref().map(|file| file.lines);
-    let sent = Sent { messages, blank_lines: sender.splitter.blank_lines(), rejected_lines };
+    let sent = Sent {
+        messages,
+        blank_lines: sender.splitter.blank_lines(),
+        rejected_lines,
+    };
     let exit = |failure: Failure| {
-        if stop.is_cancelled() { Failure { exit: Exit::Interrupted, ..failure } } else { failure }
+        if stop.is_cancelled() {
+            Failure {
+                exit: Exit::Interrupted,
+                ..failure
+            }
+        } else {
+            failure
+        }
     };
     // A commit that got no answer may have been made.
     let (failure, at_least) = match ended {
@@ -149,9 +186,16 @@ pub(crate) async fn send(
             return Err(exit(error.into()));
         }
         Some(Err(error)) => (error.into(), "at least "),
-        None => (Failure::runtime("interrupted, and the store didn't finish in time"), "at least "),
+        None => (
+            Failure::runtime("interrupted, and the store didn't finish in time"),
+            "at least ",
+        ),
     };
-    let message = format!("{} (messages committed: {at_least}{})", failure.message, sent.counts());
+    let message = format!(
+        "{} (messages committed: {at_least}{})",
+        failure.message,
+        sent.counts()
+    );
     Err(exit(Failure { message, ..failure }))
 }
 
@@ -163,7 +207,8 @@ struct Sender<'a> {
     /// The schema for a new table.
     schema: Option<Schema>,
     builder: ProducerBuilder,
-    /// The producer is opened only for the first message, so that input which ends `send` at once leaves no table.
+    /// The producer is opened only for the first message, so that input which ends `send` at once
+    /// leaves no table.
     producer: Option<QueueProducer>,
     rejected: Option<RejectedFile>,
 }
@@ -203,9 +248,13 @@ impl Sender<'_> {
     }
 
     async fn send_input(&mut self) -> Result<Result<(), Failure>, Error> {
-        let refused = |error: io::Error| Ok(Err(Failure::usage(format!("standard input: {error}"))));
+        let refused =
+            |error: io::Error| Ok(Err(Failure::usage(format!("standard input: {error}"))));
         let (is_file, mut chunks) = match Stream::input() {
-            Ok(stdin) => (stdin.regular_file().is_some(), read_chunks(stdin, self.options.format)),
+            Ok(stdin) => (
+                stdin.regular_file().is_some(),
+                read_chunks(stdin, self.options.format),
+            ),
             Err(error) => return refused(error),
         };
         loop {
@@ -223,10 +272,13 @@ impl Sender<'_> {
                     None => return Ok(Err(interrupted())),
                 },
             };
-            // Ctrl-C ends the writer of a pipe too, maybe within a line, and its end may be here before the signal.
+            // Ctrl-C ends the writer of a pipe too, maybe within a line, and its end may be here
+            // before the signal.
             if chunk.is_empty() && !is_file && self.splitter.is_within_a_record() {
                 for wait in SIGNAL_WAITS {
-                    self.stop.run_until_cancelled(tokio::time::sleep(wait)).await;
+                    self.stop
+                        .run_until_cancelled(tokio::time::sleep(wait))
+                        .await;
                 }
             }
             if chunk.is_empty() && self.stop.is_cancelled() {
@@ -246,15 +298,17 @@ impl Sender<'_> {
         }
     }
 
-    /// Sends the messages of a chunk, of which `misfits` are known to be bad. If a bad one can't be saved, sends only the
-    /// messages before it, and the inner result says why.
+    /// Sends the messages of a chunk, of which `misfits` are known to be bad. If a bad one can't be
+    /// saved, sends only the messages before it, and the inner result says why.
     async fn send_messages(
         &mut self,
         messages: &Batch,
         mut misfits: Vec<Misfit>,
     ) -> Result<Result<(), Failure>, Error> {
         // An existing table may have more columns, and its schema takes precedence.
-        if let Some(schema) = self.schema.take_if(|_| !messages.is_empty() && self.rejected.is_none())
+        if let Some(schema) = self
+            .schema
+            .take_if(|_| !messages.is_empty() && self.rejected.is_none())
             && let Err(problem) = check_row(&mut RowBuilder::new(&schema), messages.message(0))
             && self.queue.schema().await?.is_none()
         {
@@ -267,12 +321,17 @@ impl Sender<'_> {
                 rest.retain(|index| *index < misfits[0].0);
                 outcome = Err(failure);
             }
-            rest.retain(|index| misfits.binary_search_by_key(index, |(bad, _)| *bad).is_err());
+            rest.retain(|index| {
+                misfits
+                    .binary_search_by_key(index, |(bad, _)| *bad)
+                    .is_err()
+            });
             if rest.is_empty() {
                 return Ok(outcome);
             }
             let producer = self.producer().await?;
-            let Some((bad, reason)) = send_until_refused(producer, messages, &mut rest).await? else {
+            let Some((bad, reason)) = send_until_refused(producer, messages, &mut rest).await?
+            else {
                 return Ok(outcome);
             };
             misfits = vec![(bad, reason)];
@@ -284,30 +343,47 @@ impl Sender<'_> {
         }
     }
 
-    /// Saves these messages of the last chunk to the file of `--rejected`. Fails if that option wasn't given.
+    /// Saves these messages of the last chunk to the file of `--rejected`. Fails if that option
+    /// wasn't given.
     async fn reject(&mut self, messages: &Batch, misfits: &[Misfit]) -> Result<(), Failure> {
-        let Some((first, reason)) = misfits.first() else { return Ok(()) };
+        let Some((first, reason)) = misfits.first() else {
+            return Ok(());
+        };
         let later = |index| messages.len() - 1 - index;
         let place = self.splitter.place(later(*first));
         let Some(file) = &mut self.rejected else {
-            return Err(Failure::usage(format!("standard input: {place}: {reason}; {REJECTED_HINT}")));
+            return Err(Failure::usage(format!(
+                "standard input: {place}: {reason}; {REJECTED_HINT}"
+            )));
         };
         let rejections = Vec::from_iter(misfits.iter().map(|(index, reason)| {
-            Rejection::new(self.splitter.number(later(*index)), reason, messages.message(*index))
+            Rejection::new(
+                self.splitter.number(later(*index)),
+                reason,
+                messages.message(*index),
+            )
         }));
         let (is_first, path) = (file.lines == 0, file.path.display().to_string());
-        let failed = |error| Failure::runtime(format!("cannot save {place} to --rejected {path}: {error}"));
+        let failed =
+            |error| Failure::runtime(format!("cannot save {place} to --rejected {path}: {error}"));
         file.save(&rejections).await.map_err(failed)?;
         self.queue.count_rejected(misfits.len() as u64);
         if is_first {
-            warn(&format!("standard input: {place}: {reason}; it is saved in {path}, as later ones will be"));
+            warn(&format!(
+                "standard input: {place}: {reason}; it is saved in {path}, as later ones will be"
+            ));
         }
         Ok(())
     }
 
-    /// Adds the messages that end in `chunk`. With `--rejected`, a message that lacks its key is added whole, and noted in
-    /// `keyless`.
-    fn split(&mut self, chunk: &[u8], messages: &mut Batch, keyless: &mut Vec<Misfit>) -> io::Result<()> {
+    /// Adds the messages that end in `chunk`. With `--rejected`, a message that lacks its key is
+    /// added whole, and noted in `keyless`.
+    fn split(
+        &mut self,
+        chunk: &[u8],
+        messages: &mut Batch,
+        keyless: &mut Vec<Misfit>,
+    ) -> io::Result<()> {
         self.splitter.feed(chunk, |record| {
             let Some(delimiter) = &self.options.key_delimiter else {
                 messages.push(record);
@@ -315,7 +391,9 @@ impl Sender<'_> {
             };
             let (key, message) = match split_key(record, delimiter) {
                 Ok(split) => split,
-                Err(problem) if self.rejected.is_none() => return Err(format!("{problem}; {REJECTED_HINT}")),
+                Err(problem) if self.rejected.is_none() => {
+                    return Err(format!("{problem}; {REJECTED_HINT}"));
+                }
                 Err(problem) => {
                     keyless.push((messages.len(), format!("it {problem}")));
                     ("", record)
@@ -328,7 +406,8 @@ impl Sender<'_> {
     }
 }
 
-/// Sends the messages whose indexes are in `rest`. If a row is refused, returns it, and leaves the unsent ones in `rest`.
+/// Sends the messages whose indexes are in `rest`. If a row is refused, returns it, and leaves the
+/// unsent ones in `rest`.
 async fn send_until_refused(
     producer: &QueueProducer,
     messages: &Batch,
@@ -336,7 +415,10 @@ async fn send_until_refused(
 ) -> Result<Option<Misfit>, Error> {
     let keyed = |at: usize| (messages.key(rest[at]), messages.message(rest[at]));
     if producer.schema().is_none() {
-        return producer.send_all((0..rest.len()).map(keyed)).await.map(|_| None);
+        return producer
+            .send_all((0..rest.len()).map(keyed))
+            .await
+            .map(|_| None);
     }
     let mut sent = 0;
     while sent < rest.len() {
@@ -344,7 +426,8 @@ async fn send_until_refused(
         match result {
             Ok((count, _)) => sent += count,
             Err(error) => {
-                let Some((row, problem)) = error.row().zip(std::error::Error::source(&error)) else {
+                let Some((row, problem)) = error.row().zip(std::error::Error::source(&error))
+                else {
                     return Err(error);
                 };
                 rest.drain(..sent);
@@ -356,8 +439,14 @@ async fn send_until_refused(
 }
 
 /// The rows among `indexes` that the producer would refuse.
-async fn find_misfits(producer: &QueueProducer, messages: &Batch, indexes: &[usize]) -> Vec<Misfit> {
-    let Some(schema) = producer.current_schema() else { return Vec::new() };
+async fn find_misfits(
+    producer: &QueueProducer,
+    messages: &Batch,
+    indexes: &[usize],
+) -> Vec<Misfit> {
+    let Some(schema) = producer.current_schema() else {
+        return Vec::new();
+    };
     let (mut rows, mut misfits) = (RowBuilder::new(&schema), Vec::new());
     for &index in indexes {
         while let Err(refusal) = check_row(&mut rows, messages.message(index)) {
@@ -378,9 +467,12 @@ fn check_row(rows: &mut RowBuilder, json: &[u8]) -> Result<(), RowError> {
 }
 
 fn split_key<'a>(record: &'a [u8], delimiter: &str) -> Result<(&'a str, &'a [u8]), String> {
-    let at = record.windows(delimiter.len()).position(|window| window == delimiter.as_bytes());
-    let at =
-        at.ok_or_else(|| format!("has no {delimiter:?}; with --key-delimiter, every message needs a key"))?;
+    let at = record
+        .windows(delimiter.len())
+        .position(|window| window == delimiter.as_bytes());
+    let at = at.ok_or_else(|| {
+        format!("has no {delimiter:?}; with --key-delimiter, every message needs a key")
+    })?;
     let key = str::from_utf8(&record[..at]).map_err(|_| "has a key that is not UTF-8")?;
     Ok((key, &record[at + delimiter.len()..]))
 }

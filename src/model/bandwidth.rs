@@ -11,7 +11,8 @@ pub(crate) struct Transfers {
     pub(crate) bytes: u64,
     /// The time in which at least one of them was under way.
     pub(crate) seconds: f64,
-    /// The time in which more of them at once might have been faster, and the role's window had no room.
+    /// The time in which more of them at once might have been faster, and the role's window had no
+    /// room.
     pub(crate) held_back_seconds: f64,
 }
 
@@ -36,8 +37,12 @@ impl BandwidthLimit {
     /// The limit, if one of the roles was busy with its transfers for clearly more than `seconds`.
     pub(crate) fn find(direction: Direction, roles: &[Transfers], seconds: f64) -> Option<Self> {
         let busy_seconds = roles.iter().map(|role| role.seconds).fold(0.0, f64::max);
-        let bytes_per_second = roles.iter().map(|role| role.bytes).sum::<u64>() as f64 / busy_seconds;
-        (busy_seconds > 1.05 * seconds).then_some(Self { direction, bytes_per_second })
+        let bytes_per_second =
+            roles.iter().map(|role| role.bytes).sum::<u64>() as f64 / busy_seconds;
+        (busy_seconds > 1.05 * seconds).then_some(Self {
+            direction,
+            bytes_per_second,
+        })
     }
 }
 
@@ -62,6 +67,10 @@ impl fmt::Display for BandwidthLimit {
             speed @ ..1e6 => format!("{:.0} kB/s", speed / 1e3),
             speed => format!("{:.1} MB/s", speed / 1e6),
         };
-        write!(f, "the {} reached a bandwidth of {speed}, which is too little for this rate", self.direction)
+        write!(
+            f,
+            "the {} reached a bandwidth of {speed}, which is too little for this rate",
+            self.direction
+        )
     }
 }

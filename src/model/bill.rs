@@ -12,8 +12,8 @@ use super::cost::Load;
 pub(crate) struct Loads {
     /// The producers' requests for data files.
     pub(crate) uploads: Load,
-    /// The producers' other requests: log entries, lost races, reading each other's entries, and the LISTs of group
-    /// commit.
+    /// The producers' other requests: log entries, lost races, reading each other's entries, and
+    /// the LISTs of group commit.
     pub(crate) commits: Load,
     /// The consumers' requests for data files.
     pub(crate) downloads: Load,
@@ -66,7 +66,8 @@ impl RoleLoads {
     /// Requests a second in the steady state or, without one, on average over a run of `seconds`.
     pub(crate) fn per_second(&self, seconds: f64) -> Loads {
         let mean = |all: Load, _| all * seconds.max(1e-9).recip();
-        self.steady.unwrap_or_else(|| self.running.combine(self.running, mean))
+        self.steady
+            .unwrap_or_else(|| self.running.combine(self.running, mean))
     }
 }
 
@@ -115,8 +116,8 @@ pub(crate) struct Bill {
     pub(crate) usd_per_month: f64,
     /// What the bill pays for.
     pub(crate) parts: Charges,
-    /// The minimum cost at this commit interval: a PUT of each data file, one commit an interval, the consumers' GETs
-    /// of both, and the storage of the data files.
+    /// The minimum cost at this commit interval: a PUT of each data file, one commit an interval,
+    /// the consumers' GETs of both, and the storage of the data files.
     pub(crate) floor: Charges,
     /// The requests of all consumers in a month without messages; calculated.
     pub(crate) idle_usd_per_month: f64,

@@ -36,7 +36,8 @@ pub struct Prices {
     /// The price of a gigabyte sent to the store, on top of its request.
     #[serde(default)]
     pub upload_gb: f64,
-    /// The price of a gigabyte read from the store, on top of its request. Transfer out of the region is not included.
+    /// The price of a gigabyte read from the store, on top of its request. Transfer out of the
+    /// region is not included.
     #[serde(default)]
     pub retrieval_gb: f64,
     /// The price of an hour of all machines of the store together, regardless of the load.
@@ -78,22 +79,34 @@ impl Prices {
         if let Some(machines) = name.strip_prefix(OWN_MACHINES) {
             return Self::parse_own_machines(machines).map(Some);
         }
-        TABLES.iter().find(|(table, ..)| *table == name).map(|(.., text)| Self::parse(text)).transpose()
+        TABLES
+            .iter()
+            .find(|(table, ..)| *table == name)
+            .map(|(.., text)| Self::parse(text))
+            .transpose()
     }
 
     /// The store that charges the price table of this name; `None` if there is no such table.
     pub(crate) fn store_of(name: &str) -> Option<StoreKind> {
-        TABLES.iter().find(|(table, ..)| *table == name).map(|(_, store, _)| *store)
+        TABLES
+            .iter()
+            .find(|(table, ..)| *table == name)
+            .map(|(_, store, _)| *store)
     }
 
     /// Parses `=4x0.35`: four machines at $0.35 an hour each.
     fn parse_own_machines(text: &str) -> Result<Self, String> {
         let parse = || {
             let (count, usd_per_hour) = text.strip_prefix('=')?.split_once('x')?;
-            Some((count.parse::<u32>().ok()?, usd_per_hour.parse::<f64>().ok()?))
+            Some((
+                count.parse::<u32>().ok()?,
+                usd_per_hour.parse::<f64>().ok()?,
+            ))
         };
         match parse() {
-            Some((count @ 1.., usd_per_hour)) if usd_per_hour.is_finite() && usd_per_hour >= 0.0 => {
+            Some((count @ 1.., usd_per_hour))
+                if usd_per_hour.is_finite() && usd_per_hour >= 0.0 =>
+            {
                 Ok(Self {
                     name: format!("own machines ({count} at ${usd_per_hour} an hour)"),
                     as_of: "today, as given".to_owned(),
@@ -106,10 +119,10 @@ impl Prices {
                     machines_hour: f64::from(count) * usd_per_hour,
                 })
             }
-            _ => {
-                Err("say how many machines and what each costs an hour, such as own-machines=4x0.35"
-                    .to_owned())
-            }
+            _ => Err(
+                "say how many machines and what each costs an hour, such as own-machines=4x0.35"
+                    .to_owned(),
+            ),
         }
     }
 
@@ -118,7 +131,9 @@ impl Prices {
     /// # Errors
     /// When the text isn't a valid price table. The error says why, on one line.
     pub fn parse(text: &str) -> Result<Self, String> {
-        toml::from_str::<Self>(text).map_err(|error| on_one_line(text, error))?.checked()
+        toml::from_str::<Self>(text)
+            .map_err(|error| on_one_line(text, error))?
+            .checked()
     }
 
     fn checked(self) -> Result<Self, String> {
@@ -139,8 +154,10 @@ impl Prices {
     }
 
     pub(crate) fn usd_per_second(&self, load: Load) -> f64 {
-        ((load.puts + load.lists) * self.put_list_per_million + load.gets * self.get_per_million) / 1e6
-            + (load.bytes_sent * self.upload_gb + load.bytes_received * self.retrieval_gb) / GIGABYTE
+        ((load.puts + load.lists) * self.put_list_per_million + load.gets * self.get_per_million)
+            / 1e6
+            + (load.bytes_sent * self.upload_gb + load.bytes_received * self.retrieval_gb)
+                / GIGABYTE
     }
 }
 
@@ -149,12 +166,19 @@ fn on_one_line(text: &str, mut error: toml::de::Error) -> String {
     let line = before.filter(|byte| *byte == b'\n').count() + 1;
     // Without the text, the error names the key instead of quoting the line.
     error.set_input(None);
-    format!("{} at line {line}", error.to_string().trim_end().replace(char::is_control, " "))
+    format!(
+        "{} at line {line}",
+        error.to_string().trim_end().replace(char::is_control, " ")
+    )
 }
 
 fn check(numbers: &[(&str, f64)]) -> Result<(), String> {
-    let wrong = numbers.iter().find(|(_, number)| !number.is_finite() || *number < 0.0);
-    wrong.map_or(Ok(()), |(name, _)| Err(format!("`{name}` must be a number, 0 or more")))
+    let wrong = numbers
+        .iter()
+        .find(|(_, number)| !number.is_finite() || *number < 0.0);
+    wrong.map_or(Ok(()), |(name, _)| {
+        Err(format!("`{name}` must be a number, 0 or more"))
+    })
 }
 
 /// Whose rules the estimate of Kafka's cost follows.
@@ -174,7 +198,8 @@ impl KafkaRules {
     }
 }
 
-/// What the estimate of Kafka's cost assumes. Prices are in US dollars, and by default those of AWS in us-east-1.
+/// What the estimate of Kafka's cost assumes. Prices are in US dollars, and by default those of AWS
+/// in us-east-1.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct KafkaPrices {
@@ -201,9 +226,14 @@ pub(crate) struct KafkaPrices {
 impl KafkaPrices {
     pub(crate) const REPLICAS: NonZeroU16 = NonZeroU16::new(3).unwrap();
 
-    /// Whether the user described a topic on Kafka, by a profile or a price file. `--retention` alone doesn't.
+    /// Whether the user described a topic on Kafka, by a profile or a price file. `--retention`
+    /// alone doesn't.
     pub(crate) fn are_given(&self) -> bool {
-        *self != Self { retention_days: self.retention_days, ..Self::default() }
+        *self
+            != Self {
+                retention_days: self.retention_days,
+                ..Self::default()
+            }
     }
 }
 
@@ -226,7 +256,8 @@ impl Default for KafkaPrices {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct PriceFile {
-    /// The prices of a store, and the store that charges them. The latter is `None` for the user's own prices.
+    /// The prices of a store, and the store that charges them. The latter is `None` for the user's
+    /// own prices.
     #[serde(skip)]
     store: Option<(Prices, Option<StoreKind>)>,
     kms_per_million: Option<f64>,
@@ -238,10 +269,14 @@ pub(crate) struct PriceFile {
 
 impl PriceFile {
     pub(crate) fn new(prices: Prices, store: Option<StoreKind>) -> Self {
-        Self { store: Some((prices, store)), ..Self::default() }
+        Self {
+            store: Some((prices, store)),
+            ..Self::default()
+        }
     }
 
-    /// Reads the keys of [`Prices`], `kms_per_million` and the table `kafka`. One of the three is enough.
+    /// Reads the keys of [`Prices`], `kms_per_million` and the table `kafka`. One of the three is
+    /// enough.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let wrong = |error| on_one_line(text, error);
         let mut table = DeTable::parse(text).map_err(wrong)?;
@@ -257,12 +292,19 @@ impl PriceFile {
         file.has_kafka = table.get_ref().get("kafka").is_some();
         let own = ["kms_per_million", "kafka"].map(|key| table.get_mut().remove(key).is_some());
         if !table.get_ref().is_empty() || !own.contains(&true) {
-            file.store =
-                Some((Prices::deserialize(table.into_deserializer()).map_err(wrong)?.checked()?, None));
+            file.store = Some((
+                Prices::deserialize(table.into_deserializer())
+                    .map_err(wrong)?
+                    .checked()?,
+                None,
+            ));
         }
         check(&[
             ("kms_per_million", file.kms_per_million.unwrap_or(0.0)),
-            ("kafka.retention_days", file.kafka.retention_days.unwrap_or(0.0)),
+            (
+                "kafka.retention_days",
+                file.kafka.retention_days.unwrap_or(0.0),
+            ),
             ("kafka.between_zones_gb", file.kafka.between_zones_gb),
             ("kafka.disk_gb_month", file.kafka.disk_gb_month),
         ])?;
@@ -275,16 +317,20 @@ impl PriceFile {
             StoreKind::Express => (kind, EXPRESS),
             _ => (StoreKind::Aws, STANDARD),
         };
-        self.store.clone().map_or_else(|| Ok((Prices::parse(text)?, Some(store))), Ok)
+        self.store
+            .clone()
+            .map_or_else(|| Ok((Prices::parse(text)?, Some(store))), Ok)
     }
 
     /// The price of a million calls to KMS, where `charging` sends the bill.
     pub(crate) fn kms_per_million(&self, charging: StoreKind) -> Option<f64> {
-        self.kms_per_million.or((charging == StoreKind::Aws).then_some(KMS_PER_MILLION))
+        self.kms_per_million
+            .or((charging == StoreKind::Aws).then_some(KMS_PER_MILLION))
     }
 }
 
-/// Billable requests and their bytes, each per second. DELETEs and failed attempts, such as 5xx answers, are left out.
+/// Billable requests and their bytes, each per second. DELETEs and failed attempts, such as 5xx
+/// answers, are left out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Load {
     /// PUTs, and requests that are priced like them.
@@ -373,10 +419,11 @@ pub struct Cost {
     pub consumer_usd_per_month: f64,
     /// Requests of all producers and consumers, for a million messages; `None` if none were sent.
     pub requests_usd_per_million_messages: Option<f64>,
-    /// Requests of retention for a month, which the other figures don't include; `None` if no round of retention ran.
+    /// Requests of retention for a month, which the other figures don't include; `None` if no round
+    /// of retention ran.
     pub retention_usd_per_month: Option<f64>,
-    /// A month's storage of the messages that are sent in a month or, with retention, of the messages that the store
-    /// holds at a time.
+    /// A month's storage of the messages that are sent in a month or, with retention, of the
+    /// messages that the store holds at a time.
     pub storage_usd_per_month: f64,
     /// Requests of one consumer for a month in which nothing is sent; calculated, not measured.
     pub idle_usd_per_month: f64,
@@ -420,6 +467,9 @@ impl Cost {
     /// The total for a month: requests, retention, storage and machines.
     pub fn usd_per_month(&self) -> f64 {
         let retention = self.retention_usd_per_month.unwrap_or(0.0);
-        self.requests_usd_per_month + retention + self.storage_usd_per_month + self.machines_usd_per_month
+        self.requests_usd_per_month
+            + retention
+            + self.storage_usd_per_month
+            + self.machines_usd_per_month
     }
 }

@@ -1,5 +1,6 @@
-//! The events that a role reports while it runs, for `s3mq bench` and for scripts: one JSON object per line on its standard
-//! output. Every event has a field `event`. Readers must ignore events that they don't know.
+//! The events that a role reports while it runs, for `s3mq bench` and for scripts: one JSON object
+//! per line on its standard output. Every event has a field `event`. Readers must ignore events
+//! that they don't know.
 
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ pub use s3mq_queue::storage::{Purpose, RequestRow, StoreClock};
 pub use s3mq_queue::storage::{Requests, StoreStalls};
 pub use s3mq_queue::{Activity, Discovery, Maintained, ProducerEpoch, WaitReason};
 
-/// An event, which is one line. New facts of a role go here: the public types in it were released, and stay as they are.
+/// An event, which is one line. New facts of a role go here: the public types in it were released,
+/// and stay as they are.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub(crate) enum Event {
@@ -28,7 +30,8 @@ pub(crate) enum Event {
     Ready,
     /// The role's progress, reported about once a second.
     Progress {
-        /// Messages that a producer handed over or a consumer received, or versions that a preload added.
+        /// Messages that a producer handed over or a consumer received, or versions that a preload
+        /// added.
         messages: u64,
         /// How long the store has left requests unanswered so far, in seconds.
         #[serde(default)]
@@ -38,7 +41,8 @@ pub(crate) enum Event {
     Sent(Box<SentInterval>),
     /// An interval of a consumer's timeline is over.
     Received(ReceivedInterval),
-    /// How late the commits have come so far. Consumers of a bench report it about once a second, and at their end.
+    /// How late the commits have come so far. Consumers of a bench report it about once a second,
+    /// and at their end.
     Lateness { commits: Vec<Commit> },
     /// Something other than messages happened that may affect their latency.
     Mark(Mark),
@@ -92,9 +96,13 @@ pub(crate) enum Event {
 }
 
 impl Event {
-    /// A progress event. `unanswered` is how long the store has left the role's requests unanswered.
+    /// A progress event. `unanswered` is how long the store has left the role's requests
+    /// unanswered.
     pub(crate) fn progress(messages: u64, unanswered: Duration) -> Self {
-        Self::Progress { messages, unanswered_seconds: unanswered.as_secs_f64() }
+        Self::Progress {
+            messages,
+            unanswered_seconds: unanswered.as_secs_f64(),
+        }
     }
 
     /// The report of a role's `limits`, if it met any.
@@ -119,7 +127,8 @@ pub struct SentInterval {
     pub send_delays: Latencies,
     /// Durations of the commits that were acknowledged in the interval.
     pub commit_times: Latencies,
-    /// Resident memory of the process at the end of the interval, in bytes; 0 if the system doesn't report it.
+    /// Resident memory of the process at the end of the interval, in bytes; 0 if the system doesn't
+    /// report it.
     pub rss_bytes: u64,
 }
 
@@ -132,12 +141,13 @@ pub struct ReceivedInterval {
     pub messages: u64,
     /// Latencies of these messages, without the warm-up.
     pub latencies: Latencies,
-    /// The time from when the last delivered message was due to the end of the interval, in microseconds. `None` before the
-    /// first message.
+    /// The time from when the last delivered message was due to the end of the interval, in
+    /// microseconds. `None` before the first message.
     pub lag_us: Option<i64>,
     /// Whether the consumer pauses at the end of the interval, or hasn't caught up after its pause.
     pub is_behind: bool,
-    /// Resident memory of the process at the end of the interval, in bytes; 0 if the system doesn't report it.
+    /// Resident memory of the process at the end of the interval, in bytes; 0 if the system doesn't
+    /// report it.
     pub rss_bytes: u64,
 }
 
@@ -200,7 +210,8 @@ pub struct Produced {
     /// What the producer did.
     #[serde(flatten)]
     pub summary: ProducerSummary,
-    /// The histograms of `send_delay` and `commit_time`, so that the times of several producers can be merged.
+    /// The histograms of `send_delay` and `commit_time`, so that the times of several producers can
+    /// be merged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub times: Option<ProducerTimes>,
 }
@@ -218,24 +229,28 @@ pub struct ProducerTimes {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[cfg_attr(test, derive(Default))]
 pub struct ProducerSummary {
-    /// Messages that the producer was asked to send. With `--rate max` and a duration, the messages that it sent.
+    /// Messages that the producer was asked to send. With `--rate max` and a duration, the messages
+    /// that it sent.
     pub planned: u64,
     /// Messages committed.
     pub committed: u64,
-    /// Seconds from the start of the schedule to the last hand-over or the schedule's end, whichever is later.
+    /// Seconds from the start of the schedule to the last hand-over or the schedule's end,
+    /// whichever is later.
     pub sending_seconds: f64,
     /// Messages handed over per second of `sending_seconds`; `None` if that is 0.
     pub achieved_rate: Option<f64>,
-    /// The time from when a message was due to its hand-over; `None` with `--rate max`, which has no schedule.
+    /// The time from when a message was due to its hand-over; `None` with `--rate max`, which has
+    /// no schedule.
     pub send_delay: Option<LatencySummary>,
-    /// How long the producer waited for room in the queue, in seconds: the store was slower than the schedule.
+    /// How long the producer waited for room in the queue, in seconds: the store was slower than
+    /// the schedule.
     pub held_up_seconds: f64,
     /// Data files.
     pub files: u64,
     /// Bytes of the messages, before they are encoded and compressed.
     pub data_bytes: u64,
-    /// Bytes of the data files. On Kafka, the approximate bytes of the requests if the client compresses, and otherwise
-    /// 0.
+    /// Bytes of the data files. On Kafka, the approximate bytes of the requests if the client
+    /// compresses, and otherwise 0.
     pub file_bytes: u64,
     /// Commits, the end of stream included.
     pub commits: u64,
@@ -247,14 +262,15 @@ pub struct ProducerSummary {
     pub wasted_data_puts: u64,
     /// Attempts to PUT a log entry beyond one for each commit.
     pub wasted_commit_puts: u64,
-    /// The time from a commit's PUT being sent to its being acknowledged, the end of stream included.
+    /// The time from a commit's PUT being sent to its being acknowledged, the end of stream
+    /// included.
     pub commit_time: Option<LatencySummary>,
     /// How long it took to open the table once it existed, in seconds.
     pub cold_open_seconds: f64,
     /// The checkpoints that were due.
     pub checkpoints: CheckpointCounts,
-    /// Requests of the checkpoints, retries included. They are not part of `requests`. The requests of a checkpoint
-    /// that was abandoned or killed are unknown.
+    /// Requests of the checkpoints, retries included. They are not part of `requests`. The requests
+    /// of a checkpoint that was abandoned or killed are unknown.
     pub checkpoint_requests: Requests,
     /// The resource usage of the process.
     pub resources: ResourceUsage,
@@ -264,14 +280,16 @@ pub struct ProducerSummary {
     pub store_server: Option<String>,
     /// How far the wall clock was stepped during the run, in microseconds.
     pub wall_clock_step_us: i64,
-    /// The offset of the store's clock from this host's. It relates the clocks of roles on different hosts.
+    /// The offset of the store's clock from this host's. It relates the clocks of roles on
+    /// different hosts.
     pub store_clock: Option<StoreClock>,
-    /// Outages of the store that lasted longer than ten commit intervals. This limit is at least 1 s and at most 5 s
-    /// ([`StoreStalls::threshold`]).
+    /// Outages of the store that lasted longer than ten commit intervals. This limit is at least
+    /// 1 s and at most 5 s ([`StoreStalls::threshold`]).
     pub store_stalls: StoreStalls,
     /// Requests since the process started, retries included.
     pub requests: Requests,
-    /// The part of `requests` that was sent once the producer was ready, so without opening the table.
+    /// The part of `requests` that was sent once the producer was ready, so without opening the
+    /// table.
     pub running_requests: Requests,
     /// Requests a second in the steady state; `None` if there were too few batches to show one.
     #[serde(default)]
@@ -287,7 +305,8 @@ pub enum Ended {
     Expected,
     /// All of `--producers` ended their streams.
     EndOfStream,
-    /// All of `--producers` ended their streams, but another producer was still sending: not all of the table was read.
+    /// All of `--producers` ended their streams, but another producer was still sending: not all of
+    /// the table was read.
     StillSending,
     /// No first message came within `--wait-timeout-seconds`.
     WaitTimeout,
@@ -305,13 +324,15 @@ impl Ended {
     }
 }
 
-/// A producer epoch that had not ended when a consumer had received all the ends of streams that it waited for.
+/// A producer epoch that had not ended when a consumer had received all the ends of streams that it
+/// waited for.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct OpenStream {
     /// The producer's id and epoch.
     #[serde(flatten)]
     pub by: ProducerEpoch,
-    /// The time from the epoch's last commit to the last end of a stream, in seconds of the producers' clocks.
+    /// The time from the epoch's last commit to the last end of a stream, in seconds of the
+    /// producers' clocks.
     pub seconds_before_end: f64,
     /// Whether the producer was still sending, judging by the time of its last commit.
     pub is_sending: bool,
@@ -323,7 +344,8 @@ pub struct Consumed {
     /// What the consumer received.
     #[serde(flatten)]
     pub summary: ConsumerSummary,
-    /// The histograms of its latencies and stages, so that the times of several consumers can be merged.
+    /// The histograms of its latencies and stages, so that the times of several consumers can be
+    /// merged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sample: Option<Sample>,
 }
@@ -338,14 +360,15 @@ pub struct ConsumerSummary {
     pub received: u64,
     /// Delivered messages that were left out of the latency figures as warm-up.
     pub warmup: u64,
-    /// Delivered messages that were left out because they were due after the last whole commit interval.
+    /// Delivered messages that were left out because they were due after the last whole commit
+    /// interval.
     pub beyond_window: u64,
     /// Latencies from due to delivered, after the warm-up; `None` if nothing was measured.
     pub latency: Option<LatencySummary>,
     /// The chosen percentiles of `latency`; empty if nothing was measured.
     pub percentiles: Vec<ChosenPercentile>,
-    /// Latencies from handed over to delivered, which leave out the producer's own delay. Only for messages of s3mq
-    /// producers.
+    /// Latencies from handed over to delivered, which leave out the producer's own delay. Only for
+    /// messages of s3mq producers.
     pub latency_since_handed_over: Option<LatencySummary>,
     /// The stages of the latency, for messages of s3mq producers.
     pub stages: Vec<StageSummary>,
@@ -353,7 +376,8 @@ pub struct ConsumerSummary {
     pub negative_latencies: u64,
     /// Messages of s3mq producers without a readable stamp.
     pub unreadable: u64,
-    /// Messages of other writers without a readable stamp, and their rows without data. They are in no latency figure.
+    /// Messages of other writers without a readable stamp, and their rows without data. They are in
+    /// no latency figure.
     pub unstamped: u64,
     /// Messages in data files that could not be read, if they belong to no producer epoch.
     pub lost_untracked: u64,
@@ -365,7 +389,8 @@ pub struct ConsumerSummary {
     pub open_streams: Vec<OpenStream>,
     /// Lost, duplicated and reordered messages of each producer epoch.
     pub integrity: Integrity<ProducerEpoch>,
-    /// How long it took to open the table, in seconds; `None` if it didn't exist yet, and for a subscription.
+    /// How long it took to open the table, in seconds; `None` if it didn't exist yet, and for a
+    /// subscription.
     pub cold_open_seconds: Option<f64>,
     /// How versions were found; `None` in results that don't say.
     pub discovery: Option<Discovery>,
@@ -377,15 +402,18 @@ pub struct ConsumerSummary {
     pub receiving_seconds: f64,
     /// How far the wall clock was stepped during the run, in microseconds.
     pub wall_clock_step_us: i64,
-    /// The offset of the store's clock from this host's. It relates the clocks of roles on different hosts.
+    /// The offset of the store's clock from this host's. It relates the clocks of roles on
+    /// different hosts.
     pub store_clock: Option<StoreClock>,
-    /// Outages of the store that lasted longer than ten commit intervals. This limit is at least 1 s and at most 5 s
-    /// ([`StoreStalls::threshold`]).
+    /// Outages of the store that lasted longer than ten commit intervals. This limit is at least
+    /// 1 s and at most 5 s ([`StoreStalls::threshold`]).
     pub store_stalls: StoreStalls,
-    /// The longest recovery from a stall, in seconds: from the store's first answer until the delivery of a message that
-    /// was due after that answer. `None` if there was no stall, or if the consumer hasn't caught up after one.
+    /// The longest recovery from a stall, in seconds: from the store's first answer until the
+    /// delivery of a message that was due after that answer. `None` if there was no stall, or if
+    /// the consumer hasn't caught up after one.
     pub recovery_seconds: Option<f64>,
-    /// How the consumer caught up after its pause; `None` without one. Only one consumer of a run pauses.
+    /// How the consumer caught up after its pause; `None` without one. Only one consumer of a run
+    /// pauses.
     pub pause: Option<PauseSummary>,
     /// What the consumer did with its subscription; `None` without one.
     #[serde(default)]
@@ -394,7 +422,8 @@ pub struct ConsumerSummary {
     pub resources: ResourceUsage,
     /// Requests since the process started, retries included.
     pub requests: Requests,
-    /// The part of `requests` that was sent once the consumer was ready, so without opening the table.
+    /// The part of `requests` that was sent once the consumer was ready, so without opening the
+    /// table.
     pub running_requests: Requests,
     /// Requests a second in the steady state; `None` if there were too few batches to show one.
     #[serde(default)]
@@ -424,13 +453,17 @@ impl SubscriptionSummary {
             dead_lettered: a.dead_lettered + b.dead_lettered,
             unacknowledged: a.unacknowledged + b.unacknowledged,
             awaiting_redelivery: a.awaiting_redelivery + b.awaiting_redelivery,
-            // The consumers mostly count the same versions, since each may have had messages in them.
+            // The consumers mostly count the same versions, since each may have had messages in
+            // them.
             removed_versions: a.removed_versions.max(b.removed_versions),
             cursor_writes: a.cursor_writes + b.cursor_writes,
             waits: a.waits + b.waits,
             waited_seconds: a.waited_seconds,
         };
-        Self { activity, permits: [self.permits, other.permits].concat() }
+        Self {
+            activity,
+            permits: [self.permits, other.permits].concat(),
+        }
     }
 
     /// What consumers waited for most, in a sentence; `None` if they didn't wait.
@@ -438,11 +471,18 @@ impl SubscriptionSummary {
         let waited = &self.activity.waited_seconds;
         let reason = self.longest_wait()?;
         let percent = 100.0 * waited[&reason] / waited.values().sum::<f64>();
-        Some(format!("{percent:.0} % of the waiting was because {}", explanation(reason)))
+        Some(format!(
+            "{percent:.0} % of the waiting was because {}",
+            explanation(reason)
+        ))
     }
 
     pub(crate) fn longest_wait(&self) -> Option<WaitReason> {
-        let (reason, seconds) = self.activity.waited_seconds.iter().max_by(|a, b| a.1.total_cmp(b.1))?;
+        let (reason, seconds) = self
+            .activity
+            .waited_seconds
+            .iter()
+            .max_by(|a, b| a.1.total_cmp(b.1))?;
         (*seconds > 0.0).then_some(*reason)
     }
 }
@@ -479,16 +519,19 @@ pub struct PauseSummary {
     pub behind_messages: u64,
     /// How long before the end of the pause the first of `behind_messages` was due, in seconds.
     pub behind_seconds: f64,
-    /// The 99th percentile of the latencies before the pause, in microseconds. The consumer has caught up after the first
-    /// batch whose last message has no higher latency than this.
+    /// The 99th percentile of the latencies before the pause, in microseconds. The consumer has
+    /// caught up after the first batch whose last message has no higher latency than this.
     pub usual_latency_us: u64,
-    /// Messages received after the pause until the consumer had caught up or ended. They are in no latency figure.
+    /// Messages received after the pause until the consumer had caught up or ended. They are in no
+    /// latency figure.
     pub messages: u64,
     /// How many of `messages` were received per second; `None` if there are none.
     pub messages_per_second: Option<f64>,
-    /// How long it took to catch up after the pause, in seconds; `None` if the consumer ended before it had caught up.
+    /// How long it took to catch up after the pause, in seconds; `None` if the consumer ended
+    /// before it had caught up.
     pub caught_up_seconds: Option<f64>,
-    /// The peak of resident memory while the consumer caught up, in bytes; 0 if the system doesn't report it.
+    /// The peak of resident memory while the consumer caught up, in bytes; 0 if the system doesn't
+    /// report it.
     pub peak_rss_bytes: u64,
 }
 

@@ -15,8 +15,9 @@ pub(crate) const JOIN_TIMEOUT: Seconds = Seconds::whole(300);
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Fleet")]
 pub(crate) struct FleetArgs {
-    /// Run the producers and consumers on the hosts where `s3mq worker --run` was started with this path, and store a
-    /// copy of the results under it. Each bench needs a new path [default: they run on this host]
+    /// Run the producers and consumers on the hosts where `s3mq worker --run` was started with this
+    /// path, and store a copy of the results under it. Each bench needs a new path [default: they
+    /// run on this host]
     #[arg(long, value_name = "s3://BUCKET/PATH", requires = "workers")]
     pub(crate) run: Option<LakePath>,
 
@@ -43,8 +44,8 @@ pub(crate) enum Side {
 pub struct FleetReport {
     /// The workers that had a role.
     pub hosts: Vec<HostReport>,
-    /// The requests by which the workers and the leader coordinated since the previous rate. No other figure includes
-    /// them.
+    /// The requests by which the workers and the leader coordinated since the previous rate. No
+    /// other figure includes them.
     pub requests: Requests,
     /// The most by which the hosts' clocks can make a latency too high or too low, in microseconds.
     pub uncertainty_us: u64,
@@ -71,8 +72,8 @@ pub struct HostReport {
     pub host: Host,
     /// The names of the worker's roles.
     pub roles: Vec<String>,
-    /// How far the worker's clock was taken to be ahead of the leader's, in microseconds. Its times are corrected by
-    /// this.
+    /// How far the worker's clock was taken to be ahead of the leader's, in microseconds. Its times
+    /// are corrected by this.
     pub offset_us: i64,
     /// The bounds of the true offset before the rate.
     pub offset_before: Bounds,

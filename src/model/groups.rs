@@ -1,6 +1,6 @@
-//! Groups of consumers. Each group gets every message once, and is checked by itself: a message that one group misses
-//! is lost, even if another group got it. The consumers of a subscription are a group, and any other consumer is a
-//! group of one.
+//! Groups of consumers. Each group gets every message once, and is checked by itself: a message
+//! that one group misses is lost, even if another group got it. The consumers of a subscription are
+//! a group, and any other consumer is a group of one.
 
 use std::collections::BTreeMap;
 
@@ -19,14 +19,18 @@ pub(crate) struct Assignment {
     pub(crate) group: usize,
 }
 
-/// The number of messages that every group has received, given the assignment and the message count of each consumer.
+/// The number of messages that every group has received, given the assignment and the message count
+/// of each consumer.
 pub(crate) fn received_by_all(consumers: impl Iterator<Item = (Assignment, u64)>) -> u64 {
     let (mut had, mut fewest) = (BTreeMap::<_, u64>::new(), BTreeMap::new());
     for (assignment, messages) in consumers {
         *had.entry(assignment).or_default() += messages;
     }
     for (Assignment { table, .. }, messages) in had {
-        fewest.entry(table).and_modify(|least: &mut u64| *least = messages.min(*least)).or_insert(messages);
+        fewest
+            .entry(table)
+            .and_modify(|least: &mut u64| *least = messages.min(*least))
+            .or_insert(messages);
     }
     fewest.values().sum()
 }
@@ -51,5 +55,8 @@ pub(crate) fn loss_reason(subscriptions: &[SubscriptionReport]) -> String {
         1 => " to the subscription ",
         _ => " to the subscriptions ",
     };
-    format!("committed messages did not come through whole{to}{}", names.join(", "))
+    format!(
+        "committed messages did not come through whole{to}{}",
+        names.join(", ")
+    )
 }

@@ -18,24 +18,25 @@ pub(crate) struct KafkaArgs {
     #[arg(long, value_name = "HOST:PORT,...")]
     pub(crate) kafka_bootstrap: Option<String>,
 
-    /// Use this existing topic. It is never deleted, and messages of other producers are ignored [default: a bench
-    /// creates one for each rate]
+    /// Use this existing topic. It is never deleted, and messages of other producers are ignored
+    /// [default: a bench creates one for each rate]
     #[arg(long, value_name = "NAME")]
     pub(crate) kafka_topic: Option<String>,
 
-    /// Partitions of the topics that a bench creates [default: 6, or the number of consumers in a group if that is
-    /// more]
+    /// Partitions of the topics that a bench creates [default: 6, or the number of consumers in a
+    /// group if that is more]
     #[arg(long, value_name = "COUNT", conflicts_with = "kafka_topic",
           value_parser = clap::value_parser!(u16).range(1..=10_000))]
     pub(crate) kafka_partitions: Option<u16>,
 
-    /// Replicas of each partition of the topics that a bench creates [default: 3, or the number of brokers if that is
-    /// less]
+    /// Replicas of each partition of the topics that a bench creates [default: 3, or the number of
+    /// brokers if that is less]
     #[arg(long, value_name = "COUNT", conflicts_with = "kafka_topic",
           value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub(crate) kafka_replication_factor: Option<u16>,
 
-    /// A property of librdkafka, such as linger.ms=0; may be repeated, and overrides --kafka-properties
+    /// A property of librdkafka, such as linger.ms=0; may be repeated, and overrides
+    /// --kafka-properties
     #[arg(long, value_name = "KEY=VALUE", hide_env_values = true)]
     pub(crate) kafka_config: Vec<Property>,
 
@@ -52,7 +53,10 @@ impl Property {
     pub(crate) fn split(&self) -> Option<(&str, &str)> {
         let (key, value) = self.0.split_once('=')?;
         let key = key.trim();
-        let is_key = !key.is_empty() && key.chars().all(|c| c.is_ascii_alphanumeric() || "._".contains(c));
+        let is_key = !key.is_empty()
+            && key
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "._".contains(c));
         is_key.then(|| (key, value.trim()))
     }
 }
@@ -76,13 +80,17 @@ impl fmt::Debug for Property {
 pub(crate) fn is_secret(key: &str) -> bool {
     let key = key.trim().to_ascii_lowercase();
     (key.starts_with("sasl.") && !key.starts_with("sasl.mechanism"))
-        || ["pass", "secret", "key", "user"].iter().any(|word| key.contains(word))
+        || ["pass", "secret", "key", "user"]
+            .iter()
+            .any(|word| key.contains(word))
 }
 
-/// The property that says how long messages without a key go to one partition. It follows from `linger.ms`.
+/// The property that says how long messages without a key go to one partition. It follows from
+/// `linger.ms`.
 pub(crate) const STICKY_MS: &str = "sticky.partitioning.linger.ms";
 
-/// The client's defaults that results of 1f31d85 don't record. `transport/kafka/settings.rs` gives the reasons.
+/// The client's defaults that results of 1f31d85 don't record. `transport/kafka/settings.rs` gives
+/// the reasons.
 pub(crate) const LATER_DEFAULTS: [(&str, &str); 10] = [
     ("check.crcs", "true"),
     ("isolation.level", "read_uncommitted"),
@@ -95,7 +103,8 @@ pub(crate) const LATER_DEFAULTS: [(&str, &str); 10] = [
     ("socket.timeout.ms", "30000"),
     (STICKY_MS, "10"),
 ];
-/// The default `batch.size` of librdkafka, and of Kafka's Java client. The topic decides which of the two s3mq uses.
+/// The default `batch.size` of librdkafka, and of Kafka's Java client. The topic decides which of
+/// the two s3mq uses.
 pub(crate) const BATCH_SIZES: [u32; 2] = [1_000_000, 16_384];
 
 /// The Kafka side of a run.
@@ -109,7 +118,8 @@ pub struct KafkaInfo {
     pub partitions: usize,
     /// Replicas of each partition.
     pub replication_factor: usize,
-    /// The client's properties, without addresses, certificates and secrets. All others have librdkafka's defaults.
+    /// The client's properties, without addresses, certificates and secrets. All others have
+    /// librdkafka's defaults.
     pub settings: BTreeMap<String, String>,
     /// Where an acknowledged message is, in words.
     pub durability: String,
@@ -121,15 +131,19 @@ impl KafkaInfo {
     /// The default settings in `newer` that `self` lacks only because an older build recorded it.
     pub(crate) fn lacking_defaults_of(&self, newer: &Self) -> BTreeMap<String, String> {
         let is_default = |key: &str, value: &str| match key {
-            "batch.size" => value.parse().is_ok_and(|bytes| BATCH_SIZES.contains(&bytes)),
+            "batch.size" => value
+                .parse()
+                .is_ok_and(|bytes| BATCH_SIZES.contains(&bytes)),
             _ => LATER_DEFAULTS.contains(&(key, value)),
         };
         // Users can't set `partitioner`, so only the build decides whether it is recorded.
-        let is_older =
-            !self.settings.contains_key("partitioner") && newer.settings.contains_key("partitioner");
+        let is_older = !self.settings.contains_key("partitioner")
+            && newer.settings.contains_key("partitioner");
         let settings = newer.settings.clone().into_iter();
         settings
-            .filter(|(key, value)| is_older && !self.settings.contains_key(key) && is_default(key, value))
+            .filter(|(key, value)| {
+                is_older && !self.settings.contains_key(key) && is_default(key, value)
+            })
             .collect()
     }
 }
@@ -137,8 +151,8 @@ impl KafkaInfo {
 /// What slowed a role down, other than the speed of Kafka.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct KafkaLimits {
-    /// How long the client kept messages beyond `linger.ms`, in milliseconds: the usual p99 of its slowest connection. 0 if
-    /// that is little beside the round trip.
+    /// How long the client kept messages beyond `linger.ms`, in milliseconds: the usual p99 of its
+    /// slowest connection. 0 if that is little beside the round trip.
     pub(crate) held_back_ms: u64,
     /// The longest pause that a quota of the cluster imposed, in milliseconds.
     pub(crate) throttled_ms: u64,
@@ -161,8 +175,8 @@ impl KafkaLimits {
         }
     }
 
-    /// The most that these limits can have added to a latency. The client may hold a message longer than usual, and the
-    /// pauses of a quota add up.
+    /// The most that these limits can have added to a latency. The client may hold a message longer
+    /// than usual, and the pauses of a quota add up.
     pub(crate) fn max_added_us(&self) -> u64 {
         1_000 * (2 * self.held_back_ms + self.throttled_total_ms)
     }
@@ -176,7 +190,9 @@ impl KafkaLimits {
     pub(crate) fn client_limit(&self) -> Option<String> {
         let ms = self.held_back_ms;
         (ms > 0).then(|| {
-            format!("s3mq's client, librdkafka, held messages back for {ms} ms (docs/kafka.md#limits)")
+            format!(
+                "s3mq's client, librdkafka, held messages back for {ms} ms (docs/kafka.md#limits)"
+            )
         })
     }
 

@@ -6,15 +6,16 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Another consumer took this one's messages, because it didn't renew its lease in time. The consumer ends, and what it
-/// hadn't saved as acknowledged is delivered again.
+/// Another consumer took this one's messages, because it didn't renew its lease in time. The
+/// consumer ends, and what it hadn't saved as acknowledged is delivered again.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct LeaseLoss {
     /// When the consumer noticed, in Unix microseconds.
     pub(crate) at_us: i64,
     /// The length of the lease, in seconds.
     pub(crate) lease_seconds: f64,
-    /// How long the consumer's process didn't run during the two lease lengths before `at_us`, in seconds.
+    /// How long the consumer's process didn't run during the two lease lengths before `at_us`, in
+    /// seconds.
     pub(crate) stood_still_seconds: f64,
     /// Why the consumer lost the lease.
     pub(crate) cause: LeaseLossCause,
@@ -42,7 +43,11 @@ pub(crate) struct LostLease {
 
 impl LeaseLoss {
     /// `paused_within` says how long the process didn't run within a time that ends now.
-    pub(crate) fn new(at_us: i64, lease: Duration, paused_within: impl FnOnce(Duration) -> Duration) -> Self {
+    pub(crate) fn new(
+        at_us: i64,
+        lease: Duration,
+        paused_within: impl FnOnce(Duration) -> Duration,
+    ) -> Self {
         // Losing a lease takes one lease length, and noticing the loss takes up to another.
         let stood_still = paused_within(2 * lease);
         Self {
@@ -86,6 +91,10 @@ mod tests {
         assert_eq!(after(1_499).cause, LeaseLossCause::Unknown);
         assert!(!after(1_499).to_string().contains("host"));
         assert_eq!(after(1_500).cause, LeaseLossCause::NotScheduled);
-        assert!(after(5_100).to_string().contains("lease of 3 s because its host did not run it for 5.1 s"));
+        assert!(
+            after(5_100)
+                .to_string()
+                .contains("lease of 3 s because its host did not run it for 5.1 s")
+        );
     }
 }

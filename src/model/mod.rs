@@ -1,4 +1,5 @@
-//! What a run is, what a role is told, what it reports, and the results. Each is written and read by the same type.
+//! What a run is, what a role is told, what it reports, and the results. Each is written and read
+//! by the same type.
 
 pub(crate) mod bandwidth;
 pub(crate) mod bill;

@@ -1,7 +1,7 @@
 //! The result of one rate of a sweep, with its whole configuration.
 //!
-//! New facts and options go into [`RunInfo`] and [`StepReport`]. The public types in them were released, and stay as they
-//! are.
+//! New facts and options go into [`RunInfo`] and [`StepReport`]. The public types in them were
+//! released, and stay as they are.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,9 +14,13 @@ use strum::IntoStaticStr;
 use crate::measure::{Bounds, LatencySummary};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit};
 use crate::model::bill::{Bill, Loads};
-use crate::model::config::{CommitInterval, DeadlineArgs, MessageArgs, PollArgs, PollPolicy, RunArgs};
+use crate::model::config::{
+    CommitInterval, DeadlineArgs, MessageArgs, PollArgs, PollPolicy, RunArgs,
+};
 use crate::model::cost::{Cost, KafkaPrices, Prices};
-use crate::model::events::{Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary};
+use crate::model::events::{
+    Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary,
+};
 use crate::model::fleet::FleetReport;
 use crate::model::groups::SubscriptionReport;
 use crate::model::kafka::{KafkaInfo, KafkaLimits};
@@ -35,9 +39,9 @@ pub(crate) const FORMAT_FIELD: &str = "format_version";
 pub(crate) fn readable_format(version: &serde_json::Value) -> Result<u64, String> {
     match version.as_u64() {
         Some(version @ 1..=FORMAT_VERSION) => Ok(version),
-        Some(0) | None => {
-            Err(format!("its {FORMAT_FIELD}, {version}, is not a version number; run the bench again"))
-        }
+        Some(0) | None => Err(format!(
+            "its {FORMAT_FIELD}, {version}, is not a version number; run the bench again"
+        )),
         Some(_) => Err(format!(
             "it has {FORMAT_FIELD} {version}, and this s3mq reads up to {FORMAT_VERSION}; upgrade s3mq"
         )),
@@ -97,18 +101,23 @@ pub struct Verdict {
 
 impl std::fmt::Display for Verdict {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mark = if self.harness_bound { " (slow client)" } else { "" };
+        let mark = if self.harness_bound {
+            " (slow client)"
+        } else {
+            ""
+        };
         write!(f, "{}{mark}", <&str>::from(self.outcome))
     }
 }
 
-/// The command that made a result. A bench with `--resume` continues the invocation whose rates it keeps.
+/// The command that made a result. A bench with `--resume` continues the invocation whose rates it
+/// keeps.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Invocation {
     /// A random id, which all results of the command share.
     pub(crate) id: String,
-    /// A number that orders commands: the time as YYYYMMDDhhmmss, raised if necessary above the `order` of every result
-    /// that was already in the output directory.
+    /// A number that orders commands: the time as YYYYMMDDhhmmss, raised if necessary above the
+    /// `order` of every result that was already in the output directory.
     pub(crate) order: u64,
     /// The subdirectory of `--output-dir` that the command made for this result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -125,7 +134,8 @@ pub(crate) struct RunInfo {
     pub(crate) version: String,
     /// Version of delta-rs.
     pub(crate) deltalake_version: String,
-    /// How s3mq was built: `release` if it is fully optimized, `debug` if it has debug assertions, or else `opt-level N`.
+    /// How s3mq was built: `release` if it is fully optimized, `debug` if it has debug assertions,
+    /// or else `opt-level N`.
     pub(crate) build_profile: String,
     /// When the sweep began (RFC 3339, UTC); empty if it resumes results that don't say.
     pub(crate) begun: String,
@@ -141,8 +151,8 @@ pub(crate) struct RunInfo {
     /// The region of a store of AWS, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) region: Option<String>,
-    /// The cluster and the client's settings, if Kafka carried the messages. The options of tables and stores then have
-    /// no meaning.
+    /// The cluster and the client's settings, if Kafka carried the messages. The options of tables
+    /// and stores then have no meaning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kafka: Option<KafkaInfo>,
     /// The number of workers that ran the roles; `None` if they ran on the machine of the bench.
@@ -160,30 +170,32 @@ pub(crate) struct RunInfo {
     /// The options of each rate.
     #[serde(flatten)]
     pub(crate) run: RunArgs,
-    /// Whether a rate ended once its objective was decided, so that `seconds_to_stream` and `measured_seconds` were only
-    /// limits. The producers' `sending_seconds` is its length.
+    /// Whether a rate ended once its objective was decided, so that `seconds_to_stream` and
+    /// `measured_seconds` were only limits. The producers' `sending_seconds` is its length.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) until_decided: bool,
     /// Size and format of the messages.
     #[serde(flatten)]
     pub(crate) message: MessageArgs,
-    /// The factor by which compression shrinks the generated messages; `None` if `payload` alone decides that.
+    /// The factor by which compression shrinks the generated messages; `None` if `payload` alone
+    /// decides that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) compression_ratio: Option<f64>,
     /// The file with the messages; `None` if s3mq generated them.
     pub(crate) payload_file: Option<PayloadFile>,
-    /// The table that held the payload file's records as rows; `None` if they were bytes, as on Kafka. `message_bytes`
-    /// is the size of their JSON.
+    /// The table that held the payload file's records as rows; `None` if they were bytes, as on
+    /// Kafka. `message_bytes` is the size of their JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rows: Option<RowsInfo>,
-    /// The share of a data file's bytes that zstd leaves, estimated from the payload file's first records or from
-    /// `compression_ratio`; `None` if it is unknown.
+    /// The share of a data file's bytes that zstd leaves, estimated from the payload file's first
+    /// records or from `compression_ratio`; `None` if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) zstd_share: Option<f64>,
     /// How the consumer polled.
     #[serde(flatten)]
     pub(crate) poll: PollArgs,
-    /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive one.
+    /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive
+    /// one.
     pub(crate) poll_interval_ms: f64,
     /// Whether the roles were allowed to use notifications of the store.
     pub(crate) notifications: bool,
@@ -191,16 +203,16 @@ pub(crate) struct RunInfo {
     pub(crate) hedging: bool,
     /// Whether bodies were left out of request signatures.
     pub(crate) unsigned_payload: bool,
-    /// The average rate, in messages a second. Runs at higher rates are billed at this rate. `None` if each run is
-    /// billed at its own rate.
+    /// The average rate, in messages a second. Runs at higher rates are billed at this rate. `None`
+    /// if each run is billed at its own rate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) average_rate: Option<Rate>,
     /// The prices of requests and storage.
     pub(crate) prices: Prices,
     /// The store that charges these prices; `None` if they are the user's own.
     pub(crate) priced_store: Option<StoreKind>,
-    /// The price of a million calls to KMS, in US dollars, if the store makes one for each object that is written or read.
-    /// They count as requests.
+    /// The price of a million calls to KMS, in US dollars, if the store makes one for each object
+    /// that is written or read. They count as requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kms_per_million: Option<f64>,
     /// What the estimate of Kafka's cost assumes.
@@ -234,7 +246,8 @@ pub struct StoreModel {
     pub name: String,
     /// The seed of the model's random numbers.
     pub seed: u64,
-    /// The longest sleep of a request that finds its key locked, in milliseconds; 0 if keys aren't locked.
+    /// The longest sleep of a request that finds its key locked, in milliseconds; 0 if keys aren't
+    /// locked.
     pub key_lock_ms: u16,
     /// Whether the store offers notifications.
     pub notifications: bool,
@@ -265,16 +278,27 @@ pub struct Deadlines {
 
 impl RunInfo {
     pub(crate) fn transport(&self) -> TransportKind {
-        if self.kafka.is_some() { TransportKind::Kafka } else { TransportKind::Delta }
+        if self.kafka.is_some() {
+            TransportKind::Kafka
+        } else {
+            TransportKind::Delta
+        }
     }
 
     /// The options that give the recorded way of polling.
     pub(crate) fn poll_options(&self) -> PollArgs {
-        let poll = if self.notifications { PollPolicy::Auto } else { self.poll.poll };
+        let poll = if self.notifications {
+            PollPolicy::Auto
+        } else {
+            self.poll.poll
+        };
         // Only the default interval can be a fraction of a millisecond.
         let ms = self.poll_interval_ms.round();
         let is_given = poll == PollPolicy::Fixed && (self.poll_interval_ms - ms).abs() < 1e-3;
-        PollArgs { poll, poll_interval_ms: is_given.then_some(ms as u64) }
+        PollArgs {
+            poll,
+            poll_interval_ms: is_given.then_some(ms as u64),
+        }
     }
 
     /// The time between two polls of a consumer to which nothing is sent.
@@ -285,22 +309,34 @@ impl RunInfo {
 
     /// Why the figures don't describe the real store: a latency model, or injected faults.
     pub(crate) fn injected(&self) -> Vec<String> {
-        let model = self.store_model.as_ref().map(|model| format!("modelled: {}", model.name));
-        let faults = self.faults.as_ref().map(|faults| format!("faults injected: {}", faults.file));
+        let model = self
+            .store_model
+            .as_ref()
+            .map(|model| format!("modelled: {}", model.name));
+        let faults = self
+            .faults
+            .as_ref()
+            .map(|faults| format!("faults injected: {}", faults.file));
         model.into_iter().chain(faults).collect()
     }
 
-    /// Megabytes of messages (10^6 bytes, without Parquet's overhead) that were handed over per second.
+    /// Megabytes of messages (10^6 bytes, without Parquet's overhead) that were handed over per
+    /// second.
     pub(crate) fn megabytes_per_second(&self, step: &StepReport) -> Option<f64> {
-        step.producer.achieved_rate.map(|rate| rate * self.mean_message_bytes() / 1e6)
+        step.producer
+            .achieved_rate
+            .map(|rate| rate * self.mean_message_bytes() / 1e6)
     }
 
-    /// How long it takes at `rate` to fill a producer's data file, in milliseconds; `None` if that is longer than the
-    /// commit interval. Full files are committed before the interval is over, if the store is fast enough.
+    /// How long it takes at `rate` to fill a producer's data file, in milliseconds; `None` if that
+    /// is longer than the commit interval. Full files are committed before the interval is over, if
+    /// the store is fast enough.
     pub(crate) fn full_file_ms(&self, rate: Rate) -> Option<f64> {
-        let CommitInterval::Ms(interval_ms) = self.run.commit.autocommit_duration_ms else { return None };
-        let bytes_a_second =
-            rate.per_second() * self.mean_bytes_in_batch() / f64::from(self.run.processes.producers);
+        let CommitInterval::Ms(interval_ms) = self.run.commit.autocommit_duration_ms else {
+            return None;
+        };
+        let bytes_a_second = rate.per_second() * self.mean_bytes_in_batch()
+            / f64::from(self.run.processes.producers);
         let ms = MAX_BATCH_BYTES as f64 / bytes_a_second * 1e3;
         (ms < interval_ms as f64).then_some(ms)
     }
@@ -312,17 +348,24 @@ impl RunInfo {
 
     /// Mean size of a message's key, in bytes.
     pub(crate) fn mean_key_bytes(&self) -> f64 {
-        self.run.keys.keys(self.run.arrival.seed).map_or(0.0, |keys| keys.mean_bytes())
+        self.run
+            .keys
+            .keys(self.run.arrival.seed)
+            .map_or(0.0, |keys| keys.mean_bytes())
     }
 
     /// How many bytes an average message counts towards a full data file.
     pub(crate) fn mean_bytes_in_batch(&self) -> f64 {
-        self.rows.as_ref().map_or(self.mean_message_bytes(), |rows| rows.mean_bytes)
+        self.rows
+            .as_ref()
+            .map_or(self.mean_message_bytes(), |rows| rows.mean_bytes)
     }
 
     /// Mean size of a message without its key, in bytes. For a row, this is the size of its JSON.
     pub(crate) fn mean_message_bytes(&self) -> f64 {
-        self.payload_file.as_ref().map_or(self.message.bytes() as f64, |file| file.mean_bytes)
+        self.payload_file
+            .as_ref()
+            .map_or(self.message.bytes() as f64, |file| file.mean_bytes)
     }
 }
 
@@ -331,8 +374,8 @@ impl RunInfo {
 pub(crate) struct StepReport {
     /// The target, in messages a second.
     pub(crate) rate: Rate,
-    /// What carried the messages. Kafka has no files, commits, stages or requests, and its only cost is
-    /// `machines_usd_per_month`, which is 0 if it wasn't given.
+    /// What carried the messages. Kafka has no files, commits, stages or requests, and its only
+    /// cost is `machines_usd_per_month`, which is 0 if it wasn't given.
     #[serde(default)]
     pub(crate) transport: TransportKind,
     /// The hosts of the roles, if these ran on workers.
@@ -349,31 +392,32 @@ pub(crate) struct StepReport {
     /// Whether the run was too short to tell `sustained` from `degrading`.
     #[serde(default)]
     pub(crate) tentative: bool,
-    /// The 95 % confidence intervals of the latency's percentiles. Empty in older results, and unless the rate is sustained:
-    /// otherwise its latency depends on the length of the run.
+    /// The 95 % confidence intervals of the latency's percentiles. Empty in older results, and
+    /// unless the rate is sustained: otherwise its latency depends on the length of the run.
     #[serde(default)]
     pub(crate) confidence_intervals: Vec<Bounds>,
-    /// The cost of the run's requests and of storing its data files, at `average_rate` if that is lower than this rate.
+    /// The cost of the run's requests and of storing its data files, at `average_rate` if that is
+    /// lower than this rate.
     pub(crate) cost: Cost,
-    /// The whole bill, at the same rate: `cost` with retention calculated, and with the storage of log entries and
-    /// checkpoints. `None` for Kafka, and in older results.
+    /// The whole bill, at the same rate: `cost` with retention calculated, and with the storage of
+    /// log entries and checkpoints. `None` for Kafka, and in older results.
     #[serde(default)]
     pub(crate) bill: Option<Bill>,
-    /// Requests a second of all producers and consumers in the steady state, without checkpoints; `None` whenever
-    /// `bill` is `None`.
+    /// Requests a second of all producers and consumers in the steady state, without checkpoints;
+    /// `None` whenever `bill` is `None`.
     #[serde(default)]
     pub(crate) loads: Option<Loads>,
-    /// The sum of the median times of a PUT, a conditional PUT and two GETs of small objects, in microseconds. They are
-    /// measured before the first rate; `None` if they weren't.
+    /// The sum of the median times of a PUT, a conditional PUT and two GETs of small objects, in
+    /// microseconds. They are measured before the first rate; `None` if they weren't.
     pub(crate) round_trips_us: Option<u64>,
     /// Messages planned and never committed.
     pub(crate) unsent: u64,
-    /// When the first message was due, in Unix microseconds. The warm-up of all consumers begins then. Older results
-    /// lack it.
+    /// When the first message was due, in Unix microseconds. The warm-up of all consumers begins
+    /// then. Older results lack it.
     #[serde(default)]
     pub(crate) first_due_us: Option<i64>,
-    /// The start of the first interval of `{rate}.intervals.csv`, in Unix microseconds of the same clock as the raw output;
-    /// `null` if the file has no rows.
+    /// The start of the first interval of `{rate}.intervals.csv`, in Unix microseconds of the same
+    /// clock as the raw output; `null` if the file has no rows.
     pub(crate) timeline_start_us: Option<i64>,
     /// Events that may affect latencies, such as checkpoints, in the order in which they ended.
     pub(crate) marks: Vec<Mark>,
@@ -381,9 +425,11 @@ pub(crate) struct StepReport {
     pub(crate) retention: Vec<MaintenanceRound>,
     /// The faults that the store injected, by rule; empty if it had no rules.
     pub(crate) faults: Vec<FaultCount>,
-    /// The longest time that the bench process, and with it an embedded store, stood still, in seconds.
+    /// The longest time that the bench process, and with it an embedded store, stood still, in
+    /// seconds.
     pub(crate) bench_pause_seconds: f64,
-    /// How busy the machine was, if the roles ran on the same machine as the bench. Older results lack it.
+    /// How busy the machine was, if the roles ran on the same machine as the bench. Older results
+    /// lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) machine_load: Option<MachineLoad>,
     /// How much the memory of each role grew.
@@ -417,20 +463,28 @@ impl StepReport {
 
     /// The 95 % confidence interval of a percentile, if it has one.
     pub(crate) fn bounds(&self, percentile: f64) -> Option<&Bounds> {
-        self.confidence_intervals.iter().find(|bounds| bounds.percentile == percentile)
+        self.confidence_intervals
+            .iter()
+            .find(|bounds| bounds.percentile == percentile)
     }
 
     /// Whether the cost leaves out the requests of every role's start and end.
     pub(crate) fn has_steady_state(&self) -> bool {
         // A standby that got no messages has little to leave out.
-        let consumers = self.consumers.iter().map(|consumer| &consumer.account.summary);
+        let consumers = self
+            .consumers
+            .iter()
+            .map(|consumer| &consumer.account.summary);
         self.producer.steady_load.is_some()
-            && consumers.filter(|one| one.received > 0).all(|one| one.steady_load.is_some())
+            && consumers
+                .filter(|one| one.received > 0)
+                .all(|one| one.steady_load.is_some())
     }
 
     /// The whole cost of a month, as far as the result has it.
     pub(crate) fn total_usd(&self) -> f64 {
-        self.bill.map_or(self.cost.usd_per_month(), |bill| bill.usd_per_month)
+        self.bill
+            .map_or(self.cost.usd_per_month(), |bill| bill.usd_per_month)
     }
 
     /// Like `total_usd`, but `None` for a broker whose price wasn't given.
@@ -440,26 +494,49 @@ impl StepReport {
 
     /// The processor time of the roles, in seconds. A checkpoint counts as if it never waited.
     pub(crate) fn cpu_seconds(&self) -> f64 {
-        let producers = self.producers.iter().map(|one| one.account.summary.resources.cpu_seconds);
-        let consumers = self.consumers.iter().map(|one| one.account.summary.resources.cpu_seconds);
-        producers.chain(consumers).chain(self.marks.iter().map(|mark| mark.seconds)).sum()
+        let producers = self
+            .producers
+            .iter()
+            .map(|one| one.account.summary.resources.cpu_seconds);
+        let consumers = self
+            .consumers
+            .iter()
+            .map(|one| one.account.summary.resources.cpu_seconds);
+        producers
+            .chain(consumers)
+            .chain(self.marks.iter().map(|mark| mark.seconds))
+            .sum()
     }
 
     /// By how much the hosts' clocks can make a latency too high or too low; `None` on one host.
     pub(crate) fn uncertainty_seconds(&self) -> Option<f64> {
-        self.fleet.as_ref().map(|fleet| fleet.uncertainty_us as f64 / 1e6)
+        self.fleet
+            .as_ref()
+            .map(|fleet| fleet.uncertainty_us as f64 / 1e6)
     }
 
-    /// The number of messages that all consumers together should receive: each consumer all messages of its table or, with
-    /// a subscription, its share of them.
+    /// The number of messages that all consumers together should receive: each consumer all
+    /// messages of its table or, with a subscription, its share of them.
     pub(crate) fn to_receive(&self) -> u64 {
-        let of_table = |table| self.producers.iter().filter(move |producer| producer.table == table);
-        let planned = |table| of_table(table).map(|producer| producer.account.summary.planned).sum::<u64>();
-        // Consumers of a subscription share the messages. Older results have one subscription, and don't list it.
+        let of_table = |table| {
+            self.producers
+                .iter()
+                .filter(move |producer| producer.table == table)
+        };
+        let planned = |table| {
+            of_table(table)
+                .map(|producer| producer.account.summary.planned)
+                .sum::<u64>()
+        };
+        // Consumers of a subscription share the messages. Older results have one subscription, and
+        // don't list it.
         if self.consumer.subscription.is_some() {
             return self.producer.planned * self.subscriptions.len().max(1) as u64;
         }
-        self.consumers.iter().map(|consumer| planned(consumer.table)).sum()
+        self.consumers
+            .iter()
+            .map(|consumer| planned(consumer.table))
+            .sum()
     }
 }
 
@@ -500,7 +577,8 @@ impl FaultCount {
     pub fn since(counts: Vec<Self>, earlier: &[Self]) -> Vec<Self> {
         let since = |(count, earlier): (Self, &Self)| Self {
             matched: count.matched - earlier.matched,
-            // A fault that `earlier` has may have been withdrawn since, because it had no effect on its request.
+            // A fault that `earlier` has may have been withdrawn since, because it had no effect on
+            // its request.
             fired: count.fired.saturating_sub(earlier.fired),
             ..count
         };
@@ -508,8 +586,9 @@ impl FaultCount {
     }
 }
 
-/// How much more memory a role's largest process held in the last tenth of the sending than in the first tenth after the
-/// warm-up: 0.05 is 5 % more. `None` if there are fewer than ten intervals, or the system doesn't report memory.
+/// How much more memory a role's largest process held in the last tenth of the sending than in the
+/// first tenth after the warm-up: 0.05 is 5 % more. `None` if there are fewer than ten intervals,
+/// or the system doesn't report memory.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RssGrowth {
     /// The growth of the largest producer.
@@ -518,11 +597,12 @@ pub struct RssGrowth {
     pub consumer: Option<f64>,
 }
 
-/// Latencies of the other consumers and commit times, while a consumer paused and caught up, and in the other intervals in
-/// which something was measured.
+/// Latencies of the other consumers and commit times, while a consumer paused and caught up, and in
+/// the other intervals in which something was measured.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PauseEffect {
-    /// The times from the interval in which the pause began to the one in which the consumer had caught up.
+    /// The times from the interval in which the pause began to the one in which the consumer had
+    /// caught up.
     pub during_pause: BesidePause,
     /// The times in the other intervals.
     pub otherwise: BesidePause,
@@ -537,8 +617,9 @@ pub struct BesidePause {
     pub commit_time: Option<LatencySummary>,
 }
 
-/// `{rate}.json`: the result of one rate with everything it was run with. Fields ending in `_us` are microseconds, `_ms`
-/// milliseconds. Files also have the deprecated fields that docs/compatibility.md lists.
+/// `{rate}.json`: the result of one rate with everything it was run with. Fields ending in `_us`
+/// are microseconds, `_ms` milliseconds. Files also have the deprecated fields that
+/// docs/compatibility.md lists.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(title = "Result of one rate of s3mq bench")]
 pub(crate) struct ResultFile {

@@ -1,5 +1,5 @@
-//! What a bench tells each of its processes. A role holds the very description of the run that the results record, and its
-//! options are derived from that alone.
+//! What a bench tells each of its processes. A role holds the very description of the run that the
+//! results record, and its options are derived from that alone.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::config::{
-    CompressibilityArgs, ConsumerArgs, ConsumerFiles, GRACE, MessageArgs, PayloadFileArgs, ProducerArgs,
-    RateArg, RunArgs, SubscriptionArgs, defaults,
+    CompressibilityArgs, ConsumerArgs, ConsumerFiles, GRACE, MessageArgs, PayloadFileArgs,
+    ProducerArgs, RateArg, RunArgs, SubscriptionArgs, defaults,
 };
 use super::result::RunInfo;
 use super::text;
@@ -30,11 +30,15 @@ pub(crate) enum Kind {
 impl Kind {
     /// The name of process `number` of `of`.
     pub(crate) fn name(self, number: u16, of: usize) -> String {
-        if of == 1 { self.to_string() } else { format!("{self} {number} of {of}") }
+        if of == 1 {
+            self.to_string()
+        } else {
+            format!("{self} {number} of {of}")
+        }
     }
 
-    /// The display name of process `number`, such as `producer 2 of 6` or, among several subscriptions,
-    /// `consumer 3 of 4 (search)`.
+    /// The display name of process `number`, such as `producer 2 of 6` or, among several
+    /// subscriptions, `consumer 3 of 4 (search)`.
     pub(crate) fn name_in(self, run: &RunArgs, number: u16) -> String {
         let of = match self {
             Self::Preload => 1,
@@ -43,7 +47,13 @@ impl Kind {
         };
         let name = self.name(number, of.into());
         let is_among_groups = self == Self::Consumer && run.consumer_groups() > 1;
-        match is_among_groups.then(|| run.subscription.names().nth(run.assignment_of(number).group)).flatten()
+        match is_among_groups
+            .then(|| {
+                run.subscription
+                    .names()
+                    .nth(run.assignment_of(number).group)
+            })
+            .flatten()
         {
             Some(own) => format!("{name} ({own})"),
             None => name,
@@ -77,13 +87,14 @@ pub(crate) struct Paths {
     pub(crate) results: ConsumerFiles,
 }
 
-/// How long a child may take until it is ready, and how much more for each version that its table was preloaded with.
-/// Without a checkpoint it reads all of these versions, which was measured to take less than half of this.
+/// How long a child may take until it is ready, and how much more for each version that its table
+/// was preloaded with. Without a checkpoint it reads all of these versions, which was measured to
+/// take less than half of this.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 const READY_TIMEOUT_A_VERSION: Duration = Duration::from_millis(1);
 
-/// How long a role may take until it is ready. This includes the stall timeout, so that the role itself reports a store
-/// that doesn't answer.
+/// How long a role may take until it is ready. This includes the stall timeout, so that the role
+/// itself reports a store that doesn't answer.
 pub(crate) fn ready_timeout(info: &RunInfo) -> Duration {
     let preloaded = u32::try_from(info.run.preload_versions).unwrap_or(u32::MAX);
     READY_TIMEOUT
@@ -94,7 +105,10 @@ pub(crate) fn ready_timeout(info: &RunInfo) -> Duration {
 impl Role {
     /// The role for another host, without the paths, addresses and notes of this one.
     pub(crate) fn portable(&self) -> Self {
-        let mut role = Self { paths: Paths::default(), ..self.clone() };
+        let mut role = Self {
+            paths: Paths::default(),
+            ..self.clone()
+        };
         let info = &mut role.info;
         (info.store, info.store_model, info.faults, info.tags) = Default::default();
         (info.prices.name, info.prices.source) = Default::default();
@@ -128,7 +142,10 @@ impl Role {
         // Only one process at a time can maintain a table.
         let is_first_of_its_table = self.number <= run.processes.tables;
         // With a file, the recorded size is the mean of its records.
-        let message_size = info.message.message_size.filter(|_| info.payload_file.is_none());
+        let message_size = info
+            .message
+            .message_size
+            .filter(|_| info.payload_file.is_none());
         ProducerArgs {
             rate: RateArg::Paced(self.rate),
             seconds_to_stream: Some(run.seconds_to_stream),
@@ -141,17 +158,30 @@ impl Role {
             group_commit: run.group_commit,
             poll: info.poll_options().poll,
             checkpoint: run.checkpoint,
-            retention: if is_first_of_its_table { run.retention } else { defaults() },
+            retention: if is_first_of_its_table {
+                run.retention
+            } else {
+                defaults()
+            },
             keep_unacknowledged: false,
             timeline: run.timeline,
             producer_id: self.number.into(),
             grace_seconds: GRACE,
             write: defaults(),
-            message: MessageArgs { message_size, ..info.message },
-            compressibility: CompressibilityArgs { compression_ratio: info.compression_ratio },
+            message: MessageArgs {
+                message_size,
+                ..info.message
+            },
+            compressibility: CompressibilityArgs {
+                compression_ratio: info.compression_ratio,
+            },
             payload_file: PayloadFileArgs {
                 payload_file: self.paths.payload.clone(),
-                payload_format: info.payload_file.as_ref().map(|file| file.format).unwrap_or_default(),
+                payload_format: info
+                    .payload_file
+                    .as_ref()
+                    .map(|file| file.format)
+                    .unwrap_or_default(),
             },
             rows: info.rows.as_ref().map(|rows| rows.table.clone()),
         }
@@ -174,13 +204,16 @@ impl Role {
             commit: run.commit,
             timeline: run.timeline,
             percentiles: run.percentiles,
-            start: self.first_version.map_or(StartAt::Earliest, StartAt::Version),
+            start: self
+                .first_version
+                .map_or(StartAt::Earliest, StartAt::Version),
             warmup_seconds,
             measured_seconds: Some(seconds(run.measured_seconds)),
             pause_seconds: pause,
             // The pause lies in the middle of the measured time.
-            pause_after_seconds: pause
-                .map(|pause| seconds(warmup_seconds + (run.measured_seconds - pause.as_f64()) / 2.0)),
+            pause_after_seconds: pause.map(|pause| {
+                seconds(warmup_seconds + (run.measured_seconds - pause.as_f64()) / 2.0)
+            }),
             // Only the bench knows whether a consumer is idle or behind, so the bench ends it.
             wait_timeout_seconds: Seconds::MAX,
             drain_timeout_seconds: Seconds::MAX,

@@ -42,9 +42,9 @@ impl StoreKind {
             Self::Aws => "S3",
             Self::Express => "S3 Express",
             Self::R2 => "R2",
-            Self::Other => {
-                products.find(|name| header.unwrap_or_default().starts_with(name)).unwrap_or("the store")
-            }
+            Self::Other => products
+                .find(|name| header.unwrap_or_default().starts_with(name))
+                .unwrap_or("the store"),
         }
     }
 }
@@ -71,7 +71,10 @@ impl StoreTraits {
     pub(crate) fn at(host: Option<&str>, is_directory_bucket: bool) -> Self {
         let is_loopback = |host: &str| {
             host == "localhost"
-                || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+                || host
+                    .trim_matches(['[', ']'])
+                    .parse::<IpAddr>()
+                    .is_ok_and(|ip| ip.is_loopback())
         };
         Self {
             kind: match host {
@@ -85,11 +88,16 @@ impl StoreTraits {
         }
     }
 
-    /// Adds what a store says of itself in its `Server` header: `PRODUCT/VERSION`, and from s3mq's server or proxy a comment
-    /// such as `(modelled: s3-express; faults injected)`.
+    /// Adds what a store says of itself in its `Server` header: `PRODUCT/VERSION`, and from s3mq's
+    /// server or proxy a comment such as `(modelled: s3-express; faults injected)`.
     pub(crate) fn with_header(self, header: Option<&str>) -> Self {
         let header = header.unwrap_or_default();
-        let has_note = |name| header.split(['(', ';', ':', ')']).skip(1).any(|note| note.trim() == name);
+        let has_note = |name| {
+            header
+                .split(['(', ';', ':', ')'])
+                .skip(1)
+                .any(|note| note.trim() == name)
+        };
         Self {
             kind: match header.split(['/', ' ']).next() {
                 Some(OWN_PRODUCT) => StoreKind::Embedded,
@@ -103,11 +111,13 @@ impl StoreTraits {
     }
 }
 
-/// A `Server` header in the form in which runs are compared. The version of s3mq's own server is left out, since it
-/// changes with the build.
+/// A `Server` header in the form in which runs are compared. The version of s3mq's own server is
+/// left out, since it changes with the build.
 pub(crate) fn comparable_header(header: &str) -> String {
     match header.split_once('/') {
-        Some((OWN_PRODUCT, rest)) => format!("{OWN_PRODUCT}{}", rest.trim_start_matches(|c| c != ' ')),
+        Some((OWN_PRODUCT, rest)) => {
+            format!("{OWN_PRODUCT}{}", rest.trim_start_matches(|c| c != ' '))
+        }
         _ => header.to_owned(),
     }
 }
@@ -120,28 +130,63 @@ mod tests {
     #[test]
     fn a_store_is_known_by_its_host_and_its_header() {
         for (host, header, kind, is_modelled, has_faults) in [
-            ("id.r2.cloudflarestorage.com", Some("cloudflare"), R2, false, false),
+            (
+                "id.r2.cloudflarestorage.com",
+                Some("cloudflare"),
+                R2,
+                false,
+                false,
+            ),
             ("gateway", Some("AmazonS3"), Aws, false, false),
             ("proxy", Some("MinIO (faults injected)"), Other, false, true),
-            ("localhost", Some("s3mq/0.1.0 (modelled: s3-express)"), Embedded, true, false),
-            ("localhost", Some("s3mq/0.1.0 (modelled: a; faults injected)"), Embedded, true, true),
+            (
+                "localhost",
+                Some("s3mq/0.1.0 (modelled: s3-express)"),
+                Embedded,
+                true,
+                false,
+            ),
+            (
+                "localhost",
+                Some("s3mq/0.1.0 (modelled: a; faults injected)"),
+                Embedded,
+                true,
+                true,
+            ),
         ] {
             let traits = StoreTraits::at(Some(host), false).with_header(header);
             let is_on_loopback = host == "localhost";
             assert_eq!(
                 traits,
-                StoreTraits { kind, is_modelled, has_faults, is_on_loopback },
+                StoreTraits {
+                    kind,
+                    is_modelled,
+                    has_faults,
+                    is_on_loopback
+                },
                 "{host}, {header:?}"
             );
         }
-        assert_eq!(StoreTraits::at(Some("gateway"), true).with_header(Some("AmazonS3")).kind, Express);
-        assert!(["127.0.0.1", "[::1]"].iter().all(|host| StoreTraits::at(Some(host), false).is_on_loopback));
+        assert_eq!(
+            StoreTraits::at(Some("gateway"), true)
+                .with_header(Some("AmazonS3"))
+                .kind,
+            Express
+        );
+        assert!(
+            ["127.0.0.1", "[::1]"]
+                .iter()
+                .all(|host| StoreTraits::at(Some(host), false).is_on_loopback)
+        );
     }
 
     #[test]
     fn only_the_version_of_the_own_server_is_not_compared() {
         assert_eq!(comparable_header("s3mq/0.2.0"), "s3mq");
-        assert_eq!(comparable_header("s3mq/0.1.0 (modelled: a)"), "s3mq (modelled: a)");
+        assert_eq!(
+            comparable_header("s3mq/0.1.0 (modelled: a)"),
+            "s3mq (modelled: a)"
+        );
         assert_eq!(comparable_header("nginx/1.2"), "nginx/1.2");
     }
 }

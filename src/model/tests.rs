@@ -26,8 +26,13 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         #[command(flatten)]
         poll: PollArgs,
     }
-    let Flags { run, message, compressibility, poll, .. } =
-        Flags::parse_from(["s3mq"].into_iter().chain(flags.split_whitespace()));
+    let Flags {
+        run,
+        message,
+        compressibility,
+        poll,
+        ..
+    } = Flags::parse_from(["s3mq"].into_iter().chain(flags.split_whitespace()));
     RunInfo {
         deltalake_version: String::new(),
         version: String::new(),
@@ -43,7 +48,10 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         store_model: None,
         faults: None,
         delays: String::new(),
-        deadlines: Deadlines { requests: defaults(), drain_timeout_seconds: Seconds::whole(60) },
+        deadlines: Deadlines {
+            requests: defaults(),
+            drain_timeout_seconds: Seconds::whole(60),
+        },
         poll_interval_ms: poll.policy(&run.commit).unwrap().interval().as_secs_f64() * 1e3,
         notifications: poll.poll == PollPolicy::Auto,
         run: run.validated(Default::default()).unwrap(),
@@ -69,9 +77,15 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
 
 /// Rows with one column of the type `long`, which has this name.
 pub(crate) fn rows_of(column: &str, has_keys: bool) -> RowsInfo {
-    let schema = serde_json::json!({ "type": "struct", "fields": [{ "name": column, "type": "long" }] });
+    let schema =
+        serde_json::json!({ "type": "struct", "fields": [{ "name": column, "type": "long" }] });
     let table = RowTable::new(&schema.to_string(), has_keys).unwrap();
-    RowsInfo { table, mean_bytes: 16.0, footer_bytes: 1_000, statistics_bytes: 500 }
+    RowsInfo {
+        table,
+        mean_bytes: 16.0,
+        footer_bytes: 1_000,
+        statistics_bytes: 500,
+    }
 }
 
 #[test]
@@ -84,19 +98,28 @@ fn a_run_is_read_back_as_it_was_given() {
     ] {
         let given = info_of(&format!("--message-size 100 {flags}"));
         let read: RunInfo = serde_json::from_str(&serde_json::to_string(&given).unwrap()).unwrap();
-        let read = RunInfo { poll: read.poll_options(), ..read };
+        let read = RunInfo {
+            poll: read.poll_options(),
+            ..read
+        };
         assert_eq!(format!("{read:#?}"), format!("{given:#?}"));
     }
 }
 
 #[test]
 fn the_published_schema_is_that_of_the_types() {
-    let generator = schemars::generate::SchemaSettings::draft2020_12().for_serialize().into_generator();
-    let schema =
-        serde_json::to_string_pretty(&generator.into_root_schema_for::<ResultFile>()).unwrap() + "\n";
+    let generator = schemars::generate::SchemaSettings::draft2020_12()
+        .for_serialize()
+        .into_generator();
+    let schema = serde_json::to_string_pretty(&generator.into_root_schema_for::<ResultFile>())
+        .unwrap()
+        + "\n";
     let file = "schemas/result.schema.json";
     if std::env::var_os("UPDATE_SCHEMA").is_some() {
         std::fs::write(file, &schema).unwrap();
     }
-    assert!(std::fs::read_to_string(file).unwrap() == schema, "run this test with UPDATE_SCHEMA=1");
+    assert!(
+        std::fs::read_to_string(file).unwrap() == schema,
+        "run this test with UPDATE_SCHEMA=1"
+    );
 }

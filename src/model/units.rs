@@ -1,6 +1,6 @@
-//! Quantities on the command line: rates, durations and sizes, and the counts calculated from them. Each is a plain number
-//! or has a unit (`20k`, `30s`, `1KiB`). A [`Rate`] is a whole number of millionths: with floats, a sweep by `0.1` would
-//! name a prefix `0.30000000000000004`.
+//! Quantities on the command line: rates, durations and sizes, and the counts calculated from them.
+//! Each is a plain number or has a unit (`20k`, `30s`, `1KiB`). A [`Rate`] is a whole number of
+//! millionths: with floats, a sweep by `0.1` would name a prefix `0.30000000000000004`.
 
 use std::fmt;
 use std::ops::{Bound, RangeBounds};
@@ -48,7 +48,8 @@ pub(crate) fn unit(value_name: &str) -> Option<&'static str> {
 pub(crate) fn number(text: &str) -> Option<f64> {
     let text = text.trim();
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let is_digits = |group: &str| !group.is_empty() && group.bytes().all(|byte| byte.is_ascii_digit());
+    let is_digits =
+        |group: &str| !group.is_empty() && group.bytes().all(|byte| byte.is_ascii_digit());
     let is_clear = match whole.split_once(',') {
         Some((first, rest)) => {
             let are_thousands = first.len() <= 3
@@ -67,18 +68,25 @@ pub(crate) fn number(text: &str) -> Option<f64> {
 fn with_unit(text: &str, units: Units) -> Option<(f64, f64)> {
     let text = text.trim().to_ascii_lowercase();
     let digits = text.trim_end_matches(char::is_alphabetic);
-    let (_, factor) = units.iter().find(|(names, _)| names.contains(&&text[digits.len()..]))?;
+    let (_, factor) = units
+        .iter()
+        .find(|(names, _)| names.contains(&&text[digits.len()..]))?;
     Some((number(digits)?, *factor))
 }
 
 /// Removes the rounding error of a multiplication: 2.01 kB are 2010 bytes.
 fn to_a_millionth(value: f64) -> f64 {
-    if value.fract() == 0.0 { value } else { (value * 1e6).round() / 1e6 }
+    if value.fract() == 0.0 {
+        value
+    } else {
+        (value * 1e6).round() / 1e6
+    }
 }
 
 /// Parses a number with or without a unit. The result is in the unit of plain numbers.
 fn parse(text: &str, units: Units) -> Option<f64> {
-    number(text).or_else(|| with_unit(text, units).map(|(number, factor)| to_a_millionth(number * factor)))
+    number(text)
+        .or_else(|| with_unit(text, units).map(|(number, factor)| to_a_millionth(number * factor)))
 }
 
 /// Parses plain seconds, or terms with descending units: `90m`, `1h30m`.
@@ -89,8 +97,10 @@ fn duration(text: &str) -> Option<f64> {
     }
     parse(text, DURATIONS).or_else(|| {
         let (mut seconds, mut larger) = (0.0, f64::INFINITY);
-        let terms =
-            text.trim().as_bytes().chunk_by(|a, b| !a.is_ascii_alphabetic() || b.is_ascii_alphabetic());
+        let terms = text
+            .trim()
+            .as_bytes()
+            .chunk_by(|a, b| !a.is_ascii_alphabetic() || b.is_ascii_alphabetic());
         for term in terms {
             let term = with_unit(str::from_utf8(term).ok()?, DURATIONS);
             let (number, factor) =
@@ -103,7 +113,11 @@ fn duration(text: &str) -> Option<f64> {
 
 /// The error for a text that is not `what`.
 fn parse_error(text: &str, what: &str) -> String {
-    let hint = if text.contains(',') { "; give one value, without a comma" } else { "" };
+    let hint = if text.contains(',') {
+        "; give one value, without a comma"
+    } else {
+        ""
+    };
     format!("`{text}` is not {what}{hint}")
 }
 
@@ -115,9 +129,14 @@ pub(crate) fn count<T: TryFrom<u64>>(
         let count = text.parse().ok().or_else(|| whole(parse(text, COUNTS)?));
         let count = count.ok_or_else(|| parse_error(text, "a count, such as 3 or 10k"))?;
         match (range.start_bound(), range.end_bound()) {
-            (Bound::Included(least), _) if count < *least => Err(format!("must be at least {least}")),
+            (Bound::Included(least), _) if count < *least => {
+                Err(format!("must be at least {least}"))
+            }
             (_, Bound::Included(most)) if count > *most => Err(format!("must be at most {most}")),
-            _ => T::try_from(count).ok().filter(|_| range.contains(&count)).ok_or("is too large".to_owned()),
+            _ => T::try_from(count)
+                .ok()
+                .filter(|_| range.contains(&count))
+                .ok_or("is too large".to_owned()),
         }
     }
 }
@@ -145,12 +164,17 @@ pub fn parse_ms(text: &str) -> Result<u64, String> {
     let ms = number(text).or_else(|| Some(to_a_millionth(duration(text)? * 1e3)));
     match ms {
         Some(ms) if (1.0..=DAY_MS).contains(&ms) && ms.fract() == 0.0 => Ok(ms as u64),
-        _ => Err("must be a whole number of milliseconds from 1 to a day, such as 100 or 2s".to_owned()),
+        _ => Err(
+            "must be a whole number of milliseconds from 1 to a day, such as 100 or 2s".to_owned(),
+        ),
     }
 }
 
-/// Messages a second: positive, at most [`Rate::MAX`], exact to a millionth. In results it is a number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+/// Messages a second: positive, at most [`Rate::MAX`], exact to a millionth. In results it is a
+/// number.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(into = "f64", try_from = "f64")]
 pub struct Rate {
     per_second_micros: u64,
@@ -158,7 +182,9 @@ pub struct Rate {
 
 impl Rate {
     /// The highest rate that is accepted: 100 million messages a second.
-    pub const MAX: Self = Self { per_second_micros: 100_000_000 * MICROS };
+    pub const MAX: Self = Self {
+        per_second_micros: 100_000_000 * MICROS,
+    };
 
     /// Messages a second.
     pub fn per_second(self) -> f64 {
@@ -168,7 +194,11 @@ impl Rate {
     /// The rate for people: `20,000`.
     pub fn grouped(self) -> String {
         let is_whole = self.per_second_micros.is_multiple_of(MICROS);
-        if is_whole { grouped(self.per_second_micros / MICROS) } else { self.to_string() }
+        if is_whole {
+            grouped(self.per_second_micros / MICROS)
+        } else {
+            self.to_string()
+        }
     }
 
     /// How many messages are due in `seconds`: `rate * seconds`, rounded once.
@@ -178,8 +208,8 @@ impl Rate {
 
     /// When message `index` is due, in microseconds after the first: `index / rate`.
     pub fn due_us(self, index: u64) -> i64 {
-        // The rounding errors are far below a microsecond, as a year has less than 2^45 of them. Truncation may still make
-        // the result one microsecond too small.
+        // The rounding errors are far below a microsecond, as a year has less than 2^45 of them.
+        // Truncation may still make the result one microsecond too small.
         (index as f64 * 1e12 / self.per_second_micros as f64) as i64
     }
 
@@ -218,13 +248,18 @@ impl TryFrom<f64> for Rate {
         if micros < 1.0 || micros > Self::MAX.per_second_micros as f64 {
             return Err(format!("must be between 0.000001 and {}", Self::MAX));
         }
-        Ok(Self { per_second_micros: micros as u64 })
+        Ok(Self {
+            per_second_micros: micros as u64,
+        })
     }
 }
 
 impl fmt::Display for Rate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (whole, rest) = (self.per_second_micros / MICROS, self.per_second_micros % MICROS);
+        let (whole, rest) = (
+            self.per_second_micros / MICROS,
+            self.per_second_micros % MICROS,
+        );
         if rest == 0 {
             return write!(f, "{whole}");
         }
@@ -274,7 +309,11 @@ impl TryFrom<f64> for Seconds {
 
     fn try_from(seconds: f64) -> Result<Self, String> {
         let is_one = seconds > 0.0 && seconds <= Self::MAX.0;
-        if is_one { Ok(Self(seconds)) } else { Err("must be above 0 and at most a year".to_owned()) }
+        if is_one {
+            Ok(Self(seconds))
+        } else {
+            Err("must be above 0 and at most a year".to_owned())
+        }
     }
 }
 
@@ -284,7 +323,10 @@ impl FromStr for Seconds {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match duration(text) {
             Some(value) => value.try_into(),
-            None => Err(parse_error(text, "a number of seconds, such as 30, 30s or 5m")),
+            None => Err(parse_error(
+                text,
+                "a number of seconds, such as 30, 30s or 5m",
+            )),
         }
     }
 }
@@ -302,7 +344,8 @@ pub fn grouped(count: u64) -> String {
 
 /// An address to listen on.
 pub(crate) fn parse_address(text: &str) -> Result<std::net::SocketAddr, &'static str> {
-    text.parse().map_err(|_| "give an IP address and a port, such as 127.0.0.1:9100 or [::1]:9100")
+    text.parse()
+        .map_err(|_| "give an IP address and a port, such as 127.0.0.1:9100 or [::1]:9100")
 }
 
 #[cfg(test)]
@@ -324,7 +367,17 @@ mod tests {
 
     #[test]
     fn invalid_rates_are_refused() {
-        for text in ["0", "-1", "nan", "inf", "1e12", "", "x", "0.0000001", "-0.0"] {
+        for text in [
+            "0",
+            "-1",
+            "nan",
+            "inf",
+            "1e12",
+            "",
+            "x",
+            "0.0000001",
+            "-0.0",
+        ] {
             assert!(text.parse::<Rate>().is_err(), "{text}");
         }
     }
@@ -338,12 +391,22 @@ mod tests {
 
     #[test]
     fn units_are_taken_as_people_type_them() {
-        for (text, plain) in [("20k", "20000"), ("1.5k", "1500"), ("2M", "2000000"), ("20 k", "20000")] {
+        for (text, plain) in [
+            ("20k", "20000"),
+            ("1.5k", "1500"),
+            ("2M", "2000000"),
+            ("20 k", "20000"),
+        ] {
             assert_eq!(rate(text), rate(plain), "{text}");
         }
-        for (text, seconds) in
-            [("30s", 30.0), ("500ms", 0.5), ("5m", 300.0), ("5min", 300.0), ("1h", 3600.0), ("7d", 604800.0)]
-        {
+        for (text, seconds) in [
+            ("30s", 30.0),
+            ("500ms", 0.5),
+            ("5m", 300.0),
+            ("5min", 300.0),
+            ("1h", 3600.0),
+            ("7d", 604800.0),
+        ] {
             assert_eq!(text.parse(), Ok(Seconds(seconds)), "{text}");
         }
         for (text, bytes) in [
@@ -357,9 +420,14 @@ mod tests {
         ] {
             assert_eq!(parse_bytes(text), Ok(bytes), "{text}");
         }
-        for (text, ms) in
-            [("100", 100), ("100ms", 100), ("2s", 2_000), ("1.5s", 1_500), ("1h", 3_600_000), ("0.29s", 290)]
-        {
+        for (text, ms) in [
+            ("100", 100),
+            ("100ms", 100),
+            ("2s", 2_000),
+            ("1.5s", 1_500),
+            ("1h", 3_600_000),
+            ("0.29s", 290),
+        ] {
             assert_eq!(parse_ms(text), Ok(ms), "{text}");
         }
         assert!(
@@ -367,8 +435,16 @@ mod tests {
                 .iter()
                 .all(|text| parse_bytes(text).is_err())
         );
-        assert!(["0", "1.5", "0.5ms", "-1s", "2d", "25h"].iter().all(|text| parse_ms(text).is_err()));
-        assert!(["20kk", "k", "20 s", "30B"].iter().all(|text| text.parse::<Rate>().is_err()));
+        assert!(
+            ["0", "1.5", "0.5ms", "-1s", "2d", "25h"]
+                .iter()
+                .all(|text| parse_ms(text).is_err())
+        );
+        assert!(
+            ["20kk", "k", "20 s", "30B"]
+                .iter()
+                .all(|text| text.parse::<Rate>().is_err())
+        );
     }
 
     #[test]
@@ -384,10 +460,28 @@ mod tests {
             assert_eq!(count(1..)(text), Ok(plain), "{text}");
             assert_eq!(parse_bytes(text), Ok(plain), "{text}");
         }
-        for text in ["100,200", "50,100", "1000,2000", "1,5", "0,050", "1.000,5", ",000", "1,5k"] {
-            assert!(text.parse::<Rate>().unwrap_err().contains("without a comma"), "{text}");
+        for text in [
+            "100,200",
+            "50,100",
+            "1000,2000",
+            "1,5",
+            "0,050",
+            "1.000,5",
+            ",000",
+            "1,5k",
+        ] {
+            assert!(
+                text.parse::<Rate>()
+                    .unwrap_err()
+                    .contains("without a comma"),
+                "{text}"
+            );
         }
-        assert!(["_1", "1_", "0", "1.5", "-1", "70k"].iter().all(|text| count::<u16>(1..)(text).is_err()));
+        assert!(
+            ["_1", "1_", "0", "1.5", "-1", "70k"]
+                .iter()
+                .all(|text| count::<u16>(1..)(text).is_err())
+        );
     }
 
     #[test]
@@ -409,7 +503,10 @@ mod tests {
             ["1kb", "1kib", "1Mi", "300b"].map(|text| parse_bytes(text).unwrap()),
             [1000, 1024, 1 << 20, 300]
         );
-        assert_eq!(["1_000", "1.001s", "1m1s"].map(|text| parse_ms(text).unwrap()), [1000, 1001, 61_000]);
+        assert_eq!(
+            ["1_000", "1.001s", "1m1s"].map(|text| parse_ms(text).unwrap()),
+            [1000, 1001, 61_000]
+        );
         assert_eq!(rate("20k/s"), rate("20000"));
     }
 
@@ -424,7 +521,10 @@ mod tests {
     #[test]
     fn a_sweep_includes_its_end() {
         let names = |s: &str, e: &str, d: &str| {
-            rate(s).sweep(rate(e), rate(d)).map(|rate| rate.to_string()).collect::<Vec<_>>()
+            rate(s)
+                .sweep(rate(e), rate(d))
+                .map(|rate| rate.to_string())
+                .collect::<Vec<_>>()
         };
         assert_eq!(names("1000", "3000", "1000"), ["1000", "2000", "3000"]);
         assert_eq!(names("0.1", "0.3", "0.1"), ["0.1", "0.2", "0.3"]);

@@ -1,6 +1,6 @@
-//! Writes lines for people and for scripts, and shows the progress bar, which is hidden while a line is written. If the
-//! reader has closed the pipe, output is dropped. Any other failure to write standard output, such as a full disk, fails
-//! the command at its end ([`check_stdout`]).
+//! Writes lines for people and for scripts, and shows the progress bar, which is hidden while a
+//! line is written. If the reader has closed the pipe, output is dropped. Any other failure to
+//! write standard output, such as a full disk, fails the command at its end ([`check_stdout`]).
 
 use std::io::{self, ErrorKind, IsTerminal, Write, stderr, stdout};
 use std::os::fd::AsFd;
@@ -25,10 +25,14 @@ static LOST_OUTPUT: OnceLock<ErrorKind> = OnceLock::new();
 static BAR: Mutex<Option<WeakProgressBar>> = Mutex::new(None);
 
 fn bar() -> Option<ProgressBar> {
-    BAR.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.upgrade()
+    BAR.lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .as_ref()?
+        .upgrade()
 }
 
-/// Calls `write` while the progress bar is hidden. Otherwise the output would continue the bar's line.
+/// Calls `write` while the progress bar is hidden. Otherwise the output would continue the bar's
+/// line.
 fn with_bar_hidden<T>(write: impl FnOnce() -> T) -> T {
     match bar() {
         Some(bar) => bar.suspend(write),
@@ -39,27 +43,42 @@ fn with_bar_hidden<T>(write: impl FnOnce() -> T) -> T {
 /// Whether standard output is reserved for JSON.
 static IS_JSON: AtomicBool = AtomicBool::new(false);
 
-/// From now on, lines for people go to standard error, and only [`say_json`] writes to standard output.
+/// From now on, lines for people go to standard error, and only [`say_json`] writes to standard
+/// output.
 pub(crate) fn keep_stdout_for_json() {
     IS_JSON.store(true, Relaxed);
 }
 
-/// Writes a line for people to standard output, or to standard error if standard output is reserved for JSON.
+/// Writes a line for people to standard output, or to standard error if standard output is reserved
+/// for JSON.
 pub fn say(line: &str) {
-    if IS_JSON.load(Relaxed) { drop(write_stderr(&format!("{line}\n"))) } else { write_line(line) }
+    if IS_JSON.load(Relaxed) {
+        drop(write_stderr(&format!("{line}\n")))
+    } else {
+        write_line(line)
+    }
 }
 
 /// Like [`say`], for sentences: on a terminal, they are broken between words.
 pub(crate) fn tell(text: &str) {
-    if IS_JSON.load(Relaxed) { log(text) } else { write_line(&fitted(text, stdout())) }
+    if IS_JSON.load(Relaxed) {
+        log(text)
+    } else {
+        write_line(&fitted(text, stdout()))
+    }
 }
 
 /// Wraps `text` for a terminal. In a file or a pipe, a message stays one line, for `grep`.
 pub(super) fn fitted(text: &str, stream: impl IsTerminal + AsFd) -> String {
-    if is_terminal(&stream) { wrapped(text, columns(stream)) } else { text.to_owned() }
+    if is_terminal(&stream) {
+        wrapped(text, columns(stream))
+    } else {
+        text.to_owned()
+    }
 }
 
-/// Whether a stream is a terminal. The streams of a simulated process are pipes, wherever its test runs.
+/// Whether a stream is a terminal. The streams of a simulated process are pipes, wherever its test
+/// runs.
 pub(crate) fn is_terminal(stream: &impl IsTerminal) -> bool {
     !s3mq_seam::is_simulated() && stream.is_terminal()
 }
@@ -107,7 +126,9 @@ pub(crate) fn show(message: &clap::Error) {
 
 /// Returns an error if not all lines could be written to standard output.
 pub(crate) fn check_stdout() -> Result<(), String> {
-    LOST_OUTPUT.get().map_or(Ok(()), |error| Err(format!("standard output could not be written: {error}")))
+    LOST_OUTPUT.get().map_or(Ok(()), |error| {
+        Err(format!("standard output could not be written: {error}"))
+    })
 }
 
 /// A writer of whole lines to standard error. On a terminal, they are broken between words.
@@ -141,8 +162,8 @@ pub(crate) fn complain(message: &str) {
     log(&format!("error: {message}"));
 }
 
-/// Shows progress: as a bar on a terminal, otherwise as a plain line every [`LINE_EVERY`], or not at all. Only one is shown
-/// at a time.
+/// Shows progress: as a bar on a terminal, otherwise as a plain line every [`LINE_EVERY`], or not
+/// at all. Only one is shown at a time.
 pub(crate) struct Progress {
     bar: Option<ProgressBar>,
     /// When the next plain line is due; `None` if no plain lines are written.
@@ -155,14 +176,18 @@ pub(crate) struct Progress {
 
 const LINE_EVERY: Duration = Duration::from_secs(10);
 
-/// Whether lines on standard error can be overwritten. The log of a CI job would keep every overwritten line.
+/// Whether lines on standard error can be overwritten. The log of a CI job would keep every
+/// overwritten line.
 pub(crate) fn has_terminal() -> bool {
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    is_terminal(&stderr()) && std::env::var_os("TERM").is_none_or(|term| term != "dumb") && !is_set("CI")
+    is_terminal(&stderr())
+        && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
+        && !is_set("CI")
 }
 
 impl Progress {
-    /// Shows the progress of `label` on standard error. `total` is in `unit`; `None` if it is unknown.
+    /// Shows the progress of `label` on standard error. `total` is in `unit`; `None` if it is
+    /// unknown.
     pub(crate) fn new(label: &str, total: Option<u64>, unit: &'static str, quiet: bool) -> Self {
         Self::below(&[], label, total, unit, quiet)
     }
@@ -179,20 +204,33 @@ impl Progress {
         let bar = (!quiet && is_terminal).then(|| {
             // The prefix is the remaining time, shown after the elapsed time.
             let (bar, template) = match total {
-                Some(total) => (ProgressBar::new(total), "{wide_msg}\n{wide_bar} {elapsed}{prefix}"),
+                Some(total) => (
+                    ProgressBar::new(total),
+                    "{wide_msg}\n{wide_bar} {elapsed}{prefix}",
+                ),
                 None => (ProgressBar::new_spinner(), "{spinner} {elapsed} {wide_msg}"),
             };
             let notes = String::from_iter(
-                notes.iter().map(|note| fitted(&note.replace(['{', '}'], ""), stderr()) + "\n"),
+                notes
+                    .iter()
+                    .map(|note| fitted(&note.replace(['{', '}'], ""), stderr()) + "\n"),
             );
             if let Ok(style) = ProgressStyle::with_template(&(notes + template)) {
                 bar.set_style(style);
             }
             bar.with_message(label.to_owned())
         });
-        *BAR.lock().unwrap_or_else(PoisonError::into_inner) = bar.as_ref().map(ProgressBar::downgrade);
+        *BAR.lock().unwrap_or_else(PoisonError::into_inner) =
+            bar.as_ref().map(ProgressBar::downgrade);
         let next_line = (!quiet && !is_terminal).then(|| Instant::now() + LINE_EVERY);
-        Self { bar, next_line, label: label.to_owned(), total, unit, time_left: String::new() }
+        Self {
+            bar,
+            next_line,
+            label: label.to_owned(),
+            total,
+            unit,
+            time_left: String::new(),
+        }
     }
 
     /// Shows that `done` units are finished. `text` describes the state in words.
@@ -226,7 +264,9 @@ impl Progress {
 
     /// Shows that `done` units are finished.
     pub(crate) fn count(&mut self, done: u64) {
-        let total = self.total.map_or_else(String::new, |total| format!(" of {}", grouped(total)));
+        let total = self
+            .total
+            .map_or_else(String::new, |total| format!(" of {}", grouped(total)));
         self.update(done, &format!("{}{total} {}", grouped(done), self.unit));
     }
 }
@@ -241,8 +281,20 @@ impl Drop for Progress {
 
 /// Writes how often each fault rule fired, one line per rule.
 pub(crate) fn say_faults(before: &str, counts: &[FaultCount]) {
-    for FaultCount { position, rule, matcher, action, matched, fired } in counts {
-        let name = if *rule == format!("rule {position}") { String::new() } else { format!(" {rule:?}") };
+    for FaultCount {
+        position,
+        rule,
+        matcher,
+        action,
+        matched,
+        fired,
+    } in counts
+    {
+        let name = if *rule == format!("rule {position}") {
+            String::new()
+        } else {
+            format!(" {rule:?}")
+        };
         let (matched, fired) = (grouped(*matched), grouped(*fired));
         tell(&format!(
             "{before}fault rule {position}{name} ({action}; {matcher}): fired {fired} of {matched} times"

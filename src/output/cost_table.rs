@@ -24,7 +24,11 @@ pub(super) fn footprint_table(info: &RunInfo, steps: &[StepReport]) -> String {
         ]
     });
     let average = billed_at(info.average_rate);
-    format!("in production, {}:\n{}{average}\n", Stored::when(retention_seconds), aligned(rows, &[]))
+    format!(
+        "in production, {}:\n{}{average}\n",
+        Stored::when(retention_seconds),
+        aligned(rows, &[])
+    )
 }
 
 /// A line that says for which rate storage and cost are calculated.
@@ -57,7 +61,10 @@ pub(super) fn cost_table(info: &RunInfo, steps: &[StepReport]) -> String {
     for step in steps.iter().filter(|step| !step.retention.is_empty()) {
         let seconds: f64 = step.retention.iter().map(|round| round.seconds).sum();
         let mean_seconds = seconds / step.retention.len() as f64;
-        text.push_str(&format!("rate {}: a round of retention took {mean_seconds:.1} s\n", step.rate));
+        text.push_str(&format!(
+            "rate {}: a round of retention took {mean_seconds:.1} s\n",
+            step.rate
+        ));
     }
     if let Some(usd) = info.kms_per_million {
         text.push_str(&format!(
@@ -69,7 +76,11 @@ pub(super) fn cost_table(info: &RunInfo, steps: &[StepReport]) -> String {
             "too few commits for a steady state, so the cost includes the run's start and end; raise --duration\n",
         );
     }
-    if steps.iter().filter_map(|step| step.consumer.discovery.as_ref()).any(|found| found.notified > 0) {
+    if steps
+        .iter()
+        .filter_map(|step| step.consumer.discovery.as_ref())
+        .any(|found| found.notified > 0)
+    {
         text.push_str(
             "this store notified consumers of commits; cloud stores need polling, which costs more: measure that with --poll adaptive\n",
         );
@@ -84,11 +95,18 @@ pub(super) fn cost_table(info: &RunInfo, steps: &[StepReport]) -> String {
         }
         if prices.machines_hour > 0.0 {
             let usd = step.cost.machines_usd_per_month;
-            text.push_str(&format!("the machines of the store cost {usd:.2} $/month, whatever their load\n"));
+            text.push_str(&format!(
+                "the machines of the store cost {usd:.2} $/month, whatever their load\n"
+            ));
         }
-        text.extend(info.broker_usd_per_month.and_then(|usd| broker_line(usd, steps)));
+        text.extend(
+            info.broker_usd_per_month
+                .and_then(|usd| broker_line(usd, steps)),
+        );
         if producers == 1 && consumers == 1 {
-            text.push_str("to measure the cost of more clients, give --producers and --consumers\n");
+            text.push_str(
+                "to measure the cost of more clients, give --producers and --consumers\n",
+            );
         }
         text.extend(step.bill.map(|bill| {
             format!(
@@ -107,30 +125,48 @@ fn cost_row(info: &RunInfo, step: &StepReport) -> Row {
     let parts = step.bill.unwrap_or_default().parts.named().into_iter();
     let parts = parts.filter(|(name, _)| *name != "machines" || info.prices.machines_hour > 0.0);
     row.extend(parts.map(|(name, part)| (name, usd(step.bill.map(|_| part)))));
-    let a_million = step.cost.requests_usd_per_million_messages.map(|usd| format!("{usd:.6}"));
+    let a_million = step
+        .cost
+        .requests_usd_per_million_messages
+        .map(|usd| format!("{usd:.6}"));
     row.extend([
         ("all", usd(Some(step.total_usd()))),
-        ("minimum cost", usd(step.bill.map(|bill| bill.floor.total()))),
+        (
+            "minimum cost",
+            usd(step.bill.map(|bill| bill.floor.total())),
+        ),
         ("requests $/million messages", or_dash(a_million)),
     ]);
     row
 }
 
-/// Says at which of the sustained rates these prices come to more than a broker's; `None` if no rate is sustained.
+/// Says at which of the sustained rates these prices come to more than a broker's; `None` if no
+/// rate is sustained.
 fn broker_line(broker_usd: f64, steps: &[StepReport]) -> Option<String> {
-    let sustained = steps.iter().filter(|step| step.verdict.outcome == Outcome::Sustained);
-    let (dearer, cheaper): (Vec<_>, Vec<_>) = sustained.partition(|step| step.total_usd() > broker_usd);
+    let sustained = steps
+        .iter()
+        .filter(|step| step.verdict.outcome == Outcome::Sustained);
+    let (dearer, cheaper): (Vec<_>, Vec<_>) =
+        sustained.partition(|step| step.total_usd() > broker_usd);
     let which = match (dearer.first(), cheaper.last()) {
         (None, None) => return None,
         (None, _) => "less at every sustained rate".to_owned(),
         (_, None) => "more at every sustained rate".to_owned(),
         (Some(first), Some(last)) if last.rate < first.rate => {
-            format!("less up to {} messages/s, and more from {} on", last.rate, first.rate)
+            format!(
+                "less up to {} messages/s, and more from {} on",
+                last.rate, first.rate
+            )
         }
         _ => {
             let rates: Vec<_> = dearer.iter().map(|step| step.rate.to_string()).collect();
-            format!("more at {} messages/s, and less at the others", rates.join(", "))
+            format!(
+                "more at {} messages/s, and less at the others",
+                rates.join(", ")
+            )
         }
     };
-    Some(format!("a broker for {broker_usd:.2} $/month: these prices come to {which}\n"))
+    Some(format!(
+        "a broker for {broker_usd:.2} $/month: these prices come to {which}\n"
+    ))
 }

@@ -1,4 +1,5 @@
-//! Exporters: the results of a run as files and tables. A file without `.partial` is always whole ([`PartialFile`]).
+//! Exporters: the results of a run as files and tables. A file without `.partial` is always whole
+//! ([`PartialFile`]).
 
 mod answer;
 pub(crate) mod console;
@@ -24,7 +25,9 @@ pub(crate) use answer::short_answer;
 pub(crate) use hlog::{Hlog, HlogRun, HlogSum, latencies_of_log, run_line};
 pub(crate) use intervals_csv::intervals_csv;
 pub use partial::{PartialFile, prepare_file};
-pub(crate) use partial::{discard, lock_directory, partial_name, prepare_directory, promote, remove};
+pub(crate) use partial::{
+    discard, lock_directory, partial_name, prepare_directory, promote, remove,
+};
 pub(crate) use rate_csv::RateCsv;
 pub(crate) use rate_json::{rate_json, rate_json_of};
 pub(crate) use summary_csv::{summary_csv, summary_json};

@@ -1,7 +1,7 @@
 //! Result files that are either whole or marked as partial. Each error names its file.
 //!
-//! A target that isn't a regular file (a device, a pipe) is written in place: renaming a file to `/dev/null` would replace
-//! the device for the whole machine.
+//! A target that isn't a regular file (a device, a pipe) is written in place: renaming a file to
+//! `/dev/null` would replace the device for the whole machine.
 
 use std::ffi::OsString;
 use std::fs::{self, File, TryLockError};
@@ -9,8 +9,8 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// A file that is written as `NAME.partial` and renamed to `NAME` when it is finished. If it is dropped before that, the
-/// partial file stays, with everything written so far.
+/// A file that is written as `NAME.partial` and renamed to `NAME` when it is finished. If it is
+/// dropped before that, the partial file stays, with everything written so far.
 #[derive(Debug)]
 pub struct PartialFile {
     writer: BufWriter<File>,
@@ -28,10 +28,22 @@ impl PartialFile {
             return Err(named(target, &io::ErrorKind::IsADirectory.into()));
         }
         let is_in_place = is_written_in_place(target);
-        let written = if is_in_place { target.to_owned() } else { partial_name(target) };
-        let opened = if is_in_place { File::create(&written) } else { create_locked(&written) };
+        let written = if is_in_place {
+            target.to_owned()
+        } else {
+            partial_name(target)
+        };
+        let opened = if is_in_place {
+            File::create(&written)
+        } else {
+            create_locked(&written)
+        };
         let file = opened.map_err(|error| named(&written, &error))?;
-        Ok(Self { writer: BufWriter::with_capacity(256 << 10, file), target: target.to_owned(), is_in_place })
+        Ok(Self {
+            writer: BufWriter::with_capacity(256 << 10, file),
+            target: target.to_owned(),
+            is_in_place,
+        })
     }
 
     /// Renames the file to its final name.
@@ -39,11 +51,14 @@ impl PartialFile {
     /// # Errors
     /// When the file can't be written or renamed.
     pub fn finish(mut self) -> io::Result<()> {
-        self.writer.flush().map_err(|error| named(&self.target, &error))?;
+        self.writer
+            .flush()
+            .map_err(|error| named(&self.target, &error))?;
         if self.is_in_place {
             return Ok(());
         }
-        fs::rename(partial_name(&self.target), &self.target).map_err(|error| named(&self.target, &error))
+        fs::rename(partial_name(&self.target), &self.target)
+            .map_err(|error| named(&self.target, &error))
     }
 
     /// Writes a whole file at once, under its partial name first.
@@ -59,11 +74,15 @@ impl PartialFile {
 
 impl Write for PartialFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.writer.write(bytes).map_err(|error| named(&self.target, &error))
+        self.writer
+            .write(bytes)
+            .map_err(|error| named(&self.target, &error))
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.writer.flush().map_err(|error| named(&self.target, &error))
+        self.writer
+            .flush()
+            .map_err(|error| named(&self.target, &error))
     }
 }
 
@@ -72,10 +91,15 @@ fn create_locked(path: &Path) -> io::Result<File> {
     if path.is_symlink() {
         fs::remove_file(path)?;
     }
-    let file = File::options().write(true).create(true).truncate(false).open(path)?;
+    let file = File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(path)?;
     // Some file systems have no locks. The file is then written without one.
     let is_held = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
-    // Between the opening and the locking, another writer may have finished this file and renamed it.
+    // Between the opening and the locking, another writer may have finished this file and renamed
+    // it.
     let inode = file.metadata()?.ino();
     if is_held || !fs::metadata(path).is_ok_and(|named| named.ino() == inode) {
         let held = "it is being written already; give each output a path of its own";
@@ -88,9 +112,13 @@ fn create_locked(path: &Path) -> io::Result<File> {
 /// Creates a directory for results and proves that files can be written there.
 pub(crate) fn prepare_directory(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory).map_err(|error| named(directory, &error))?;
-    // Several processes may test the same directory at once, so the file has no name, or a unique one.
+    // Several processes may test the same directory at once, so the file has no name, or a unique
+    // one.
     tempfile::tempfile_in(directory).map_err(|error| {
-        io::Error::new(error.kind(), format!("no file can be written to {}: {error}", directory.display()))
+        io::Error::new(
+            error.kind(),
+            format!("no file can be written to {}: {error}", directory.display()),
+        )
     })?;
     Ok(())
 }
@@ -103,25 +131,31 @@ pub fn prepare_file(file: &Path) -> io::Result<()> {
     if is_written_in_place(file) {
         return Ok(());
     }
-    let directory = file.parent().filter(|directory| !directory.as_os_str().is_empty());
+    let directory = file
+        .parent()
+        .filter(|directory| !directory.as_os_str().is_empty());
     prepare_directory(directory.unwrap_or(Path::new(".")))
 }
 
-/// Locks a results directory against other benches until the returned file is closed. The lock is on the directory itself,
-/// so that no lock file is left behind.
+/// Locks a results directory against other benches until the returned file is closed. The lock is
+/// on the directory itself, so that no lock file is left behind.
 pub(crate) fn lock_directory(directory: &Path) -> io::Result<File> {
     let lock = File::open(directory).map_err(|error| named(directory, &error))?;
     match lock.try_lock() {
         Err(TryLockError::WouldBlock) => {
             let held = "another bench writes its results there; choose another, or wait";
-            Err(named(directory, &io::Error::new(io::ErrorKind::WouldBlock, held)))
+            Err(named(
+                directory,
+                &io::Error::new(io::ErrorKind::WouldBlock, held),
+            ))
         }
         // Some file systems have no locks. The bench then runs without one.
         Ok(()) | Err(TryLockError::Error(_)) => Ok(lock),
     }
 }
 
-/// Renames a partial file that another process left behind to its final name. Does nothing if there is none.
+/// Renames a partial file that another process left behind to its final name. Does nothing if there
+/// is none.
 pub(crate) fn promote(target: &Path) -> io::Result<()> {
     ignore_not_found(target, fs::rename(partial_name(target), target))
 }
@@ -137,9 +171,10 @@ pub(crate) fn remove(file: &Path) -> io::Result<()> {
 }
 
 fn is_written_in_place(target: &Path) -> bool {
-    // `/dev/stdout` is a link, which leads to a regular file if standard output is redirected to one.
-    let is_stream =
-        target.starts_with("/dev") && fs::symlink_metadata(target).is_ok_and(|link| link.is_symlink());
+    // `/dev/stdout` is a link, which leads to a regular file if standard output is redirected to
+    // one.
+    let is_stream = target.starts_with("/dev")
+        && fs::symlink_metadata(target).is_ok_and(|link| link.is_symlink());
     is_stream || fs::metadata(target).is_ok_and(|target| !target.is_file() && !target.is_dir())
 }
 
@@ -185,7 +220,10 @@ mod tests {
         file.write_all(b"rows").unwrap();
         drop(file);
         assert!(!target.exists());
-        assert_eq!(fs::read(directory.path().join("1000.csv.partial")).unwrap(), b"rows");
+        assert_eq!(
+            fs::read(directory.path().join("1000.csv.partial")).unwrap(),
+            b"rows"
+        );
         promote(&target).unwrap();
         assert_eq!(fs::read(&target).unwrap(), b"rows");
         promote(&target).unwrap();
@@ -235,8 +273,14 @@ mod tests {
         let target = directory.path().join("result.csv");
         fs::write(partial_name(&target), b"left by a killed process").unwrap();
         let mut first = PartialFile::create(&target).unwrap();
-        first.write_all(b"rows").and_then(|()| first.flush()).unwrap();
-        assert_eq!(PartialFile::create(&target).unwrap_err().kind(), io::ErrorKind::ResourceBusy);
+        first
+            .write_all(b"rows")
+            .and_then(|()| first.flush())
+            .unwrap();
+        assert_eq!(
+            PartialFile::create(&target).unwrap_err().kind(),
+            io::ErrorKind::ResourceBusy
+        );
         first.finish().unwrap();
         assert_eq!(fs::read(&target).unwrap(), b"rows");
     }
@@ -248,6 +292,9 @@ mod tests {
         fs::write(&other, b"mine").unwrap();
         std::os::unix::fs::symlink(&other, partial_name(&target)).unwrap();
         PartialFile::write_whole(&target, b"rows").unwrap();
-        assert_eq!([target, other].map(|file| fs::read(file).unwrap()), [b"rows", b"mine"]);
+        assert_eq!(
+            [target, other].map(|file| fs::read(file).unwrap()),
+            [b"rows", b"mine"]
+        );
     }
 }

@@ -1,6 +1,6 @@
-//! `{rate}.csv`: percentiles over time, in the format of an established benchmark. All values are in seconds with six
-//! decimals. `time_from_start` counts from the consumer's start, or with several consumers from the start of the timeline.
-//! Percentiles are cumulative since the warm-up.
+//! `{rate}.csv`: percentiles over time, in the format of an established benchmark. All values are
+//! in seconds with six decimals. `time_from_start` counts from the consumer's start, or with
+//! several consumers from the start of the timeline. Percentiles are cumulative since the warm-up.
 
 use std::io::{self, Write};
 
@@ -25,13 +25,16 @@ impl<W: Write> RateCsv<W> {
     /// Writes and flushes a row, so that a run can be watched.
     pub(crate) fn row(&mut self, row: &PercentileRow) -> io::Result<()> {
         let values = std::iter::once(row.time_from_start_seconds).chain(row.percentiles_seconds);
-        self.writer.write_record(values.map(|value| format!("{value:.6}")))?;
+        self.writer
+            .write_record(values.map(|value| format!("{value:.6}")))?;
         self.writer.flush()
     }
 
     /// Returns the file to be finished.
     pub(crate) fn into_inner(self) -> io::Result<W> {
-        self.writer.into_inner().map_err(|error| io::Error::other(error.to_string()))
+        self.writer
+            .into_inner()
+            .map_err(|error| io::Error::other(error.to_string()))
     }
 }
 

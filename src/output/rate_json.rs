@@ -17,8 +17,9 @@ pub(crate) fn rate_json(info: &RunInfo, step: &StepReport) -> Vec<u8> {
 pub(crate) fn rate_json_of(mut file: Value) -> Vec<u8> {
     let result = &mut file["result"];
     for field in ["producer", "epoch"] {
-        result["producer"][field] =
-            result["producers"].get(0).map_or(Value::Null, |first| first[field].clone());
+        result["producer"][field] = result["producers"]
+            .get(0)
+            .map_or(Value::Null, |first| first[field].clone());
     }
     for role in ["producer", "consumer"] {
         result[role]["effort"] = result[role]["resources"].clone();

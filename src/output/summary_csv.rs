@@ -1,5 +1,5 @@
-//! `summary.csv`: one row for each rate. Latencies are in seconds with six decimals. A field is empty if nothing was
-//! measured. `--json` prints the same row as JSON.
+//! `summary.csv`: one row for each rate. Latencies are in seconds with six decimals. A field is
+//! empty if nothing was measured. `--json` prints the same row as JSON.
 
 use serde_json::{Map, Value};
 
@@ -14,9 +14,12 @@ use crate::model::result::{RunInfo, StepReport};
 pub(crate) fn summary_csv(info: &RunInfo, steps: &[StepReport]) -> Vec<u8> {
     let mut writer = csv::Writer::from_writer(Vec::new());
     for (index, step) in steps.iter().enumerate() {
-        // `columns` returns each name with its value, so that header and rows can't get out of step.
-        let (names, values): (Vec<_>, Vec<_>) =
-            columns(info, step).into_iter().map(|(name, value)| (name, value.text())).unzip();
+        // `columns` returns each name with its value, so that header and rows can't get out of
+        // step.
+        let (names, values): (Vec<_>, Vec<_>) = columns(info, step)
+            .into_iter()
+            .map(|(name, value)| (name, value.text()))
+            .unzip();
         // Writing to memory can't fail.
         if index == 0 {
             let _ = writer.write_record(names);
@@ -28,7 +31,10 @@ pub(crate) fn summary_csv(info: &RunInfo, steps: &[StepReport]) -> Vec<u8> {
 
 /// The row of a rate as a JSON object; a field is `null` if nothing was measured.
 pub(crate) fn summary_json(info: &RunInfo, step: &StepReport) -> Map<String, Value> {
-    columns(info, step).into_iter().map(|(name, value)| (name, value.json())).collect()
+    columns(info, step)
+        .into_iter()
+        .map(|(name, value)| (name, value.json()))
+        .collect()
 }
 
 /// The value of a column.
@@ -42,8 +48,11 @@ enum Cell {
 impl Cell {
     fn text(self) -> String {
         match self {
-            // Spreadsheets run text that begins like a formula, quoted or not. An apostrophe marks it as text.
-            Self::Text(text) if text.trim_start().starts_with(['=', '+', '-', '@']) => format!("'{text}"),
+            // Spreadsheets run text that begins like a formula, quoted or not. An apostrophe marks
+            // it as text.
+            Self::Text(text) if text.trim_start().starts_with(['=', '+', '-', '@']) => {
+                format!("'{text}")
+            }
             Self::Text(text) | Self::Number(text) => text,
             Self::Flag(flag) => flag.to_string(),
         }
@@ -68,15 +77,22 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
     let flag = |name: &str, flag: bool| (name.to_owned(), Cell::Flag(flag));
     let count = |name: &str, count: u64| (name.to_owned(), Cell::Number(count.to_string()));
     let number = |name: &str, value: Option<f64>, decimals: usize| {
-        (name.to_owned(), Cell::Number(value.map_or_else(String::new, |value| format!("{value:.decimals$}"))))
+        (
+            name.to_owned(),
+            Cell::Number(value.map_or_else(String::new, |value| format!("{value:.decimals$}"))),
+        )
     };
     let seconds = |name: &str, seconds: Option<f64>| number(name, seconds, 6);
     let us = |name: &str, us: Option<u64>| seconds(name, us.map(|us| us as f64 / 1e6));
     let share = |name: &str, share: Option<f64>| number(name, share, 4);
     // 0 stands for unknown.
     let memory = |name: &str, bytes: u64| number(name, (bytes > 0).then_some(bytes as f64), 0);
-    let longest_stall = producer.store_stalls.longest_seconds.max(consumer.store_stalls.longest_seconds);
-    let lists = producer.requests.attempts(Purpose::List) + consumer.requests.attempts(Purpose::List);
+    let longest_stall = producer
+        .store_stalls
+        .longest_seconds
+        .max(consumer.store_stalls.longest_seconds);
+    let lists =
+        producer.requests.attempts(Purpose::List) + consumer.requests.attempts(Purpose::List);
 
     let catch_up = CatchUp::new(step);
 
@@ -97,15 +113,27 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
         count("measured", latency.map_or(0, |latency| latency.count)),
     ];
     columns.extend(info.run.percentiles.percentiles.iter().map(|percentile| {
-        let found = consumer.percentiles.iter().find(|chosen| chosen.percentile == percentile);
+        let found = consumer
+            .percentiles
+            .iter()
+            .find(|chosen| chosen.percentile == percentile);
         us(&format!("p{percentile}"), found.map(|chosen| chosen.us))
     }));
     columns.extend([
         us("max", latency.map(|latency| latency.max_us)),
         seconds("mean", latency.map(|latency| latency.mean_us / 1e6)),
-        us("handed_over_p50", since_handed_over.map(|latency| latency.p50_us)),
-        us("handed_over_p99", since_handed_over.map(|latency| latency.p99_us)),
-        us("send_delay_p99", producer.send_delay.as_ref().map(|delay| delay.p99_us)),
+        us(
+            "handed_over_p50",
+            since_handed_over.map(|latency| latency.p50_us),
+        ),
+        us(
+            "handed_over_p99",
+            since_handed_over.map(|latency| latency.p99_us),
+        ),
+        us(
+            "send_delay_p99",
+            producer.send_delay.as_ref().map(|delay| delay.p99_us),
+        ),
         us("commit_p50", commit.map(|time| time.p50_us)),
         us("commit_p99", commit.map(|time| time.p99_us)),
         us("discovered_p50", discovered.map(|stage| stage.p50_us)),
@@ -118,9 +146,18 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
         count("wasted_data_puts", producer.wasted_data_puts),
         count("wasted_commit_puts", producer.wasted_commit_puts),
         count("data_puts", producer.requests.attempts(Purpose::DataPut)),
-        count("commit_puts", producer.requests.attempts(Purpose::CommitPut)),
-        count("commit_gets_hit", consumer.requests.attempts(Purpose::CommitGetHit)),
-        count("commit_gets_miss", consumer.requests.attempts(Purpose::CommitGetMiss)),
+        count(
+            "commit_puts",
+            producer.requests.attempts(Purpose::CommitPut),
+        ),
+        count(
+            "commit_gets_hit",
+            consumer.requests.attempts(Purpose::CommitGetHit),
+        ),
+        count(
+            "commit_gets_miss",
+            consumer.requests.attempts(Purpose::CommitGetMiss),
+        ),
         count("data_gets", consumer.requests.attempts(Purpose::DataGet)),
         count("lists", lists),
         count("checkpoints", producer.checkpoints.made),
@@ -132,8 +169,14 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
         count("consumer_store_stalls", consumer.store_stalls.count),
         seconds("longest_store_stall", Some(longest_stall)),
         seconds("recovery", consumer.recovery_seconds),
-        seconds("pause_caught_up", consumer.pause.and_then(|pause| pause.caught_up_seconds)),
-        seconds("pause_messages_per_second", consumer.pause.and_then(|pause| pause.messages_per_second)),
+        seconds(
+            "pause_caught_up",
+            consumer.pause.and_then(|pause| pause.caught_up_seconds),
+        ),
+        seconds(
+            "pause_messages_per_second",
+            consumer.pause.and_then(|pause| pause.messages_per_second),
+        ),
         share("producer_rss_growth", step.rss_growth.producer),
         share("consumer_rss_growth", step.rss_growth.consumer),
         text("store", &info.store),
@@ -151,41 +194,90 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
         count("message_bytes", info.message.bytes() as u64),
         number("megabytes_per_second", info.megabytes_per_second(step), 3),
         // With a store model or injected faults, the figures aren't those of the store itself.
-        text("store_model", info.store_model.as_ref().map_or("", |model| &model.name)),
-        text("faults", info.faults.as_ref().map_or("", |faults| &faults.file)),
-        text("store_server", producer.store_server.as_deref().unwrap_or_default()),
+        text(
+            "store_model",
+            info.store_model.as_ref().map_or("", |model| &model.name),
+        ),
+        text(
+            "faults",
+            info.faults.as_ref().map_or("", |faults| &faults.file),
+        ),
+        text(
+            "store_server",
+            producer.store_server.as_deref().unwrap_or_default(),
+        ),
         count(
             "hedged_gets",
-            producer.requests.attempts(Purpose::HedgedGet) + consumer.requests.attempts(Purpose::HedgedGet),
+            producer.requests.attempts(Purpose::HedgedGet)
+                + consumer.requests.attempts(Purpose::HedgedGet),
         ),
-        count("hedged_puts", producer.requests.attempts(Purpose::HedgedPut)),
-        number("commits_notified", consumer.discovery.as_ref().map(|found| found.notified as f64), 0),
+        count(
+            "hedged_puts",
+            producer.requests.attempts(Purpose::HedgedPut),
+        ),
+        number(
+            "commits_notified",
+            consumer
+                .discovery
+                .as_ref()
+                .map(|found| found.notified as f64),
+            0,
+        ),
         us("round_trips", step.round_trips_us),
         text("delays", &info.delays),
         text("transport", &step.transport.to_string()),
         seconds("clock_uncertainty", step.uncertainty_seconds()),
         count("lost_leases", step.lost_leases.len() as u64),
-        number("catch_up_factor", catch_up.map(|catch_up| catch_up.factor), 3),
+        number(
+            "catch_up_factor",
+            catch_up.map(|catch_up| catch_up.factor),
+            3,
+        ),
         match catch_up {
             Some(catch_up) => flag("catch_up_full_speed", catch_up.is_full_speed),
             None => number("catch_up_full_speed", None, 0),
         },
-        us("p99_low", step.bounds(99.0).map(|bounds| bounds.low_us).filter(|&us| us > 0)),
-        us("p99_high", step.bounds(99.0).and_then(|bounds| bounds.high_us)),
+        us(
+            "p99_low",
+            step.bounds(99.0)
+                .map(|bounds| bounds.low_us)
+                .filter(|&us| us > 0),
+        ),
+        us(
+            "p99_high",
+            step.bounds(99.0).and_then(|bounds| bounds.high_us),
+        ),
         flag("tentative", step.tentative),
-        count("subscriptions", info.run.subscription.names().count() as u64),
-        number("billed_rate", Some(info.billed_rate(step.rate).per_second()), 3),
+        count(
+            "subscriptions",
+            info.run.subscription.names().count() as u64,
+        ),
+        number(
+            "billed_rate",
+            Some(info.billed_rate(step.rate).per_second()),
+            3,
+        ),
         match objective(info, step) {
             Some(decision) => text("objective", decision),
             None => number("objective", None, 0),
         },
         number(
             "kafka_estimate_usd_per_month",
-            RunContext::new(info).kafka_estimate(step).map(|cost| cost.usd_per_month()),
+            RunContext::new(info)
+                .kafka_estimate(step)
+                .map(|cost| cost.usd_per_month()),
             2,
         ),
-        number("bill_usd_per_month", step.bill.map(|bill| bill.usd_per_month), 2),
-        number("bill_floor_usd_per_month", step.bill.map(|bill| bill.floor.total()), 2),
+        number(
+            "bill_usd_per_month",
+            step.bill.map(|bill| bill.usd_per_month),
+            2,
+        ),
+        number(
+            "bill_floor_usd_per_month",
+            step.bill.map(|bill| bill.floor.total()),
+            2,
+        ),
     ]);
     columns
 }
@@ -193,11 +285,14 @@ fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
 /// Whether a rate meets the objective, as a word; `None` if no condition applies to the rate.
 fn objective(info: &RunInfo, step: &StepReport) -> Option<&'static str> {
     let objective = RunContext::new(info).objective;
-    objective.iter().any(|one| one.applies_to(Some(step.rate))).then(|| match decision(&objective, step) {
-        Decision::Met => "met",
-        Decision::Missed => "missed",
-        Decision::Undecided => "undecided",
-    })
+    objective
+        .iter()
+        .any(|one| one.applies_to(Some(step.rate)))
+        .then(|| match decision(&objective, step) {
+            Decision::Met => "met",
+            Decision::Missed => "missed",
+            Decision::Undecided => "undecided",
+        })
 }
 
 #[cfg(test)]
@@ -214,16 +309,28 @@ mod tests {
             ("p99<100ms", Some("missed")),
             ("7:p99<100ms", None),
         ] {
-            let info = RunInfo { objective: vec![limit.to_owned()], ..crate::model::tests::info_of("") };
-            assert_eq!(summary_json(&info, &step)["objective"].as_str(), said, "{limit}");
+            let info = RunInfo {
+                objective: vec![limit.to_owned()],
+                ..crate::model::tests::info_of("")
+            };
+            assert_eq!(
+                summary_json(&info, &step)["objective"].as_str(),
+                said,
+                "{limit}"
+            );
         }
     }
 
     #[test]
     fn a_row_has_kafkas_estimate() {
-        let (info, step) =
-            (crate::model::tests::info_of("--retention 1d"), crate::analysis::fixtures::costing(1.0));
-        assert_eq!(summary_json(&info, &step)["kafka_estimate_usd_per_month"], 191.34);
+        let (info, step) = (
+            crate::model::tests::info_of("--retention 1d"),
+            crate::analysis::fixtures::costing(1.0),
+        );
+        assert_eq!(
+            summary_json(&info, &step)["kafka_estimate_usd_per_month"],
+            191.34
+        );
     }
 
     #[test]

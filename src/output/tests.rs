@@ -28,14 +28,24 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
     ] {
         assert!(result.pointer(field).unwrap().is_null(), "{field}");
     }
-    // A number that isn't finite would be written as null too, so only the expected fields may be null.
-    let unmeasured = ["requests_usd_per_million_messages", "retention_usd_per_month"];
+    // A number that isn't finite would be written as null too, so only the expected fields may be
+    // null.
+    let unmeasured = [
+        "requests_usd_per_million_messages",
+        "retention_usd_per_month",
+    ];
     for (name, dollars) in result["cost"].as_object().unwrap() {
-        assert_eq!(dollars.is_null(), unmeasured.contains(&name.as_str()), "{name}: {dollars}");
+        assert_eq!(
+            dollars.is_null(),
+            unmeasured.contains(&name.as_str()),
+            "{name}: {dollars}"
+        );
     }
 
     let summary = text(summary_csv(&info, &steps));
-    let mut lines = summary.lines().map(|line| line.split(',').collect::<Vec<_>>());
+    let mut lines = summary
+        .lines()
+        .map(|line| line.split(',').collect::<Vec<_>>());
     let (header, row) = (lines.next().unwrap(), lines.next().unwrap());
     for (name, field) in header.into_iter().zip(row) {
         let unmeasured = [
@@ -87,16 +97,43 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
 
     let table = table(&info, &steps);
     let cells: Vec<_> = table.lines().nth(2).unwrap().split_whitespace().collect();
-    assert_eq!(cells, ["1", "0", "0", "-", "-", "-", "-", "-", "-", "-", "-", "0", "0", "collapsed"]);
+    assert_eq!(
+        cells,
+        [
+            "1",
+            "0",
+            "0",
+            "-",
+            "-",
+            "-",
+            "-",
+            "-",
+            "-",
+            "-",
+            "-",
+            "0",
+            "0",
+            "collapsed"
+        ]
+    );
 
     let ages = log_age_table(0, &steps);
     let cells: Vec<_> = ages.lines().nth(2).unwrap().split_whitespace().collect();
-    assert_eq!(cells, ["1", "-", "-", "-", "-", "-", "0.0", "-", "0", "-", "-", "-"]);
+    assert_eq!(
+        cells,
+        ["1", "-", "-", "-", "-", "-", "0.0", "-", "0", "-", "-", "-"]
+    );
 
     let mut hlog = Hlog::new(Vec::new()).unwrap();
-    hlog.interval(5_000_000, 1_000_000, &Sample::default()).unwrap();
+    hlog.interval(5_000_000, 1_000_000, &Sample::default())
+        .unwrap();
     let mut sum = HlogSum::default();
     sum.add("1.hlog", hlog.into_inner()).unwrap();
     assert_eq!(sum.tags().len(), 0);
-    assert_eq!(text(intervals_csv(&Percentiles::default(), &[])).lines().count(), 1);
+    assert_eq!(
+        text(intervals_csv(&Percentiles::default(), &[]))
+            .lines()
+            .count(),
+        1
+    );
 }

@@ -4,15 +4,22 @@ use std::os::fd::AsFd;
 
 use terminal_size::{Width, terminal_size_of};
 
-/// The width of the terminal behind `stream` or, if that is unknown, `COLUMNS`. Unlimited if neither is set.
+/// The width of the terminal behind `stream` or, if that is unknown, `COLUMNS`. Unlimited if
+/// neither is set.
 pub(super) fn columns(stream: impl AsFd) -> usize {
     let of_terminal = terminal_size_of(stream).map(|(Width(columns), _)| usize::from(columns));
-    let of_variable = || std::env::var("COLUMNS").ok()?.parse().ok().filter(|&columns| columns > 0);
+    let of_variable = || {
+        std::env::var("COLUMNS")
+            .ok()?
+            .parse()
+            .ok()
+            .filter(|&columns| columns > 0)
+    };
     of_terminal.or_else(of_variable).unwrap_or(usize::MAX)
 }
 
-/// Breaks each line of `text` that is wider than `columns`, and indents its continuations. A path or a `command` stays
-/// whole however long it is, so that it can be copied.
+/// Breaks each line of `text` that is wider than `columns`, and indents its continuations. A path
+/// or a `command` stays whole however long it is, so that it can be copied.
 pub(super) fn wrapped(text: &str, columns: usize) -> String {
     Vec::from_iter(text.split('\n').flat_map(|line| broken(line, columns))).join("\n")
 }
@@ -56,8 +63,14 @@ mod tests {
             ("one more than twenty.", "one more than\n  twenty."),
             ("it misses p99 < 800 ms.", "it misses\n  p99 < 800 ms."),
             ("then try --duration 5m", "then try\n  --duration 5m"),
-            ("run `s3mq clean --prefix a/b` first", "run\n  `s3mq clean --prefix a/b`\n  first"),
-            ("  p50   p99\n\n 1 ms  2 ms\n", "  p50   p99\n\n 1 ms  2 ms\n"),
+            (
+                "run `s3mq clean --prefix a/b` first",
+                "run\n  `s3mq clean --prefix a/b`\n  first",
+            ),
+            (
+                "  p50   p99\n\n 1 ms  2 ms\n",
+                "  p50   p99\n\n 1 ms  2 ms\n",
+            ),
         ] {
             assert_eq!(wrapped(text, 20), expected);
         }

@@ -1,7 +1,8 @@
-//! A profile as the TOML file of `--config`. What isn't known is a comment to fill in, and a warning.
+//! A profile as the TOML file of `--config`. What isn't known is a comment to fill in, and a
+//! warning.
 //!
-//! The file names neither the cluster nor the topic as an option, so that a bench with this file can't write to them by
-//! accident.
+//! The file names neither the cluster nor the topic as an option, so that a bench with this file
+//! can't write to them by accident.
 
 use std::cmp::Reverse;
 use std::path::Path;
@@ -25,13 +26,14 @@ const FEW_BYTES: usize = 64 << 10;
 #[derive(Default)]
 pub(crate) struct File {
     pub(crate) text: String,
-    /// Warnings about what is unknown or uncertain, and about features that a table lacks. Each is one line, and also
-    /// appears as a comment in the file.
+    /// Warnings about what is unknown or uncertain, and about features that a table lacks. Each is
+    /// one line, and also appears as a comment in the file.
     pub(crate) warnings: Vec<String>,
 }
 
 impl File {
-    /// Adds a comment. The text may contain any character, since it quotes names of groups and errors of brokers.
+    /// Adds a comment. The text may contain any character, since it quotes names of groups and
+    /// errors of brokers.
     fn comment(&mut self, text: &str) {
         let mut line = "#".to_owned();
         for word in text.replace(char::is_control, " ").split_whitespace() {
@@ -59,7 +61,8 @@ impl File {
     fn comment_out(&mut self, key: &str, why: &str) {
         self.comment(&format!("Fill in: {why}."));
         self.line(&format!("# {key} ="));
-        self.warnings.push(format!("fill in `{key}`: {why}").replace(char::is_control, " "));
+        self.warnings
+            .push(format!("fill in `{key}`: {why}").replace(char::is_control, " "));
     }
 
     /// Adds commented-out options that apply only once the user has filled in another option.
@@ -94,8 +97,12 @@ impl Profile {
     pub(crate) fn file(&self, topic: &str, payload_file: Option<&Path>) -> File {
         let mut file = File::default();
         let now = utc(self.window.times_ms.end);
-        file.comment(&format!("The Kafka topic {topic} on {now}, for s3mq's --config."));
-        self.lacking_features().iter().for_each(|warning| file.warn(warning));
+        file.comment(&format!(
+            "The Kafka topic {topic} on {now}, for s3mq's --config."
+        ));
+        self.lacking_features()
+            .iter()
+            .for_each(|warning| file.warn(warning));
         let parts: [&dyn Fn(&mut File); 6] = [
             &|file| self.rates(file),
             &|file| self.messages(file, payload_file),
@@ -116,7 +123,11 @@ impl Profile {
     /// What the topic relies on, and a table lacks.
     fn lacking_features(&self) -> Vec<String> {
         let sample = &self.sample;
-        let is = if self.shape.configuration.is_empty() { "seems to be" } else { "is" };
+        let is = if self.shape.configuration.is_empty() {
+            "seems to be"
+        } else {
+            "is"
+        };
         let of_sample = |percentage: Option<usize>, what: &str| {
             percentage.map(|percentage| format!("{percentage} % of the sampled records {what}"))
         };
@@ -149,7 +160,10 @@ impl Profile {
         let (window, sample) = (&self.window, &self.sample);
         let long = about(length(&window.times_ms));
         let current = match self.current_rate > 0.0 {
-            true => format!("; while s3mq looked, about {} a second arrived", rate(self.current_rate)),
+            true => format!(
+                "; while s3mq looked, about {} a second arrived",
+                rate(self.current_rate)
+            ),
             false => String::new(),
         };
         let Some(peak) = &self.peak else {
@@ -162,11 +176,18 @@ impl Profile {
             } else {
                 format!("no record is stamped with a time in the last {long}")
             };
-            file.comment_out("rate", &format!("messages a second at the peak; {why}{current}"));
+            file.comment_out(
+                "rate",
+                &format!("messages a second at the peak; {why}{current}"),
+            );
             return file.comment_out("average-rate", "messages a second on average");
         };
         // In a compacted topic, there is no telling which empty offsets were transaction markers.
-        let share = if sample.has_markers && !self.is_compacted { sample.density() } else { 1.0 };
+        let share = if sample.has_markers && !self.is_compacted {
+            sample.density()
+        } else {
+            1.0
+        };
         let unordered = |offsets: f64| {
             format!(
                 "timestamps are out of order, so the rate of {} that they give may be far off{current}",
@@ -180,7 +201,9 @@ impl Profile {
             ));
         }
         if self.has_blind_partitions {
-            file.warn(&format!("the broker can't find old records by their time, {estimated}"));
+            file.warn(&format!(
+                "the broker can't find old records by their time, {estimated}"
+            ));
         }
         if self.unread_partitions > 0 {
             file.warn(&format!(
@@ -192,17 +215,29 @@ impl Profile {
             let (span, since) = (about(length(&peak.times_ms)), utc(peak.times_ms.start));
             let burst = match peak.burst {
                 (ms, offsets) if offsets > 1.5 * peak.rate && ms >= 1000 => {
-                    format!(" For {} of it, there were {} a second.", about(ms), rate(offsets * share))
+                    format!(
+                        " For {} of it, there were {} a second.",
+                        about(ms),
+                        rate(offsets * share)
+                    )
                 }
                 _ => String::new(),
             };
-            file.comment(&format!("Messages a second in the busiest {span}, from {since}.{burst}"));
+            file.comment(&format!(
+                "Messages a second in the busiest {span}, from {since}.{burst}"
+            ));
             file.line(&format!("rate = {}", rate(peak.rate * share)));
         } else {
-            file.comment_out("rate", &format!("messages a second at the peak; {}", unordered(peak.rate)));
+            file.comment_out(
+                "rate",
+                &format!("messages a second at the peak; {}", unordered(peak.rate)),
+            );
         }
         if !window.is_in_order(sample) {
-            return file.comment_out("average-rate", &format!("the average; {}", unordered(window.rate())));
+            return file.comment_out(
+                "average-rate",
+                &format!("the average; {}", unordered(window.rate())),
+            );
         }
         let messages = grouped((window.count() as f64 * share).round() as u64);
         let doubts = [
@@ -227,42 +262,65 @@ impl Profile {
                 "if the topic is written in transactions, the rates include their markers, and are too high".to_owned(),
             ),
         ];
-        doubts.iter().filter(|(applies, _)| *applies).for_each(|(_, text)| file.warn(text));
+        doubts
+            .iter()
+            .filter(|(applies, _)| *applies)
+            .for_each(|(_, text)| file.warn(text));
         if let Some(first_ms) = window.trimmed_ms.filter(|_| !window.is_truncated()) {
             let held_ms = (window.times_ms.end - first_ms).max(1000);
-            let (held, since) = (about(held_ms), rate(per_second(window.count() as f64 * share, held_ms)));
+            let (held, since) = (
+                about(held_ms),
+                rate(per_second(window.count() as f64 * share, held_ms)),
+            );
             file.warn(&format!(
                 "`average-rate` takes the topic as idle until the last {held}; if earlier records were deleted by hand, write {since}"
             ));
         }
-        let cut = if window.is_truncated() { " Earlier ones have been removed." } else { "" };
+        let cut = if window.is_truncated() {
+            " Earlier ones have been removed."
+        } else {
+            ""
+        };
         let markers = if share < 1.0 {
             " Transaction markers are left out; their share is estimated from the sample."
         } else {
             ""
         };
-        file.comment(&format!("{messages} messages in the last {long}.{cut}{markers}"));
+        file.comment(&format!(
+            "{messages} messages in the last {long}.{cut}{markers}"
+        ));
         file.line(&format!("average-rate = {}", rate(window.rate() * share)));
     }
 
     fn messages(&self, file: &mut File, payload_file: Option<&Path>) {
         let sample = &self.sample;
         if sample.records.is_empty() {
-            let why = sample.problem.as_deref().unwrap_or("there is no record to read");
-            file.comment_out("message-size", &format!("the mean size of a value, such as \"300B\"; {why}"));
+            let why = sample
+                .problem
+                .as_deref()
+                .unwrap_or("there is no record to read");
+            file.comment_out(
+                "message-size",
+                &format!("the mean size of a value, such as \"300B\"; {why}"),
+            );
             return file.comment_out("keys", "how many different keys there are, if any");
         }
         let value = sample.mean(|record| record.value.as_ref().map_or(0, Vec::len));
         let whole = sample.mean(super::Record::bytes);
         let bench_key = sample.keys().map_or(0.0, |keys| {
-            let distribution = if keys.is_skewed { KeyDistribution::Zipf } else { KeyDistribution::Uniform };
+            let distribution = if keys.is_skewed {
+                KeyDistribution::Zipf
+            } else {
+                KeyDistribution::Uniform
+            };
             Keys::new(keys.estimated, distribution, 0).mean_bytes()
         });
         let wanted = whole.saturating_sub(bench_key.round() as usize).max(value);
         let size = wanted.clamp(STAMP_BYTES, MAX_MESSAGE_BYTES);
         let count = grouped(sample.records.len() as u64);
-        let mut text =
-            format!("On average, the value of each of the {count} sampled records has {value} bytes.");
+        let mut text = format!(
+            "On average, the value of each of the {count} sampled records has {value} bytes."
+        );
         if whole > value {
             text += &format!(" Their keys and headers add {}", whole - value);
             text += match payload_file {
@@ -271,7 +329,10 @@ impl Profile {
             };
         }
         let is_too_large = |record: &super::Record| {
-            record.value.as_ref().is_some_and(|value| value.len() > MAX_MESSAGE_BYTES)
+            record
+                .value
+                .as_ref()
+                .is_some_and(|value| value.len() > MAX_MESSAGE_BYTES)
         };
         if payload_file.is_none() && size != wanted {
             file.warn(&format!(
@@ -283,7 +344,9 @@ impl Profile {
             ));
         }
         if let Some(problem) = &sample.problem {
-            file.warn(&format!("the sample ended after {count} records: {problem}"));
+            file.warn(&format!(
+                "the sample ended after {count} records: {problem}"
+            ));
         }
         file.comment(&text);
         match payload_file {
@@ -320,15 +383,28 @@ impl Profile {
         }
         // An uncompressed topic gets a ratio too, to show what compressing it would save.
         let compression = data_compression(codec.unwrap_or("zstd"));
-        if let Some(ratio) = sample.compression_ratio(compression).filter(|_| !has_payloads) {
-            if codec.is_some() && sample.records.iter().map(super::Record::bytes).sum::<usize>() < FEW_BYTES {
+        if let Some(ratio) = sample
+            .compression_ratio(compression)
+            .filter(|_| !has_payloads)
+        {
+            if codec.is_some()
+                && sample
+                    .records
+                    .iter()
+                    .map(super::Record::bytes)
+                    .sum::<usize>()
+                    < FEW_BYTES
+            {
                 file.warn("`compression-ratio` may be too low, since the sample is small");
             }
             let name = format!("{compression:?}").to_lowercase();
             file.comment(&format!(
                 "The factor by which {name} shrinks the sample. A bench generates messages that shrink as much."
             ));
-            file.line(&format!("compression-ratio = {}", rate(ratio.min(MAX_COMPRESSION_RATIO))));
+            file.line(&format!(
+                "compression-ratio = {}",
+                rate(ratio.min(MAX_COMPRESSION_RATIO))
+            ));
         }
         if let Some(codec) = codec {
             file.comment(&format!("The topic is compressed with {codec}."));
@@ -358,9 +434,15 @@ impl Profile {
     }
 
     fn no_groups(&self, file: &mut File) {
-        let why =
-            self.groups.problem.as_deref().unwrap_or("no group that this user may describe reads the topic");
-        file.comment_out("subscription", &format!("the consumer groups, such as [\"a\", \"b\"]; {why}"));
+        let why = self
+            .groups
+            .problem
+            .as_deref()
+            .unwrap_or("no group that this user may describe reads the topic");
+        file.comment_out(
+            "subscription",
+            &format!("the consumer groups, such as [\"a\", \"b\"]; {why}"),
+        );
         file.comment_out("consumers", "the members of each group");
         file.offer("With a subscription", |file| {
             self.subscription_type(file);
@@ -370,8 +452,12 @@ impl Profile {
 
     fn groups(&self, file: &mut File) {
         let room = MAX_LOCAL_PROCESSES as usize - ROOM_FOR_PRODUCERS;
-        let mut groups =
-            Vec::from_iter(self.groups.by_name.iter().map(|(name, group)| (name, group.members)));
+        let mut groups = Vec::from_iter(
+            self.groups
+                .by_name
+                .iter()
+                .map(|(name, group)| (name, group.members)),
+        );
         groups.sort_by_key(|(_, members)| Reverse(*members));
         let largest = groups[0].1;
         let consumers = largest.min(room / groups.len()).max(1);
@@ -401,13 +487,20 @@ impl Profile {
                  {ROOM_FOR_PRODUCERS} are left for producers"
             ));
         }
-        let members = Vec::from_iter(groups.iter().map(|(name, members)| format!("{name} ({members})")));
+        let members = Vec::from_iter(
+            groups
+                .iter()
+                .map(|(name, members)| format!("{name} ({members})")),
+        );
         file.comment(&format!(
             "The groups that this user may describe, with the number of members that read the topic: {}.",
             members.join(", ")
         ));
         groups.truncate(room);
-        file.set("subscription", subscriptions(groups.iter().map(|(name, _)| name.as_str())));
+        file.set(
+            "subscription",
+            subscriptions(groups.iter().map(|(name, _)| name.as_str())),
+        );
         file.set_group_timing();
         if largest != 1 {
             self.subscription_type(file);
@@ -432,13 +525,17 @@ impl Profile {
                 "Keeps the order of each key, as partitions do; \"shared\" doesn't, and fetches less.",
             );
         }
-        file.set("subscription-type", if has_keys { "key_shared" } else { "shared" });
+        file.set(
+            "subscription-type",
+            if has_keys { "key_shared" } else { "shared" },
+        );
     }
 
     fn storage(&self, file: &mut File) {
         let shape = &self.shape;
-        let is_truncated =
-            self.window.is_truncated() && !self.is_compacted && shape.limit("retention.bytes").is_some();
+        let is_truncated = self.window.is_truncated()
+            && !self.is_compacted
+            && shape.limit("retention.bytes").is_some();
         let kept_ms = if is_truncated {
             Some(rounded(length(&self.window.times_ms)))
         } else {
@@ -473,7 +570,11 @@ impl Profile {
 
 /// The compression of data files that is closest to this Kafka codec.
 fn data_compression(codec: &str) -> DataCompression {
-    if ["lz4", "snappy"].contains(&codec) { DataCompression::Lz4 } else { DataCompression::Zstd }
+    if ["lz4", "snappy"].contains(&codec) {
+        DataCompression::Lz4
+    } else {
+        DataCompression::Zstd
+    }
 }
 
 /// The first few names.
@@ -496,39 +597,54 @@ fn subscriptions<'a>(groups: impl Iterator<Item = &'a str>) -> Vec<String> {
         };
         let stem: String = group.chars().take(90).enumerate().map(plain).collect();
         let numbered = (2..).map(|number| format!("{stem}-{number}"));
-        let name =
-            [stem.clone()].into_iter().chain(numbered).find(|name| !name.is_empty() && !names.contains(name));
+        let name = [stem.clone()]
+            .into_iter()
+            .chain(numbered)
+            .find(|name| !name.is_empty() && !names.contains(name));
         names.extend(name);
     }
     names
 }
 
-/// Formats a rate with three significant digits, or with all digits before the point if there are more.
+/// Formats a rate with three significant digits, or with all digits before the point if there are
+/// more.
 fn rate(per_second: f64) -> String {
     let per_second = per_second.max(1e-6);
     let decimals = (2.0 - per_second.log10().floor()).clamp(0.0, 6.0) as usize;
     format!("{per_second:.decimals$}")
 }
 
-const UNITS: [(i64, &str, &str); 4] =
-    [(DAY_MS, "d", "days"), (HOUR_MS, "h", "hours"), (MINUTE_MS, "m", "minutes"), (1000, "s", "seconds")];
+const UNITS: [(i64, &str, &str); 4] = [
+    (DAY_MS, "d", "days"),
+    (HOUR_MS, "h", "hours"),
+    (MINUTE_MS, "m", "minutes"),
+    (1000, "s", "seconds"),
+];
 
 /// Formats a duration exactly, in the syntax of an option.
 fn exactly(ms: i64) -> String {
     let unit = UNITS.into_iter().find(|(unit_ms, ..)| ms % unit_ms == 0);
-    unit.map_or(format!("{ms}ms"), |(unit_ms, unit, _)| format!("{}{unit}", ms / unit_ms))
+    unit.map_or(format!("{ms}ms"), |(unit_ms, unit, _)| {
+        format!("{}{unit}", ms / unit_ms)
+    })
 }
 
 /// Rounds a duration to a unit that fits into it at least ten times.
 fn rounded(ms: i64) -> i64 {
-    let unit_ms =
-        UNITS.into_iter().map(|(unit_ms, ..)| unit_ms).find(|unit_ms| ms >= 10 * unit_ms).unwrap_or(1);
+    let unit_ms = UNITS
+        .into_iter()
+        .map(|(unit_ms, ..)| unit_ms)
+        .find(|unit_ms| ms >= 10 * unit_ms)
+        .unwrap_or(1);
     (ms + unit_ms / 2) / unit_ms * unit_ms
 }
 
 /// Formats a duration roughly, to follow the words "the last".
 fn about(ms: i64) -> String {
-    let (unit_ms, _, name) = UNITS.into_iter().find(|(unit_ms, ..)| ms >= *unit_ms).unwrap_or(UNITS[3]);
+    let (unit_ms, _, name) = UNITS
+        .into_iter()
+        .find(|(unit_ms, ..)| ms >= *unit_ms)
+        .unwrap_or(UNITS[3]);
     match (ms * 10 + unit_ms / 2) / unit_ms {
         10 => name.trim_end_matches('s').to_owned(),
         tenths => format!("{} {name}", tenths as f64 / 10.0),

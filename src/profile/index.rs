@@ -1,8 +1,9 @@
 //! Finds offsets by time, also where the broker's answers mislead.
 //!
-//! A broker answers with the first record that has at least the timestamp asked for. So a late record counts when it arrived,
-//! but one that is stamped ahead of its time hides all that follow it until then. And the broker searches only one segment:
-//! if compaction has emptied that, it finds nothing. In both cases, records are read to learn when the hidden ones came.
+//! A broker answers with the first record that has at least the timestamp asked for. So a late
+//! record counts when it arrived, but one that is stamped ahead of its time hides all that follow
+//! it until then. And the broker searches only one segment: if compaction has emptied that, it
+//! finds nothing. In both cases, records are read to learn when the hidden ones came.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -13,8 +14,8 @@ use super::sample::Sample;
 use super::{OffsetTime, Source};
 use crate::exit::Failure;
 
-/// How many places are read for the records behind a stray (a record that is stamped ahead of its time), or for all
-/// partitions that the broker can't search.
+/// How many places are read for the records behind a stray (a record that is stamped ahead of its
+/// time), or for all partitions that the broker can't search.
 const PROBES: i64 = 400;
 /// The time limit for reading the partitions that the broker can't search.
 const BLIND_MS: i64 = 10_000;
@@ -27,7 +28,8 @@ pub(super) struct Index<'a> {
     pub(super) held: &'a [Range<i64>],
     /// The stretches of hidden records, in the order of their offsets.
     hidden: Vec<Hidden>,
-    /// The number of partitions that the broker can't search and that weren't read. Their times are extrapolated.
+    /// The number of partitions that the broker can't search and that weren't read. Their times are
+    /// extrapolated.
     pub(super) unread_partitions: usize,
 }
 
@@ -45,15 +47,20 @@ struct Hidden {
 
 impl Hidden {
     fn explains(&self, partition: usize, answer: Option<OffsetTime>) -> bool {
-        let is_stray = |mark: OffsetTime| self.is_behind_stray && self.offsets.contains(&mark.offset);
+        let is_stray =
+            |mark: OffsetTime| self.is_behind_stray && self.offsets.contains(&mark.offset);
         partition == self.partition && answer.map_or(!self.is_behind_stray, is_stray)
     }
 
     /// The first hidden record at or after a time. Offsets between two marks are interpolated.
     fn first_since(&self, time_ms: i64) -> Option<OffsetTime> {
         let at = self.marks.partition_point(|mark| mark.time_ms < time_ms);
-        let Some(to) = self.marks.get(at) else { return self.next };
-        let Some(from) = self.marks[..at].last() else { return Some(*to) };
+        let Some(to) = self.marks.get(at) else {
+            return self.next;
+        };
+        let Some(from) = self.marks[..at].last() else {
+            return Some(*to);
+        };
         let share = (time_ms - from.time_ms) as f64 / (to.time_ms - from.time_ms) as f64;
         Some(OffsetTime {
             offset: from.offset + (share * (to.offset - from.offset) as f64).ceil() as i64,
@@ -64,13 +71,23 @@ impl Hidden {
 
 impl<'a> Index<'a> {
     pub(super) fn new(source: &'a dyn Source, held: &'a [Range<i64>]) -> Result<Self, Failure> {
-        let mut index = Self { source, held, hidden: Vec::new(), unread_partitions: 0 };
+        let mut index = Self {
+            source,
+            held,
+            hidden: Vec::new(),
+            unread_partitions: 0,
+        };
         let used = Vec::from_iter((0..held.len()).filter(|at| !held[*at].is_empty()));
         if used.is_empty() {
             return Ok(index);
         }
-        let firsts = source.first_since(&[0], &used)?.concat().into_iter().zip(used);
-        let mut blind = Vec::from_iter(firsts.filter_map(|(first, at)| first.is_none().then_some(at)));
+        let firsts = source
+            .first_since(&[0], &used)?
+            .concat()
+            .into_iter()
+            .zip(used);
+        let mut blind =
+            Vec::from_iter(firsts.filter_map(|(first, at)| first.is_none().then_some(at)));
         blind.sort_by_key(|at| Reverse(length(&held[*at])));
         let deadline_ms = source.now_ms() + BLIND_MS;
         for (done, partition) in blind.iter().copied().enumerate() {
@@ -78,27 +95,57 @@ impl<'a> Index<'a> {
                 index.extrapolate(&blind[done..]);
                 break;
             }
-            let Ok(stretch) = source.read(partition, held[partition].clone(), 1, 1) else { break };
-            let Some(first) = stretch.records.first() else { continue };
+            let Ok(stretch) = source.read(partition, held[partition].clone(), 1, 1) else {
+                break;
+            };
+            let Some(first) = stretch.records.first() else {
+                continue;
+            };
             let offsets = first.mark.offset..held[partition].end;
-            let marks = index.marks(partition, offsets.clone(), (PROBES / blind.len() as i64).max(2));
-            index.add(Hidden { partition, offsets, is_behind_stray: false, marks, next: None });
+            let marks = index.marks(
+                partition,
+                offsets.clone(),
+                (PROBES / blind.len() as i64).max(2),
+            );
+            index.add(Hidden {
+                partition,
+                offsets,
+                is_behind_stray: false,
+                marks,
+                next: None,
+            });
         }
         Ok(index)
     }
 
-    /// Assumes that these partitions filled at the same times as the partition whose times are known best.
+    /// Assumes that these partitions filled at the same times as the partition whose times are
+    /// known best.
     fn extrapolate(&mut self, partitions: &[usize]) {
-        let Some(known) = self.hidden.iter().max_by_key(|hidden| hidden.marks.len()) else { return };
+        let Some(known) = self.hidden.iter().max_by_key(|hidden| hidden.marks.len()) else {
+            return;
+        };
         let from = &self.held[known.partition];
         let alike = Vec::from_iter(partitions.iter().map(|&partition| {
             let to = &self.held[partition];
             let scale = length(to) as f64 / length(from) as f64;
-            let scaled = |offset: i64| to.start + ((offset - from.start) as f64 * scale).round() as i64;
-            let marks =
-                known.marks.iter().map(|mark| OffsetTime { offset: scaled(mark.offset), ..*mark }).collect();
+            let scaled =
+                |offset: i64| to.start + ((offset - from.start) as f64 * scale).round() as i64;
+            let marks = known
+                .marks
+                .iter()
+                .map(|mark| OffsetTime {
+                    offset: scaled(mark.offset),
+                    ..*mark
+                })
+                .collect();
             let offsets = scaled(known.offsets.start)..to.end;
-            Hidden { partition, offsets, is_behind_stray: false, marks, next: None }
+            Hidden {
+                partition,
+                offsets,
+                is_behind_stray: false,
+                marks,
+                next: None,
+            }
         }));
         self.unread_partitions = alike.len();
         alike.into_iter().for_each(|hidden| self.add(hidden));
@@ -110,11 +157,18 @@ impl<'a> Index<'a> {
         time_ms: i64,
         partitions: &[usize],
     ) -> Result<Vec<Option<OffsetTime>>, Failure> {
-        let answers = self.source.first_since(&[time_ms], partitions)?.concat().into_iter().zip(partitions);
+        let answers = self
+            .source
+            .first_since(&[time_ms], partitions)?
+            .concat()
+            .into_iter()
+            .zip(partitions);
         let corrected = |(answer, at): (Option<OffsetTime>, &usize)| {
-            self.hidden.iter().fold(answer, |answer, hidden| match hidden.explains(*at, answer) {
-                true => hidden.first_since(time_ms),
-                false => answer,
+            self.hidden.iter().fold(answer, |answer, hidden| {
+                match hidden.explains(*at, answer) {
+                    true => hidden.first_since(time_ms),
+                    false => answer,
+                }
             })
         };
         Ok(answers.map(corrected).collect())
@@ -122,7 +176,9 @@ impl<'a> Index<'a> {
 
     /// Whether this answer of the broker hides records.
     pub(super) fn hides_records(&self, partition: usize, answer: Option<OffsetTime>) -> bool {
-        self.hidden.iter().any(|hidden| hidden.explains(partition, answer))
+        self.hidden
+            .iter()
+            .any(|hidden| hidden.explains(partition, answer))
     }
 
     /// What is known of the hidden records of a partition.
@@ -135,7 +191,10 @@ impl<'a> Index<'a> {
 
     /// How often records were found hidden behind one that is stamped ahead.
     pub(super) fn strays(&self) -> usize {
-        self.hidden.iter().filter(|hidden| hidden.is_behind_stray).count()
+        self.hidden
+            .iter()
+            .filter(|hidden| hidden.is_behind_stray)
+            .count()
     }
 
     pub(super) fn has_too_many_strays(&self) -> bool {
@@ -147,18 +206,25 @@ impl<'a> Index<'a> {
         self.hidden.len() > self.strays()
     }
 
-    /// Looks for strays: records that hide sampled records by being stamped more than `ahead_ms` later. Returns whether it
-    /// found new strays.
+    /// Looks for strays: records that hide sampled records by being stamped more than `ahead_ms`
+    /// later. Returns whether it found new strays.
     pub(super) fn find_strays(&mut self, sample: &Sample, ahead_ms: i64) -> Result<bool, Failure> {
         let mut suspects = BTreeMap::new();
         for (partition, probe) in sample.medians.iter().copied() {
-            let first = self.first_since(probe.time_ms, &[partition])?.pop().flatten();
-            let is_ahead =
-                |first: &OffsetTime| first.offset < probe.offset && first.time_ms - probe.time_ms > ahead_ms;
-            if let Some(first) =
-                first.filter(is_ahead).filter(|first| !self.hides_records(partition, Some(*first)))
+            let first = self
+                .first_since(probe.time_ms, &[partition])?
+                .pop()
+                .flatten();
+            let is_ahead = |first: &OffsetTime| {
+                first.offset < probe.offset && first.time_ms - probe.time_ms > ahead_ms
+            };
+            if let Some(first) = first
+                .filter(is_ahead)
+                .filter(|first| !self.hides_records(partition, Some(*first)))
             {
-                let (_, last) = suspects.entry((partition, first.offset)).or_insert((first, probe.offset));
+                let (_, last) = suspects
+                    .entry((partition, first.offset))
+                    .or_insert((first, probe.offset));
                 *last = probe.offset.max(*last);
             }
         }
@@ -170,16 +236,29 @@ impl<'a> Index<'a> {
             // The same clock may have stamped some more.
             let mut next = Some(stray);
             for _ in 0..MAX_STRAYS {
-                let Some(ahead) = next.filter(|next| next.offset < probed) else { break };
-                next =
-                    self.first_since(ahead.time_ms.saturating_add(ahead_ms), &[partition])?.pop().flatten();
+                let Some(ahead) = next.filter(|next| next.offset < probed) else {
+                    break;
+                };
+                next = self
+                    .first_since(ahead.time_ms.saturating_add(ahead_ms), &[partition])?
+                    .pop()
+                    .flatten();
             }
             let offsets = stray.offset..next.map_or(self.held[partition].end, |next| next.offset);
             // Otherwise it is the probe that is late.
             if offsets.contains(&probed) {
                 let mut marks = self.marks(partition, offsets.clone(), PROBES);
-                marks.iter_mut().take(1).for_each(|first| first.offset = stray.offset);
-                self.add(Hidden { partition, offsets, is_behind_stray: true, marks, next });
+                marks
+                    .iter_mut()
+                    .take(1)
+                    .for_each(|first| first.offset = stray.offset);
+                self.add(Hidden {
+                    partition,
+                    offsets,
+                    is_behind_stray: true,
+                    marks,
+                    next,
+                });
             }
         }
         Ok(self.hidden.len() > known)
@@ -195,11 +274,20 @@ impl<'a> Index<'a> {
     /// Samples the times at `places` places within these offsets, and at their end.
     fn marks(&self, partition: usize, offsets: Range<i64>, places: i64) -> Vec<OffsetTime> {
         let mut marks = Sample::marks(self.source, partition, offsets.clone(), places);
-        let end = Sample::marks(self.source, partition, offsets.start.max(offsets.end - 9)..offsets.end, 1);
-        marks.extend(end.first().map(|last| OffsetTime { offset: offsets.end, ..*last }));
+        let end = Sample::marks(
+            self.source,
+            partition,
+            offsets.start.max(offsets.end - 9)..offsets.end,
+            1,
+        );
+        marks.extend(end.first().map(|last| OffsetTime {
+            offset: offsets.end,
+            ..*last
+        }));
         // A whole place may be stamped wrongly: it has to fit between its neighbours.
         let fits = |at: &usize| {
-            let around = Vec::from_iter(marks[at.saturating_sub(1)..].iter().take(2 + (*at).min(1)));
+            let around =
+                Vec::from_iter(marks[at.saturating_sub(1)..].iter().take(2 + (*at).min(1)));
             around.is_sorted_by_key(|mark| mark.time_ms)
         };
         let mut marks = Vec::from_iter((0..marks.len()).filter(fits).map(|at| marks[at]));

@@ -1,4 +1,5 @@
-//! Describes an existing Kafka topic in the options of a bench. All calculation is here, and asks only a [`Source`].
+//! Describes an existing Kafka topic in the options of a bench. All calculation is here, and asks
+//! only a [`Source`].
 //!
 //! Rates come from offsets by time, and sizes from a sample of records. Both are bounded.
 
@@ -27,14 +28,16 @@ pub(crate) trait Source: Send {
     /// The offsets that each partition has.
     fn offsets(&self) -> Result<Vec<Range<i64>>, Failure>;
 
-    /// For each of the times and each of the partitions, the first record that is stamped with that time or a later one.
+    /// For each of the times and each of the partitions, the first record that is stamped with that
+    /// time or a later one.
     fn first_since(
         &self,
         times_ms: &[i64],
         partitions: &[usize],
     ) -> Result<Vec<Vec<Option<OffsetTime>>>, Failure>;
 
-    /// The first records at these offsets. It stops at `max_records`, and after the record that reaches `max_bytes`.
+    /// The first records at these offsets. It stops at `max_records`, and after the record that
+    /// reaches `max_bytes`.
     ///
     /// # Errors
     /// Why none could be read.
@@ -60,7 +63,9 @@ pub(crate) struct TopicMetadata {
 impl TopicMetadata {
     /// Whether `cleanup.policy` includes this policy; `None` if the configuration is unknown.
     fn has_policy(&self, policy: &str) -> Option<bool> {
-        self.configuration.get("cleanup.policy").map(|policies| policies.contains(policy))
+        self.configuration
+            .get("cleanup.policy")
+            .map(|policies| policies.contains(policy))
     }
 
     /// `retention.ms` or `retention.bytes`, if it is known, in force and finite.
@@ -90,7 +95,11 @@ pub(crate) struct Record {
 
 impl Record {
     fn parts(&self) -> [&[u8]; 3] {
-        [self.key.as_deref().unwrap_or_default(), self.value.as_deref().unwrap_or_default(), &self.headers]
+        [
+            self.key.as_deref().unwrap_or_default(),
+            self.value.as_deref().unwrap_or_default(),
+            &self.headers,
+        ]
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -102,7 +111,8 @@ impl Record {
 #[derive(Debug, Default)]
 pub(crate) struct RecordRange {
     pub(crate) records: Vec<Record>,
-    /// How many offsets were passed. The offsets of transaction markers and of compacted records have no record.
+    /// How many offsets were passed. The offsets of transaction markers and of compacted records
+    /// have no record.
     pub(crate) offsets: i64,
     pub(crate) has_markers: bool,
     /// The codec, if the records were compressed.
@@ -126,20 +136,27 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// Whether the group has no member, and has stopped reading before the `recent` offsets of each partition. Kafka doesn't
-    /// tell when a group has last committed.
+    /// Whether the group has no member, and has stopped reading before the `recent` offsets of each
+    /// partition. Kafka doesn't tell when a group has last committed.
     fn is_idle(&self, name: &str, recent: &[i64]) -> bool {
-        let behind = || self.offsets.iter().filter_map(|(at, offset)| Some(recent.get(*at)? - offset));
+        let behind = || {
+            self.offsets
+                .iter()
+                .filter_map(|(at, offset)| Some(recent.get(*at)? - offset))
+        };
         // The last offset may be a transaction's marker, which nobody commits.
-        let has_stopped = behind().all(|offsets| offsets >= 0) && behind().any(|offsets| offsets > 1);
+        let has_stopped =
+            behind().all(|offsets| offsets >= 0) && behind().any(|offsets| offsets > 1);
         // Kafka's tools draw a new name for each run.
-        let is_of_a_tool = ["console-consumer-", "perf-consumer-"].iter().any(|tool| name.starts_with(tool));
+        let is_of_a_tool = ["console-consumer-", "perf-consumer-"]
+            .iter()
+            .any(|tool| name.starts_with(tool));
         self.members == 0 && (has_stopped || is_of_a_tool)
     }
 }
 
-/// A group is idle if it has read no record this recent, so a nightly job isn't idle. If the topic holds a shorter time, a
-/// group is idle if it has read none of the topic's records.
+/// A group is idle if it has read no record this recent, so a nightly job isn't idle. If the topic
+/// holds a shorter time, a group is idle if it has read none of the topic's records.
 const IDLE_MS: i64 = 2 * DAY_MS;
 
 /// What was found out about a topic.
@@ -172,8 +189,16 @@ impl Profile {
         let mut is_compacted = policy == Some(true);
         let mut window = Window::find(&index, now_ms, is_compacted)?;
         // Records that are too old for the rates still have a size.
-        let take =
-            |window: &Window| Sample::take(source, if window.count() > 0 { &window.offsets } else { &held });
+        let take = |window: &Window| {
+            Sample::take(
+                source,
+                if window.count() > 0 {
+                    &window.offsets
+                } else {
+                    &held
+                },
+            )
+        };
         let mut sample = take(&window);
         is_compacted = policy.unwrap_or_else(|| sample.looks_compacted());
         if index.find_strays(&sample, window.stray_ms())? {
@@ -182,16 +207,25 @@ impl Profile {
         } else if is_compacted && policy.is_none() {
             window = Window::find(&index, now_ms, true)?;
         }
-        let peak = (window.count() > 0).then(|| window.peak(&mut index)).transpose()?;
+        let peak = (window.count() > 0)
+            .then(|| window.peak(&mut index))
+            .transpose()?;
 
         let (mut groups, mut recent) = (source.groups(), Vec::new());
         if peak.is_some() {
             recent = window.offsets_at(&index, now_ms - IDLE_MS)?;
         }
-        let idle_groups = groups.by_name.extract_if(.., |name, group| group.is_idle(name, &recent));
+        let idle_groups = groups
+            .by_name
+            .extract_if(.., |name, group| group.is_idle(name, &recent));
         let idle_groups = idle_groups.map(|(name, _)| name).collect();
 
-        let added: i64 = source.offsets()?.iter().zip(&held).map(|(now, then)| now.end - then.end).sum();
+        let added: i64 = source
+            .offsets()?
+            .iter()
+            .zip(&held)
+            .map(|(now, then)| now.end - then.end)
+            .sum();
         Ok(Self {
             shape,
             is_compacted,

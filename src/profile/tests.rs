@@ -27,7 +27,8 @@ struct Topic {
     has_markers: bool,
     compression: Option<&'static str>,
     may_be_read: bool,
-    /// The broker finds nothing for times up to this one, as after compaction has emptied its first segment.
+    /// The broker finds nothing for times up to this one, as after compaction has emptied its first
+    /// segment.
     blind_until_ms: i64,
     groups: Groups,
     lookups: Cell<usize>,
@@ -38,21 +39,40 @@ struct Topic {
 
 impl Topic {
     /// The times are dealt out to the partitions. `configuration` overrides Kafka's defaults.
-    fn new(partitions: usize, configuration: &str, times_ms: impl IntoIterator<Item = i64>) -> Self {
-        let configuration =
-            format!("cleanup.policy=delete retention.ms={WEEK_MS} retention.bytes=-1 {configuration}");
-        let pairs = configuration.split_whitespace().map(|pair| pair.split_once('=').unwrap());
-        let configuration = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+    fn new(
+        partitions: usize,
+        configuration: &str,
+        times_ms: impl IntoIterator<Item = i64>,
+    ) -> Self {
+        let configuration = format!(
+            "cleanup.policy=delete retention.ms={WEEK_MS} retention.bytes=-1 {configuration}"
+        );
+        let pairs = configuration
+            .split_whitespace()
+            .map(|pair| pair.split_once('=').unwrap());
+        let configuration = pairs
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .collect();
         let mut logs = vec![Partition::default(); partitions];
         for (number, time_ms) in times_ms.into_iter().enumerate() {
             let log = &mut logs[number % partitions];
-            log.records.push(OffsetTime { offset: log.held.end, time_ms });
+            log.records.push(OffsetTime {
+                offset: log.held.end,
+                time_ms,
+            });
             log.held.end += 1;
         }
         Self {
-            shape: TopicMetadata { partitions, replicas: 3, configuration },
+            shape: TopicMetadata {
+                partitions,
+                replicas: 3,
+                configuration,
+            },
             partitions: logs,
-            record: |_| Record { value: Some(vec![b'x'; 300]), ..Record::default() },
+            record: |_| Record {
+                value: Some(vec![b'x'; 300]),
+                ..Record::default()
+            },
             has_markers: false,
             compression: None,
             may_be_read: true,
@@ -67,7 +87,10 @@ impl Topic {
     fn delete_before(&mut self, partition: usize, time_ms: i64) {
         let log = &mut self.partitions[partition];
         log.records.retain(|record| record.time_ms >= time_ms);
-        log.held.start = log.records.first().map_or(log.held.end, |first| first.offset);
+        log.held.start = log
+            .records
+            .first()
+            .map_or(log.held.end, |first| first.offset);
     }
 
     fn printed(&self) -> Printed {
@@ -93,7 +116,8 @@ impl Source for Topic {
         times_ms: &[i64],
         partitions: &[usize],
     ) -> Result<Vec<Vec<Option<OffsetTime>>>, Failure> {
-        self.lookups.set(self.lookups.get() + times_ms.len() * partitions.len());
+        self.lookups
+            .set(self.lookups.get() + times_ms.len() * partitions.len());
         let first = |at: usize, ms: i64| {
             self.partitions[at]
                 .records
@@ -102,7 +126,10 @@ impl Source for Topic {
                 .copied()
                 .filter(|_| ms > self.blind_until_ms)
         };
-        Ok(times_ms.iter().map(|ms| partitions.iter().map(|at| first(*at, *ms)).collect()).collect())
+        Ok(times_ms
+            .iter()
+            .map(|ms| partitions.iter().map(|at| first(*at, *ms)).collect())
+            .collect())
     }
 
     fn read(
@@ -116,7 +143,11 @@ impl Source for Topic {
         if !self.may_be_read {
             return Err("this user may not read the topic".to_owned());
         }
-        let Self { has_markers, compression, .. } = *self;
+        let Self {
+            has_markers,
+            compression,
+            ..
+        } = *self;
         let mut stretch = RecordRange {
             offsets: offsets.end - offsets.start,
             has_markers,
@@ -127,7 +158,10 @@ impl Source for Topic {
         let marks = &self.partitions[at].records;
         let marks = &marks[marks.partition_point(|mark| mark.offset < offsets.start)..];
         for mark in marks.iter().take_while(|mark| mark.offset < offsets.end) {
-            let record = Record { mark: *mark, ..(self.record)(mark.offset) };
+            let record = Record {
+                mark: *mark,
+                ..(self.record)(mark.offset)
+            };
             bytes += record.bytes();
             stretch.records.push(record);
             if stretch.records.len() >= max_records || bytes >= max_bytes {
@@ -170,8 +204,15 @@ impl Printed {
 
     #[track_caller]
     fn is_near(&self, key: &str, expected: f64, tolerance: f64) -> &Self {
-        let value = self.options.get(key).map_or(f64::NAN, |value| value.to_string().parse().unwrap());
-        assert!((value / expected - 1.0).abs() <= tolerance, "{key} is not {expected}: {}", self.text);
+        let value = self
+            .options
+            .get(key)
+            .map_or(f64::NAN, |value| value.to_string().parse().unwrap());
+        assert!(
+            (value / expected - 1.0).abs() <= tolerance,
+            "{key} is not {expected}: {}",
+            self.text
+        );
         self
     }
 
@@ -201,11 +242,13 @@ impl Printed {
     }
 }
 
-/// The times of messages in the last `days` days: one every 20 s, and one every 5 s from 9:25 to 10:25.
+/// The times of messages in the last `days` days: one every 20 s, and one every 5 s from 9:25 to
+/// 10:25.
 fn daily(days: i64) -> impl Iterator<Item = i64> {
     let peak = 9 * HOUR_MS + 25 * MINUTE_MS..10 * HOUR_MS + 25 * MINUTE_MS;
-    let times_ms =
-        (0..days * DAY_MS).step_by(5000).filter(move |ms| ms % 20_000 == 0 || peak.contains(&(ms % DAY_MS)));
+    let times_ms = (0..days * DAY_MS)
+        .step_by(5000)
+        .filter(move |ms| ms % 20_000 == 0 || peak.contains(&(ms % DAY_MS)));
     times_ms.map(move |ms| NOW_MS - days * DAY_MS + ms)
 }
 
@@ -213,11 +256,18 @@ fn daily(days: i64) -> impl Iterator<Item = i64> {
 fn a_week_gives_its_average_and_its_busiest_hour() {
     // The broker deletes whole segments, so it has more than the retention.
     let printed = Topic::new(3, "", daily(8)).printed();
-    printed.is_near("average-rate", AVERAGE, 0.005).is_near("rate", PEAK, 0.005).says("in the last 7 days");
+    printed
+        .is_near("average-rate", AVERAGE, 0.005)
+        .is_near("rate", PEAK, 0.005)
+        .says("in the last 7 days");
     printed
         .has("message-size = '300B'\nretention = '7d'\nkafka-partitions = 3\nkafka-replication-factor = 3");
     printed.leaves_open("subscription producers slo");
-    assert!(!printed.text.contains("Warning") && !printed.options.contains_key("keys"), "{}", printed.text);
+    assert!(
+        !printed.text.contains("Warning") && !printed.options.contains_key("keys"),
+        "{}",
+        printed.text
+    );
 }
 
 #[test]
@@ -229,33 +279,50 @@ fn one_busy_hour_is_found_among_daily_plateaus_at_any_minute() {
             9..18 => 15_000,
             _ => 60_000,
         };
-        let times_ms = (0..WEEK_MS).step_by(3000).filter(|ms| ms % pause_ms(ms) == 0);
-        Topic::new(1, "", times_ms.map(|ms| NOW_MS - WEEK_MS + ms)).printed().is_near(
-            "rate",
-            1.0 / 12.0,
-            0.05,
-        );
+        let times_ms = (0..WEEK_MS)
+            .step_by(3000)
+            .filter(|ms| ms % pause_ms(ms) == 0);
+        Topic::new(1, "", times_ms.map(|ms| NOW_MS - WEEK_MS + ms))
+            .printed()
+            .is_near("rate", 1.0 / 12.0, 0.05);
     }
 }
 
 #[test]
 fn the_search_of_a_long_and_wide_topic_is_bounded() {
-    let topic =
-        Topic::new(200, "retention.ms=-1", (1..=4000).rev().map(|number| NOW_MS - number * 10 * MINUTE_MS));
+    let topic = Topic::new(
+        200,
+        "retention.ms=-1",
+        (1..=4000)
+            .rev()
+            .map(|number| NOW_MS - number * 10 * MINUTE_MS),
+    );
     topic.printed().is_near("average-rate", 1.0 / 600.0, 0.01);
-    assert!(topic.lookups.get() <= rates::SEARCH_LOOKUPS + 20 * 200, "{}", topic.lookups.get());
+    assert!(
+        topic.lookups.get() <= rates::SEARCH_LOOKUPS + 20 * 200,
+        "{}",
+        topic.lookups.get()
+    );
 }
 
 #[test]
 fn a_young_topic_is_averaged_over_its_life() {
     for configuration in ["", "retention.ms=-1"] {
         let printed = Topic::new(2, configuration, daily(2)).printed();
-        printed.is_near("average-rate", AVERAGE, 0.005).is_near("rate", PEAK, 0.005).says("last 2 days");
+        printed
+            .is_near("average-rate", AVERAGE, 0.005)
+            .is_near("rate", PEAK, 0.005)
+            .says("last 2 days");
     }
     let ten_minutes = (0..6000).map(|number| NOW_MS - 600_000 + 100 * number);
     let printed = Topic::new(2, "", ten_minutes).printed();
-    printed.has("rate = 10.0\naverage-rate = 10.0").says("busiest minute").warns("may lack the daily peak");
-    Topic::new(2, "", [NOW_MS]).printed().has("rate = 1.0\naverage-rate = 1.0");
+    printed
+        .has("rate = 10.0\naverage-rate = 10.0")
+        .says("busiest minute")
+        .warns("may lack the daily peak");
+    Topic::new(2, "", [NOW_MS])
+        .printed()
+        .has("rate = 1.0\naverage-rate = 1.0");
 }
 
 #[test]
@@ -263,7 +330,10 @@ fn the_peak_is_counted_on_held_out_partitions() {
     let mut topic = Topic::new(240, "", daily(2));
     topic.partitions.resize(300, Partition::default());
     topic.shape.partitions = 300;
-    topic.printed().is_near("rate", PEAK, 0.1).is_near("average-rate", AVERAGE, 0.005);
+    topic
+        .printed()
+        .is_near("rate", PEAK, 0.1)
+        .is_near("average-rate", AVERAGE, 0.005);
 }
 
 #[test]
@@ -271,31 +341,51 @@ fn a_limit_of_bytes_shortens_the_window_and_the_retention() {
     let mut topic = Topic::new(2, "retention.bytes=1000000", daily(7));
     topic.delete_before(0, NOW_MS - 2 * DAY_MS);
     topic.delete_before(1, NOW_MS - 3 * DAY_MS);
-    topic.printed().is_near("average-rate", AVERAGE, 0.005).has("retention = '2d'").says("no limit by size");
+    topic
+        .printed()
+        .is_near("average-rate", AVERAGE, 0.005)
+        .has("retention = '2d'")
+        .says("no limit by size");
 }
 
 #[test]
 fn idle_days_count_if_only_age_removes_records() {
     let mut topic = Topic::new(1, "", daily(8));
     topic.delete_before(0, NOW_MS - 5 * DAY_MS);
-    topic.printed().is_near("average-rate", AVERAGE * 5.0 / 7.0, 0.005).warns("deleted by hand, write 0.056");
+    topic
+        .printed()
+        .is_near("average-rate", AVERAGE * 5.0 / 7.0, 0.005)
+        .warns("deleted by hand, write 0.056");
 }
 
 #[test]
 fn without_recent_records_the_rates_are_left_open() {
     let empty = Topic::new(3, "", []).printed();
-    empty.leaves_open("rate average-rate message-size keys").says("is empty").has("retention = '7d'");
+    empty
+        .leaves_open("rate average-rate message-size keys")
+        .says("is empty")
+        .has("retention = '7d'");
     let old = Topic::new(1, "retention.ms=-1", daily(1).map(|ms| ms - 40 * DAY_MS)).printed();
-    old.leaves_open("rate average-rate retention").says("in the last 30 days").has("message-size = '300B'");
-    Topic::new(1, "", [-1; 500]).printed().leaves_open("rate average-rate").says("no timestamps");
+    old.leaves_open("rate average-rate retention")
+        .says("in the last 30 days")
+        .has("message-size = '300B'");
+    Topic::new(1, "", [-1; 500])
+        .printed()
+        .leaves_open("rate average-rate")
+        .says("no timestamps");
 }
 
 #[test]
 fn records_that_are_stamped_ahead_move_no_rate() {
     let check = |mut topic: Topic, strays: &[(usize, usize, i64)]| {
-        strays.iter().for_each(|(partition, at, ms)| topic.partitions[*partition].records[*at].time_ms += ms);
+        strays.iter().for_each(|(partition, at, ms)| {
+            topic.partitions[*partition].records[*at].time_ms += ms
+        });
         let printed = topic.printed();
-        printed.is_near("rate", PEAK, 0.08).is_near("average-rate", AVERAGE, 0.01).warns("stamped ahead");
+        printed
+            .is_near("rate", PEAK, 0.08)
+            .is_near("average-rate", AVERAGE, 0.01)
+            .warns("stamped ahead");
     };
     let days = |partitions| Topic::new(partitions, "", daily(3));
     check(days(1), &[(0, 5000, DAY_MS)]);
@@ -303,25 +393,53 @@ fn records_that_are_stamped_ahead_move_no_rate() {
     check(days(1), &[(0, 0, 400 * DAY_MS)]);
     // The stray comes just before the peak, which would get the hidden records too.
     check(days(1), &[(0, 1545, 50 * MINUTE_MS)]);
-    check(days(1), &[(0, 100, DAY_MS), (0, 101, DAY_MS), (0, 3000, 9 * DAY_MS), (0, 9000, 400 * DAY_MS)]);
+    check(
+        days(1),
+        &[
+            (0, 100, DAY_MS),
+            (0, 101, DAY_MS),
+            (0, 3000, 9 * DAY_MS),
+            (0, 9000, 400 * DAY_MS),
+        ],
+    );
     check(days(10), &[(9, 448, 12 * HOUR_MS)]);
-    check(Topic::new(1, "retention.ms=86400000", daily(3)), &[(0, 0, 400 * DAY_MS)]);
+    check(
+        Topic::new(1, "retention.ms=86400000", daily(3)),
+        &[(0, 0, 400 * DAY_MS)],
+    );
 }
 
 #[test]
 fn timestamps_that_are_often_wrong_leave_the_rates_open() {
-    Topic::new(1, "", daily(1).map(|ms| ms * 1000)).printed().leaves_open("rate average-rate");
-    let ahead =
-        daily(3).enumerate().map(|(number, ms)| if number % 500 == 0 { ms + 2 * HOUR_MS } else { ms });
-    Topic::new(1, "", ahead).printed().leaves_open("rate").warns("out of order");
+    Topic::new(1, "", daily(1).map(|ms| ms * 1000))
+        .printed()
+        .leaves_open("rate average-rate");
+    let ahead = daily(3).enumerate().map(|(number, ms)| {
+        if number % 500 == 0 {
+            ms + 2 * HOUR_MS
+        } else {
+            ms
+        }
+    });
+    Topic::new(1, "", ahead)
+        .printed()
+        .leaves_open("rate")
+        .warns("out of order");
 }
 
 #[test]
 fn a_few_old_records_do_not_lengthen_a_young_topics_life() {
     let six_hours = || (0..21_600).map(|second| NOW_MS - 6 * HOUR_MS + 1000 * second);
-    for (partitions, old) in [(1, &[1][..]), (1, &[NOW_MS - 5 * DAY_MS; 20]), (6, &[1, NOW_MS - DAY_MS])] {
+    for (partitions, old) in [
+        (1, &[1][..]),
+        (1, &[NOW_MS - 5 * DAY_MS; 20]),
+        (6, &[1, NOW_MS - DAY_MS]),
+    ] {
         let mut topic = Topic::new(partitions, "", old.iter().copied().chain(six_hours()));
-        topic.printed().is_near("average-rate", 1.0, 0.01).warns("long before the rest");
+        topic
+            .printed()
+            .is_near("average-rate", 1.0, 0.01)
+            .warns("long before the rest");
         // The broker soon deletes a segment that is so old.
         topic.delete_before(0, NOW_MS - 6 * HOUR_MS);
         topic.printed().is_near("average-rate", 1.0, 0.01);
@@ -330,15 +448,29 @@ fn a_few_old_records_do_not_lengthen_a_young_topics_life() {
 
 #[test]
 fn late_records_count_when_they_arrive() {
-    let late = daily(3).enumerate().map(|(number, ms)| if number % 10 == 9 { ms - 5 * DAY_MS } else { ms });
-    Topic::new(1, "", late).printed().is_near("rate", PEAK, 0.01).is_near("average-rate", AVERAGE, 0.005);
+    let late = daily(3).enumerate().map(|(number, ms)| {
+        if number % 10 == 9 {
+            ms - 5 * DAY_MS
+        } else {
+            ms
+        }
+    });
+    Topic::new(1, "", late)
+        .printed()
+        .is_near("rate", PEAK, 0.01)
+        .is_near("average-rate", AVERAGE, 0.005);
 }
 
 #[test]
 fn transaction_markers_are_no_messages() {
-    let mut topic = Topic { has_markers: true, ..Topic::new(2, "", daily(3)) };
+    let mut topic = Topic {
+        has_markers: true,
+        ..Topic::new(2, "", daily(3))
+    };
     for log in &mut topic.partitions {
-        log.records.iter_mut().for_each(|record| record.offset += record.offset / 2);
+        log.records
+            .iter_mut()
+            .for_each(|record| record.offset += record.offset / 2);
         log.held.end += log.held.end / 2;
     }
     topic
@@ -353,19 +485,30 @@ fn what_compaction_has_removed_counts_and_makes_no_peak() {
     // One old record is left, or none.
     for (is_known, kept_offset) in [(true, 0), (true, -1), (false, 0)] {
         let mut topic = Topic::new(1, "cleanup.policy=compact", daily(5));
-        topic.partitions[0].records.retain(|one| one.offset == kept_offset || one.time_ms >= NOW_MS - DAY_MS);
+        topic.partitions[0]
+            .records
+            .retain(|one| one.offset == kept_offset || one.time_ms >= NOW_MS - DAY_MS);
         topic.shape.configuration.retain(|_, _| is_known);
         let printed = topic.printed();
-        printed.is_near("average-rate", AVERAGE, 0.005).is_near("rate", PEAK, 0.005).leaves_open("retention");
-        printed.says(if is_known { "the topic is compacted" } else { "seems to be compacted" });
+        printed
+            .is_near("average-rate", AVERAGE, 0.005)
+            .is_near("rate", PEAK, 0.005)
+            .leaves_open("retention");
+        printed.says(if is_known {
+            "the topic is compacted"
+        } else {
+            "seems to be compacted"
+        });
     }
 }
 
 #[test]
 fn a_compacted_topic_has_rates_although_the_broker_finds_nothing_in_it() {
     for (partitions, blind_until_ms) in [(1, NOW_MS), (1, NOW_MS - 2 * DAY_MS), (12, NOW_MS)] {
-        let mut topic =
-            Topic { blind_until_ms, ..Topic::new(partitions, "cleanup.policy=compact", daily(5)) };
+        let mut topic = Topic {
+            blind_until_ms,
+            ..Topic::new(partitions, "cleanup.policy=compact", daily(5))
+        };
         for log in &mut topic.partitions {
             log.records.retain(|one| one.time_ms >= NOW_MS - DAY_MS);
         }
@@ -380,15 +523,28 @@ fn a_compacted_topic_has_rates_although_the_broker_finds_nothing_in_it() {
 #[test]
 fn many_partitions_that_the_broker_cannot_search_share_a_deadline() {
     let times_ms = (0..40_000).rev().map(|number| NOW_MS - 2000 * number);
-    let topic =
-        Topic { blind_until_ms: NOW_MS, read_ms: 100, ..Topic::new(200, "cleanup.policy=compact", times_ms) };
-    topic.printed().is_near("average-rate", 0.5, 0.05).warns("partitions were not read in time");
-    assert!(topic.elapsed_ms.get() <= 40_000, "{}", topic.elapsed_ms.get());
+    let topic = Topic {
+        blind_until_ms: NOW_MS,
+        read_ms: 100,
+        ..Topic::new(200, "cleanup.policy=compact", times_ms)
+    };
+    topic
+        .printed()
+        .is_near("average-rate", 0.5, 0.05)
+        .warns("partitions were not read in time");
+    assert!(
+        topic.elapsed_ms.get() <= 40_000,
+        "{}",
+        topic.elapsed_ms.get()
+    );
 }
 
 #[test]
 fn forbidden_reads_leave_their_options_unset() {
-    let mut topic = Topic { may_be_read: false, ..Topic::new(2, "", daily(2)) };
+    let mut topic = Topic {
+        may_be_read: false,
+        ..Topic::new(2, "", daily(2))
+    };
     topic.shape.configuration.clear();
     let printed = topic.printed();
     printed
@@ -401,17 +557,29 @@ fn forbidden_reads_leave_their_options_unset() {
 #[test]
 fn keys_are_counted_or_estimated() {
     fn keyed(key: u64) -> Record {
-        Record { key: Some(key.to_string().into()), value: Some(vec![0; 5]), ..Record::default() }
+        Record {
+            key: Some(key.to_string().into()),
+            value: Some(vec![0; 5]),
+            ..Record::default()
+        }
     }
     fn drawn(offset: i64) -> u64 {
         use rand::{Rng, SeedableRng};
         rand::rngs::SmallRng::seed_from_u64(offset as u64).random()
     }
-    let of = |record| Topic { record, ..Topic::new(1, "", daily(7)) }.printed();
+    let of = |record| {
+        Topic {
+            record,
+            ..Topic::new(1, "", daily(7))
+        }
+        .printed()
+    };
     let few = of(|offset| keyed(drawn(offset) % 50));
     few.has("keys = 50\nmessage-size = '17B'");
     assert!(!few.options.contains_key("key-distribution"));
-    of(|offset| keyed(drawn(offset) % 20_000)).is_near("keys", 20_000.0, 0.1).says("estimate");
+    of(|offset| keyed(drawn(offset) % 20_000))
+        .is_near("keys", 20_000.0, 0.1)
+        .says("estimate");
     // A bench's key has two of these 36 bytes.
     let long = |offset| Record {
         key: Some(format!("{:036}", offset % 50).into()),
@@ -428,12 +596,23 @@ fn the_sample_is_bounded_and_spread_over_the_topic() {
         value: Some(vec![0; if offset < 17_010 { 100 } else { 300 }]),
         ..Record::default()
     };
-    let profile = Profile::new(&Topic { record, ..Topic::new(1, "", daily(7)) }).unwrap();
+    let profile = Profile::new(&Topic {
+        record,
+        ..Topic::new(1, "", daily(7))
+    })
+    .unwrap();
     assert_eq!(profile.sample.records.len(), 20_000);
     Printed::new(profile.file("orders", None)).has("message-size = '200B'");
 
-    let record = |_| Record { value: Some(vec![0; 1 << 20]), ..Record::default() };
-    let large = Profile::new(&Topic { record, ..Topic::new(1, "", daily(1)) }).unwrap();
+    let record = |_| Record {
+        value: Some(vec![0; 1 << 20]),
+        ..Record::default()
+    };
+    let large = Profile::new(&Topic {
+        record,
+        ..Topic::new(1, "", daily(1))
+    })
+    .unwrap();
     assert_eq!(large.sample.records.len(), sample::MAX_BYTES >> 20);
 }
 
@@ -445,34 +624,59 @@ fn saved_payloads_replace_the_size_and_bring_the_compression() {
         headers: b"trace1234".to_vec(),
         ..Record::default()
     };
-    let profile =
-        Profile::new(&Topic { record, compression: Some("gzip"), ..Topic::new(1, "", [NOW_MS; 2]) }).unwrap();
+    let profile = Profile::new(&Topic {
+        record,
+        compression: Some("gzip"),
+        ..Topic::new(1, "", [NOW_MS; 2])
+    })
+    .unwrap();
     assert_eq!(profile.payloads().unwrap(), b"\0\0\0\0\0\0\0\x03a\nb");
     let saved = Printed::new(profile.file("orders", Some("it's.bin".as_ref())));
     saved.has(
         "payload-file = \"it's.bin\"\ndata-compression = 'zstd'\nkafka-config = ['compression.type=gzip']",
     );
-    saved.says("50 % of the sampled records are tombstones").says("have headers").says("binary keys");
+    saved
+        .says("50 % of the sampled records are tombstones")
+        .says("have headers")
+        .says("binary keys");
     let unsaved = Printed::new(profile.file("orders", None));
     unsaved
         .has("data-compression = 'zstd'\nkafka-config = ['compression.type=gzip']")
         .warns("the sample is small");
-    assert!(!saved.options.contains_key("message-size") && !saved.options.contains_key("compression-ratio"));
+    assert!(
+        !saved.options.contains_key("message-size")
+            && !saved.options.contains_key("compression-ratio")
+    );
 }
 
 #[test]
 fn the_compression_ratio_is_that_of_whole_records_with_the_topics_codec() {
-    /// A record of 400 bytes. The 100 bytes of its key are hexadecimal digits: 4 bits each to zstd, and 8 to lz4.
+    /// A record of 400 bytes. The 100 bytes of its key are hexadecimal digits: 4 bits each to zstd,
+    /// and 8 to lz4.
     fn record(offset: i64) -> Record {
         use rand::{Rng, SeedableRng};
         let mut random = rand::rngs::SmallRng::seed_from_u64(offset as u64);
-        let key = (0..100).map(|_| b"0123456789abcdef"[random.random_range(0..16)]).collect();
-        Record { key: Some(key), value: Some(vec![b'x'; 300]), ..Record::default() }
+        let key = (0..100)
+            .map(|_| b"0123456789abcdef"[random.random_range(0..16)])
+            .collect();
+        Record {
+            key: Some(key),
+            value: Some(vec![b'x'; 300]),
+            ..Record::default()
+        }
     }
     for (compression, ratio) in [(Some("zstd"), 7.3), (Some("snappy"), 3.8), (None, 7.3)] {
-        let printed = Topic { record, compression, ..Topic::new(1, "", daily(1)) }.printed();
+        let printed = Topic {
+            record,
+            compression,
+            ..Topic::new(1, "", daily(1))
+        }
+        .printed();
         printed.is_near("compression-ratio", ratio, 0.1);
-        assert_eq!(printed.options.contains_key("data-compression"), compression.is_some());
+        assert_eq!(
+            printed.options.contains_key("data-compression"),
+            compression.is_some()
+        );
     }
 }
 
@@ -488,10 +692,13 @@ fn groups_that_have_stopped_reading_are_not_billed() {
         ("abandoned", 0, [days_ago(3), days_ago(5)]),
         ("console-consumer-7", 0, [end, end]),
     ] {
-        topic
-            .groups
-            .by_name
-            .insert(name.to_owned(), Group { members, offsets: (0..).zip(offsets).collect() });
+        topic.groups.by_name.insert(
+            name.to_owned(),
+            Group {
+                members,
+                offsets: (0..).zip(offsets).collect(),
+            },
+        );
     }
     let printed = topic.printed();
     printed.has("subscription = ['behind', 'nightly', 'one-partition']");
@@ -505,8 +712,18 @@ fn a_nightly_job_is_billed_although_the_topic_keeps_only_a_day() {
     let mut topic = Topic::new(1, &format!("retention.ms={DAY_MS}"), daily(4));
     topic.delete_before(0, NOW_MS - DAY_MS);
     let oldest = topic.partitions[0].held.start;
-    for (name, offset) in [("due", oldest), ("nightly", oldest + 500), ("abandoned", oldest - 500)] {
-        topic.groups.by_name.insert(name.to_owned(), Group { members: 0, offsets: [(0, offset)].into() });
+    for (name, offset) in [
+        ("due", oldest),
+        ("nightly", oldest + 500),
+        ("abandoned", oldest - 500),
+    ] {
+        topic.groups.by_name.insert(
+            name.to_owned(),
+            Group {
+                members: 0,
+                offsets: [(0, offset)].into(),
+            },
+        );
     }
     let printed = topic.printed();
     printed
@@ -515,9 +732,13 @@ fn a_nightly_job_is_billed_although_the_topic_keeps_only_a_day() {
         .warns("lately: due, nightly");
 }
 
-/// Fills in `value` for each key that is left open, and uncomments the options that depend on those keys.
+/// Fills in `value` for each key that is left open, and uncomments the options that depend on those
+/// keys.
 fn filled_in(text: &str, value: impl Fn(&str) -> String) -> String {
-    let fill = |line: &str| match line.strip_prefix("# ").and_then(|line| line.split_once(" =")) {
+    let fill = |line: &str| match line
+        .strip_prefix("# ")
+        .and_then(|line| line.split_once(" ="))
+    {
         Some((key, "")) => format!("{key} = {}\n", value(key)),
         Some((key, given)) if !key.contains(' ') => format!("{key} ={given}\n"),
         _ => format!("{line}\n"),
@@ -527,9 +748,14 @@ fn filled_in(text: &str, value: impl Fn(&str) -> String) -> String {
 
 #[test]
 fn a_file_that_is_filled_in_makes_a_valid_bench() {
-    let unreadable = Topic { may_be_read: false, ..Topic::new(1, "retention.ms=-1", []) };
+    let unreadable = Topic {
+        may_be_read: false,
+        ..Topic::new(1, "retention.ms=-1", [])
+    };
     let mut memberless = Topic::new(1, "", daily(1));
-    memberless.groups.by_name = ["a", "b", "c"].map(|name| (name.to_owned(), Group::default())).into();
+    memberless.groups.by_name = ["a", "b", "c"]
+        .map(|name| (name.to_owned(), Group::default()))
+        .into();
     for (topic, consumers, producers) in [(unreadable, 28, 8), (memberless, 18, 10)] {
         let file = Profile::new(&topic).unwrap().file("orders", None);
         let filled = filled_in(&file.text, |key| match key {
@@ -541,14 +767,20 @@ fn a_file_that_is_filled_in_makes_a_valid_bench() {
         let mut flags = String::new();
         for (key, value) in filled.parse::<Table>().unwrap() {
             let values = value.as_array().cloned().unwrap_or(vec![value]);
-            if !["rate", "average-rate", "slo"].contains(&key.as_str()) && !key.starts_with("kafka") {
+            if !["rate", "average-rate", "slo"].contains(&key.as_str()) && !key.starts_with("kafka")
+            {
                 flags.extend(
-                    values.iter().map(|value| format!(" --{key} {}", value.to_string().replace('"', ""))),
+                    values
+                        .iter()
+                        .map(|value| format!(" --{key} {}", value.to_string().replace('"', ""))),
                 );
             }
         }
         let run = crate::model::tests::info_of(&flags).run;
-        assert_eq!(run.check_processes(crate::model::config::MAX_LOCAL_PROCESSES), Ok(()));
+        assert_eq!(
+            run.check_processes(crate::model::config::MAX_LOCAL_PROCESSES),
+            Ok(())
+        );
         assert!(flags.contains("--lease-seconds 45"), "{flags}");
     }
 }
@@ -556,9 +788,22 @@ fn a_file_that_is_filled_in_makes_a_valid_bench() {
 #[test]
 fn groups_become_subscriptions_that_one_machine_can_run() {
     let with = |members: &[(&str, usize)]| {
-        let group = |members: usize| Group { members, ..Group::default() };
-        let by_name = members.iter().map(|(name, members)| ((*name).to_owned(), group(*members))).collect();
-        Topic { groups: Groups { by_name, problem: None }, ..Topic::new(1, "", []) }.printed()
+        let group = |members: usize| Group {
+            members,
+            ..Group::default()
+        };
+        let by_name = members
+            .iter()
+            .map(|(name, members)| ((*name).to_owned(), group(*members)))
+            .collect();
+        Topic {
+            groups: Groups {
+                by_name,
+                problem: None,
+            },
+            ..Topic::new(1, "", [])
+        }
+        .printed()
     };
     with(&[("audit", 0), ("billing", 3)])
         .has("subscription = ['billing', 'audit']\nconsumers = 3\nsubscription-type = 'shared'")
@@ -583,6 +828,9 @@ fn a_retention_that_a_bench_refuses_is_left_open() {
         (3650 * DAY_MS, "is 3650d"),
         (i64::MAX, "the topic's retention is"),
     ] {
-        Topic::new(1, &format!("retention.ms={ms}"), []).printed().leaves_open("retention").says(words);
+        Topic::new(1, &format!("retention.ms={ms}"), [])
+            .printed()
+            .leaves_open("retention")
+            .says(words);
     }
 }

@@ -16,8 +16,8 @@ use crate::system::signals;
 use crate::transport::Topic;
 use s3mq_clock::Anchor;
 
-/// How long a role may take to end in order once it was asked to stop: to commit the messages that were handed over, and to
-/// get the answers to its requests.
+/// How long a role may take to end in order once it was asked to stop: to commit the messages that
+/// were handed over, and to get the answers to its requests.
 const STOP_GRACE: Duration = Duration::from_secs(3);
 
 pub(crate) struct Process {
@@ -47,19 +47,29 @@ impl Process {
         watch_pauses();
         let settings = producer::Settings::new(args, self.anchor.clone())?;
         // A bench warns once itself, and its producers are quiet.
-        if let Some(warning) =
-            args.message.repetition_warning(settings.records.as_deref()).filter(|_| !self.quiet)
+        if let Some(warning) = args
+            .message
+            .repetition_warning(settings.records.as_deref())
+            .filter(|_| !self.quiet)
         {
             warn(&warning);
         }
         let (sender, line) = args.start_on_stdin.then(oneshot::channel).unzip();
-        // A bench may follow the start time with the number of messages that the schedule ends after.
+        // A bench may follow the start time with the number of messages that the schedule ends
+        // after.
         let ((end_sender, end_line), end) = (oneshot::channel::<String>(), settings.end.clone());
         let end_sender = Some(end_sender).filter(|_| args.start_on_stdin && self.exit_on_stdin_eof);
-        let stop = signals::watch_and_read(self.exit_on_stdin_eof, sender.into_iter().chain(end_sender))?;
-        tokio::spawn(
-            async move { end_line.await.ok()?.trim().parse().ok().map(|messages| end.after(messages)) },
-        );
+        let stop =
+            signals::watch_and_read(self.exit_on_stdin_eof, sender.into_iter().chain(end_sender))?;
+        tokio::spawn(async move {
+            end_line
+                .await
+                .ok()?
+                .trim()
+                .parse()
+                .ok()
+                .map(|messages| end.after(messages))
+        });
         let label = format!("producer {}", args.producer_id);
         let report = self.reporter(&label, settings.schedule.messages());
         let start = start_ns(line, self.anchor);
@@ -77,18 +87,25 @@ impl Process {
         connect: impl Future<Output = Result<T, Failure>>,
     ) -> Result<Exit, Failure> {
         watch_pauses();
-        let (sender, line) = args.bench_arrival.map(|_| oneshot::channel::<String>()).unzip();
+        let (sender, line) = args
+            .bench_arrival
+            .map(|_| oneshot::channel::<String>())
+            .unzip();
         let stop = signals::watch_and_read(self.exit_on_stdin_eof, sender)?;
-        let first_due = line.map(|line| Box::pin(async { line.await.ok()?.trim().parse().ok() }) as _);
-        let files = consumer::Files::create(args, self.reporter("consumer", args.expected_messages))
-            .map_err(|error| Failure::usage(format!("cannot write results: {error}")))?;
-        let work =
-            async { consumer::run(args, &connect.await?, &self.anchor, &stop, first_due, files).await };
+        let first_due =
+            line.map(|line| Box::pin(async { line.await.ok()?.trim().parse().ok() }) as _);
+        let files =
+            consumer::Files::create(args, self.reporter("consumer", args.expected_messages))
+                .map_err(|error| Failure::usage(format!("cannot write results: {error}")))?;
+        let work = async {
+            consumer::run(args, &connect.await?, &self.anchor, &stop, first_due, files).await
+        };
         consumer::outcome(args, name, self.quiet, &until_stopped(&stop, work).await?)
     }
 }
 
-/// Runs `work` to its end, or until [`STOP_GRACE`] after `stop` was cancelled. Reports a failure as an event too.
+/// Runs `work` to its end, or until [`STOP_GRACE`] after `stop` was cancelled. Reports a failure as
+/// an event too.
 pub(crate) async fn until_stopped<T>(
     stop: &CancellationToken,
     work: impl Future<Output = Result<T, Failure>>,
@@ -114,9 +131,12 @@ pub(crate) fn report(failure: Failure) -> Failure {
     failure
 }
 
-/// The start of the schedule on the monotonic clock, in nanoseconds: the time that `line` has, or now without `line`.
+/// The start of the schedule on the monotonic clock, in nanoseconds: the time that `line` has, or
+/// now without `line`.
 async fn start_ns(line: Option<oneshot::Receiver<String>>, anchor: Anchor) -> Result<u64, Failure> {
-    let Some(line) = line else { return Ok(s3mq_clock::monotonic_ns()) };
+    let Some(line) = line else {
+        return Ok(s3mq_clock::monotonic_ns());
+    };
     let line = line.await.unwrap_or_default();
     line.trim().parse().ok().and_then(|us| anchor.ns_at(us)).ok_or_else(|| {
         let line = line.trim();

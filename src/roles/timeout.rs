@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A consumer's timeout for a message, for catching up, or for ending. Time in which the store doesn't answer is not counted, up to a
-/// limit.
+/// A consumer's timeout for a message, for catching up, or for ending. Time in which the store
+/// doesn't answer is not counted, up to a limit.
 pub(crate) struct Timeout {
     until: Instant,
     max_excluded: Duration,
@@ -14,8 +14,16 @@ pub(crate) struct Timeout {
 }
 
 impl Timeout {
-    pub(crate) fn begin(timeout: Duration, max_excluded: Duration, unanswered_before: Duration) -> Self {
-        Self { until: Instant::now() + timeout, max_excluded, unanswered_before }
+    pub(crate) fn begin(
+        timeout: Duration,
+        max_excluded: Duration,
+        unanswered_before: Duration,
+    ) -> Self {
+        Self {
+            until: Instant::now() + timeout,
+            max_excluded,
+            unanswered_before,
+        }
     }
 
     /// Extends the timeout by a pause of the bench.
@@ -23,9 +31,13 @@ impl Timeout {
         self.until += pause;
     }
 
-    /// When the timeout passes. `unanswered` is how long the store has not answered the consumer in total by now.
+    /// When the timeout passes. `unanswered` is how long the store has not answered the consumer in
+    /// total by now.
     pub(crate) fn ends(&self, unanswered: Duration) -> Instant {
-        self.until + unanswered.saturating_sub(self.unanswered_before).min(self.max_excluded)
+        self.until
+            + unanswered
+                .saturating_sub(self.unanswered_before)
+                .min(self.max_excluded)
     }
 }
 
@@ -38,10 +50,18 @@ mod tests {
         let seconds = Duration::from_secs;
         let mut drain = Timeout::begin(seconds(60), seconds(120), seconds(7));
         for (unanswered, longer) in [(7, 0), (0, 0), (37, 30), (127, 120), (500, 120)] {
-            assert_eq!(drain.ends(seconds(unanswered)), drain.until + seconds(longer), "{unanswered}");
+            assert_eq!(
+                drain.ends(seconds(unanswered)),
+                drain.until + seconds(longer),
+                "{unanswered}"
+            );
         }
         let until = drain.ends(seconds(37));
         drain.extend(seconds(9));
-        assert_eq!(drain.ends(seconds(37)), until + seconds(9), "the bench stood still meanwhile");
+        assert_eq!(
+            drain.ends(seconds(37)),
+            until + seconds(9),
+            "the bench stood still meanwhile"
+        );
     }
 }

@@ -22,8 +22,8 @@ pub struct ResourceUsage {
     #[serde(with = "zero_as_null")]
     #[schemars(with = "Option<u64>")]
     pub peak_rss_bytes: u64,
-    /// The longest time for which the process did not run, in seconds: because it was stopped, swapped out, or got no
-    /// processor. 0 without [`watch_pauses`].
+    /// The longest time for which the process did not run, in seconds: because it was stopped,
+    /// swapped out, or got no processor. 0 without [`watch_pauses`].
     pub longest_pause_seconds: f64,
     /// The CPU quota of the process's control groups, in processors; `None` without a quota.
     pub cpu_quota: Option<f64>,
@@ -45,12 +45,18 @@ struct Pauses {
 }
 
 impl Pauses {
-    const NONE: Self = Self { looked_ns: None, longest_ns: 0, latest: VecDeque::new() };
+    const NONE: Self = Self {
+        looked_ns: None,
+        longest_ns: 0,
+        latest: VecDeque::new(),
+    };
     /// Enough samples for at least a minute.
     const KEPT: usize = 600;
 
     fn late_ns(&self, now_ns: u64) -> u64 {
-        self.looked_ns.map_or(0, |looked_ns| now_ns.saturating_sub(looked_ns + LOOK_EVERY.as_nanos() as u64))
+        self.looked_ns.map_or(0, |looked_ns| {
+            now_ns.saturating_sub(looked_ns + LOOK_EVERY.as_nanos() as u64)
+        })
     }
 
     fn sample(&mut self, now_ns: u64) {
@@ -76,24 +82,27 @@ fn pauses() -> MutexGuard<'static, Pauses> {
     PAUSES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The sum of this process's pauses that ended within the last `time`. Zero without [`watch_pauses`].
+/// The sum of this process's pauses that ended within the last `time`. Zero without
+/// [`watch_pauses`].
 pub(crate) fn paused_within(time: Duration) -> Duration {
     pauses().within(monotonic_ns(), time)
 }
 
-/// Starts to measure pauses of this process: a thread wakes ten times a second and notes how late it was woken. If the
-/// thread can't be started, nothing is measured.
+/// Starts to measure pauses of this process: a thread wakes ten times a second and notes how late
+/// it was woken. If the thread can't be started, nothing is measured.
 pub fn watch_pauses() {
     if s3mq_seam::is_simulated() {
         return;
     }
     let _ = QUOTA_AT_START.set(cpu_quota());
-    let _ = std::thread::Builder::new().name("pauses".to_owned()).spawn(|| {
-        loop {
-            pauses().sample(monotonic_ns());
-            std::thread::sleep(LOOK_EVERY);
-        }
-    });
+    let _ = std::thread::Builder::new()
+        .name("pauses".to_owned())
+        .spawn(|| {
+            loop {
+                pauses().sample(monotonic_ns());
+                std::thread::sleep(LOOK_EVERY);
+            }
+        });
 }
 
 impl ResourceUsage {
@@ -113,7 +122,8 @@ impl ResourceUsage {
 /// The share of the periods since [`watch_pauses`] in which the quota was used up.
 fn throttled_share(now: CpuQuota) -> f64 {
     let before = QUOTA_AT_START.get().copied().flatten();
-    let since = |count: fn(&CpuQuota) -> u64| count(&now).saturating_sub(before.as_ref().map_or(0, count));
+    let since =
+        |count: fn(&CpuQuota) -> u64| count(&now).saturating_sub(before.as_ref().map_or(0, count));
     since(|quota| quota.throttled_periods) as f64 / since(|quota| quota.periods).max(1) as f64
 }
 
@@ -136,7 +146,8 @@ pub fn cpu_seconds() -> f64 {
 pub(crate) struct MachineLoad {
     /// The share of the processors' time in which they were busy.
     pub(crate) busy_share: f64,
-    /// The share that went to other programs than the bench and its roles, such as a store on the same machine.
+    /// The share that went to other programs than the bench and its roles, such as a store on the
+    /// same machine.
     pub(crate) others_share: f64,
 }
 
@@ -146,7 +157,8 @@ impl MachineLoad {
         self.busy_share >= 0.9 && self.others_share >= 0.5
     }
 
-    /// Whether there was little time left, and the bench took most of it. The share includes the idle start and end.
+    /// Whether there was little time left, and the bench took most of it. The share includes the
+    /// idle start and end.
     pub(crate) fn is_overloaded_by_us(self) -> bool {
         self.busy_share >= 0.8 && self.busy_share - self.others_share > 0.5
     }
@@ -168,14 +180,17 @@ impl LoadMeter {
         }
     }
 
-    /// Returns the load since the start. The children of this process took `children_seconds` of processor time. `None`
-    /// if the time was too short to tell, or the system doesn't report it.
+    /// Returns the load since the start. The children of this process took `children_seconds` of
+    /// processor time. `None` if the time was too short to tell, or the system doesn't report it.
     pub(crate) fn stop(self, children_seconds: f64) -> Option<MachineLoad> {
         let seconds = monotonic_ns().saturating_sub(self.started_ns) as f64 / 1e9;
         let (processors, busy_share) = self.machine.stop();
-        let own_share = (cpu_seconds() - self.own_seconds + children_seconds) / seconds / processors as f64;
-        (seconds >= 0.5 && busy_share > 0.0 && processors > 0)
-            .then(|| MachineLoad { busy_share, others_share: (busy_share - own_share).max(0.0) })
+        let own_share =
+            (cpu_seconds() - self.own_seconds + children_seconds) / seconds / processors as f64;
+        (seconds >= 0.5 && busy_share > 0.0 && processors > 0).then(|| MachineLoad {
+            busy_share,
+            others_share: (busy_share - own_share).max(0.0),
+        })
     }
 }
 
@@ -199,8 +214,8 @@ pub struct Machine {
     pub cpu: String,
     /// Logical processors that may be used.
     pub processors: usize,
-    /// Memory that a process may use, in bytes: the machine's memory, or the limit of a control group.
-    /// `null` (in Rust, 0) if the system doesn't report it.
+    /// Memory that a process may use, in bytes: the machine's memory, or the limit of a control
+    /// group. `null` (in Rust, 0) if the system doesn't report it.
     #[serde(with = "zero_as_null")]
     #[schemars(with = "Option<u64>")]
     pub memory_bytes: u64,
@@ -232,24 +247,45 @@ mod tests {
     fn recent_pauses_add_up_and_one_that_just_ended_counts() {
         const MS: u64 = 1_000_000;
         let mut pauses = Pauses::NONE;
-        [0, 5_100, 5_200, 20_000, 20_100, 21_200, 22_300].into_iter().for_each(|ms| pauses.sample(ms * MS));
+        [0, 5_100, 5_200, 20_000, 20_100, 21_200, 22_300]
+            .into_iter()
+            .for_each(|ms| pauses.sample(ms * MS));
         assert_eq!(pauses.longest_ns, 14_700 * MS);
-        let within = |now_ms, ms| pauses.within(now_ms * MS, Duration::from_millis(ms)).as_millis();
-        assert_eq!((within(22_350, 2_000), within(22_350, 3_000)), (2_000, 16_700));
+        let within = |now_ms, ms| {
+            pauses
+                .within(now_ms * MS, Duration::from_millis(ms))
+                .as_millis()
+        };
+        assert_eq!(
+            (within(22_350, 2_000), within(22_350, 3_000)),
+            (2_000, 16_700)
+        );
         assert_eq!(within(26_400, 1_000), 4_000);
     }
 
     #[test]
     fn a_machine_is_overloaded_by_others_only_if_it_is_full_and_they_took_most() {
-        for (busy_share, others_share, is_it) in [(1.0, 0.9, true), (1.0, 0.1, false), (0.6, 0.6, false)] {
-            assert_eq!(MachineLoad { busy_share, others_share }.is_overloaded_by_others(), is_it);
+        for (busy_share, others_share, is_it) in
+            [(1.0, 0.9, true), (1.0, 0.1, false), (0.6, 0.6, false)]
+        {
+            assert_eq!(
+                MachineLoad {
+                    busy_share,
+                    others_share
+                }
+                .is_overloaded_by_others(),
+                is_it
+            );
         }
     }
 
     #[test]
     fn unknown_memory_is_written_as_null() {
         for (memory_bytes, written) in [(0, "null"), (4096, "4096")] {
-            let machine = Machine { memory_bytes, ..Machine::this() };
+            let machine = Machine {
+                memory_bytes,
+                ..Machine::this()
+            };
             let json = serde_json::to_value(&machine).unwrap();
             assert_eq!(json["memory_bytes"].to_string(), written);
             assert_eq!(serde_json::from_value::<Machine>(json).unwrap(), machine);
@@ -264,11 +300,18 @@ mod tests {
             sum = std::hint::black_box(sum.wrapping_add(1));
         }
         let usage = ResourceUsage::so_far();
-        assert!(usage.cpu_seconds >= before + 0.01 && usage.peak_rss_bytes > 1 << 20, "{usage:?}");
-        // Linux counts resident pages lazily, so the current memory can't be compared with the peak.
+        assert!(
+            usage.cpu_seconds >= before + 0.01 && usage.peak_rss_bytes > 1 << 20,
+            "{usage:?}"
+        );
+        // Linux counts resident pages lazily, so the current memory can't be compared with the
+        // peak.
         let held = std::hint::black_box(vec![1u8; 32 << 20]);
         for bytes in [rss_bytes(), ResourceUsage::so_far().peak_rss_bytes] {
-            assert!((held.len() as u64..=Machine::this().memory_bytes).contains(&bytes), "{bytes}");
+            assert!(
+                (held.len() as u64..=Machine::this().memory_bytes).contains(&bytes),
+                "{bytes}"
+            );
         }
     }
 }

@@ -30,11 +30,17 @@ impl Transport for Memory {
     }
 
     async fn prepare(&self, run: &RunArgs, rate: Rate) -> Result<Vec<String>, Failure> {
-        let names: Vec<_> = (1..=run.processes.tables).map(|table| format!("{rate}/{table}")).collect();
+        let names: Vec<_> = (1..=run.processes.tables)
+            .map(|table| format!("{rate}/{table}"))
+            .collect();
         let new = |name: &String| {
             (
                 name.clone(),
-                Log { entries: watch::Sender::default(), copies: self.copies, unlucky: self.unlucky },
+                Log {
+                    entries: watch::Sender::default(),
+                    copies: self.copies,
+                    unlucky: self.unlucky,
+                },
             )
         };
         self.topics.lock().unwrap().extend(names.iter().map(new));
@@ -47,7 +53,10 @@ impl Transport for Memory {
     }
 
     async fn abandon(&self, _: &RunArgs, rate: Rate) {
-        self.topics.lock().unwrap().retain(|name, _| !name.starts_with(&format!("{rate}/")));
+        self.topics
+            .lock()
+            .unwrap()
+            .retain(|name, _| !name.starts_with(&format!("{rate}/")));
     }
 }
 
@@ -90,8 +99,16 @@ impl Topic for Log {
     type Error = Error;
 
     async fn sender(&self, args: &ProducerArgs, _: &Anchor) -> Result<Writer, Failure> {
-        let by = ProducerEpoch { producer: args.producer_id, epoch: Default::default() };
-        Ok(Writer { log: self.clone(), by, appended: Appended::default(), sent: watch::Sender::new(0) })
+        let by = ProducerEpoch {
+            producer: args.producer_id,
+            epoch: Default::default(),
+        };
+        Ok(Writer {
+            log: self.clone(),
+            by,
+            appended: Appended::default(),
+            sent: watch::Sender::new(0),
+        })
     }
 
     async fn receiver(
@@ -102,8 +119,15 @@ impl Topic for Log {
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure> {
         report(Event::Ready);
-        let is_unlucky = args.subscription.names().any(|name| self.unlucky == Some(&name.to_string()));
-        Ok(Box::new(Reader { log: self.clone(), next: 0, is_unlucky }))
+        let is_unlucky = args
+            .subscription
+            .names()
+            .any(|name| self.unlucky == Some(&name.to_string()));
+        Ok(Box::new(Reader {
+            log: self.clone(),
+            next: 0,
+            is_unlucky,
+        }))
     }
 }
 
@@ -127,12 +151,24 @@ impl Sender for Writer {
     }
 
     async fn send(&mut self, batch: Batch) -> Result<(), Error> {
-        let numbers = (self.appended.messages as i64..).take(batch.len()).collect();
+        let numbers = (self.appended.messages as i64..)
+            .take(batch.len())
+            .collect();
         self.appended.messages += batch.len() as u64;
         self.appended.files += 1;
-        let copies = self.log.copies.filter(|_| self.appended.files == 2).unwrap_or(1);
-        let entry = Entry::Batch(Numbered { by: self.by, numbers, batch: Arc::new(batch) });
-        self.log.entries.send_modify(|entries| entries.extend(vec![entry; copies]));
+        let copies = self
+            .log
+            .copies
+            .filter(|_| self.appended.files == 2)
+            .unwrap_or(1);
+        let entry = Entry::Batch(Numbered {
+            by: self.by,
+            numbers,
+            batch: Arc::new(batch),
+        });
+        self.log
+            .entries
+            .send_modify(|entries| entries.extend(vec![entry; copies]));
         self.sent.send_replace(self.appended.files);
         Ok(())
     }
@@ -142,8 +178,15 @@ impl Sender for Writer {
     }
 
     async fn finish(self) -> Result<Sent, Error> {
-        let end = EndOfStream { by: self.by, count: self.appended.messages, committed_us: None, version: 0 };
-        self.log.entries.send_modify(|entries| entries.push(Entry::End(end)));
+        let end = EndOfStream {
+            by: self.by,
+            count: self.appended.messages,
+            committed_us: None,
+            version: 0,
+        };
+        self.log
+            .entries
+            .send_modify(|entries| entries.push(Entry::End(end)));
         Ok(Sent {
             by: self.by,
             appended: self.appended,
@@ -177,8 +220,16 @@ impl Receiver for Reader {
 
     async fn next(&mut self) -> Result<Received<Numbered>, Error> {
         let mut entries = self.log.entries.subscribe();
-        let entry = entries.wait_for(|entries| entries.len() > self.next).await.unwrap()[self.next].clone();
-        self.next += if self.is_unlucky && self.next == 0 { 2 } else { 1 };
+        let entry = entries
+            .wait_for(|entries| entries.len() > self.next)
+            .await
+            .unwrap()[self.next]
+            .clone();
+        self.next += if self.is_unlucky && self.next == 0 {
+            2
+        } else {
+            1
+        };
         Ok(match entry {
             Entry::Batch(batch) => Received::Batch(batch),
             Entry::End(end) => Received::End(end),
@@ -192,7 +243,11 @@ impl Receiver for Reader {
 
 impl Delivery for Numbered {
     fn head(&self) -> Head<'_> {
-        Head { indexes: 0..self.numbers.len(), stream: Some(self.by), ..Head::default() }
+        Head {
+            indexes: 0..self.numbers.len(),
+            stream: Some(self.by),
+            ..Head::default()
+        }
     }
 
     fn messages(&self) -> impl Iterator<Item = &[u8]> {
@@ -200,7 +255,9 @@ impl Delivery for Numbered {
     }
 
     fn due_us(&self) -> Option<impl Iterator<Item = Option<i64>>> {
-        self.batch.due_us(0).map(|_| (0..self.batch.len()).map(|index| self.batch.due_us(index)))
+        self.batch
+            .due_us(0)
+            .map(|_| (0..self.batch.len()).map(|index| self.batch.due_us(index)))
     }
 
     fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>> {

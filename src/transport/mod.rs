@@ -1,4 +1,5 @@
-//! What carries the messages of a bench. A sweep sees a [`Transport`], and a role one [`Topic`] of it.
+//! What carries the messages of a bench. A sweep sees a [`Transport`], and a role one [`Topic`] of
+//! it.
 
 pub(crate) mod delta;
 #[cfg_attr(not(feature = "kafka"), path = "kafka/absent.rs")]
@@ -34,8 +35,8 @@ pub(crate) use sender::{Acknowledged, Sender, Sent};
 /// Provides the topics of a sweep, and removes them.
 #[async_trait]
 pub(crate) trait Transport: Send + Sync {
-    /// Checks that the rates can run without harm to the data of others, and keeps other benches out until
-    /// [`release`](Self::release).
+    /// Checks that the rates can run without harm to the data of others, and keeps other benches
+    /// out until [`release`](Self::release).
     async fn check(&self, run: &RunArgs, rates: &[Rate]) -> Result<(), Failure>;
 
     /// Tries out what only the roles would find: their permissions, and whether a message fits.
@@ -70,7 +71,8 @@ pub(crate) trait Transport: Send + Sync {
 pub(crate) type Report<'a> = &'a mut (dyn FnMut(Event) + Send);
 
 /// The receiver of a topic.
-pub(crate) type ReceiverOf<T> = Box<dyn Receiver<Batch = <T as Topic>::Batch, Error = <T as Topic>::Error>>;
+pub(crate) type ReceiverOf<T> =
+    Box<dyn Receiver<Batch = <T as Topic>::Batch, Error = <T as Topic>::Error>>;
 
 /// A table or a topic, as a role uses it.
 #[async_trait]
@@ -110,12 +112,14 @@ pub(crate) trait Health: Send + Sync {
         Duration::ZERO
     }
 
-    /// Whether some partition still has messages from a pause, however recent those of the others are.
+    /// Whether some partition still has messages from a pause, however recent those of the others
+    /// are.
     fn has_backlog(&self) -> bool {
         false
     }
 
-    /// The end times of the stalls that no earlier call has returned, in nanoseconds of the monotonic clock.
+    /// The end times of the stalls that no earlier call has returned, in nanoseconds of the
+    /// monotonic clock.
     fn ended_stalls(&self) -> Vec<u64> {
         Vec::new()
     }

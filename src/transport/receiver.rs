@@ -11,7 +11,8 @@ use super::{EndOfStream, Health, Stamps, Traffic};
 use crate::measure::Follows;
 use crate::model::events::{Discovery, Ended, ProducerEpoch, SubscriptionSummary};
 
-/// Delivers the messages of a topic. The defaults are those of a receiver that gets all of them and saves nothing.
+/// Delivers the messages of a topic. The defaults are those of a receiver that gets all of them and
+/// saves nothing.
 #[async_trait]
 pub(crate) trait Receiver: Send {
     type Batch: Delivery;
@@ -33,11 +34,13 @@ pub(crate) trait Receiver: Send {
     /// Takes back the latest batch, once it is counted and written down.
     fn acknowledge(&mut self, _batch: Self::Batch) {}
 
-    /// Drops what was fetched, and reconnects after `pause`. The receiver then yields [`Received::Resumed`], and goes on
-    /// with `batch`. This is only called on a receiver that gets all messages.
+    /// Drops what was fetched, and reconnects after `pause`. The receiver then yields
+    /// [`Received::Resumed`], and goes on with `batch`. This is only called on a receiver that gets
+    /// all messages.
     fn restart(&mut self, _batch: Self::Batch, _pause: Duration) {}
 
-    /// Asks the server whether there is more, and yields [`Received::Nothing`] if not. Returns false if it needn't ask.
+    /// Asks the server whether there is more, and yields [`Received::Nothing`] if not. Returns
+    /// false if it needn't ask.
     fn ask_for_more(&mut self) -> bool {
         false
     }
@@ -65,12 +68,14 @@ pub(crate) trait Receiver: Send {
         Vec::new()
     }
 
-    /// Ends after an `error` of [`next`](Self::next) or [`has_all`](Self::has_all), and returns its cause.
+    /// Ends after an `error` of [`next`](Self::next) or [`has_all`](Self::has_all), and returns its
+    /// cause.
     async fn fail(&mut self, error: Self::Error) -> Self::Error {
         error
     }
 
-    /// The length of the receiver's lease, if it has [failed](Self::fail) because another consumer took that over.
+    /// The length of the receiver's lease, if it has [failed](Self::fail) because another consumer
+    /// took that over.
     fn lost_lease(&self) -> Option<Duration> {
         None
     }
@@ -136,8 +141,9 @@ pub(crate) trait Delivery: Send {
     /// The messages' numbers in their stream.
     fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>>;
 
-    /// Writes a raw row for each message of a subscription, with its place and how often it was delivered. Messages
-    /// with a due time were received at `measured_us`, unless they came again; the others at `received_us`.
+    /// Writes a raw row for each message of a subscription, with its place and how often it was
+    /// delivered. Messages with a due time were received at `measured_us`, unless they came again;
+    /// the others at `received_us`.
     fn write_journal(
         &self,
         _measured_us: impl Iterator<Item = i64>,
@@ -164,7 +170,8 @@ pub(crate) struct Head<'a> {
     pub(crate) nulls: u64,
 }
 
-/// A receiver's own figures. [`ConsumerSummary`](crate::model::events::ConsumerSummary) describes them.
+/// A receiver's own figures. [`ConsumerSummary`](crate::model::events::ConsumerSummary) describes
+/// them.
 #[derive(Default)]
 pub(crate) struct Closed {
     /// Ends of streams that the receiver hadn't yielded yet.

@@ -11,17 +11,20 @@ use super::{Appended, Batch, Health, Traffic};
 use crate::measure::Latencies;
 use crate::model::events::{CheckpointCounts, Mark, ProducerEpoch, Requests};
 
-/// Sends the batches of one producer in order, numbers their messages, and marks the end of their stream.
+/// Sends the batches of one producer in order, numbers their messages, and marks the end of their
+/// stream.
 #[async_trait]
 pub(crate) trait Sender: Send {
     type Error: Send;
 
-    /// Whether the sender gathers messages into batches by itself, and so takes each as soon as it is due.
+    /// Whether the sender gathers messages into batches by itself, and so takes each as soon as it
+    /// is due.
     const LINGERS: bool = false;
 
     fn health(&self) -> &dyn Health;
 
-    /// Counts the batches that have progressed far enough for the next batch to be cut. Until then, the next batch grows.
+    /// Counts the batches that have progressed far enough for the next batch to be cut. Until then,
+    /// the next batch grows.
     fn backpressure(&self) -> watch::Receiver<u64>;
 
     /// The flag that is set whenever a commit has lost a race against another producer.
@@ -46,7 +49,8 @@ pub(crate) struct Acknowledged {
     pub(crate) marks: Vec<Mark>,
 }
 
-/// A sender's own figures. [`ProducerSummary`](crate::model::events::ProducerSummary) describes them.
+/// A sender's own figures. [`ProducerSummary`](crate::model::events::ProducerSummary) describes
+/// them.
 pub(crate) struct Sent {
     pub(crate) by: ProducerEpoch,
     pub(crate) appended: Appended,

@@ -11,8 +11,8 @@ use crate::support::store::Store;
 fn sigint_ends_a_checkpoint_whose_store_is_silent() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
-    let checkpoint =
-        Store::start().s3mq("checkpoint --lake-path queue --at-version 3 --stall-timeout-seconds 3600");
+    let checkpoint = Store::start()
+        .s3mq("checkpoint --lake-path queue --at-version 3 --stall-timeout-seconds 3600");
     let checkpoint = checkpoint.env("MINIO_S3_ENDPOINT", &endpoint).spawn();
     // The command handles signals by the time of its first request.
     listener.set_nonblocking(true).unwrap();
@@ -24,10 +24,17 @@ fn sigint_ends_a_checkpoint_whose_store_is_silent() {
 #[test]
 fn a_failed_checkpoint_says_what_it_sent() {
     let store = Store::start();
-    store.s3mq("preload --lake-path short --versions 2 --quiet").run().exits(0);
-    let checkpoint = store.s3mq("checkpoint --lake-path short --at-version 99").run();
+    store
+        .s3mq("preload --lake-path short --versions 2 --quiet")
+        .run()
+        .exits(0);
+    let checkpoint = store
+        .s3mq("checkpoint --lake-path short --at-version 99")
+        .run();
     snapshot!([checkpoint.failure(1)]);
     let requests = checkpoint.event("failed")["requests"].clone();
-    checkpoint
-        .check(requests.as_array().is_some_and(|rows| !rows.is_empty()), "it does not say what it sent");
+    checkpoint.check(
+        requests.as_array().is_some_and(|rows| !rows.is_empty()),
+        "it does not say what it sent",
+    );
 }

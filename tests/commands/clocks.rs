@@ -12,8 +12,10 @@ fn anchor_behind(us: i64) -> String {
 }
 
 fn consume(store: &Store, behind_us: i64) -> Value {
-    let consumer =
-        store.s3mq("consumer --lake-path clocks --clock-anchor").arg(anchor_behind(behind_us)).run();
+    let consumer = store
+        .s3mq("consumer --lake-path clocks --clock-anchor")
+        .arg(anchor_behind(behind_us))
+        .run();
     consumer.exits(0);
     consumer.event("consumed")
 }
@@ -27,19 +29,32 @@ fn messages_that_seem_to_come_before_they_were_due_are_counted_apart() {
         .exits(0);
     // With a clock that is an hour behind, every message seems to arrive before it was due.
     let consumed = consume(&store, 3_600_000_000);
-    assert_eq!((&consumed["received"], &consumed["negative_latencies"]), (&300.into(), &300.into()));
+    assert_eq!(
+        (&consumed["received"], &consumed["negative_latencies"]),
+        (&300.into(), &300.into())
+    );
     assert_eq!(consumed["latency"], Value::Null);
-    assert!(consumed["wall_clock_step_us"].as_i64().unwrap() > 3_500_000_000, "{consumed}");
+    assert!(
+        consumed["wall_clock_step_us"].as_i64().unwrap() > 3_500_000_000,
+        "{consumed}"
+    );
     // With a correct clock, no message arrives early.
     let consumed = consume(&store, 0);
-    assert_eq!((&consumed["negative_latencies"], &consumed["latency"]["count"]), (&0.into(), &300.into()));
+    assert_eq!(
+        (
+            &consumed["negative_latencies"],
+            &consumed["latency"]["count"]
+        ),
+        (&0.into(), &300.into())
+    );
 }
 
 #[test]
 fn a_warning_in_a_file_has_no_colours() {
     let store = Store::start();
-    let producer =
-        store.s3mq("producer --lake-path plain --rate max --messages 1 --clock-anchor 1:2:3").run();
+    let producer = store
+        .s3mq("producer --lake-path plain --rate max --messages 1 --clock-anchor 1:2:3")
+        .run();
     snapshot!([producer.exits(0).errors()]);
     producer.check(!producer.stderr.contains('\x1b'), "it is coloured");
 }

@@ -14,16 +14,26 @@ fn runs_that_were_made_differently_are_refused() {
     let mut texts = Vec::new();
     let first = s3mq(BENCH).run();
     first.exits(0);
-    let second =
-        s3mq(BENCH).arg("--message-size=100").arg("--output-dir=other").in_directory_of(&first).run();
+    let second = s3mq(BENCH)
+        .arg("--message-size=100")
+        .arg("--output-dir=other")
+        .in_directory_of(&first)
+        .run();
     second.exits(0);
     let compare = |options: &str| {
-        s3mq(&format!("compare benchmark-results other {options}")).in_directory_of(&first).run()
+        s3mq(&format!("compare benchmark-results other {options}"))
+            .in_directory_of(&first)
+            .run()
     };
     texts.push(compare("").failure(2));
     let forced = compare("--force");
     texts.push(lines_with(&forced.exits(0).stdout, "--message-size"));
-    texts.push(s3mq("compare benchmark-results nothing").in_directory_of(&first).run().failure(2));
+    texts.push(
+        s3mq("compare benchmark-results nothing")
+            .in_directory_of(&first)
+            .run()
+            .failure(2),
+    );
     snapshot!(texts);
 }
 
@@ -37,7 +47,9 @@ fn a_baseline_that_lacks_later_settings_is_compared_and_one_with_other_values_is
         change(result["run"].as_object_mut().unwrap());
         fs::create_dir_all(bench.path("before")).unwrap();
         fs::write(bench.path("before/100.json"), result.to_string()).unwrap();
-        s3mq("compare before benchmark-results").in_directory_of(&bench).run()
+        s3mq("compare before benchmark-results")
+            .in_directory_of(&bench)
+            .run()
     };
     compare(|run| run.retain(|name, _| name != "notifications" && name != "hedging")).exits(0);
     snapshot!([compare(|run| run["hedging"] = false.into()).failure(2)]);

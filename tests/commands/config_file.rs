@@ -13,19 +13,28 @@ const TOPIC: &str = "rate = 100\nduration = 1\nretention = '7d'\nsubscription = 
 fn a_kafka_property_overrides_only_the_same_one_of_the_file() {
     let bench = |flags: &str| {
         let bench = s3mq(&format!("bench --config topic.toml --print-config {flags}"));
-        fs::write(bench.path("topic.toml"), "kafka-config = ['compression.type=lz4', 'linger.ms=1']")
-            .unwrap();
+        fs::write(
+            bench.path("topic.toml"),
+            "kafka-config = ['compression.type=lz4', 'linger.ms=1']",
+        )
+        .unwrap();
         bench
     };
     for merged in [
         bench("--transport kafka --kafka-config linger.ms=100").run(),
-        bench("--transport kafka").env("S3MQ_KAFKA_CONFIG", "linger.ms=100").run(),
+        bench("--transport kafka")
+            .env("S3MQ_KAFKA_CONFIG", "linger.ms=100")
+            .run(),
     ] {
         let both = r#"kafka-config = ["compression.type=lz4", "linger.ms=100"]"#;
         merged.exits(0).check(merged.stdout.contains(both), both);
     }
     let unused = s3mq("plan --rate 100 --config topic.toml --kafka-config linger.ms=100");
-    fs::write(unused.path("topic.toml"), "kafka-config = ['compression.type=lz4']").unwrap();
+    fs::write(
+        unused.path("topic.toml"),
+        "kafka-config = ['compression.type=lz4']",
+    )
+    .unwrap();
     snapshot!([unused.run().failure(2)]);
 }
 
@@ -40,10 +49,22 @@ fn check_takes_the_store_from_the_file_of_a_bench() {
         check.run()
     };
     let checked = check(String::new());
-    checked.exits(0).check(checked.stdout.contains("\nfloor: "), "the store was not checked");
+    checked.exits(0).check(
+        checked.stdout.contains("\nfloor: "),
+        "the store was not checked",
+    );
     check(format!("endpoint = '{}'", gateway.endpoint())).exits(0);
-    assert!(gateway.heads().iter().any(|head| head.starts_with("PUT /s3mq/teams/a/")));
-    store.s3mq("check --round-trips 1").env("S3MQ_CONFIG", "of-a-bench.toml").run().exits(0);
+    assert!(
+        gateway
+            .heads()
+            .iter()
+            .any(|head| head.starts_with("PUT /s3mq/teams/a/"))
+    );
+    store
+        .s3mq("check --round-trips 1")
+        .env("S3MQ_CONFIG", "of-a-bench.toml")
+        .run()
+        .exits(0);
     snapshot!([check("buckt = 'b'".to_owned()).failure(2)]);
 }
 
@@ -68,8 +89,16 @@ fn files_that_are_not_in_the_working_directory_are_sought_beside_the_config() {
     let plan = |options: &str, has_one_here: bool| {
         let plan = s3mq(&format!("plan --rate 100 {options}"));
         fs::create_dir(plan.path("topics")).unwrap();
-        fs::write(plan.path("topics/orders.toml"), "payload-file = 'mine'\nprices = 'ours.toml'").unwrap();
-        fs::write(plan.path("topics/ours.toml"), include_str!("../../src/model/prices/r2.toml")).unwrap();
+        fs::write(
+            plan.path("topics/orders.toml"),
+            "payload-file = 'mine'\nprices = 'ours.toml'",
+        )
+        .unwrap();
+        fs::write(
+            plan.path("topics/ours.toml"),
+            include_str!("../../src/model/prices/r2.toml"),
+        )
+        .unwrap();
         fs::write(plan.path("topics/named.toml"), "prices = 'r2'").unwrap();
         fs::write(plan.path("topics/r2"), "no prices").unwrap();
         fs::write(plan.path("topics/mine"), "b".repeat(333)).unwrap();
@@ -78,10 +107,16 @@ fn files_that_are_not_in_the_working_directory_are_sought_beside_the_config() {
         }
         plan.run().exits(0).stdout.clone()
     };
-    assert_eq!(plan("--config topics/named.toml", false), plan("--prices r2", false));
+    assert_eq!(
+        plan("--config topics/named.toml", false),
+        plan("--prices r2", false)
+    );
     for (has_one_here, found) in [(false, "topics/mine"), (true, "mine")] {
         let flags = format!("--prices topics/ours.toml --payload-file {found}");
-        assert_eq!(plan("--config topics/orders.toml", has_one_here), plan(&flags, has_one_here));
+        assert_eq!(
+            plan("--config topics/orders.toml", has_one_here),
+            plan(&flags, has_one_here)
+        );
     }
 }
 

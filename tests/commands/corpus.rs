@@ -1,4 +1,5 @@
-//! The corpus of the fuzz targets, fed to their checks without fuzzing: what was once found stays found.
+//! The corpus of the fuzz targets, fed to their checks without fuzzing: what was once found stays
+//! found.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -38,14 +39,24 @@ fn every_check_holds_on_its_corpus() {
 fn every_target_has_its_program_and_its_corpus() {
     let names = |directory: &str| -> BTreeSet<String> {
         let files = files(&fuzz().join(directory));
-        files.iter().map(|file| file.file_stem().unwrap().to_str().unwrap().to_owned()).collect()
+        files
+            .iter()
+            .map(|file| file.file_stem().unwrap().to_str().unwrap().to_owned())
+            .collect()
     };
-    let targets: BTreeSet<_> = checks::TARGETS.iter().map(|(target, _)| (*target).to_owned()).collect();
+    let targets: BTreeSet<_> = checks::TARGETS
+        .iter()
+        .map(|(target, _)| (*target).to_owned())
+        .collect();
     assert_eq!(names("fuzz_targets"), targets);
     assert_eq!(names("corpus"), targets);
     let manifest = fs::read_to_string(fuzz().join("Cargo.toml")).unwrap();
-    let programs = manifest.lines().filter_map(|line| line.strip_prefix("path = \"fuzz_targets/"));
-    let programs: BTreeSet<_> = programs.map(|line| line.trim_end_matches(".rs\"").to_owned()).collect();
+    let programs = manifest
+        .lines()
+        .filter_map(|line| line.strip_prefix("path = \"fuzz_targets/"));
+    let programs: BTreeSet<_> = programs
+        .map(|line| line.trim_end_matches(".rs\"").to_owned())
+        .collect();
     assert_eq!(programs, targets);
 }
 
@@ -54,7 +65,9 @@ fn fuzzing_runs_with_the_versions_that_are_tested() {
     let versions = |lock: PathBuf| -> BTreeSet<String> {
         let text = fs::read_to_string(lock).unwrap();
         let packages = text.split("[[package]]\n").skip(1);
-        packages.map(|package| package.lines().take(2).collect::<Vec<_>>().join(" ")).collect()
+        packages
+            .map(|package| package.lines().take(2).collect::<Vec<_>>().join(" "))
+            .collect()
     };
     let tested = versions(Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.lock"));
     let fuzzed = versions(fuzz().join("Cargo.lock"));

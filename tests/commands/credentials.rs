@@ -30,10 +30,14 @@ fn a_bench_whose_credentials_expire_quotes_the_store_and_leaves_no_role() {
         let roles = children(bench.pid());
         expired.store(true, SeqCst);
         let finished = bench.finish();
-        finished
-            .exits(1)
-            .check(roles.len() == 2 && roles.iter().all(|role| role.is_gone()), "a role is left");
+        finished.exits(1).check(
+            roles.len() == 2 && roles.iter().all(|role| role.is_gone()),
+            "a role is left",
+        );
         let last = finished.stderr.lines().last().unwrap_or_default();
-        finished.check(last.contains(&format!("(ExpiredToken: {MESSAGE})")), "the store isn't quoted");
+        finished.check(
+            last.contains(&format!("(ExpiredToken: {MESSAGE})")),
+            "the store isn't quoted",
+        );
     });
 }

@@ -8,7 +8,9 @@ fn a_plan_needs_no_store_and_says_what_it_can_not_know() {
     let plan = s3mq("bench --dry-run --s3-backend s3 --rate 1k --prices r2 --repeat 3").run();
     snapshot!([
         plan.exits(0).transcript(),
-        s3mq("plan --rate 1k --autocommit-duration-ms auto").run().refusal()
+        s3mq("plan --rate 1k --autocommit-duration-ms auto")
+            .run()
+            .refusal()
     ]);
 }
 
@@ -21,7 +23,8 @@ fn a_plan_suggests_express_unless_it_is_for_another_store() {
         ("--prices r2", false),
     ] {
         let plan = s3mq(&format!("plan --rate 100 {store}")).run();
-        plan.exits(0).check(plan.stdout.contains("S3 Express (") == is_suggested, store);
+        plan.exits(0)
+            .check(plan.stdout.contains("S3 Express (") == is_suggested, store);
     }
 }
 
@@ -29,10 +32,12 @@ fn a_plan_suggests_express_unless_it_is_for_another_store() {
 fn tune_runs_a_quiet_topic_for_longer_or_says_for_how_long() {
     let tune = s3mq("tune --rate 20 --slo p99<1s --commit-intervals 200,1000 --verbose");
     let mut tune = tune.spawn();
-    let role =
-        tune.wait_for_line("a role", |line| line.contains("seconds_to_stream").then(|| line.to_owned()));
+    let role = tune.wait_for_line("a role", |line| {
+        line.contains("seconds_to_stream").then(|| line.to_owned())
+    });
     assert!(
-        role.contains(r#""seconds_to_stream":60.0"#) || role.contains(r#"\"seconds_to_stream\":60.0"#),
+        role.contains(r#""seconds_to_stream":60.0"#)
+            || role.contains(r#"\"seconds_to_stream\":60.0"#),
         "{role}"
     );
     tune.signal(rustix::process::Signal::INT);
@@ -54,7 +59,10 @@ fn a_month_does_not_depend_on_the_length_of_a_planned_run() {
             .run();
         json_lines(plan.exits(0)).remove(0)
     });
-    assert_eq!(short["per_second"][0]["puts"].as_f64().map(f64::round), Some(6.0));
+    assert_eq!(
+        short["per_second"][0]["puts"].as_f64().map(f64::round),
+        Some(6.0)
+    );
     // Three data files a second for eight days, and three log entries for seven.
     assert_eq!(short["stored"]["objects"], 3.0 * 15.0 * 86_400.0);
     let [short, long] = [short, long].map(|plan| plan["usd_per_month"][1].as_f64().unwrap());
@@ -64,7 +72,10 @@ fn a_month_does_not_depend_on_the_length_of_a_planned_run() {
 #[test]
 fn a_plan_has_the_time_and_the_cost_of_a_replay() {
     let replay = |options: &str| {
-        let plan = s3mq(&format!("plan --json --retention 7d --commit-interval 500ms {options}")).run();
+        let plan = s3mq(&format!(
+            "plan --json --retention 7d --commit-interval 500ms {options}"
+        ))
+        .run();
         let replay = json_lines(plan.exits(0)).remove(0)["replay"].take();
         ["gets", "bytes", "seconds", "usd"].map(|name| replay[name].as_f64().unwrap())
     };
@@ -76,9 +87,15 @@ fn a_plan_has_the_time_and_the_cost_of_a_replay() {
         "{gets} {seconds} {usd}"
     );
     let [gets, _, of_two, _] = replay("--rate 100 --producers 2 --tables 2");
-    assert!(gets == 4_838_400.0 && is_near(of_two, seconds), "{gets} {of_two}");
+    assert!(
+        gets == 4_838_400.0 && is_near(of_two, seconds),
+        "{gets} {of_two}"
+    );
     let [_, bytes, seconds, _] = replay("--rate 10000 --message-size 1000");
-    assert!((6_048e9..6_500e9).contains(&bytes) && is_near(seconds, bytes / 500e6), "{bytes} {seconds}");
+    assert!(
+        (6_048e9..6_500e9).contains(&bytes) && is_near(seconds, bytes / 500e6),
+        "{bytes} {seconds}"
+    );
 
     let plan = s3mq("plan --rate 100 --retention 7d --commit-interval 500ms").run();
     snapshot!([plan.exits(0).transcript()]);
@@ -89,14 +106,34 @@ fn a_plan_prints_the_parts_of_its_bill_in_one_table_before_the_answer() {
     let options = "plan --rate 1k --retention 7d --subscription a";
     let (plan, json) = (s3mq(options).run(), s3mq(options).arg("--json").run());
     let parts = json_lines(json.exits(0)).remove(0)["bill"][0]["parts"].take();
-    let cells = |line| Vec::from_iter(plan.exits(0).stdout.lines().nth(line).unwrap().trim().split("  "));
-    let [head, row] =
-        [1, 2].map(|line| cells(line).into_iter().map(str::trim).filter(|cell| !cell.is_empty()));
+    let cells = |line| {
+        Vec::from_iter(
+            plan.exits(0)
+                .stdout
+                .lines()
+                .nth(line)
+                .unwrap()
+                .trim()
+                .split("  "),
+        )
+    };
+    let [head, row] = [1, 2].map(|line| {
+        cells(line)
+            .into_iter()
+            .map(str::trim)
+            .filter(|cell| !cell.is_empty())
+    });
     let row = Vec::from_iter(head.zip(row));
     for part in ["data", "commits", "subscriptions", "retention", "storage"] {
-        plan.check(row.contains(&(part, &format!("{:.0}", parts[part].as_f64().unwrap()))), part);
+        plan.check(
+            row.contains(&(part, &format!("{:.0}", parts[part].as_f64().unwrap()))),
+            part,
+        );
     }
-    plan.check(plan.stdout.matches("rate/s").count() == 2, "more tables than the bill and the answer");
+    plan.check(
+        plan.stdout.matches("rate/s").count() == 2,
+        "more tables than the bill and the answer",
+    );
 }
 
 #[test]
@@ -108,15 +145,28 @@ fn a_range_whose_ends_read_the_same_is_one_figure() {
 #[test]
 fn a_plan_has_the_requests_of_the_peak_and_the_bill_of_the_average() {
     let plan = |rates: &str| {
-        let plan = s3mq(&format!("plan --json --message-size 4KiB --retention 7d {rates}")).run();
+        let plan = s3mq(&format!(
+            "plan --json --message-size 4KiB --retention 7d {rates}"
+        ))
+        .run();
         json_lines(plan.exits(0)).remove(0)
     };
-    let [both, peak, average, below] =
-        ["--rate 6k --average-rate 1.5k", "--rate 6k", "--rate 1.5k", "--rate 1.5k --average-rate 6k"]
-            .map(plan);
-    assert!(both["per_second"] == peak["per_second"] && both["puts"] == peak["puts"], "{both}");
+    let [both, peak, average, below] = [
+        "--rate 6k --average-rate 1.5k",
+        "--rate 6k",
+        "--rate 1.5k",
+        "--rate 1.5k --average-rate 6k",
+    ]
+    .map(plan);
+    assert!(
+        both["per_second"] == peak["per_second"] && both["puts"] == peak["puts"],
+        "{both}"
+    );
     for field in ["usd_per_month", "bill", "stored", "replay"] {
-        assert!(both[field] == average[field] && both[field] != peak[field], "{field}: {both}");
+        assert!(
+            both[field] == average[field] && both[field] != peak[field],
+            "{field}: {both}"
+        );
     }
     assert_eq!(below, average);
     snapshot!([s3mq("plan --rate 6k --average-rate 0").run().refusal()]);
@@ -135,31 +185,49 @@ fn a_search_or_a_duration_that_can_not_work_is_refused() {
 
 #[test]
 fn a_search_for_an_objective_out_of_reach_fails_and_leaves_its_report() {
-    for (command, options) in
-        [("capacity", "--max-rate 1 --commit-interval 50ms"), ("tune", "--rate 100 --commit-intervals 50ms")]
-    {
-        let search = s3mq(&format!("{command} {options} --duration 1 --slo cost<0.01 --quiet")).run();
-        search.exits(4).read(&format!("{command}-results/report.html"));
+    for (command, options) in [
+        ("capacity", "--max-rate 1 --commit-interval 50ms"),
+        ("tune", "--rate 100 --commit-intervals 50ms"),
+    ] {
+        let search = s3mq(&format!(
+            "{command} {options} --duration 1 --slo cost<0.01 --quiet"
+        ))
+        .run();
+        search
+            .exits(4)
+            .read(&format!("{command}-results/report.html"));
     }
 }
 
 #[test]
 fn a_plan_fits_80_columns_and_keeps_its_cost() {
-    let plan =
-        s3mq("plan --rate 6000 --message-size 400B --subscription billing --retention 7d --producers 3")
-            .env("COLUMNS", "80")
-            .run();
-    assert!(plan.exits(0).stdout.lines().all(|line| line.chars().count() <= 80));
+    let plan = s3mq(
+        "plan --rate 6000 --message-size 400B --subscription billing --retention 7d --producers 3",
+    )
+    .env("COLUMNS", "80")
+    .run();
+    assert!(
+        plan.exits(0)
+            .stdout
+            .lines()
+            .all(|line| line.chars().count() <= 80)
+    );
     snapshot!([plan.stdout.clone()]);
 }
 
 #[test]
 fn a_flag_overrides_the_variable_of_an_option_that_it_conflicts_with() {
     for (flags, variable, rates) in [
-        ("--range-start 10 --range-end 30 --range-step 10", "S3MQ_RATE", 3),
+        (
+            "--range-start 10 --range-end 30 --range-step 10",
+            "S3MQ_RATE",
+            3,
+        ),
         ("--rate 7", "S3MQ_RANGE_START", 1),
     ] {
-        let plan = s3mq(&format!("plan --json {flags}")).env(variable, "5").run();
+        let plan = s3mq(&format!("plan --json {flags}"))
+            .env(variable, "5")
+            .run();
         assert_eq!(json_lines(plan.exits(0)).len(), rates);
     }
 }

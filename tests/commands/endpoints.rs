@@ -1,4 +1,5 @@
-//! Every form of an endpoint means the same to both clients, and nothing in the environment means another.
+//! Every form of an endpoint means the same to both clients, and nothing in the environment means
+//! another.
 
 use std::net::TcpListener;
 
@@ -40,10 +41,15 @@ fn every_command_works(store: &Store, change: impl Fn(S3mq) -> S3mq) -> Vec<Fini
         finished
     };
     let all: Vec<_> = COMMANDS.iter().map(run).collect();
-    let [.., producer, consumer] = &all[..] else { unreachable!() };
+    let [.., producer, consumer] = &all[..] else {
+        unreachable!()
+    };
     // The preload adds three messages. The producer's end also ends the preload's stream.
     let sent = producer.event("produced")["committed"].as_u64().unwrap() + 3;
-    consumer.check(consumer.event("consumed")["received"] == sent, "not all was received");
+    consumer.check(
+        consumer.event("consumed")["received"] == sent,
+        "not all was received",
+    );
     all
 }
 
@@ -52,15 +58,18 @@ fn every_command_works(store: &Store, change: impl Fn(S3mq) -> S3mq) -> Vec<Fini
 fn a_slash_at_its_end_changes_nothing() {
     let store = Store::start();
     let endpoint = format!("{}/", store.endpoint());
-    every_command_works(&store, |command| command.env("MINIO_S3_ENDPOINT", &endpoint));
+    every_command_works(&store, |command| {
+        command.env("MINIO_S3_ENDPOINT", &endpoint)
+    });
 }
 
 #[test]
 fn a_host_may_be_a_name() {
     let store = Store::start();
     let port = store.endpoint().rsplit(':').next().unwrap().to_owned();
-    let check =
-        store.s3mq("check --round-trips 1").env("MINIO_S3_ENDPOINT", &format!("http://localhost:{port}"));
+    let check = store
+        .s3mq("check --round-trips 1")
+        .env("MINIO_S3_ENDPOINT", &format!("http://localhost:{port}"));
     check.run().exits(0);
 }
 
@@ -68,7 +77,11 @@ fn a_host_may_be_a_name() {
 #[ignore = "needs IPv6 on loopback"]
 fn a_host_may_be_an_ipv6_address() {
     let store = Store::with("--listen [::1]:0");
-    assert!(store.endpoint().starts_with("http://[::1]:"), "{}", store.endpoint());
+    assert!(
+        store.endpoint().starts_with("http://[::1]:"),
+        "{}",
+        store.endpoint()
+    );
     every_command_works(&store, |command| command);
 }
 
@@ -94,11 +107,27 @@ fn a_path_comes_before_the_bucket_in_the_requests_of_both_clients() {
         texts.push(command.env("MINIO_S3_ENDPOINT", &endpoint).run().failure(1));
     }
     // The SDK lists, and the queue's client writes.
-    let paths: Vec<_> =
-        gateway.heads().iter().map(|head| head.split('?').next().unwrap().to_owned()).collect();
-    assert!(paths.iter().any(|path| path.trim_end_matches('/') == "GET /behind/s3/s3mq"), "{paths:?}");
-    assert!(paths.iter().any(|path| path.starts_with("PUT /behind/s3/s3mq/adhoc/")), "{paths:?}");
-    assert!(paths.iter().all(|path| path.contains(" /behind/s3/s3mq")), "{paths:?}");
+    let paths: Vec<_> = gateway
+        .heads()
+        .iter()
+        .map(|head| head.split('?').next().unwrap().to_owned())
+        .collect();
+    assert!(
+        paths
+            .iter()
+            .any(|path| path.trim_end_matches('/') == "GET /behind/s3/s3mq"),
+        "{paths:?}"
+    );
+    assert!(
+        paths
+            .iter()
+            .any(|path| path.starts_with("PUT /behind/s3/s3mq/adhoc/")),
+        "{paths:?}"
+    );
+    assert!(
+        paths.iter().all(|path| path.contains(" /behind/s3/s3mq")),
+        "{paths:?}"
+    );
     snapshot!(grouped(texts));
 }
 
@@ -109,7 +138,9 @@ fn a_given_ca_certificate_is_trusted() {
     let store = Store::start();
     let endpoint = tls_door(store.endpoint());
     let tls = |command: S3mq| command.env("MINIO_S3_ENDPOINT", &endpoint);
-    every_command_works(&store, |command| tls(command).env("S3MQ_CA_CERT", AUTHORITY));
+    every_command_works(&store, |command| {
+        tls(command).env("S3MQ_CA_CERT", AUTHORITY)
+    });
     for command in ["check", "consumer --lake-path queue", BENCH] {
         texts.push(tls(store.s3mq(command)).run().failure(1));
     }
@@ -122,7 +153,9 @@ fn insecure_prints_a_warning() {
     let store = Store::start();
     let endpoint = tls_door(store.endpoint());
     let all = every_command_works(&store, |command| {
-        command.env("MINIO_S3_ENDPOINT", &endpoint).env("S3MQ_INSECURE", "true")
+        command
+            .env("MINIO_S3_ENDPOINT", &endpoint)
+            .env("S3MQ_INSECURE", "true")
     });
     for finished in &all {
         // All but the checkpoint try the store out first.
@@ -134,7 +167,15 @@ fn insecure_prints_a_warning() {
     let result = bench.result(100);
     let place = result["run"]["store"].as_str().unwrap();
     bench.check(place.ends_with(", certificates not checked"), place);
-    bench.check(bench.stdout.lines().next().unwrap().contains("certificates not checked"), "the first line");
+    bench.check(
+        bench
+            .stdout
+            .lines()
+            .next()
+            .unwrap()
+            .contains("certificates not checked"),
+        "the first line",
+    );
     snapshot!([lines_with(&bench.stderr, "--insecure")]);
 }
 
@@ -142,7 +183,10 @@ fn insecure_prints_a_warning() {
 fn a_certificate_for_another_host_is_rejected() {
     let store = Store::start();
     let endpoint = tls_door_on("127.0.0.2", store.endpoint());
-    let check = store.s3mq("check").env("MINIO_S3_ENDPOINT", &endpoint).env("S3MQ_CA_CERT", AUTHORITY);
+    let check = store
+        .s3mq("check")
+        .env("MINIO_S3_ENDPOINT", &endpoint)
+        .env("S3MQ_CA_CERT", AUTHORITY);
     snapshot!([check.run().failure(1)]);
 }
 
@@ -150,14 +194,31 @@ fn a_certificate_for_another_host_is_rejected() {
 fn invalid_certificate_options_are_refused() {
     let store = Store::start();
     let check = |arguments: &str| store.s3mq(&format!("check {arguments}"));
-    let mut texts =
-        vec![check("--insecure").run().refusal(), check("--ca-cert").arg(AUTHORITY).run().refusal()];
-    let https = |arguments: &str| check(&format!("{arguments} --endpoint https://{}", closed_address()));
+    let mut texts = vec![
+        check("--insecure").run().refusal(),
+        check("--ca-cert").arg(AUTHORITY).run().refusal(),
+    ];
+    let https = |arguments: &str| {
+        check(&format!(
+            "{arguments} --endpoint https://{}",
+            closed_address()
+        ))
+    };
     texts.push(https("--ca-cert none.pem").run().refusal());
     texts.push(
-        https("").arg("--ca-cert").arg(concat!(env!("CARGO_MANIFEST_DIR"), "/LICENSE")).run().refusal(),
+        https("")
+            .arg("--ca-cert")
+            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/LICENSE"))
+            .run()
+            .refusal(),
     );
-    texts.push(https("--insecure").arg("--ca-cert").arg(AUTHORITY).run().refusal());
+    texts.push(
+        https("--insecure")
+            .arg("--ca-cert")
+            .arg(AUTHORITY)
+            .run()
+            .refusal(),
+    );
     for flag in ["--insecure", "--ca-cert=x"] {
         texts.push(s3mq(BENCH).arg(flag).run().refusal());
     }
@@ -172,9 +233,21 @@ fn the_other_scheme_is_suggested() {
     let tls = tls_door(plain);
     for command in ["check", "consumer --lake-path queue", BENCH] {
         let https = plain.replace("http://", "https://");
-        texts.push(store.s3mq(command).env("MINIO_S3_ENDPOINT", &https).run().failure(1));
+        texts.push(
+            store
+                .s3mq(command)
+                .env("MINIO_S3_ENDPOINT", &https)
+                .run()
+                .failure(1),
+        );
         let http = tls.replace("https://", "http://");
-        texts.push(store.s3mq(command).env("MINIO_S3_ENDPOINT", &http).run().failure(1));
+        texts.push(
+            store
+                .s3mq(command)
+                .env("MINIO_S3_ENDPOINT", &http)
+                .run()
+                .failure(1),
+        );
     }
     // Without a preflight too. The cases that wait for the stall timeout are system tests.
     let role = |endpoint: &str| {
@@ -188,7 +261,9 @@ fn the_other_scheme_is_suggested() {
         "<html><p>Reason: You're speaking plain HTTP to an SSL-enabled server port.</p></html>",
     ] {
         let gateway = Gateway::alone(move |_| answer("400 Bad Request", "", body));
-        let check = store.s3mq("check").env("MINIO_S3_ENDPOINT", &gateway.endpoint());
+        let check = store
+            .s3mq("check")
+            .env("MINIO_S3_ENDPOINT", &gateway.endpoint());
         texts.push(check.run().failure(1));
         texts.push(role(&gateway.endpoint()).failure(1));
     }
@@ -200,8 +275,12 @@ fn a_non_s3_server_is_diagnosed() {
     let mut texts = Vec::new();
     for status in ["200 OK", "404 Not Found"] {
         let headers = "Content-Type: text/html\r\n";
-        let gateway = Gateway::alone(move |_| answer(status, headers, "<html><body>Welcome</body></html>"));
-        let check = Store::start().s3mq("check").env("MINIO_S3_ENDPOINT", &gateway.endpoint()).run();
+        let gateway =
+            Gateway::alone(move |_| answer(status, headers, "<html><body>Welcome</body></html>"));
+        let check = Store::start()
+            .s3mq("check")
+            .env("MINIO_S3_ENDPOINT", &gateway.endpoint())
+            .run();
         texts.push(check.failure(1));
     }
     snapshot!(grouped(texts));
@@ -210,35 +289,46 @@ fn a_non_s3_server_is_diagnosed() {
 /// A password that was put into an endpoint by mistake.
 #[test]
 fn the_help_does_not_show_what_an_endpoint_is_set_to() {
-    let help = s3mq("check --help").env("S3MQ_ENDPOINT", "https://user:password@host").run();
+    let help = s3mq("check --help")
+        .env("S3MQ_ENDPOINT", "https://user:password@host")
+        .run();
     help.exits(0);
-    help.check(help.stdout.contains("S3MQ_ENDPOINT") && !help.stdout.contains("password@"), "it shows it");
+    help.check(
+        help.stdout.contains("S3MQ_ENDPOINT") && !help.stdout.contains("password@"),
+        "it shows it",
+    );
 }
 
 #[test]
 fn another_region_is_said() {
     let store = Store::start();
-    let expected = "The authorization header is malformed; the region is wrong; expecting 'eu-west-1'.";
+    let expected =
+        "The authorization header is malformed; the region is wrong; expecting 'eu-west-1'.";
     let malformed = refusal("400 Bad Request", "AuthorizationHeaderMalformed", expected);
-    let body = "<Error><Code>PermanentRedirect</Code><Message>Use another endpoint.</Message></Error>";
+    let body =
+        "<Error><Code>PermanentRedirect</Code><Message>Use another endpoint.</Message></Error>";
     let moved = answer(
         "301 Moved Permanently",
         "Content-Type: application/xml\r\nx-amz-bucket-region: eu-west-1\r\n",
         body,
     );
     let gateway = Gateway::alone(move |_| answer("301 Moved Permanently", "", ""));
-    let check = store.s3mq("check").env("MINIO_S3_ENDPOINT", &gateway.endpoint());
+    let check = store
+        .s3mq("check")
+        .env("MINIO_S3_ENDPOINT", &gateway.endpoint());
     let mut texts = vec![check.run().failure(1)];
     for refused in [malformed, moved] {
         let gateway = Gateway::alone(move |_| refused.clone());
-        let check = store.s3mq("check").env("MINIO_S3_ENDPOINT", &gateway.endpoint());
+        let check = store
+            .s3mq("check")
+            .env("MINIO_S3_ENDPOINT", &gateway.endpoint());
         texts.push(check.run().failure(1));
     }
     snapshot!(grouped(texts));
 }
 
-/// Whatever the environment has for other programs: all requests go to the endpoint that was given, and a commit
-/// keeps its condition.
+/// Whatever the environment has for other programs: all requests go to the endpoint that was given,
+/// and a commit keeps its condition.
 #[test]
 #[ignore = "slow"]
 fn the_environment_cannot_redirect_requests_or_weaken_commits() {
@@ -285,11 +375,19 @@ fn the_environment_cannot_redirect_requests_or_weaken_commits() {
         command
     };
     let endpoint = gateway.endpoint();
-    let minio =
-        every_command_works(&store, |command| lead_astray(command.env("MINIO_S3_ENDPOINT", &endpoint)));
+    let minio = every_command_works(&store, |command| {
+        lead_astray(command.env("MINIO_S3_ENDPOINT", &endpoint))
+    });
     drop(minio);
-    let s3 = store.s3mq(BENCH).arg("--s3-backend=s3").arg("--endpoint").arg(&endpoint).arg("--bucket=s3mq");
-    let s3 = s3.env("AWS_S3_ACCESS_KEY", ACCESS_KEY).env("AWS_S3_SECRET_ACCESS_KEY", SECRET_KEY);
+    let s3 = store
+        .s3mq(BENCH)
+        .arg("--s3-backend=s3")
+        .arg("--endpoint")
+        .arg(&endpoint)
+        .arg("--bucket=s3mq");
+    let s3 = s3
+        .env("AWS_S3_ACCESS_KEY", ACCESS_KEY)
+        .env("AWS_S3_SECRET_ACCESS_KEY", SECRET_KEY);
     lead_astray(s3).run().exits(0);
 
     let is_commit = |head: &String| {
@@ -297,14 +395,20 @@ fn the_environment_cannot_redirect_requests_or_weaken_commits() {
         line.starts_with("PUT ") && line.contains("/_delta_log/") && line.contains(".json ")
     };
     // On a busy machine the commands above commit less often, so a producer makes up the number.
-    let producer = store.s3mq("producer --lake-path more --rate 100 --duration 1h --commit-interval 10ms");
+    let producer =
+        store.s3mq("producer --lake-path more --rate 100 --duration 1h --commit-interval 10ms");
     let _producer = lead_astray(producer.env("MINIO_S3_ENDPOINT", &endpoint)).spawn();
     let commits = wait_for("more than 20 commits", || {
-        Some(Vec::from_iter(gateway.heads().into_iter().filter(is_commit)))
-            .filter(|commits| commits.len() > 20)
+        Some(Vec::from_iter(
+            gateway.heads().into_iter().filter(is_commit),
+        ))
+        .filter(|commits| commits.len() > 20)
     });
     assert!(elsewhere.accept().is_err(), "a request went elsewhere");
     for head in commits {
-        assert!(head.to_lowercase().contains("\r\nif-none-match: *\r\n"), "{head}");
+        assert!(
+            head.to_lowercase().contains("\r\nif-none-match: *\r\n"),
+            "{head}"
+        );
     }
 }

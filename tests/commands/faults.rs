@@ -36,8 +36,9 @@ fn a_file_that_is_wrong_is_refused_by_file_rule_and_key() {
 /// A figure that was taken under faults can't be mistaken for one of a store as it is.
 #[test]
 fn every_result_says_that_there_were_faults() {
-    let (_directory, path) =
-        toml_file("seed = 7\n[[rule]]\nkey = '*.parquet'\nprobability = 0.5\naction = 'delay'\ndelay_ms = 1");
+    let (_directory, path) = toml_file(
+        "seed = 7\n[[rule]]\nkey = '*.parquet'\nprobability = 0.5\naction = 'delay'\ndelay_ms = 1",
+    );
     let name = path.display().to_string();
     let injected = format!("faults injected: {name}");
     let finished = s3mq(BENCH).arg("--faults").arg(&path).run();
@@ -51,7 +52,10 @@ fn every_result_says_that_there_were_faults() {
     finished.check(run["faults"] == rules, format_args!("{}", run["faults"]));
     let row = finished.rows("summary.csv").remove(0);
     finished.check(row["faults"] == name, &row["faults"]);
-    finished.check(row["store_server"].ends_with(" (faults injected)"), &row["store_server"]);
+    finished.check(
+        row["store_server"].ends_with(" (faults injected)"),
+        &row["store_server"],
+    );
     finished.check(row["store_model"].is_empty(), &row["store_model"]);
 }
 
@@ -59,14 +63,23 @@ fn every_result_says_that_there_were_faults() {
 fn a_bench_learns_of_faults_from_the_server_header() {
     let mut texts = Vec::new();
     let (_directory, path) = toml_file("[[rule]]\nkey = 'nothing'\naction = 'reset'");
-    let mut server = s3mq("serve --store-model minio-lan").arg("--faults").arg(&path).spawn();
+    let mut server = s3mq("serve --store-model minio-lan")
+        .arg("--faults")
+        .arg(&path)
+        .spawn();
     let said = format!("# faults injected: {}", path.display());
     server.wait_for_line("that there are faults", |line| (line == said).then_some(()));
     let store = Store::from_server(server);
-    let mut proxy =
-        store.s3mq("serve").arg("--faults").arg(&path).arg("--proxy").arg(store.endpoint()).spawn();
+    let mut proxy = store
+        .s3mq("serve")
+        .arg("--faults")
+        .arg(&path)
+        .arg("--proxy")
+        .arg(store.endpoint())
+        .spawn();
     let endpoint = proxy.wait_for_line("its endpoint", |line| {
-        line.strip_prefix("export MINIO_S3_ENDPOINT=").map(str::to_owned)
+        line.strip_prefix("export MINIO_S3_ENDPOINT=")
+            .map(str::to_owned)
     });
     for (endpoint, more) in [(store.endpoint(), ""), (&endpoint, " (faults injected)")] {
         let finished = store.s3mq(BENCH).env("MINIO_S3_ENDPOINT", endpoint).run();
@@ -84,22 +97,38 @@ fn without_faults_there_are_none_in_the_result() {
     let finished = s3mq(BENCH).run();
     finished.exits(0);
     let result = &finished.result(500)["result"];
-    finished.check(result["faults"] == Value::Array(Vec::new()), "there are faults");
-    finished.check(!finished.stdout.contains("faults"), "the console speaks of faults");
+    finished.check(
+        result["faults"] == Value::Array(Vec::new()),
+        "there are faults",
+    );
+    finished.check(
+        !finished.stdout.contains("faults"),
+        "the console speaks of faults",
+    );
 }
 
 #[test]
 fn serve_says_at_its_end_what_fired_and_logs_each_time() {
-    let (_directory, path) =
-        toml_file("[[rule]]\nname = 'no list'\nmethod = 'LIST'\naction = 'status'\nstatus = 500\ntimes = 1");
-    let store =
-        Store::from_server(s3mq("serve").arg("--faults").arg(&path).env("RUST_LOG", "s3mq=info").spawn());
+    let (_directory, path) = toml_file(
+        "[[rule]]\nname = 'no list'\nmethod = 'LIST'\naction = 'status'\nstatus = 500\ntimes = 1",
+    );
+    let store = Store::from_server(
+        s3mq("serve")
+            .arg("--faults")
+            .arg(&path)
+            .env("RUST_LOG", "s3mq=info")
+            .spawn(),
+    );
     // The request is tried again.
     store.s3mq("check --round-trips 1").run().exits(0);
     store.signal(Signal::INT);
     let finished = store.finish();
     finished.exits(130);
-    let fired = masked(&lines_with(&finished.stdout, "fault rule"), r"of \d+", "of [MATCHED]");
+    let fired = masked(
+        &lines_with(&finished.stdout, "fault rule"),
+        r"of \d+",
+        "of [MATCHED]",
+    );
     snapshot!([fired, lines_with(&finished.stderr, "no list")]);
 }
 
@@ -113,7 +142,8 @@ fn a_proxy_puts_faults_in_front_of_another_store() {
     let mut proxy = store.s3mq("serve").arg("--faults").arg(&path);
     proxy = proxy.arg("--proxy").arg(store.endpoint());
     let mut proxy = proxy.spawn();
-    let line = |wanted: &'static str| move |line: &str| line.strip_prefix(wanted).map(str::to_owned);
+    let line =
+        |wanted: &'static str| move |line: &str| line.strip_prefix(wanted).map(str::to_owned);
     let upstream = proxy.wait_for_line("what it is before", line("# proxy at "));
     snapshot!([upstream.replace(store.endpoint(), "[STORE]")]);
     let endpoint = proxy.wait_for_line("its endpoint", line("export MINIO_S3_ENDPOINT="));
@@ -121,17 +151,27 @@ fn a_proxy_puts_faults_in_front_of_another_store() {
     let finished = store.s3mq(BENCH).env("MINIO_S3_ENDPOINT", &endpoint).run();
     finished.exits(0);
     let result = &finished.result(500)["result"];
-    finished.check(result["consumer"]["received"] == 500, format_args!("not all came: {result}"));
+    finished.check(
+        result["consumer"]["received"] == 500,
+        format_args!("not all came: {result}"),
+    );
     // The faults are the proxy's, so the bench doesn't know of them.
-    finished.check(result["faults"] == Value::Array(Vec::new()), "the bench knows of faults");
+    finished.check(
+        result["faults"] == Value::Array(Vec::new()),
+        "the bench knows of faults",
+    );
 
     proxy.signal(Signal::INT);
     let finished = proxy.finish();
     finished.exits(130);
     let fired = finished.stdout.lines().find_map(|line| {
-        line.strip_prefix("# fault rule 1 \"lost\" (apply-then-reset; ")?.split_once(": fired ")
+        line.strip_prefix("# fault rule 1 \"lost\" (apply-then-reset; ")?
+            .split_once(": fired ")
     });
-    finished.check(fired.is_some_and(|(_, fired)| !fired.starts_with("0 ")), "no answer was lost");
+    finished.check(
+        fired.is_some_and(|(_, fired)| !fired.starts_with("0 ")),
+        "no answer was lost",
+    );
 }
 
 #[test]
@@ -140,8 +180,18 @@ fn options_that_conflict_with_proxy_are_refused() {
     let proxy = || s3mq("serve --proxy http://127.0.0.1:1");
     texts.push(proxy().arg("--data-dir=data").run().refusal());
     texts.push(proxy().arg("--bucket=mine").run().refusal());
-    texts.push(proxy().arg("--bucket=mine").arg("--data-dir=data").run().refusal());
-    for wrong in ["https://127.0.0.1:1", "127.0.0.1:1", "http://127.0.0.1:1/path"] {
+    texts.push(
+        proxy()
+            .arg("--bucket=mine")
+            .arg("--data-dir=data")
+            .run()
+            .refusal(),
+    );
+    for wrong in [
+        "https://127.0.0.1:1",
+        "127.0.0.1:1",
+        "http://127.0.0.1:1/path",
+    ] {
         texts.push(s3mq("serve --proxy").arg(wrong).run().refusal());
     }
     let (_directory, path) =

@@ -1,4 +1,5 @@
-//! The tests of the library that need real threads, a real socket or Python, but don't depend on time.
+//! The tests of the library that need real threads, a real socket or Python, but don't depend on
+//! time.
 
 use std::time::Duration;
 
@@ -21,7 +22,11 @@ async fn compaction_beside_producers_loses_and_doubles_nothing(store: &TestStore
     const BATCHES: usize = 150;
     let lake = lake(store, "compacted");
     send(&lake, -1, 1).await;
-    let options_of_round = RetentionOptions { retention: 3600 * SECOND, compact: true, ..a_second() };
+    let options_of_round = RetentionOptions {
+        retention: 3600 * SECOND,
+        compact: true,
+        ..a_second()
+    };
     let producers = (0..PRODUCERS).map(|id| {
         let lake = lake.clone();
         tokio::spawn(async move { send(&lake, id, BATCHES).await })
@@ -50,8 +55,12 @@ async fn compaction_beside_producers_loses_and_doubles_nothing(store: &TestStore
     // From the log, since the round that was given up has reported nothing.
     let mut compacted = 0;
     for version in 0.. {
-        let Ok(entry) = store.store.objects().get(&entry(&lake, version)).await else { break };
-        compacted += String::from_utf8_lossy(&entry.bytes().await.unwrap()).matches("\"remove\"").count();
+        let Ok(entry) = store.store.objects().get(&entry(&lake, version)).await else {
+            break;
+        };
+        compacted += String::from_utf8_lossy(&entry.bytes().await.unwrap())
+            .matches("\"remove\"")
+            .count();
     }
     assert!(compacted >= 500, "{compacted} of 601 files");
     let script = r#"
@@ -95,8 +104,14 @@ async fn a_sender_that_never_waits_lets_its_only_thread_commit() {
 fn a_producer_whose_runtime_has_ended_takes_no_message() {
     let [first, second] = [(); 2].map(|()| tokio::runtime::Runtime::new().unwrap());
     let store = second.block_on(TestStore::embedded());
-    let producer = first
-        .block_on(async { queue(&store, &lake(&store, "orders")).await.producer().open().await.unwrap() });
+    let producer = first.block_on(async {
+        queue(&store, &lake(&store, "orders"))
+            .await
+            .producer()
+            .open()
+            .await
+            .unwrap()
+    });
     drop(first);
     let error = second.block_on(producer.send("a")).unwrap_err();
     assert_eq!((error.kind(), error.remedy()), (ErrorKind::Closed, None));
@@ -106,8 +121,16 @@ fn a_producer_whose_runtime_has_ended_takes_no_message() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tls_to_a_store_without_it_is_blamed_on_the_endpoint() {
     let store = TestStore::embedded().await;
-    let with_tls = store.server.as_ref().unwrap().endpoint().replace("http:", "https:");
+    let with_tls = store
+        .server
+        .as_ref()
+        .unwrap()
+        .endpoint()
+        .replace("http:", "https:");
     let builder = queue_builder(&store, &lake(&store, "tls")).option("endpoint_url", with_tls);
     let error = builder.open().await.unwrap_err();
-    assert_eq!((error.kind(), error.remedy()), (ErrorKind::Invalid, Some(Remedy::Endpoint)));
+    assert_eq!(
+        (error.kind(), error.remedy()),
+        (ErrorKind::Invalid, Some(Remedy::Endpoint))
+    );
 }

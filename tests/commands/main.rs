@@ -1,6 +1,8 @@
-//! Real processes, judged by their exit codes, files, counts and texts, and never by how long they took.
+//! Real processes, judged by their exit codes, files, counts and texts, and never by how long they
+//! took.
 //!
-//! Every test runs the built binary in a directory and an environment of its own. It waits for events instead of sleeping.
+//! Every test runs the built binary in a directory and an environment of its own. It waits for
+//! events instead of sleeping.
 
 // The harness looks into /proc.
 #![cfg(target_os = "linux")]

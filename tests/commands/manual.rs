@@ -7,12 +7,19 @@ use rustix::process::Signal;
 use crate::support::harness::{SLOW_BUILD, s3mq};
 use crate::support::store::{Store, VARIABLES};
 
-const COMMANDS: [&str; 7] = ["bench", "producer", "consumer", "serve", "check", "preload", "maintain"];
+const COMMANDS: [&str; 7] = [
+    "bench", "producer", "consumer", "serve", "check", "preload", "maintain",
+];
 
 #[test]
 fn the_version_and_the_results_say_how_the_binary_was_built() {
     let printed = s3mq("--version").run();
-    let version = printed.exits(0).stdout.trim_end().strip_prefix("s3mq ").unwrap();
+    let version = printed
+        .exits(0)
+        .stdout
+        .trim_end()
+        .strip_prefix("s3mq ")
+        .unwrap();
     let bench = s3mq("bench --rate 100 --duration 100ms --commit-interval 50ms --quiet").run();
     let run = &bench.exits(0).result(100)["run"];
     assert_eq!(run["version"], version);
@@ -34,16 +41,30 @@ fn the_version_and_the_results_say_how_the_binary_was_built() {
 #[test]
 fn a_report_warns_of_results_whose_build_was_not_fully_optimized() {
     let bench =
-        s3mq("bench --rate 100 --duration 100ms --commit-interval 50ms --quiet --output-dir out").run();
+        s3mq("bench --rate 100 --duration 100ms --commit-interval 50ms --quiet --output-dir out")
+            .run();
     let file = bench.exits(0).path("out/100.json");
     let mut result = bench.json("out/100.json");
     // The oldest results don't name their build.
-    for (profile, is_slow) in [("debug", true), ("opt-level 1", true), ("release", false), ("", false)] {
+    for (profile, is_slow) in [
+        ("debug", true),
+        ("opt-level 1", true),
+        ("release", false),
+        ("", false),
+    ] {
         result["run"]["build_profile"] = profile.into();
         fs::write(&file, result.to_string()).unwrap();
         let report = s3mq("report out").in_directory_of(&bench).run();
-        assert_eq!(report.exits(0).stderr.contains(SLOW_BUILD), is_slow, "{profile}");
-        assert_eq!(bench.read("report.html").contains(SLOW_BUILD), is_slow, "{profile}");
+        assert_eq!(
+            report.exits(0).stderr.contains(SLOW_BUILD),
+            is_slow,
+            "{profile}"
+        );
+        assert_eq!(
+            bench.read("report.html").contains(SLOW_BUILD),
+            is_slow,
+            "{profile}"
+        );
     }
 }
 
@@ -64,16 +85,29 @@ fn each_commands_help_names_every_unit_default_and_variable() {
     for command in COMMANDS {
         let finished = s3mq(command).arg("--help").run();
         finished.exits(0);
-        let text = finished.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+        let text = finished
+            .stdout
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
         // An option begins a line, indented by six.
         let options: Vec<_> = finished.stdout.split("\n      --").skip(1).collect();
         for option in &options {
-            let name = option.split(|c: char| c != '-' && !c.is_ascii_alphanumeric()).next().unwrap();
+            let name = option
+                .split(|c: char| c != '-' && !c.is_ascii_alphanumeric())
+                .next()
+                .unwrap();
             let variable = format!("[env: S3MQ_{}", name.to_uppercase().replace('-', "_"));
             // What an endpoint is set to is not shown.
-            let is_named = ["=]", "]"].iter().any(|end| option.contains(&format!("{variable}{end}")));
-            let has_none = command == "check" && name.ends_with("config") && !name.starts_with("kafka");
-            finished.check(is_named != has_none, format_args!("--{name} does not name its variable"));
+            let is_named = ["=]", "]"]
+                .iter()
+                .any(|end| option.contains(&format!("{variable}{end}")));
+            let has_none =
+                command == "check" && name.ends_with("config") && !name.starts_with("kafka");
+            finished.check(
+                is_named != has_none,
+                format_args!("--{name} does not name its variable"),
+            );
             let units = match option.split_whitespace().nth(1) {
                 Some("<PER_SECOND>") => "messages/second, or 20k",
                 Some("<SECONDS>") => "seconds, or 500ms, 30s",
@@ -83,7 +117,10 @@ fn each_commands_help_names_every_unit_default_and_variable() {
                 _ => "",
             };
             let option = option.split_whitespace().collect::<Vec<_>>().join(" ");
-            finished.check(option.contains(units), format_args!("--{name} does not say `{units}`"));
+            finished.check(
+                option.contains(units),
+                format_args!("--{name} does not say `{units}`"),
+            );
         }
         finished.check(options.len() > 2, "the options could not be told apart");
         if command != "serve" {
@@ -95,12 +132,18 @@ fn each_commands_help_names_every_unit_default_and_variable() {
                 "MINIO_S3_REGION",
             ];
             for variable in VARIABLES.iter().chain(&aws) {
-                finished.check(text.contains(variable), format_args!("{variable} is not explained"));
+                finished.check(
+                    text.contains(variable),
+                    format_args!("{variable} is not explained"),
+                );
             }
         }
     }
     let general = s3mq("--help").run();
-    general.check(general.stdout.contains("RUST_LOG"), "RUST_LOG is not explained");
+    general.check(
+        general.stdout.contains("RUST_LOG"),
+        "RUST_LOG is not explained",
+    );
 }
 
 #[test]
@@ -108,13 +151,24 @@ fn a_check_says_what_it_tried_and_leaves_nothing() {
     let store = Store::start();
     let finished = store.s3mq("check --round-trips 3").run();
     finished.exits(0);
-    let tried = finished.stdout.lines().filter(|line| line.starts_with("ok  ")).count();
+    let tried = finished
+        .stdout
+        .lines()
+        .filter(|line| line.starts_with("ok  "))
+        .count();
     finished.check(tried == 9, "not every check has its line");
     for trip in ["PUT ", "conditional PUT ", "GET ", "absent GET ", "LIST "] {
         let line = finished.stdout.lines().find(|line| line.starts_with(trip));
-        let figures =
-            line.map(|line| line.split_whitespace().rev().take(2).all(|cell| cell.parse::<f64>().is_ok()));
-        finished.check(figures == Some(true), format_args!("no figures of the round trip {trip}"));
+        let figures = line.map(|line| {
+            line.split_whitespace()
+                .rev()
+                .take(2)
+                .all(|cell| cell.parse::<f64>().is_ok())
+        });
+        finished.check(
+            figures == Some(true),
+            format_args!("no figures of the round trip {trip}"),
+        );
     }
     assert!(store.keys().is_empty(), "{:?}", store.keys());
 }
@@ -135,5 +189,7 @@ fn a_server_on_a_taken_port_says_so() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let server = s3mq("serve --listen").arg(&address).run();
-    snapshot!([server.check(server.stderr.contains(&address), "the address").failure(1)]);
+    snapshot!([server
+        .check(server.stderr.contains(&address), "the address")
+        .failure(1)]);
 }

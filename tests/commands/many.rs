@@ -24,16 +24,38 @@ fn four_producers_write_to_two_tables_that_are_emptied() {
         .run();
     finished.exits(0);
     let result = finished.result(600)["result"].take();
-    finished.check(counts(&result["producers"], "table") == [1, 2, 1, 2], "who writes to which table");
-    finished.check(counts(&result["consumers"], "table") == [1, 2], "who reads which table");
-    finished.check(counts(&result["consumers"], "received") == [600, 600], "each its table");
-    finished.check(counts(&result["consumers"], "first_version") == [6, 6], "after the preload of each");
+    finished.check(
+        counts(&result["producers"], "table") == [1, 2, 1, 2],
+        "who writes to which table",
+    );
+    finished.check(
+        counts(&result["consumers"], "table") == [1, 2],
+        "who reads which table",
+    );
+    finished.check(
+        counts(&result["consumers"], "received") == [600, 600],
+        "each its table",
+    );
+    finished.check(
+        counts(&result["consumers"], "first_version") == [6, 6],
+        "after the preload of each",
+    );
     let schedule: Vec<_> = (0..1_200).map(|index| index * 1_000_000 / 600).collect();
-    finished.check(due_us(&finished, &["600.consumer-1", "600.consumer-2"]) == schedule, "due times");
+    finished.check(
+        due_us(&finished, &["600.consumer-1", "600.consumer-2"]) == schedule,
+        "due times",
+    );
     let is_below = |table: &str| store.keys().iter().any(|key| key.starts_with(table));
-    assert!(is_below("many/600/1/_delta_log/") && is_below("many/600/2/_delta_log/"), "{:?}", store.keys());
+    assert!(
+        is_below("many/600/1/_delta_log/") && is_below("many/600/2/_delta_log/"),
+        "{:?}",
+        store.keys()
+    );
 
-    store.s3mq("bench --rate 600 --duration 1s --producers 4 --tables 2 --prefix many").run().exits(0);
+    store
+        .s3mq("bench --rate 600 --duration 1s --producers 4 --tables 2 --prefix many")
+        .run()
+        .exits(0);
     assert!(!is_below("many/600/"), "{:?}", store.keys());
 }
 
@@ -41,20 +63,28 @@ fn four_producers_write_to_two_tables_that_are_emptied() {
 fn a_process_that_is_killed_is_named_and_none_is_left() {
     let mut texts = Vec::new();
     for flag in [" producer 2 ", " consumer 2 "] {
-        let bench = s3mq("bench --rate 600 --duration 1h --autocommit-duration-ms 100 --warmup-seconds 0")
-            .arg("--producers=3")
-            .arg("--consumers=2")
-            .arg("--checkpoint-interval=0")
-            .arg("--quiet")
-            .spawn();
+        let bench =
+            s3mq("bench --rate 600 --duration 1h --autocommit-duration-ms 100 --warmup-seconds 0")
+                .arg("--producers=3")
+                .arg("--consumers=2")
+                .arg("--checkpoint-interval=0")
+                .arg("--quiet")
+                .spawn();
         bench.wait_for_rows("benchmark-results/600.consumer-2.csv");
         let processes = children(bench.pid());
         assert_eq!(processes.len(), 5, "{processes:?}");
-        processes.iter().find(|process| process.command.contains(flag)).unwrap().signal(Signal::KILL);
+        processes
+            .iter()
+            .find(|process| process.command.contains(flag))
+            .unwrap()
+            .signal(Signal::KILL);
         let finished = bench.finish();
         texts.push(finished.failure(1));
         finished.check(processes.iter().all(Process::is_gone), "a process is left");
-        let whole = finished.files().into_iter().find(|file| !file.ends_with(".partial"));
+        let whole = finished
+            .files()
+            .into_iter()
+            .find(|file| !file.ends_with(".partial"));
         finished.check(whole.is_none(), format_args!("{whole:?} looks whole"));
     }
     snapshot!(texts);

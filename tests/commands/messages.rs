@@ -9,19 +9,26 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::support::harness::by;
-use crate::support::messages::{ENDLESS_SEND, LONG_LEASE, receive, received, send, shell, with_streams};
+use crate::support::messages::{
+    ENDLESS_SEND, LONG_LEASE, receive, received, send, shell, with_streams,
+};
 use crate::support::snapshots::masked;
 use crate::support::store::Store;
 use crate::user_files::as_saved;
 
 fn send_bytes(store: &Store, options: &str, input: &[u8]) {
-    let command = shell(store, &format!("\"$0\" send --lake-path t {options} < input"));
+    let command = shell(
+        store,
+        &format!("\"$0\" send --lake-path t {options} < input"),
+    );
     fs::write(command.path("input"), input).unwrap();
     command.run().exits(0);
 }
 
 fn numbered(count: usize) -> String {
-    (0..count).map(|number| format!("{number:0999}\n")).collect()
+    (0..count)
+        .map(|number| format!("{number:0999}\n"))
+        .collect()
 }
 
 #[test]
@@ -30,7 +37,14 @@ fn lines_come_back_in_order_across_data_files() {
     let sent = send(&store, "--commit-interval 600s", &lines);
     sent.exits(0);
     // 10 MB in files of 8 MiB, as in a bench.
-    assert_eq!(store.keys().iter().filter(|key| key.ends_with(".parquet")).count(), 2);
+    assert_eq!(
+        store
+            .keys()
+            .iter()
+            .filter(|key| key.ends_with(".parquet"))
+            .count(),
+        2
+    );
     assert!(received(&store, "") == lines);
     assert!(received(&store, "--count 5k") == numbered(5_000));
     assert_eq!(received(&store, "--start latest"), "");
@@ -42,7 +56,9 @@ fn lines_come_back_in_order_across_data_files() {
 #[test]
 fn text_is_sent_the_same_however_it_was_saved() {
     let store = Store::start();
-    as_saved("a\n\u{e9}\n").iter().for_each(|input| send_bytes(&store, "", input));
+    as_saved("a\n\u{e9}\n")
+        .iter()
+        .for_each(|input| send_bytes(&store, "", input));
     let messages = received(&store, "--format length-prefixed");
     assert_eq!(messages.trim_end(), "\0\0\0\x01a\0\0\0\x02\u{e9}".repeat(4));
     snapshot!([send(&store, "", "\n\n").exits(0).errors()]);
@@ -53,48 +69,92 @@ fn keys_positions_and_any_bytes_are_printed() {
     let store = Store::start();
     send(&store, "-K \\t --commit-interval 1h", "k\ta\tb\n\tc\n").exits(0);
     assert_eq!(received(&store, "-K ="), "k=a\tb\n=c\n");
-    send_bytes(&store, "--format length-prefixed --commit-interval 1h", b"\0\0\0\x02\xff\n\0\0\0\0");
-    let at = |version: u64, message: u64| json!({ "version": version, "file": 0, "message": message });
+    send_bytes(
+        &store,
+        "--format length-prefixed --commit-interval 1h",
+        b"\0\0\0\x02\xff\n\0\0\0\0",
+    );
+    let at =
+        |version: u64, message: u64| json!({ "version": version, "file": 0, "message": message });
     let all = [
         json!({ "position": at(1, 0), "key": "k", "data": "a\tb" }),
         json!({ "position": at(1, 1), "key": "", "data": "c" }),
         json!({ "position": at(3, 0), "key": null, "data_base64": "/wo=" }),
         json!({ "position": at(3, 1), "key": null, "data": "" }),
     ];
-    for (options, expected) in [("", &all[..]), ("--subscription s", &all), ("--start 3", &all[2..])] {
+    for (options, expected) in [
+        ("", &all[..]),
+        ("--subscription s", &all),
+        ("--start 3", &all[2..]),
+    ] {
         let lines = received(&store, &format!("--format json {options}"));
-        let mut printed: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        let mut printed: Vec<Value> = lines
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect();
         for message in &mut printed {
-            assert!(message.as_object_mut().unwrap().remove("commit_time").unwrap().is_string());
+            assert!(
+                message
+                    .as_object_mut()
+                    .unwrap()
+                    .remove("commit_time")
+                    .unwrap()
+                    .is_string()
+            );
         }
         assert_eq!(printed, expected, "{options}");
     }
-    snapshot!([receive(&store, "").stdout_to("/dev/null").run().exits(0).errors()]);
+    snapshot!([receive(&store, "")
+        .stdout_to("/dev/null")
+        .run()
+        .exits(0)
+        .errors()]);
 }
 
 #[test]
 fn a_start_may_be_a_time_a_date_or_an_age() {
     let store = Store::start();
-    ["a\n", "b\n"].iter().for_each(|line| _ = send(&store, "", line).exits(0));
+    ["a\n", "b\n"]
+        .iter()
+        .for_each(|line| _ = send(&store, "", line).exits(0));
     let json: Value = serde_json::from_str(&received(&store, "--start 3 --format json")).unwrap();
-    let from_b = received(&store, &format!("--start {}", json["commit_time"].as_str().unwrap()));
+    let from_b = received(
+        &store,
+        &format!("--start {}", json["commit_time"].as_str().unwrap()),
+    );
     // The store's clock has whole seconds, so a start may be that much too early.
     assert!(from_b.ends_with("b\n"), "{from_b}");
-    for options in ["--start 2999-01-01", "--start 2999-01-01T00:00:00+01:00 --subscription late"] {
+    for options in [
+        "--start 2999-01-01",
+        "--start 2999-01-01T00:00:00+01:00 --subscription late",
+    ] {
         assert_eq!(received(&store, options), "");
     }
     let mut texts = Vec::new();
-    for options in ["--start 2001-01-01", "--start 2h", "--start 2h --subscription early"] {
+    for options in [
+        "--start 2001-01-01",
+        "--start 2h",
+        "--start 2h --subscription early",
+    ] {
         let finished = receive(&store, options).run();
-        finished.exits(0).check(finished.stdout == "a\nb\n", options);
+        finished
+            .exits(0)
+            .check(finished.stdout == "a\nb\n", options);
         texts.push(finished.errors());
     }
     let consumed = store.s3mq("consumer --lake-path t --start 2h").run();
     // The consumer stops at the end of the first stream, and may have read the second by then.
     let consumed = masked(&consumed.exits(0).errors(), "[12] messages", "[N] messages");
-    texts.extend([consumed, receive(&store, "--start 24.12.2026").run().refusal()]);
+    texts.extend([
+        consumed,
+        receive(&store, "--start 24.12.2026").run().refusal(),
+    ]);
     // A commit at a whole second is printed without a fraction.
-    snapshot!(texts.iter().map(|text| masked(text, r"committed at \S+Z", "committed at [TIME]")));
+    snapshot!(
+        texts
+            .iter()
+            .map(|text| masked(text, r"committed at \S+Z", "committed at [TIME]"))
+    );
 }
 
 #[test]
@@ -114,7 +174,11 @@ fn a_refused_commit_fails_the_send() {
     .unwrap();
     let store = Store::with(&format!("--faults {}", faults.path().display()));
     let failed = send(&store, "--retry-timeout-seconds 1", "a\n");
-    snapshot!([masked(&failed.exits(1).errors(), r"\d+ attempts in [\d.]+ s", "[N] attempts in [TIME]")]);
+    snapshot!([masked(
+        &failed.exits(1).errors(),
+        r"\d+ attempts in [\d.]+ s",
+        "[N] attempts in [TIME]"
+    )]);
 }
 
 #[test]
@@ -144,8 +208,18 @@ fn what_could_not_be_written_is_not_acknowledged() {
     // One delivery, and far more than a pipe holds.
     let (store, lines) = (Store::start(), numbered(1_000));
     send(&store, "--commit-interval 1m", &lines).exits(0);
-    snapshot!([receive(&store, "--subscription s").stdout_to("/dev/full").run().failure(1)]);
-    assert_eq!(receive(&store, "--subscription s").read_one_line_only().run().exits(0).stderr, "");
+    snapshot!([receive(&store, "--subscription s")
+        .stdout_to("/dev/full")
+        .run()
+        .failure(1)]);
+    assert_eq!(
+        receive(&store, "--subscription s")
+            .read_one_line_only()
+            .run()
+            .exits(0)
+            .stderr,
+        ""
+    );
     assert!(received(&store, "--subscription s") == lines);
 }
 
@@ -154,7 +228,10 @@ fn a_closed_output_is_refused_and_dev_null_is_not() {
     let store = Store::start();
     send(&store, "", "a\nb\nc\n").exits(0);
     let to = |output: &str| {
-        shell(&store, &format!("\"$0\" receive --lake-path t --subscription s {LONG_LEASE} -c 1 {output}"))
+        shell(
+            &store,
+            &format!("\"$0\" receive --lake-path t --subscription s {LONG_LEASE} -c 1 {output}"),
+        )
     };
     snapshot!([to(">&-").run().failure(1)]);
     to(">/dev/null").run().exits(0);
@@ -168,10 +245,12 @@ fn a_full_disk_leaves_no_torn_message() {
     let (store, lines) = (Store::start(), numbered(5));
     send(&store, "", &lines).exits(0);
     for format in ["lines", "length-prefixed"] {
-        let run =
-            format!("\"$0\" receive --lake-path t --subscription {format} {LONG_LEASE} --format {format}");
-        let script =
-            format!("{run} -c 1 >> out; (ulimit -f 4; exec {run} >> out); [ $? = 1 ] && {run} >> out");
+        let run = format!(
+            "\"$0\" receive --lake-path t --subscription {format} {LONG_LEASE} --format {format}"
+        );
+        let script = format!(
+            "{run} -c 1 >> out; (ulimit -f 4; exec {run} >> out); [ $? = 1 ] && {run} >> out"
+        );
         let finished = shell(&store, &script).run();
         let written = fs::read(finished.exits(0).path("out")).unwrap();
         let record = |line: &str| [&999u32.to_be_bytes(), line.as_bytes()].concat();
@@ -206,7 +285,13 @@ fn a_non_blocking_socket_is_waited_for_and_its_reader_may_leave() {
     let start = || {
         let (ours, theirs) = UnixStream::pair().unwrap();
         theirs.set_nonblocking(true).unwrap();
-        (ours, with_streams(&store, "receive --lake-path t").stdout(OwnedFd::from(theirs)).spawn().unwrap())
+        (
+            ours,
+            with_streams(&store, "receive --lake-path t")
+                .stdout(OwnedFd::from(theirs))
+                .spawn()
+                .unwrap(),
+        )
     };
     let ((mut socket, mut child), mut read, mut piece) = (start(), Vec::<u8>::new(), [0; 16]);
     // In small pieces, so that the socket fills.
@@ -239,7 +324,9 @@ fn refused_input_leaves_no_table_and_empty_input_does() {
     snapshot!([
         send(&store, "", "[{\"id\": 1},\n{\"id\": 2}]\n").failure(2),
         send(&store, "-K :", "no key\n").failure(2),
-        shell(&store, "\"$0\" send --lake-path t <&-").run().failure(2)
+        shell(&store, "\"$0\" send --lake-path t <&-")
+            .run()
+            .failure(2)
     ]);
     assert_eq!(store.keys(), [""; 0]);
     send(&store, "", "").exits(0);
@@ -256,12 +343,21 @@ fn send_commits_in_a_group_and_takes_neither_that_nor_retention_from_a_bench() {
         .run()
         .exits(0);
     // Files that another producer may commit are announced there.
-    let files: Vec<_> = store.keys().into_iter().filter(|key| key.ends_with(".parquet")).collect();
-    assert!(files.len() == 1 && files[0].contains("/batches/"), "{files:?}");
+    let files: Vec<_> = store
+        .keys()
+        .into_iter()
+        .filter(|key| key.ends_with(".parquet"))
+        .collect();
+    assert!(
+        files.len() == 1 && files[0].contains("/batches/"),
+        "{files:?}"
+    );
     assert_eq!(received(&store, ""), "a\n");
     let refused = ["--retention 10s", "--group-commit --commit-interval auto"];
     snapshot!(refused.map(|options| send(&store, options, "").refusal()));
-    let alone = store.s3mq("send --lake-path t --commit-interval auto").env("S3MQ_GROUP_COMMIT", "true");
+    let alone = store
+        .s3mq("send --lake-path t --commit-interval auto")
+        .env("S3MQ_GROUP_COMMIT", "true");
     alone.stdin_of("b\n").run().exits(0);
 }
 
@@ -273,21 +369,47 @@ fn a_lost_file_is_reported_and_the_rest_is_printed() {
     send(&store, "", "b\n").exits(0);
     snapshot!(["", "--subscription s"].map(|options| {
         let finished = receive(&store, options).run();
-        finished.exits(3).check(finished.stdout == "b\n", options).errors()
+        finished
+            .exits(3)
+            .check(finished.stdout == "b\n", options)
+            .errors()
     }));
 }
 
 #[test]
 fn the_example_in_the_readme_sends_receives_and_acknowledges() {
-    let code = include_str!("../../examples/quickstart.rs").split_once("\n\n").unwrap().1;
+    let code = include_str!("../../examples/quickstart.rs")
+        .split_once("\n\n")
+        .unwrap()
+        .1;
     assert!(include_str!("../../README.md").contains(&format!("```rust\n{code}```")));
-    let example = std::path::Path::new(env!("CARGO_BIN_EXE_s3mq")).with_file_name("examples/quickstart");
-    assert!(example.exists(), "the examples are built only when all tests are; leave out `--test`");
+    let example =
+        std::path::Path::new(env!("CARGO_BIN_EXE_s3mq")).with_file_name("examples/quickstart");
+    assert!(
+        example.exists(),
+        "the examples are built only when all tests are; leave out `--test`"
+    );
     let store = Store::start();
-    assert_eq!(store.reached_by(by(&[example.to_str().unwrap()], "")).run().exits(0).stdout, "paid\n");
-    let left = |options: &str| store.s3mq(&format!("receive --lake-path orders -K : {options}")).run();
+    assert_eq!(
+        store
+            .reached_by(by(&[example.to_str().unwrap()], ""))
+            .run()
+            .exits(0)
+            .stdout,
+        "paid\n"
+    );
+    let left = |options: &str| {
+        store
+            .s3mq(&format!("receive --lake-path orders -K : {options}"))
+            .run()
+    };
     assert_eq!(left("").exits(0).stdout, "ann:paid\n");
-    assert_eq!(left(&format!("--subscription billing {LONG_LEASE}")).exits(0).stdout, "");
+    assert_eq!(
+        left(&format!("--subscription billing {LONG_LEASE}"))
+            .exits(0)
+            .stdout,
+        ""
+    );
 }
 
 #[test]

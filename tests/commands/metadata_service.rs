@@ -1,5 +1,5 @@
-//! The instance metadata service, which answers on cloud machines only: elsewhere each question to it costs seconds. A
-//! user who has given keys never waits for it.
+//! The instance metadata service, which answers on cloud machines only: elsewhere each question to
+//! it costs seconds. A user who has given keys never waits for it.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use crate::support::harness::S3mq;
 use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
 
-/// Starts a metadata service that closes every connection. Returns its endpoint and its count of connections.
+/// Starts a metadata service that closes every connection. Returns its endpoint and its count of
+/// connections.
 fn service() -> (String, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
@@ -59,6 +60,12 @@ fn static_keys_never_query_the_metadata_service() {
         assert_eq!(came.load(Relaxed), 0, "{command}");
     }
     // Without keys the service is asked, which proves that s3mq could have reached it.
-    on_s3(&store, "check").env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &endpoint).run().exits(1);
-    assert!(came.load(Relaxed) > 0, "the chain has not asked the service of this test");
+    on_s3(&store, "check")
+        .env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &endpoint)
+        .run()
+        .exits(1);
+    assert!(
+        came.load(Relaxed) > 0,
+        "the chain has not asked the service of this test"
+    );
 }

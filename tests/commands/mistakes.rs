@@ -8,13 +8,26 @@ use crate::support::harness::{Finished, s3mq};
 #[test]
 fn a_variable_may_have_either_name_of_its_option() {
     for (usual, released, line) in [
-        ("S3MQ_DURATION", "S3MQ_SECONDS_TO_STREAM", "\nseconds-to-stream = \"7s\""),
-        ("S3MQ_COMMIT_INTERVAL", "S3MQ_AUTOCOMMIT_DURATION_MS", "\nautocommit-duration-ms = \"7s\""),
+        (
+            "S3MQ_DURATION",
+            "S3MQ_SECONDS_TO_STREAM",
+            "\nseconds-to-stream = \"7s\"",
+        ),
+        (
+            "S3MQ_COMMIT_INTERVAL",
+            "S3MQ_AUTOCOMMIT_DURATION_MS",
+            "\nautocommit-duration-ms = \"7s\"",
+        ),
     ] {
         for values in [["7s", ""], ["", "7s"], ["9s", "7s"]] {
-            let plan =
-                s3mq("plan --rate 10 --print-config").env(usual, values[0]).env(released, values[1]).run();
-            plan.exits(0).check(plan.stdout.contains(line), format_args!("{usual}: {values:?}"));
+            let plan = s3mq("plan --rate 10 --print-config")
+                .env(usual, values[0])
+                .env(released, values[1])
+                .run();
+            plan.exits(0).check(
+                plan.stdout.contains(line),
+                format_args!("{usual}: {values:?}"),
+            );
         }
     }
 }
@@ -39,14 +52,25 @@ fn a_typo_gets_the_name_that_was_meant() {
 #[test]
 fn an_ignored_variable_is_named() {
     let plan = |variables: &[&str]| {
-        variables.iter().fold(s3mq("plan --rate 10"), |plan, name| plan.env(name, "300")).run()
+        variables
+            .iter()
+            .fold(s3mq("plan --rate 10"), |plan, name| plan.env(name, "300"))
+            .run()
     };
     snapshot!([
         plan(&["S3MQ_DURRATION"]).exits(0).errors(),
-        plan(&["S3MQ_DURATION", "S3MQ_SECONDS_TO_STREAM"]).exits(0).errors(),
+        plan(&["S3MQ_DURATION", "S3MQ_SECONDS_TO_STREAM"])
+            .exits(0)
+            .errors(),
     ]);
-    let silent = plan(&["S3MQ_DURATION", "S3MQ_PRODUCER_ID", "S3MQ_OF_ANOTHER_PROGRAM"]);
-    silent.exits(0).check(silent.stderr.is_empty(), "a needless warning");
+    let silent = plan(&[
+        "S3MQ_DURATION",
+        "S3MQ_PRODUCER_ID",
+        "S3MQ_OF_ANOTHER_PROGRAM",
+    ]);
+    silent
+        .exits(0)
+        .check(silent.stderr.is_empty(), "a needless warning");
 }
 
 #[test]
@@ -55,16 +79,33 @@ fn a_commit_interval_that_could_be_seconds_is_named_with_its_unit() {
     for (plan, is_doubtful) in [
         (s3mq("plan --rate 10 --commit-interval 1").run(), true),
         (s3mq("plan --rate 10 --commit_interval=1").run(), true),
-        (s3mq("plan --rate 10").env("S3MQ_COMMIT_INTERVAL", "1").run(), true),
-        (s3mq("tune --rate 10 --commit-intervals 1,2,5s --print-config").run(), true),
-        (s3mq("tune --rate 10 --commit-intervals 50,100 --print-config").run(), false),
+        (
+            s3mq("plan --rate 10")
+                .env("S3MQ_COMMIT_INTERVAL", "1")
+                .run(),
+            true,
+        ),
+        (
+            s3mq("tune --rate 10 --commit-intervals 1,2,5s --print-config").run(),
+            true,
+        ),
+        (
+            s3mq("tune --rate 10 --commit-intervals 50,100 --print-config").run(),
+            false,
+        ),
         (plan_with_file("commit-interval = 1"), true),
         (plan_with_file("autocommit-duration-ms = 1"), false),
-        (s3mq("plan --rate 10 --autocommit-duration-ms 1").run(), false),
+        (
+            s3mq("plan --rate 10 --autocommit-duration-ms 1").run(),
+            false,
+        ),
         (s3mq("plan --rate 10 --commit-interval 1ms").run(), false),
         (s3mq("plan --rate 10 --commit-interval 500").run(), false),
     ] {
-        plan.exits(0).check(plan.complaints().len() == usize::from(is_doubtful), "warnings");
+        plan.exits(0).check(
+            plan.complaints().len() == usize::from(is_doubtful),
+            "warnings",
+        );
         texts.push(plan.errors());
     }
     snapshot!(grouped(texts));

@@ -22,9 +22,22 @@ fn every_figure_of_a_sweep_is_what_the_raw_values_give() {
 fn every_figure_of_several_processes_is_what_their_raw_values_give() {
     for (processes, rate) in [
         ("--producers 3 --consumers 2", "600"),
-        (concat!("--consumers 2 --payload-file ", env!("CARGO_MANIFEST_DIR"), "/README.md"), "700"),
-        ("--producers 4 --tables 2 --keys 30 --key-distribution zipf --partition-by key", "800"),
-        ("--consumers 2 --subscription a,b --subscription-type key_shared --keys 30 --nack-rate 0.01", "900"),
+        (
+            concat!(
+                "--consumers 2 --payload-file ",
+                env!("CARGO_MANIFEST_DIR"),
+                "/README.md"
+            ),
+            "700",
+        ),
+        (
+            "--producers 4 --tables 2 --keys 30 --key-distribution zipf --partition-by key",
+            "800",
+        ),
+        (
+            "--consumers 2 --subscription a,b --subscription-type key_shared --keys 30 --nack-rate 0.01",
+            "900",
+        ),
     ] {
         let results = Results::from_bench(&format!(
             "--rate {rate} --seconds-to-stream 4 --autocommit-duration-ms 100 --interval-seconds 0.3 {processes} \
@@ -47,12 +60,22 @@ fn the_oracle_finds_a_wrong_figure_of_several_consumers() {
     let (whole, own) = (p99_us(&result["consumer"]), p99_us(&result["consumers"][1]));
     let seconds = |us: i64| format!("{}.{:06}", us / 1_000_000, us % 1_000_000);
     for (account, us) in [("/result/consumer", whole), ("/result/consumers/1", own)] {
-        results.disagree_where("600.json", &format!("{account}/latency/p99_us"), us * 1003 / 1000);
+        results.disagree_where(
+            "600.json",
+            &format!("{account}/latency/p99_us"),
+            us * 1003 / 1000,
+        );
     }
     for (file, (right, wrong)) in [
         ("600.csv", (seconds(whole), seconds(whole * 1003 / 1000))),
-        ("600.consumer-2.csv", (seconds(own), seconds(own * 1003 / 1000))),
-        ("600.consumer-1.hlog", ("Tag=e2e,".to_owned(), "Tag=other,".to_owned())),
+        (
+            "600.consumer-2.csv",
+            (seconds(own), seconds(own * 1003 / 1000)),
+        ),
+        (
+            "600.consumer-1.hlog",
+            ("Tag=e2e,".to_owned(), "Tag=other,".to_owned()),
+        ),
         ("600.hlog", ("Tag=e2e,".to_owned(), "Tag=other,".to_owned())),
     ] {
         results.disagree_with(file, &right, &wrong);
@@ -67,8 +90,15 @@ fn the_figures_of_a_few_messages_are_what_the_raw_values_give() {
          --autocommit-duration-ms 200 --interval-seconds 0.3",
     );
     let latency = &results.json("2")["result"]["consumer"]["latency"];
-    assert_eq!(latency["unsupported_percentiles"], serde_json::json!([50, 75, 85, 95, 99]));
-    assert!(results.stdout.contains("\n~ too few commits or messages"), "{}", results.stdout);
+    assert_eq!(
+        latency["unsupported_percentiles"],
+        serde_json::json!([50, 75, 85, 95, 99])
+    );
+    assert!(
+        results.stdout.contains("\n~ too few commits or messages"),
+        "{}",
+        results.stdout
+    );
     results.agree_with_the_oracle(&["2"]);
     results.are_of_the_schema();
 }
@@ -80,7 +110,10 @@ fn a_message_within_the_warm_up_has_a_readable_result() {
         "--range-start 1 --range-end 1 --range-step 1 --seconds-to-stream 1 --autocommit-duration-ms 100",
     );
     let consumer = &results.json("1")["result"]["consumer"];
-    assert_eq!((&consumer["received"], &consumer["warmup"]), (&Value::from(1), &Value::from(1)));
+    assert_eq!(
+        (&consumer["received"], &consumer["warmup"]),
+        (&Value::from(1), &Value::from(1))
+    );
     results.have_nothing_measured("1");
 }
 
@@ -91,14 +124,25 @@ fn the_oracle_finds_a_wrong_figure_in_any_file() {
         "--range-start 200 --range-end 200 --range-step 1 --seconds-to-stream 2 --autocommit-duration-ms 100",
     );
     let latency = &results.json("200")["result"]["consumer"]["latency"];
-    let (p50_us, max_us) = (latency["p50_us"].as_i64().unwrap(), latency["max_us"].as_i64().unwrap());
+    let (p50_us, max_us) = (
+        latency["p50_us"].as_i64().unwrap(),
+        latency["max_us"].as_i64().unwrap(),
+    );
     let seconds = |us: i64| format!("{}.{:06}", us / 1_000_000, us % 1_000_000);
-    results.disagree_where("200.json", "/result/consumer/latency/p50_us", p50_us * 1003 / 1000);
+    results.disagree_where(
+        "200.json",
+        "/result/consumer/latency/p50_us",
+        p50_us * 1003 / 1000,
+    );
     for (file, right, wrong) in [
         ("200.csv", seconds(p50_us), seconds(p50_us * 997 / 1000)),
         ("summary.csv", seconds(max_us), seconds(max_us + 1)),
         // A message that was received in the second interval came in the first.
-        ("200.intervals.csv", "\n1.000000,".to_owned(), "\n1.000000,1".to_owned()),
+        (
+            "200.intervals.csv",
+            "\n1.000000,".to_owned(),
+            "\n1.000000,1".to_owned(),
+        ),
         ("200.hlog", "Tag=e2e,".to_owned(), "Tag=other,".to_owned()),
     ] {
         results.disagree_with(file, &right, &wrong);

@@ -18,15 +18,19 @@ const RATE: &str = "bench --range-start 200 --range-end 200 --range-step 1 --sec
 
 /// From now on no file of this process may grow, as on a full disk.
 fn fill_disk(pid: u32) {
-    let nothing = Rlimit { current: Some(0), maximum: Some(0) };
+    let nothing = Rlimit {
+        current: Some(0),
+        maximum: Some(0),
+    };
     prlimit(Pid::from_raw(pid as i32), Resource::Fsize, nothing).unwrap();
 }
 
-/// Runs a sweep, and calls `disturb` with the bench and its consumer during the second rate. The rate can't end before
-/// that, because a gateway holds its data files back.
+/// Runs a sweep, and calls `disturb` with the bench and its consumer during the second rate. The
+/// rate can't end before that, because a gateway holds its data files back.
 fn disturbed_in_the_second_rate(disturb: impl FnOnce(&Running, Process)) -> Finished {
-    let is_held =
-        |head: &str| head.starts_with("PUT ") && head.contains("/400/") && head.contains(".parquet");
+    let is_held = |head: &str| {
+        head.starts_with("PUT ") && head.contains("/400/") && head.contains(".parquet")
+    };
     let (store, disturbed) = (Store::start(), Arc::new(OnceLock::new()));
     let gate = disturbed.clone();
     let gateway = Gateway::before(store.endpoint(), move |head| {
@@ -35,10 +39,17 @@ fn disturbed_in_the_second_rate(disturb: impl FnOnce(&Running, Process)) -> Fini
         }
         None
     });
-    let bench = store.s3mq(SWEEP).env("MINIO_S3_ENDPOINT", &gateway.endpoint()).spawn();
-    wait_for("a data file of the second rate", || gateway.heads().into_iter().find(|head| is_held(head)));
+    let bench = store
+        .s3mq(SWEEP)
+        .env("MINIO_S3_ENDPOINT", &gateway.endpoint())
+        .spawn();
+    wait_for("a data file of the second rate", || {
+        gateway.heads().into_iter().find(|head| is_held(head))
+    });
     let consumer = wait_for("the second consumer", || {
-        children(bench.pid()).into_iter().find(|child| child.command.contains(" consumer "))
+        children(bench.pid())
+            .into_iter()
+            .find(|child| child.command.contains(" consumer "))
     });
     disturb(&bench, consumer);
     disturbed.set(()).unwrap();
@@ -57,9 +68,15 @@ fn the_first_rate_is_whole_and_alone(finished: &Finished) {
         finished.read(&format!("benchmark-results/{name}"));
     }
     let summary = finished.read("benchmark-results/summary.csv");
-    finished.check(summary.lines().count() == 2 && summary.contains("\n200,"), &summary);
     finished.check(
-        !finished.files().iter().any(|name| name.ends_with("/400.json")),
+        summary.lines().count() == 2 && summary.contains("\n200,"),
+        &summary,
+    );
+    finished.check(
+        !finished
+            .files()
+            .iter()
+            .any(|name| name.ends_with("/400.json")),
         "the second rate has a result",
     );
 }
@@ -69,8 +86,13 @@ fn a_disk_that_is_full_for_the_consumer_ends_the_bench() {
     let finished = disturbed_in_the_second_rate(|_, consumer| fill_disk(consumer.pid));
     snapshot!([write_error(&finished)]);
     the_first_rate_is_whole_and_alone(&finished);
-    finished
-        .check(finished.files().iter().any(|name| name.ends_with("400.csv.partial")), "nothing is partial");
+    finished.check(
+        finished
+            .files()
+            .iter()
+            .any(|name| name.ends_with("400.csv.partial")),
+        "nothing is partial",
+    );
 }
 
 #[test]
@@ -82,8 +104,9 @@ fn a_disk_that_is_full_for_the_bench_ends_it() {
 
 #[test]
 fn results_that_are_gone_in_the_middle_of_a_run_end_it() {
-    let finished =
-        disturbed_in_the_second_rate(|bench, _| fs::remove_dir_all(bench.path("benchmark-results")).unwrap());
+    let finished = disturbed_in_the_second_rate(|bench, _| {
+        fs::remove_dir_all(bench.path("benchmark-results")).unwrap()
+    });
     snapshot!([write_error(&finished)]);
 }
 
@@ -91,7 +114,10 @@ fn results_that_are_gone_in_the_middle_of_a_run_end_it() {
 fn unwritable_stdout_is_a_failure() {
     let mut texts = Vec::new();
     let store = Store::start();
-    store.s3mq("producer --lake-path full --rate max --messages 5 --commit-interval 1h").run().exits(0);
+    store
+        .s3mq("producer --lake-path full --rate max --messages 5 --commit-interval 1h")
+        .run()
+        .exits(0);
     for command in [
         RATE,
         "check --round-trips 1",
@@ -102,14 +128,18 @@ fn unwritable_stdout_is_a_failure() {
         texts.push(finished.failure(1));
     }
     // The command's own failure is reported instead, since it says more.
-    let finished = store.s3mq("consumer --lake-path full --expected-messages 9 --drain-timeout-seconds 0.1");
+    let finished =
+        store.s3mq("consumer --lake-path full --expected-messages 9 --drain-timeout-seconds 0.1");
     texts.push(finished.stdout_to("/dev/full").run().failure(1));
     snapshot!(texts);
 }
 
 #[test]
 fn unwritable_stderr_is_no_failure() {
-    let finished = s3mq(RATE).env("RUST_LOG", "trace").stderr_to("/dev/full").run();
+    let finished = s3mq(RATE)
+        .env("RUST_LOG", "trace")
+        .stderr_to("/dev/full")
+        .run();
     finished.exits(0);
     finished.read("benchmark-results/200.json");
 }
@@ -121,13 +151,23 @@ fn a_sweep_does_not_mix_its_results_with_those_of_an_earlier_one() {
     let old = first.read("benchmark-results/400.json");
     let again = s3mq(RATE).in_directory_of(&first).run();
     again.exits(0);
-    // The rate that was run again keeps no old file, not even a file that the new run doesn't write.
+    // The rate that was run again keeps no old file, not even a file that the new run doesn't
+    // write.
     let files = again.files();
-    again.check(!files.contains(&"benchmark-results/200.raw.csv".to_owned()), "an old raw file is left");
+    again.check(
+        !files.contains(&"benchmark-results/200.raw.csv".to_owned()),
+        "an old raw file is left",
+    );
     // The other rate's files are still there, and not in the list.
-    again.check(again.read("benchmark-results/400.json") == old, "the other rate has changed");
+    again.check(
+        again.read("benchmark-results/400.json") == old,
+        "the other rate has changed",
+    );
     let summary = again.read("benchmark-results/summary.csv");
-    again.check(summary.lines().count() == 2 && summary.contains("\n200,"), &summary);
+    again.check(
+        summary.lines().count() == 2 && summary.contains("\n200,"),
+        &summary,
+    );
 }
 
 #[test]

@@ -2,8 +2,7 @@
 
 use crate::support::harness::s3mq;
 
-const BENCH: &str =
-    "bench --rate 1000 --seconds-to-stream 6 --autocommit-duration-ms 100 --warmup-seconds 0 --quiet";
+const BENCH: &str = "bench --rate 1000 --seconds-to-stream 6 --autocommit-duration-ms 100 --warmup-seconds 0 --quiet";
 
 #[test]
 fn a_pause_without_time_to_catch_up_is_refused() {
@@ -12,12 +11,13 @@ fn a_pause_without_time_to_catch_up_is_refused() {
 
 #[test]
 fn a_pause_in_which_messages_expire_is_refused() {
-    let bench =
-        "bench --s3-backend embedded --rate 100 --seconds-to-stream 60 --consumer-pause 15 --retention 10s";
+    let bench = "bench --s3-backend embedded --rate 100 --seconds-to-stream 60 --consumer-pause 15 --retention 10s";
     snapshot!([s3mq(bench).run().refusal()]);
 }
 
 #[test]
 fn a_pause_without_a_start_is_refused() {
-    snapshot!([s3mq("consumer --lake-path queue --pause-seconds 1").run().refusal()]);
+    snapshot!([s3mq("consumer --lake-path queue --pause-seconds 1")
+        .run()
+        .refusal()]);
 }

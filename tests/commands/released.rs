@@ -1,4 +1,5 @@
-//! What releases wrote and offered keeps working (docs/compatibility.md). The files are in `tests/released`.
+//! What releases wrote and offered keeps working (docs/compatibility.md). The files are in
+//! `tests/released`.
 
 use std::collections::HashSet;
 use std::fs;
@@ -32,12 +33,14 @@ mod programs {
     #[path = "1fa03e05/types.rs"] mod sixth_types;
 }
 
-const SHORT_BENCH: &str = "bench --rate 100 --seconds-to-stream 1 --autocommit-duration-ms 100 --quiet";
+const SHORT_BENCH: &str =
+    "bench --rate 100 --seconds-to-stream 1 --autocommit-duration-ms 100 --quiet";
 
 /// A store that has the tables of a release under the names of their directories.
 fn with_table(release: &str) -> Store {
     let (store, directory) = (Store::start(), released(release, ""));
-    let config = storage::Config::of_server(store.endpoint(), "s3mq", ACCESS_KEY, SECRET_KEY).unwrap();
+    let config =
+        storage::Config::of_server(store.endpoint(), "s3mq", ACCESS_KEY, SECRET_KEY).unwrap();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let client = storage::Store::connect(config).await.unwrap();
         // The log sorts first, so no subscription is older than its table.
@@ -46,7 +49,11 @@ fn with_table(release: &str) -> Store {
             .filter(|name| name.starts_with("table/") || name.starts_with("rows"))
         {
             let bytes = fs::read(directory.join(&name)).unwrap();
-            client.objects().put(&name.into(), bytes.into()).await.unwrap();
+            client
+                .objects()
+                .put(&name.into(), bytes.into())
+                .await
+                .unwrap();
         }
     });
     store
@@ -65,8 +72,14 @@ fn released_flags_parse() {
     assert!(!is_known("bench --nothing") && !is_known("nothing --rate"));
     let mut checked = HashSet::new();
     for release in RELEASES {
-        for line in fs::read_to_string(released(release, "flags.txt")).unwrap().lines() {
-            assert!(!checked.insert(line.to_owned()) || is_known(line), "{release}: {line}");
+        for line in fs::read_to_string(released(release, "flags.txt"))
+            .unwrap()
+            .lines()
+        {
+            assert!(
+                !checked.insert(line.to_owned()) || is_known(line),
+                "{release}: {line}"
+            );
         }
     }
 }
@@ -76,10 +89,24 @@ fn earlier_options_of_a_consumer_take_effect() {
     let store = with_table(RELEASES[0]);
     let consumer = || store.s3mq("consumer --lake-path table");
     let files = |command: S3mq| command.run().exits(0).files();
-    assert_eq!(files(consumer().args(["--raw-output=a", "--hlog-output=b", "--permits=50"])), ["a", "b"]);
-    let variables = || consumer().env("S3MQ_RAW_OUTPUT", "a").env("S3MQ_HLOG_OUTPUT", "b");
+    assert_eq!(
+        files(consumer().args(["--raw-output=a", "--hlog-output=b", "--permits=50"])),
+        ["a", "b"]
+    );
+    let variables = || {
+        consumer()
+            .env("S3MQ_RAW_OUTPUT", "a")
+            .env("S3MQ_HLOG_OUTPUT", "b")
+    };
     assert_eq!(files(variables()), ["a", "b"]);
-    assert_eq!(files(variables().env("S3MQ_RAW_OUTPUT", "true").env("S3MQ_HLOG_OUTPUT_PATH", "c")), ["c"]);
+    assert_eq!(
+        files(
+            variables()
+                .env("S3MQ_RAW_OUTPUT", "true")
+                .env("S3MQ_HLOG_OUTPUT_PATH", "c")
+        ),
+        ["c"]
+    );
     snapshot!([consumer().env("S3MQ_PERMITS", "0").run().refusal()]);
 }
 
@@ -87,17 +114,28 @@ fn earlier_options_of_a_consumer_take_effect() {
 fn delays_are_fault_rules_after_those_of_the_file() {
     let mut texts = Vec::new();
     let bench = s3mq(SHORT_BENCH).delaying("method = 'LIST'\ndelay_ms = 1");
-    let bench = bench.env("S3MQ_DELAY", "commit-put=1500us,list=0s,data-get=1ms").run();
+    let bench = bench
+        .env("S3MQ_DELAY", "commit-put=1500us,list=0s,data-get=1ms")
+        .run();
     let file = json(&bench.exits(0).path("benchmark-results/100.json"));
     let delays = "commit-put=2ms,data-get=1ms";
     assert_eq!(file["run"]["delays"], delays);
-    bench
-        .check(bench.read("benchmark-results/summary.csv").contains(&format!(",\"{delays}\"")), "the column");
+    bench.check(
+        bench
+            .read("benchmark-results/summary.csv")
+            .contains(&format!(",\"{delays}\"")),
+        "the column",
+    );
     for (rule, method) in ["LIST", "PUT", "GET"].into_iter().enumerate() {
         assert_eq!(file["run"]["faults"]["rules"][rule]["method"], method);
     }
     let faults = &file["result"]["faults"];
-    bench.check([1, 2].iter().all(|&rule| faults[rule]["fired"].as_u64() > Some(0)), faults);
+    bench.check(
+        [1, 2]
+            .iter()
+            .all(|&rule| faults[rule]["fired"].as_u64() > Some(0)),
+        faults,
+    );
 
     for delay in ["list", "put=1s", "list=61s", "list=1s,list=2s"] {
         texts.push(s3mq("serve --delay").arg(delay).run().refusal());
@@ -107,9 +145,14 @@ fn delays_are_fault_rules_after_those_of_the_file() {
 
 #[test]
 fn layers_runs_its_program_or_says_how_to_get_it() {
-    snapshot!([s3mq("layers --rate 5 --help").env("PATH", ".").run().refusal()]);
+    snapshot!([s3mq("layers --rate 5 --help")
+        .env("PATH", ".")
+        .run()
+        .refusal()]);
     // In place of the program, a shell that exits with its argument.
-    let installed = s3mq("layers").args(["-c", "exit $1", "--help", "7"]).env("PATH", ".");
+    let installed = s3mq("layers")
+        .args(["-c", "exit $1", "--help", "7"])
+        .env("PATH", ".");
     symlink("/bin/bash", installed.path("s3mq-layers")).unwrap();
     installed.run().exits(7);
 }
@@ -124,10 +167,16 @@ fn assert_has_fields(path: &str, old: &Value, new: &Value) {
             }
         }
         (Value::Array(old), Value::Array(new)) => {
-            old.iter().zip(new).for_each(|(old, new)| assert_has_fields(path, old, new));
+            old.iter()
+                .zip(new)
+                .for_each(|(old, new)| assert_has_fields(path, old, new));
         }
         (Value::Null, _) | (_, Value::Null) => {}
-        _ => assert_eq!(std::mem::discriminant(old), std::mem::discriminant(new), "{path}"),
+        _ => assert_eq!(
+            std::mem::discriminant(old),
+            std::mem::discriminant(new),
+            "{path}"
+        ),
     }
 }
 
@@ -137,16 +186,31 @@ fn released_fields_and_columns_are_written() {
     let new = bench.exits(0).path("benchmark-results");
     let file = json(&new.join("100.json"));
     assert_eq!(file["format_version"], 3);
-    assert_eq!(file["result"]["consumer"]["effort"], file["result"]["consumer"]["resources"]);
-    assert_eq!(file["result"]["producer"]["epoch"], file["result"]["producers"][0]["epoch"]);
-    let columns = |file: PathBuf| csv::Reader::from_path(file).unwrap().headers().unwrap().clone();
+    assert_eq!(
+        file["result"]["consumer"]["effort"],
+        file["result"]["consumer"]["resources"]
+    );
+    assert_eq!(
+        file["result"]["producer"]["epoch"],
+        file["result"]["producers"][0]["epoch"]
+    );
+    let columns = |file: PathBuf| {
+        csv::Reader::from_path(file)
+            .unwrap()
+            .headers()
+            .unwrap()
+            .clone()
+    };
     for release in RELEASES {
         let old = released(release, "results");
         assert_has_fields(release, &json(&old.join("100.json")), &file);
         for name in ["summary.csv", "100.csv", "100.intervals.csv"] {
             let written = columns(new.join(name));
             for column in &columns(old.join(name)) {
-                assert!(written.iter().any(|one| one == column), "{release}: {column} of {name}");
+                assert!(
+                    written.iter().any(|one| one == column),
+                    "{release}: {column} of {name}"
+                );
             }
         }
     }
@@ -157,22 +221,38 @@ fn released_results_are_reported_compared_and_merged() {
     let report = with_results("report").args(RELEASES).run();
     // From the fourth release on, the verdicts are tentative.
     let cells = ["  sustained", "  undecided"].map(|cell| report.stdout.matches(cell).count());
-    report.exits(0).check(cells == [3, RELEASES.len() - 3], "the answers");
+    report
+        .exits(0)
+        .check(cells == [3, RELEASES.len() - 3], "the answers");
     let page = report.read("report.html");
-    report.check(page.contains("<summary>100 messages/s: sustained</summary>"), "one verdict for all");
+    report.check(
+        page.contains("<summary>100 messages/s: sustained</summary>"),
+        "one verdict for all",
+    );
     report.check(page.contains("begun unknown"), "when the first began");
     report.check(
         page.matches("<td>unknown</td>").count() == 2,
         "its stage `queued` and its throttled requests",
     );
-    with_results("compare 4b0107a").arg(RELEASES[1..].join(",")).run().exits(0);
+    with_results("compare 4b0107a")
+        .arg(RELEASES[1..].join(","))
+        .run()
+        .exits(0);
     let merged = with_results("merge 4b0107a/100.hlog 47941dd/100.hlog").run();
-    merged.exits(0).check(merged.stdout.contains(" 470 "), "the messages of both");
+    merged
+        .exits(0)
+        .check(merged.stdout.contains(" 470 "), "the messages of both");
 }
 
 #[test]
 fn the_reference_results_are_reported() {
-    s3mq("report").arg(concat!(env!("CARGO_MANIFEST_DIR"), "/benchmark-results/reference")).run().exits(0);
+    s3mq("report")
+        .arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/benchmark-results/reference"
+        ))
+        .run()
+        .exits(0);
 }
 
 #[test]
@@ -186,7 +266,11 @@ fn a_newer_format_is_refused_by_name() {
     ] {
         let command = with_results(arguments);
         fs::write(command.path("47941dd/100.json"), r#"{"format_version":99}"#).unwrap();
-        fs::write(command.path("newer.hlog"), r#"#[run: {"format_version":99}]"#).unwrap();
+        fs::write(
+            command.path("newer.hlog"),
+            r#"#[run: {"format_version":99}]"#,
+        )
+        .unwrap();
         texts.push(command.run().failure(2));
     }
     snapshot!(grouped(texts));
@@ -195,11 +279,26 @@ fn a_newer_format_is_refused_by_name() {
 #[test]
 fn released_tables_are_appended_to_and_read_whole() {
     for release in RELEASES {
-        let (producers, messages) = if release == "4b0107a" { (1, 200) } else { (3, 250) };
+        let (producers, messages) = if release == "4b0107a" {
+            (1, 200)
+        } else {
+            (3, 250)
+        };
         let store = with_table(release);
-        store.s3mq("producer --lake-path table --rate max --messages 10 --producer-id 9").run().exits(0);
-        let consumer = store.s3mq(&format!("consumer --lake-path table --producers {}", producers + 1)).run();
-        consumer.exits(0).check(consumer.event("consumed")["received"] == messages + 10, release);
+        store
+            .s3mq("producer --lake-path table --rate max --messages 10 --producer-id 9")
+            .run()
+            .exits(0);
+        let consumer = store
+            .s3mq(&format!(
+                "consumer --lake-path table --producers {}",
+                producers + 1
+            ))
+            .run();
+        consumer.exits(0).check(
+            consumer.event("consumed")["received"] == messages + 10,
+            release,
+        );
     }
 }
 
@@ -209,8 +308,11 @@ fn released_subscriptions_go_on_where_they_were() {
     for release in &RELEASES[1..] {
         let store = with_table(release);
         for name in ["exclusive", "key_shared"] {
-            let of_it =
-                |command: &str| store.s3mq(&format!("{command} --lake-path table --subscription {name}"));
+            let of_it = |command: &str| {
+                store.s3mq(&format!(
+                    "{command} --lake-path table --subscription {name}"
+                ))
+            };
             let backlog = || {
                 let stats = of_it("stats --json").run();
                 serde_json::from_str::<Value>(&stats.exits(0).stdout).unwrap()["backlog"].take()
@@ -219,7 +321,9 @@ fn released_subscriptions_go_on_where_they_were() {
             let consumer = of_it("consumer --expected-messages 50 --lease-seconds 60")
                 .args(["--subscription-type", name])
                 .run();
-            consumer.exits(0).check(consumer.event("consumed")["received"] == 50, name);
+            consumer
+                .exits(0)
+                .check(consumer.event("consumed")["received"] == 50, name);
             assert_eq!(backlog(), 0, "{release}: {name}");
         }
     }
@@ -230,13 +334,27 @@ fn released_rows_are_appended_to_and_keep_their_subscription_and_dead_letter() {
     for release in &RELEASES[4..] {
         let store = with_table(release);
         let numbers = |arguments: &str| {
-            let received = store.s3mq(&format!("receive --lake-path {arguments}")).run();
-            let rows = received.exits(0).stdout.lines().map(|line| line.parse::<Value>().unwrap());
-            rows.map(|row| row["n"].as_u64().unwrap()).collect::<Vec<_>>()
+            let received = store
+                .s3mq(&format!("receive --lake-path {arguments}"))
+                .run();
+            let rows = received
+                .exits(0)
+                .stdout
+                .lines()
+                .map(|line| line.parse::<Value>().unwrap());
+            rows.map(|row| row["n"].as_u64().unwrap())
+                .collect::<Vec<_>>()
         };
-        store.s3mq("send --lake-path rows").stdin_of("{\"n\":30}\n").run().exits(0);
+        store
+            .s3mq("send --lake-path rows")
+            .stdin_of("{\"n\":30}\n")
+            .run()
+            .exits(0);
         assert_eq!(numbers("rows"), Vec::from_iter(0..=30));
-        assert_eq!(numbers("rows --subscription exclusive --lease-seconds 60"), Vec::from_iter(10..=30));
+        assert_eq!(
+            numbers("rows --subscription exclusive --lease-seconds 60"),
+            Vec::from_iter(10..=30)
+        );
         assert_eq!(numbers("rows-dead-letter"), [3]);
     }
 }
@@ -246,10 +364,17 @@ fn released_column_settings_apply_and_a_crashed_subscription_is_taken_over() {
     let store = with_table("1fa03e05");
     // Each value but the first fits only because of its column's setting.
     let sent = r#"{"n":3,"at":1767225600,"fine":"2026-01-01T00:00:00.123456789Z","any":[1,true]}"#;
-    let stored = r#""at":"2026-01-01T00:00:00Z","fine":"2026-01-01T00:00:00.123456Z","any":"[1,true]""#;
-    store.s3mq("send --lake-path rows-settings").stdin_of(sent).run().exits(0);
+    let stored =
+        r#""at":"2026-01-01T00:00:00Z","fine":"2026-01-01T00:00:00.123456Z","any":"[1,true]""#;
+    store
+        .s3mq("send --lake-path rows-settings")
+        .stdin_of(sent)
+        .run()
+        .exits(0);
     for (options, first) in [("", 0), ("--subscription crashed --lease-seconds 60", 1)] {
-        let received = store.s3mq(&format!("receive --lake-path rows-settings {options}")).run();
+        let received = store
+            .s3mq(&format!("receive --lake-path rows-settings {options}"))
+            .run();
         let rows = (first..=3).map(|n| format!("{{\"n\":{n},{stored}}}\n"));
         assert_eq!(received.exits(0).stdout, String::from_iter(rows));
     }

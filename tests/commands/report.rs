@@ -18,10 +18,16 @@ fn external_text_is_escaped() {
     result["run"]["store"] = "<script>alert(1)</script>".into();
     result["result"]["verdict"]["reasons"] = vec!["<img onerror=alert(2)>"].into();
     fs::write(bench.path(file), result.to_string()).unwrap();
-    s3mq("report benchmark-results").in_directory_of(&bench).run().exits(0);
+    s3mq("report benchmark-results")
+        .in_directory_of(&bench)
+        .run()
+        .exits(0);
     let page = bench.read("report.html");
     bench.check(page.contains("&lt;script&gt;alert(1)"), "the store");
-    bench.check(!page.contains("<script>alert(1)") && !page.contains("<img"), "not escaped");
+    bench.check(
+        !page.contains("<script>alert(1)") && !page.contains("<img"),
+        "not escaped",
+    );
 }
 
 #[test]
@@ -38,44 +44,78 @@ fn a_directory_without_results_is_refused_on_one_line() {
 #[test]
 fn the_prices_are_those_of_the_store_and_of_its_encryption() {
     let run = |store: &Store, variables: &[(&str, &str)], command: &str| {
-        let command = store.s3mq(&format!("{command} --rate 100 --duration 1s --commit-interval 100ms"));
-        let run = variables.iter().fold(command, |command, (name, value)| command.env(name, value)).run();
+        let command = store.s3mq(&format!(
+            "{command} --rate 100 --duration 1s --commit-interval 100ms"
+        ));
+        let run = variables
+            .iter()
+            .fold(command, |command, (name, value)| command.env(name, value))
+            .run();
         run.exits(0);
         run
     };
-    let (plain, directory) = (Store::start(), Store::with("--bucket queue--use1-az4--x-s3"));
-    snapshot!(["plan", "plan --prices s3-standard"].map(|plan| run(&directory, &[], plan).verdict()));
+    let (plain, directory) = (
+        Store::start(),
+        Store::with("--bucket queue--use1-az4--x-s3"),
+    );
+    snapshot!(
+        ["plan", "plan --prices s3-standard"].map(|plan| run(&directory, &[], plan).verdict())
+    );
 
-    let kms = [("AWS_SERVER_SIDE_ENCRYPTION", "aws:kms"), ("AWS_SSE_BUCKET_KEY_ENABLED", "true")];
+    let kms = [
+        ("AWS_SERVER_SIDE_ENCRYPTION", "aws:kms"),
+        ("AWS_SSE_BUCKET_KEY_ENABLED", "true"),
+    ];
 
     let [without, with_key, with_calls] = [&[], &kms[..], &kms[..1]].map(|variables| {
         let plan = run(&plain, variables, "plan --json");
-        serde_json::from_str::<Value>(&plan.stdout).unwrap()["usd_per_month"][0].as_f64().unwrap()
+        serde_json::from_str::<Value>(&plan.stdout).unwrap()["usd_per_month"][0]
+            .as_f64()
+            .unwrap()
     });
     // Twenty objects a second are written, and read.
     let calls = 40.0 * 3e-6 * 730.0 * 3600.0;
-    assert!(without == with_key && (with_calls - without - calls).abs() < 0.01, "{with_key}, {with_calls}");
+    assert!(
+        without == with_key && (with_calls - without - calls).abs() < 0.01,
+        "{with_key}, {with_calls}"
+    );
     // The members of a shared subscription each read the entries, and one of them a data file.
     let [without, with_calls] = [&[], &kms[..1]].map(|variables| {
-        let plan =
-            run(&plain, variables, "plan --json --subscription a --subscription-type shared --consumers 4");
+        let plan = run(
+            &plain,
+            variables,
+            "plan --json --subscription a --subscription-type shared --consumers 4",
+        );
         serde_json::from_str::<Value>(&plan.stdout).unwrap()
     });
     let usd = |plan: &Value| plan["usd_per_month"][0].as_f64().unwrap();
-    let [puts, gets] = ["puts", "gets"].map(|kind| without["per_second"][0][kind].as_f64().unwrap());
+    let [puts, gets] =
+        ["puts", "gets"].map(|kind| without["per_second"][0][kind].as_f64().unwrap());
     // The other GETs read the subscription's own objects.
     assert!((50.0..70.0).contains(&gets), "{without}");
-    assert!((usd(&with_calls) - usd(&without) - calls * (puts + gets) / 40.0).abs() < 0.01, "{with_calls}");
+    assert!(
+        (usd(&with_calls) - usd(&without) - calls * (puts + gets) / 40.0).abs() < 0.01,
+        "{with_calls}"
+    );
 }
 
 #[test]
 fn a_price_file_replaces_the_assumptions_of_kafkas_estimate() {
-    for (assumptions, mib) in [("", 1_200.0), ("fetch_from_followers = true\nfree_replication = true", 200.0)]
-    {
-        let plan = s3mq("plan --json --rate 300 --message-size 1MiB --consumers 2 --prices kafka.toml");
+    for (assumptions, mib) in [
+        ("", 1_200.0),
+        (
+            "fetch_from_followers = true\nfree_replication = true",
+            200.0,
+        ),
+    ] {
+        let plan =
+            s3mq("plan --json --rate 300 --message-size 1MiB --consumers 2 --prices kafka.toml");
         fs::write(plan.path("kafka.toml"), format!("[kafka]\n{assumptions}")).unwrap();
         let plan: Value = serde_json::from_str(&plan.run().exits(0).stdout).unwrap();
-        let between_zones = plan["kafka"]["between_zones_bytes_per_second"].as_f64().unwrap() / 1_048_576.0;
+        let between_zones = plan["kafka"]["between_zones_bytes_per_second"]
+            .as_f64()
+            .unwrap()
+            / 1_048_576.0;
         assert_eq!(between_zones.round(), mib, "{plan}");
     }
 }
@@ -85,8 +125,14 @@ fn the_chosen_rate_is_named_once_in_a_chart_of_two_sides() {
     let reference = concat!(env!("CARGO_MANIFEST_DIR"), "/benchmark-results/reference");
     let report = s3mq("report -o page.html").arg(reference).run();
     let page = report.exits(0).read("page.html");
-    report.check(page.matches(r#"class="pin chosen""#).count() == 2, "not a ring for each side");
-    report.check(page.matches(">250,000/s</text>").count() == 1, "not one label");
+    report.check(
+        page.matches(r#"class="pin chosen""#).count() == 2,
+        "not a ring for each side",
+    );
+    report.check(
+        page.matches(">250,000/s</text>").count() == 1,
+        "not one label",
+    );
 }
 
 #[test]
@@ -99,9 +145,12 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
         for ending in ["hlog", "intervals.csv"] {
             fs::copy(file(reference, ending), report.path(&file("copy", ending))).unwrap();
         }
-        let mut result: Value = serde_json::from_slice(&fs::read(file(reference, "json")).unwrap()).unwrap();
-        (result["run"]["objective"], result["run"]["broker_usd_per_month"]) =
-            (vec!["max<60s"].into(), 1.into());
+        let mut result: Value =
+            serde_json::from_slice(&fs::read(file(reference, "json")).unwrap()).unwrap();
+        (
+            result["run"]["objective"],
+            result["run"]["broker_usd_per_month"],
+        ) = (vec!["max<60s"].into(), 1.into());
         fs::write(report.path(&file("copy", "json")), result.to_string()).unwrap();
     }
     let report = report.run();
@@ -113,8 +162,15 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
     for legend in [r#"<li class="c0">MinIO: "#, r#"<li class="c1">Kafka: "#] {
         report.check(page.contains(legend), legend);
     }
-    for wrong in ["verdict good", "delta: ", "kafka: ", "S3: ", "broker: ", r#""c1">MinIO"#, r#""c0">Kafka"#]
-    {
+    for wrong in [
+        "verdict good",
+        "delta: ",
+        "kafka: ",
+        "S3: ",
+        "broker: ",
+        r#""c1">MinIO"#,
+        r#""c0">Kafka"#,
+    ] {
         report.check(!page.contains(wrong), wrong);
     }
 }
@@ -123,26 +179,42 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
 fn the_commands_for_production_work_as_pasted() {
     for case in PRODUCTION {
         let store = Store::start();
-        let script = format!("s3mq() {{ '{}' \"$@\"; }}\n{}", crate::PROGRAM, case.commands.join("\n"));
+        let script = format!(
+            "s3mq() {{ '{}' \"$@\"; }}\n{}",
+            crate::PROGRAM,
+            case.commands.join("\n")
+        );
         // The last command is the subscriber.
         let script = format!("{script} {LONG_LEASE}");
         let shell = store.reached_by(by(&["sh", "-ec", &script], ""));
         write_rows(&shell);
         let pasted = shell.run();
-        pasted.exits(0).check(pasted.stdout == case.printed, "not the message without its key");
+        pasted.exits(0).check(
+            pasted.stdout == case.printed,
+            "not the message without its key",
+        );
     }
 }
 
 #[test]
 fn an_unknown_upper_bound_is_an_arrow_and_no_area() {
-    let results = concat!(env!("CARGO_MANIFEST_DIR"), "/benchmark-results/reference/delta");
+    let results = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/benchmark-results/reference/delta"
+    );
     let report = s3mq("report -o page.html copy");
     fs::create_dir(report.path("copy")).unwrap();
-    for file in fs::read_dir(results).unwrap().map(|entry| entry.unwrap().path()) {
+    for file in fs::read_dir(results)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+    {
         let copy = report.path("copy").join(file.file_name().unwrap());
         fs::copy(&file, &copy).unwrap();
         if let Ok(mut result) = serde_json::from_slice::<Value>(&fs::read(&file).unwrap()) {
-            for bounds in result["result"]["confidence_intervals"].as_array_mut().unwrap() {
+            for bounds in result["result"]["confidence_intervals"]
+                .as_array_mut()
+                .unwrap()
+            {
                 bounds["high_us"] = Value::Null;
             }
             fs::write(copy, result.to_string()).unwrap();
@@ -150,5 +222,8 @@ fn an_unknown_upper_bound_is_an_arrow_and_no_area() {
     }
     let report = report.run();
     let page = report.exits(0).read("page.html");
-    report.check(page.contains(r#"<path class="open""#) && !page.contains("<polygon"), "the bands");
+    report.check(
+        page.contains(r#"<path class="open""#) && !page.contains("<polygon"),
+        "the bands",
+    );
 }

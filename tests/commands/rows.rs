@@ -27,8 +27,13 @@ fn results_say_that_rows_were_sent() {
     let beside = |arguments: &str| s3mq(arguments).in_directory_of(&rows).run();
     let report = beside("report rows --markdown");
 
-    let bytes = beside(&format!("{BENCH} --arrival burst --output-dir bytes --payload-file orders"));
-    assert_eq!(bytes.exits(0).json("bytes/300.json")["run"].get("rows"), None);
+    let bytes = beside(&format!(
+        "{BENCH} --arrival burst --output-dir bytes --payload-file orders"
+    ));
+    assert_eq!(
+        bytes.exits(0).json("bytes/300.json")["run"].get("rows"),
+        None
+    );
     let compared = beside("compare bytes rows");
     let said = [&*compared.stdout, &*compared.stderr].concat();
     snapshot!([
@@ -41,10 +46,16 @@ fn results_say_that_rows_were_sent() {
 #[test]
 fn a_producer_writes_a_table_of_rows_whose_losses_a_consumer_finds() {
     let store = Store::start();
-    let produce = || with_orders(store.s3mq("producer --lake-path t --rate 1000 --messages 4 --keys 1"));
+    let produce =
+        || with_orders(store.s3mq("producer --lake-path t --rate 1000 --messages 4 --keys 1"));
     produce().exits(0);
     let printed = store.s3mq("receive --lake-path t").run();
-    let rows = printed.exits(0).stdout.lines().map(|line| line.parse().unwrap()).collect::<Vec<Value>>();
+    let rows = printed
+        .exits(0)
+        .stdout
+        .lines()
+        .map(|line| line.parse().unwrap())
+        .collect::<Vec<Value>>();
     let first_due_us = rows[0]["due_us"].as_i64().unwrap();
     let oslo = json!({ "city": "Oslo" });
     let row = |number: i64, id: Option<i64>, address: Option<&Value>| json!({ "id": id, "address": address, "due_us": first_due_us + 1_000 * number, "key": "1" });
@@ -63,7 +74,11 @@ fn a_producer_writes_a_table_of_rows_whose_losses_a_consumer_finds() {
     assert_eq!(ledger(&consumed), [4, 4, 0, 0]);
 
     let other = store.s3mq("producer --lake-path t --rate 1 --messages 1 --quiet");
-    let other = with_files(other, schema(&[("note", json!("string"))]).to_string(), ORDERS);
+    let other = with_files(
+        other,
+        schema(&[("note", json!("string"))]).to_string(),
+        ORDERS,
+    );
     snapshot!([other.failure(1)]);
 }
 
@@ -73,9 +88,15 @@ fn a_plan_has_the_files_of_rows_however_the_schema_was_saved() {
     let schema = format!("{:#}\n", schema(&[]));
     let clean = with_files(plan(), &schema, ORDERS);
     for file in as_saved(&schema) {
-        assert_eq!(with_files(plan(), file, ORDERS).exits(0).stdout.len(), clean.exits(0).stdout.len());
+        assert_eq!(
+            with_files(plan(), file, ORDERS).exits(0).stdout.len(),
+            clean.exits(0).stdout.len()
+        );
     }
-    let bytes = plan().arg("--payload-file=orders").in_directory_of(&clean).run();
+    let bytes = plan()
+        .arg("--payload-file=orders")
+        .in_directory_of(&clean)
+        .run();
     assert_ne!(bytes.exits(0).stdout, clean.stdout);
 }
 
@@ -87,14 +108,20 @@ fn what_cannot_be_sent_as_rows_is_refused_before_anything_starts() {
     let (plain, many) = (with("note"), with(&"x".repeat(100_000)));
     let refused = |command: &str, schema: &str, records: &str| {
         let finished = with_files(store.s3mq(command), schema, records);
-        finished.check(finished.files() == ["orders", "schema"], "it left files").failure(2)
+        finished
+            .check(finished.files() == ["orders", "schema"], "it left files")
+            .failure(2)
     };
     for command in [BENCH, "producer --lake-path t --rate 1 --messages 1"] {
         texts.push(refused(command, "id long", ORDERS));
         texts.push(refused(command, &with("Data"), ORDERS));
         texts.push(refused(command, &with("DUE_US"), ORDERS));
         texts.push(refused(command, &many, ORDERS));
-        texts.push(refused(&format!("{command} --keys 3"), &with("key"), ORDERS));
+        texts.push(refused(
+            &format!("{command} --keys 3"),
+            &with("key"),
+            ORDERS,
+        ));
         for record in [
             r#"{"id":1.5}"#,
             r#"{"address":{"zip":1}}"#,
@@ -107,11 +134,20 @@ fn what_cannot_be_sent_as_rows_is_refused_before_anything_starts() {
             texts.push(refused(command, &plain, &records));
         }
         texts.push(s3mq(command).arg("--schema=schema").run().refusal());
-        let encoded = s3mq(command).args(["--schema=a", "--payload-file=b", "--data-encoding=prefix"]);
+        let encoded =
+            s3mq(command).args(["--schema=a", "--payload-file=b", "--data-encoding=prefix"]);
         texts.push(encoded.run().refusal());
     }
-    texts.push(refused(&format!("{BENCH} --preload-versions 3"), &plain, ORDERS));
-    texts.push(refused(&format!("{BENCH} --subscription s --subscription-type key_shared"), &plain, ORDERS));
+    texts.push(refused(
+        &format!("{BENCH} --preload-versions 3"),
+        &plain,
+        ORDERS,
+    ));
+    texts.push(refused(
+        &format!("{BENCH} --subscription s --subscription-type key_shared"),
+        &plain,
+        ORDERS,
+    ));
     assert_eq!(store.keys(), [""; 0]);
     // Commands with the same error become neighbours.
     texts.sort_by(|one, other| one.lines().nth(1).cmp(&other.lines().nth(1)));
@@ -121,23 +157,34 @@ fn what_cannot_be_sent_as_rows_is_refused_before_anything_starts() {
 /// A struct of so many fields of one type, from `c0` on.
 fn wide(count: usize, kind: &str) -> Value {
     let names = Vec::from_iter((0..count).map(|index| format!("c{index}")));
-    fields(&Vec::from_iter(names.iter().map(|name| (name.as_str(), json!(kind)))))
+    fields(&Vec::from_iter(
+        names.iter().map(|name| (name.as_str(), json!(kind))),
+    ))
 }
 
 fn array_of(element: Value) -> Value {
-    fields(&[("items", json!({ "type": "array", "elementType": element, "containsNull": true }))])
+    fields(&[(
+        "items",
+        json!({ "type": "array", "elementType": element, "containsNull": true }),
+    )])
 }
 
 fn empty_items(count: usize) -> String {
     format!("{{\"items\":[{}{{}}]}}\n", "{},".repeat(count - 1))
 }
 
-/// Sends to the table `t` under a cap on all memory that the process allocates, whether it uses it or not.
+/// Sends to the table `t` under a cap on all memory that the process allocates, whether it uses it
+/// or not.
 fn send_within(mebibytes: usize, store: &Store, schema: &Value, lines: String) -> Finished {
-    let capped = ["prlimit", &format!("--data={}", mebibytes << 20), env!("CARGO_BIN_EXE_s3mq")];
+    let capped = [
+        "prlimit",
+        &format!("--data={}", mebibytes << 20),
+        env!("CARGO_BIN_EXE_s3mq"),
+    ];
     // The stacks of threads count too.
-    let send =
-        store.reached_by(by(&capped, "send --lake-path t --schema schema")).env("TOKIO_WORKER_THREADS", "2");
+    let send = store
+        .reached_by(by(&capped, "send --lake-path t --schema schema"))
+        .env("TOKIO_WORKER_THREADS", "2");
     fs::write(send.path("schema"), schema.to_string()).unwrap();
     send.stdin_of(lines).run()
 }
@@ -152,7 +199,10 @@ fn a_line_that_stands_for_gigabytes_of_nulls_is_refused_within_a_memory_cap() {
         let lines = before.to_owned() + &empty_items(11_000_000);
         texts.push(send_within(700, &store, &schema, lines).failure(2));
     }
-    assert_eq!(store.s3mq("receive --lake-path t").run().exits(0).stdout, "{\"items\":null}\n");
+    assert_eq!(
+        store.s3mq("receive --lake-path t").run().exits(0).stdout,
+        "{\"items\":null}\n"
+    );
     snapshot!(grouped(texts));
 }
 
@@ -160,17 +210,24 @@ fn a_line_that_stands_for_gigabytes_of_nulls_is_refused_within_a_memory_cap() {
 #[ignore = "slow"]
 fn short_lines_with_many_nulls_are_sent_within_a_memory_cap() {
     // 60 kB of JSON, and 320 MB in memory.
-    let (schema, lines) = (array_of(wide(1_000, "decimal(38,0)")), empty_items(400).repeat(50));
+    let (schema, lines) = (
+        array_of(wide(1_000, "decimal(38,0)")),
+        empty_items(400).repeat(50),
+    );
     let sent = send_within(300, &Store::start(), &schema, lines);
-    sent.exits(0).check(sent.stderr.contains("committed: 50"), "all rows");
+    sent.exits(0)
+        .check(sent.stderr.contains("committed: 50"), "all rows");
 }
 
 #[test]
 #[ignore = "slow"]
 fn thousands_of_sparse_columns_are_sent_within_a_memory_cap() {
     for (kind, value) in [("long", "1"), ("double", "0.5"), ("string", "\"a\"")] {
-        let lines = (0..400).map(|row| format!("{{\"c{}\":{value}}}\n", 15 * row)).collect();
+        let lines = (0..400)
+            .map(|row| format!("{{\"c{}\":{value}}}\n", 15 * row))
+            .collect();
         let sent = send_within(400, &Store::start(), &wide(6_000, kind), lines);
-        sent.exits(0).check(sent.stderr.contains("committed: 400"), "all rows");
+        sent.exits(0)
+            .check(sent.stderr.contains("committed: 400"), "all rows");
     }
 }

@@ -14,20 +14,31 @@ const EVENTS: &str = r#"{"at":1767225600000,"order":{"cents":5},"extra":[1,"ä"]
 fn a_proposal_is_edited_as_advised_and_takes_its_sample() {
     let (store, proposed) = (Store::start(), s3mq("schema").stdin_of(EVENTS).run());
     let epoch = r#"{"s3mq.epoch": "milliseconds"}"#;
-    proposed
-        .exits(0)
-        .check(proposed.stderr.contains(epoch) && proposed.stderr.lines().count() == 2, "two guesses");
+    proposed.exits(0).check(
+        proposed.stderr.contains(epoch) && proposed.stderr.lines().count() == 2,
+        "two guesses",
+    );
     snapshot!([proposed.transcript()]);
     let send = store.s3mq("send --lake-path t --schema schema.json");
-    let edited = proposed.stdout.replacen("long", "TIMESTAMP", 1).replacen("{}", epoch, 1);
+    let edited = proposed
+        .stdout
+        .replacen("long", "TIMESTAMP", 1)
+        .replacen("{}", epoch, 1);
     fs::write(send.path("schema.json"), edited).unwrap();
     send.stdin_of(EVENTS).run().exits(0);
     // The table has the settings now.
-    store.s3mq("send --lake-path t").stdin_of(EVENTS).run().exits(0);
+    store
+        .s3mq("send --lake-path t")
+        .stdin_of(EVENTS)
+        .run()
+        .exits(0);
     let rows = r#"{"at":"2026-01-01T00:00:00Z","order":{"cents":5},"extra":"[1,\"ä\"]"}
 {"at":"2026-01-01T00:00:00.250Z","order":null,"extra":"true"}
 "#;
-    assert_eq!(store.s3mq("receive --lake-path t").run().exits(0).stdout, rows.repeat(2));
+    assert_eq!(
+        store.s3mq("receive --lake-path t").run().exits(0).stdout,
+        rows.repeat(2)
+    );
 }
 
 #[test]
@@ -43,7 +54,10 @@ fn a_sample_is_read_however_it_was_saved() {
 #[test]
 fn a_bad_sample_is_refused_with_its_place() {
     snapshot!([
-        s3mq("schema").stdin_of(format!("{EVENTS}\n{{\"at\":}}\n")).run().refusal(),
+        s3mq("schema")
+            .stdin_of(format!("{EVENTS}\n{{\"at\":}}\n"))
+            .run()
+            .refusal(),
         s3mq("schema").stdin_of("\n").run().refusal(),
         s3mq("schema missing.jsonl").run().refusal()
     ]);
@@ -58,13 +72,20 @@ fn mistakes_with_a_schema_are_told_their_remedy() {
         send.stdin_of(EVENTS).run()
     };
     let schema = s3mq("schema").stdin_of(EVENTS).run().stdout.clone();
-    let mut texts = vec![send("rows", EVENTS).failure(2), send("rows --rejected -", &schema).failure(2)];
+    let mut texts = vec![
+        send("rows", EVENTS).failure(2),
+        send("rows --rejected -", &schema).failure(2),
+    ];
 
     send("rows", &schema).exits(0);
     let changed = send("rows --add-columns", &schema.replace("long", "double"));
     texts.push(changed.errors());
 
-    store.s3mq("send --lake-path bytes").stdin_of(EVENTS).run().exits(0);
+    store
+        .s3mq("send --lake-path bytes")
+        .stdin_of(EVENTS)
+        .run()
+        .exits(0);
     texts.push(send("bytes", &schema).errors());
     snapshot!(texts);
 }

@@ -24,19 +24,37 @@ fn a_bench_keeps_its_secret() {
     let command = "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 1 \
                    --autocommit-duration-ms 100 --raw-output --verbose";
     // The loudest log, of every library too.
-    let bench =
-        store.s3mq(command).env("RUST_LOG", "trace").env("MINIO_S3_ENDPOINT", &gateway.endpoint()).spawn();
-    let children =
-        wait_for("both children", || Some(children(bench.pid())).filter(|children| children.len() == 2));
+    let bench = store
+        .s3mq(command)
+        .env("RUST_LOG", "trace")
+        .env("MINIO_S3_ENDPOINT", &gateway.endpoint())
+        .spawn();
+    let children = wait_for("both children", || {
+        Some(children(bench.pid())).filter(|children| children.len() == 2)
+    });
     seen.set(()).unwrap();
     for child in &children {
-        assert!(child.command.contains("--endpoint"), "not a role's command: {}", child.command);
-        assert!(!child.command.contains(SECRET_KEY), "the secret is on a command line: {}", child.command);
+        assert!(
+            child.command.contains("--endpoint"),
+            "not a role's command: {}",
+            child.command
+        );
+        assert!(
+            !child.command.contains(SECRET_KEY),
+            "the secret is on a command line: {}",
+            child.command
+        );
     }
     let finished = bench.finish();
     finished.exits(0);
-    finished.check(!finished.stdout.contains(SECRET_KEY), "standard output says the secret");
-    finished.check(!finished.stderr.contains(SECRET_KEY), "standard error says the secret");
+    finished.check(
+        !finished.stdout.contains(SECRET_KEY),
+        "standard output says the secret",
+    );
+    finished.check(
+        !finished.stderr.contains(SECRET_KEY),
+        "standard error says the secret",
+    );
     for name in finished.files() {
         let bytes = fs::read(finished.path(&name)).unwrap();
         let said = String::from_utf8_lossy(&bytes).contains(SECRET_KEY);
@@ -50,8 +68,13 @@ fn errors_do_not_leak_secrets() {
     const SECRET: &str = "wJalrXUtnFEMI-a-secret-that-nobody-may-see";
     const TOKEN: &str = "FwoGZXIvYXdzE-a-token-that-nobody-may-see";
     let store = Store::start();
-    let refusing =
-        Gateway::alone(|_| refusal("403 Forbidden", "ExpiredToken", "The provided token has expired."));
+    let refusing = Gateway::alone(|_| {
+        refusal(
+            "403 Forbidden",
+            "ExpiredToken",
+            "The provided token has expired.",
+        )
+    });
     let commands = [
         "check",
         "bench --range-start 1 --range-end 1 --range-step 1 --seconds-to-stream 1 --verbose",
@@ -62,7 +85,8 @@ fn errors_do_not_leak_secrets() {
         "preload --lake-path queue --versions 1",
         "checkpoint --lake-path queue --at-version 1",
     ];
-    // A wrong key, one that has expired, one that nobody listens to, a value that isn't an endpoint.
+    // A wrong key, one that has expired, one that nobody listens to, a value that isn't an
+    // endpoint.
     for endpoint in [
         store.endpoint(),
         &refusing.endpoint(),
@@ -70,9 +94,12 @@ fn errors_do_not_leak_secrets() {
         &format!("http://user:password@{}", closed_address()),
     ] {
         let runs = commands.map(|command| {
-            let deadlines = "--request-timeout-seconds 1 --retry-timeout-seconds 1 --stall-timeout-seconds 1";
+            let deadlines =
+                "--request-timeout-seconds 1 --retry-timeout-seconds 1 --stall-timeout-seconds 1";
             let command = store
-                .s3mq(&format!("{command} {deadlines} --s3-backend s3 --bucket s3mq --endpoint {endpoint}"))
+                .s3mq(&format!(
+                    "{command} {deadlines} --s3-backend s3 --bucket s3mq --endpoint {endpoint}"
+                ))
                 .env("RUST_LOG", "trace")
                 .env("RUST_BACKTRACE", "1");
             // Give the keys where AWS's default chain finds them.

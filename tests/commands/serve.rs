@@ -43,7 +43,8 @@ fn is_whole(found: &[u8]) -> Option<usize> {
     (found == body(number)).then_some(number)
 }
 
-/// What is known of an object: the write that was acknowledged last, and the one that was begun after it.
+/// What is known of an object: the write that was acknowledged last, and the one that was begun
+/// after it.
 #[derive(Default)]
 struct Known {
     acknowledged: Option<usize>,
@@ -53,16 +54,35 @@ struct Known {
 type AllKnown = Arc<Mutex<BTreeMap<String, Known>>>;
 
 /// Writes until the server is gone.
-async fn write(client: Client, numbers: impl Iterator<Item = usize>, name: String, known: AllKnown) {
+async fn write(
+    client: Client,
+    numbers: impl Iterator<Item = usize>,
+    name: String,
+    known: AllKnown,
+) {
     for number in numbers {
         // Every other write replaces the same object.
-        let key = if number % 2 == 0 { format!("{name}/{number}") } else { format!("{name}/same") };
+        let key = if number % 2 == 0 {
+            format!("{name}/{number}")
+        } else {
+            format!("{name}/same")
+        };
         known.lock().unwrap().entry(key.clone()).or_default().begun = Some(number);
-        let put = client.put_object().bucket("s3mq").key(&key).body(ByteStream::from(body(number)));
+        let put = client
+            .put_object()
+            .bucket("s3mq")
+            .key(&key)
+            .body(ByteStream::from(body(number)));
         if put.send().await.is_err() {
             return;
         }
-        known.lock().unwrap().insert(key, Known { acknowledged: Some(number), begun: None });
+        known.lock().unwrap().insert(
+            key,
+            Known {
+                acknowledged: Some(number),
+                begun: None,
+            },
+        );
     }
 }
 
@@ -72,7 +92,9 @@ async fn write(client: Client, numbers: impl Iterator<Item = usize>, name: Strin
 async fn a_killed_server_comes_back_with_all_it_acknowledged() {
     let serve = || {
         let command = s3mq("serve --data-dir data");
-        command.env("S3MQ_SERVE_ACCESS_KEY", ACCESS_KEY).env("S3MQ_SERVE_SECRET_KEY", SECRET_KEY)
+        command
+            .env("S3MQ_SERVE_ACCESS_KEY", ACCESS_KEY)
+            .env("S3MQ_SERVE_SECRET_KEY", SECRET_KEY)
     };
     let known = AllKnown::default();
     let mut killed = None;
@@ -83,17 +105,31 @@ async fn a_killed_server_comes_back_with_all_it_acknowledged() {
         };
         let store = Store::from_server(command.spawn());
         // No address was given, so the server listens on loopback.
-        assert!(store.endpoint().starts_with("http://127.0.0.1:"), "{}", store.endpoint());
+        assert!(
+            store.endpoint().starts_with("http://127.0.0.1:"),
+            "{}",
+            store.endpoint()
+        );
         let client = client(store.endpoint());
         everything_is_there(&client, &known).await;
         let writers: Vec<_> = (0..WRITERS)
             .map(|writer| {
                 // An odd step: each writer has even and odd numbers.
                 let numbers = (round * 1_000_000 + writer..).step_by(WRITERS + 1);
-                tokio::spawn(write(client.clone(), numbers, writer.to_string(), known.clone()))
+                tokio::spawn(write(
+                    client.clone(),
+                    numbers,
+                    writer.to_string(),
+                    known.clone(),
+                ))
             })
             .collect();
-        while known.lock().unwrap().values().filter(|known| known.acknowledged.is_some()).count()
+        while known
+            .lock()
+            .unwrap()
+            .values()
+            .filter(|known| known.acknowledged.is_some())
+            .count()
             < ROUND_OBJECTS * round
         {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -108,24 +144,44 @@ async fn a_killed_server_comes_back_with_all_it_acknowledged() {
     everything_is_there(&client(store.endpoint()), &known).await;
 }
 
-/// Checks that each acknowledged object exists, with the content of that write or a later write, and that every object
-/// is whole.
+/// Checks that each acknowledged object exists, with the content of that write or a later write,
+/// and that every object is whole.
 async fn everything_is_there(client: &Client, known: &AllKnown) {
     let mut found = BTreeMap::new();
-    let mut pages = client.list_objects_v2().bucket("s3mq").into_paginator().send();
+    let mut pages = client
+        .list_objects_v2()
+        .bucket("s3mq")
+        .into_paginator()
+        .send();
     while let Some(page) = pages.next().await {
         for object in page.unwrap().contents() {
             let key = object.key().unwrap().to_owned();
-            let got = client.get_object().bucket("s3mq").key(&key).send().await.unwrap();
+            let got = client
+                .get_object()
+                .bucket("s3mq")
+                .key(&key)
+                .send()
+                .await
+                .unwrap();
             let bytes = got.body.collect().await.unwrap().into_bytes();
-            found.insert(key.clone(), is_whole(&bytes).unwrap_or_else(|| panic!("{key} is not whole")));
+            found.insert(
+                key.clone(),
+                is_whole(&bytes).unwrap_or_else(|| panic!("{key} is not whole")),
+            );
         }
     }
     for (key, known) in known.lock().unwrap().iter_mut() {
         let found = found.get(key).copied();
         let is_right = found == known.acknowledged || (found.is_some() && found == known.begun);
-        assert!(is_right, "{key}: write {:?} was acknowledged, and {found:?} is there", known.acknowledged);
-        *known = Known { acknowledged: found, begun: None };
+        assert!(
+            is_right,
+            "{key}: write {:?} was acknowledged, and {found:?} is there",
+            known.acknowledged
+        );
+        *known = Known {
+            acknowledged: found,
+            begun: None,
+        };
     }
 }
 
@@ -136,16 +192,40 @@ async fn refusals_are_one_readable_line() {
     let long = "x".repeat(1025);
     for key in [long.as_str(), &format!("{}ü", &long[..1023])] {
         // A body that the connection alone doesn't hold.
-        let put = client.put_object().bucket("s3mq").key(key).body(vec![0; 9 << 20].into());
+        let put = client
+            .put_object()
+            .bucket("s3mq")
+            .key(key)
+            .body(vec![0; 9 << 20].into());
         let error = put.send().await.unwrap_err();
         assert_eq!(error.code(), Some("KeyTooLongError"), "{error:?}");
     }
-    client.get_object().bucket("s3mq").key(&long).send().await.unwrap_err();
-    client.put_object().bucket("No_Bucket").key("key").send().await.unwrap_err();
-    let put = client.put_object().bucket("s3mq").key("key").body(vec![0; 2 << 20].into()).send();
+    client
+        .get_object()
+        .bucket("s3mq")
+        .key(&long)
+        .send()
+        .await
+        .unwrap_err();
+    client
+        .put_object()
+        .bucket("No_Bucket")
+        .key("key")
+        .send()
+        .await
+        .unwrap_err();
+    let put = client
+        .put_object()
+        .bucket("s3mq")
+        .key("key")
+        .body(vec![0; 2 << 20].into())
+        .send();
     assert_eq!(put.await.unwrap_err().code(), Some("InsufficientStorage"));
     store.signal(Signal::INT);
     let finished = store.finish();
     snapshot!([finished.exits(130).errors()]);
-    finished.check(!finished.stderr.contains("S3Error"), "it tells of its insides");
+    finished.check(
+        !finished.stderr.contains("S3Error"),
+        "it tells of its insides",
+    );
 }

@@ -11,11 +11,24 @@ const BENCH: &str = "bench --range-start 500 --range-end 500 --range-step 1 --se
 #[test]
 fn a_model_that_is_wrong_is_refused_by_file_and_key() {
     let mut texts = Vec::new();
-    let (_directory, wrong) = model_file(|text| text.replace("list]\np50_ms = 10", "list]\np50_ms = 'soon'"));
+    let (_directory, wrong) =
+        model_file(|text| text.replace("list]\np50_ms = 10", "list]\np50_ms = 'soon'"));
     let (_other_directory, copied) = model_file(|text| text.replace("constant", "s3-standard"));
     for command in ["serve", BENCH] {
-        texts.push(s3mq(command).arg("--store-model").arg(&wrong).run().refusal());
-        texts.push(s3mq(command).arg("--store-model").arg(&copied).run().refusal());
+        texts.push(
+            s3mq(command)
+                .arg("--store-model")
+                .arg(&wrong)
+                .run()
+                .refusal(),
+        );
+        texts.push(
+            s3mq(command)
+                .arg("--store-model")
+                .arg(&copied)
+                .run()
+                .refusal(),
+        );
         texts.push(s3mq(command).arg("--store-model=s3-slow").run().refusal());
     }
     texts.push(
@@ -26,7 +39,12 @@ fn a_model_that_is_wrong_is_refused_by_file_and_key() {
             .run()
             .refusal(),
     );
-    texts.push(s3mq("serve --store-model s3-express --proxy").arg(closed_endpoint()).run().refusal());
+    texts.push(
+        s3mq("serve --store-model s3-express --proxy")
+            .arg(closed_endpoint())
+            .run()
+            .refusal(),
+    );
     snapshot!(texts);
 }
 
@@ -36,7 +54,10 @@ fn without_a_model_nothing_is_modelled() {
     finished.exits(0);
     let json = finished.result(500);
     finished.check(json["run"]["store_model"].is_null(), "there is a model");
-    finished.check(!finished.stdout.contains("modelled"), "it says that it is modelled");
+    finished.check(
+        !finished.stdout.contains("modelled"),
+        "it says that it is modelled",
+    );
 }
 
 #[test]
@@ -44,5 +65,8 @@ fn a_modelled_server_tells_its_clients_that_it_is() {
     let store = Store::with("--store-model minio-lan");
     let finished = store.s3mq("check --round-trips 3").run();
     finished.exits(0);
-    finished.check(finished.stdout.contains("(modelled: minio-lan)"), "it is not said");
+    finished.check(
+        finished.stdout.contains("(modelled: minio-lan)"),
+        "it is not said",
+    );
 }

@@ -1,5 +1,5 @@
-//! What a package manager, a supervisor or a terminal does to a process: its binary is replaced while it runs, its terminal
-//! has no colours.
+//! What a package manager, a supervisor or a terminal does to a process: its binary is replaced
+//! while it runs, its terminal has no colours.
 
 use std::fs;
 
@@ -25,7 +25,8 @@ fn a_child_has_the_name_of_the_program() {
 fn a_sweep_never_runs_a_binary_that_has_replaced_its_own() {
     let directory = tempfile::tempdir().unwrap();
     let copy = directory.path().join("s3mq");
-    // Copy in another process: a child of another test could inherit the open file, which then can't be run (ETXTBSY).
+    // Copy in another process: a child of another test could inherit the open file, which then
+    // can't be run (ETXTBSY).
     by(&["cp", S3MQ], "").arg(&copy).run().exits(0);
     let bench = by(&[copy.to_str().unwrap()], TWO_RATES).spawn();
     // As package managers do it: another file gets the name.
@@ -34,7 +35,10 @@ fn a_sweep_never_runs_a_binary_that_has_replaced_its_own() {
     fs::rename(&other, &copy).unwrap();
     let finished = bench.finish();
     if s3mq_system::IS_PORTABLE {
-        finished.exits(1).check(finished.stderr.contains("binary was replaced"), "the cause isn't named");
+        finished.exits(1).check(
+            finished.stderr.contains("binary was replaced"),
+            "the cause isn't named",
+        );
         return;
     }
     finished.exits(0);
@@ -58,17 +62,27 @@ fn colours_are_left_out_where_they_are_not_wanted() {
             .env("RUST_LOG", "s3mq_queue=debug")
             .env("TERM", "xterm")
             .env(name, value);
-        let finished = store.variables().fold(run, |run, (name, value)| run.env(name, value)).run();
-        finished.exits(0).check(finished.stdout.contains("committed"), "nothing was logged");
+        let finished = store
+            .variables()
+            .fold(run, |run, (name, value)| run.env(name, value))
+            .run();
+        finished
+            .exits(0)
+            .check(finished.stdout.contains("committed"), "nothing was logged");
         finished.stdout
     };
-    assert!(said("COLUMNS", "200").contains("\x1b["), "a terminal has colours");
+    assert!(
+        said("COLUMNS", "200").contains("\x1b["),
+        "a terminal has colours"
+    );
     for (name, value) in [("NO_COLOR", "1"), ("TERM", "dumb")] {
         let said = said(name, value);
         // A progress bar may still move the cursor.
         let mut sequences = said.split("\x1b[").skip(1);
         let is_colour = |sequence: &str| {
-            sequence.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';').starts_with('m')
+            sequence
+                .trim_start_matches(|c: char| c.is_ascii_digit() || c == ';')
+                .starts_with('m')
         };
         assert!(!sequences.any(is_colour), "{name}: {said}");
     }
@@ -79,14 +93,19 @@ fn colours_are_left_out_where_they_are_not_wanted() {
 fn runs_in_a_minimal_environment() {
     const RATE: &str = "bench --rate 200 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet";
     // No HOME, no PATH, no TMPDIR, a time zone with an odd offset.
-    let bare = s3mq(RATE).env_remove("HOME").env("TZ", "Asia/Kathmandu").run();
+    let bare = s3mq(RATE)
+        .env_remove("HOME")
+        .env("TZ", "Asia/Kathmandu")
+        .run();
     bare.exits(0);
     let result = bare.result(200);
     let begun = result["run"]["begun"].as_str().unwrap();
     bare.check(begun.ends_with('Z'), begun);
     // Standard input is closed, or standard output is a pipe whose reader has gone.
     for shell in ["exec \"$0\" \"$@\" <&-", "\"$0\" \"$@\" | true"] {
-        let finished = by(&["sh", "-c", shell, S3MQ], RATE).env("PATH", "/usr/bin:/bin").run();
+        let finished = by(&["sh", "-c", shell, S3MQ], RATE)
+            .env("PATH", "/usr/bin:/bin")
+            .run();
         finished.exits(0);
         finished.read("benchmark-results/200.json");
     }

@@ -11,7 +11,8 @@ fn on_a_terminal(line: &str) -> S3mq {
     by(&[SCRIPT, "-qec", line, "/dev/null"], "").env("PATH", &path)
 }
 
-/// What stays on each line of the terminal: what was written since it was cleared last, and the cursor gone up.
+/// What stays on each line of the terminal: what was written since it was cleared last, and the
+/// cursor gone up.
 fn lines(finished: &Finished) -> impl Iterator<Item = &str> {
     finished.stdout.lines().filter_map(|line| {
         let written = line.trim_end_matches('\r').rsplit("\u{1b}[2K").next()?;
@@ -29,17 +30,27 @@ fn a_line_has_no_bar_before_it() {
         env!("CARGO_BIN_EXE_s3mq")
     );
     let producer = on_a_terminal(&line);
-    let producer = store.reached_by(producer).env("RUST_LOG", "s3mq=debug").env("NO_COLOR", "1");
+    let producer = store
+        .reached_by(producer)
+        .env("RUST_LOG", "s3mq=debug")
+        .env("NO_COLOR", "1");
     let shown = producer.env("TERM", "xterm").run();
     shown.exits(0);
     shown.check(shown.stdout.contains("producer 0: "), "there is no bar");
     // What is logged begins with the year.
     let starts = ["{\"event\":", "20", "Sent ", "Commit time: "];
-    let is_whole = |line: &str| line.is_empty() || starts.iter().any(|start| line.starts_with(start));
+    let is_whole =
+        |line: &str| line.is_empty() || starts.iter().any(|start| line.starts_with(start));
     for line in lines(&shown) {
-        shown.check(is_whole(line), format_args!("a line goes on from another: {line:?}"));
+        shown.check(
+            is_whole(line),
+            format_args!("a line goes on from another: {line:?}"),
+        );
     }
-    shown.check(lines(&shown).any(|line| line.starts_with("20")), "nothing is logged");
+    shown.check(
+        lines(&shown).any(|line| line.starts_with("20")),
+        "nothing is logged",
+    );
 }
 
 #[test]
@@ -47,12 +58,27 @@ fn a_line_has_no_bar_before_it() {
 fn a_role_ends_with_a_summary_for_people() {
     let store = Store::start();
     for (role, summary) in [
-        ("producer --rate 4k --messages 2k", ["Sent 2,000 of 2,000 messages in ", "Commit time: mean "]),
+        (
+            "producer --rate 4k --messages 2k",
+            ["Sent 2,000 of 2,000 messages in ", "Commit time: mean "],
+        ),
         ("consumer", ["Received 2,000 messages.", "Latency"]),
     ] {
-        let line = format!("stty rows 24 cols 200; {} {role} --lake-path summed", env!("CARGO_BIN_EXE_s3mq"));
-        let shown = store.reached_by(on_a_terminal(&line)).env("TERM", "dumb").run();
-        for (line, start) in shown.exits(0).stdout.lines().rev().zip(summary.iter().rev()) {
+        let line = format!(
+            "stty rows 24 cols 200; {} {role} --lake-path summed",
+            env!("CARGO_BIN_EXE_s3mq")
+        );
+        let shown = store
+            .reached_by(on_a_terminal(&line))
+            .env("TERM", "dumb")
+            .run();
+        for (line, start) in shown
+            .exits(0)
+            .stdout
+            .lines()
+            .rev()
+            .zip(summary.iter().rev())
+        {
             shown.check(line.starts_with(start), start);
         }
     }
@@ -63,30 +89,49 @@ fn a_role_ends_with_a_summary_for_people() {
 #[ignore = "needs script (util-linux)"]
 fn a_dumb_terminal_has_lines_alone() {
     let store = Store::start();
-    let line = format!("{} producer --lake-path dumb --rate 200 --messages 400", env!("CARGO_BIN_EXE_s3mq"));
+    let line = format!(
+        "{} producer --lake-path dumb --rate 200 --messages 400",
+        env!("CARGO_BIN_EXE_s3mq")
+    );
     let producer = on_a_terminal(&line);
-    let shown = store.reached_by(producer).env("TERM", "dumb").env("RUST_LOG", "s3mq=debug").run();
-    shown.exits(0).check(!shown.stdout.contains('\u{1b}'), "an escape sequence");
+    let shown = store
+        .reached_by(producer)
+        .env("TERM", "dumb")
+        .env("RUST_LOG", "s3mq=debug")
+        .run();
+    shown
+        .exits(0)
+        .check(!shown.stdout.contains('\u{1b}'), "an escape sequence");
 }
 
 /// If the terminal doesn't know its width, `COLUMNS` gives it.
 #[test]
 #[ignore = "needs script (util-linux)"]
 fn tables_are_as_wide_as_the_terminal() {
-    let bench =
-        format!("bench --rate 200 --duration 1 --warmup-seconds 0 --commit-interval 50ms --quiet {EARLY}");
+    let bench = format!(
+        "bench --rate 200 --duration 1 --warmup-seconds 0 --commit-interval 50ms --quiet {EARLY}"
+    );
     let program = env!("CARGO_BIN_EXE_s3mq");
     for (line, columns, width) in [
-        (format!("stty rows 24 cols 45; {program} {bench}"), "200", 45),
+        (
+            format!("stty rows 24 cols 45; {program} {bench}"),
+            "200",
+            45,
+        ),
         (format!("stty rows 0 cols 0; {program} {bench}"), "46", 46),
         (format!("stty rows 0 cols 0; {program} {bench}"), "", 100),
     ] {
         let bench = on_a_terminal(&line);
         let shown = bench.env("COLUMNS", columns).run();
         shown.exits(0);
-        let mut table = lines(&shown).skip_while(|line| !line.contains("  verdict")).take(2).peekable();
+        let mut table = lines(&shown)
+            .skip_while(|line| !line.contains("  verdict"))
+            .take(2)
+            .peekable();
         shown.check(
-            table.peek().is_some_and(|head| head.contains("p50") == (width > 60)),
+            table
+                .peek()
+                .is_some_and(|head| head.contains("p50") == (width > 60)),
             "which columns there are",
         );
         shown.check(
@@ -100,14 +145,25 @@ fn tables_are_as_wide_as_the_terminal() {
 #[ignore = "needs script (util-linux)"]
 fn progress_is_gone_when_the_answer_comes() {
     let bench = "bench --range-start 100 --range-end 200 --range-step 100 --duration 1";
-    let line = format!("stty rows 24 cols 100; {} {bench}", env!("CARGO_BIN_EXE_s3mq"));
+    let line = format!(
+        "stty rows 24 cols 100; {} {bench}",
+        env!("CARGO_BIN_EXE_s3mq")
+    );
     let shown = on_a_terminal(&line).env("TERM", "xterm").run();
-    shown.exits(0).check(shown.stdout.contains("rate 100: "), "no progress is shown");
+    shown
+        .exits(0)
+        .check(shown.stdout.contains("rate 100: "), "no progress is shown");
     // Each line of the progress is cleared after it was last drawn.
     let (_, after) = shown.stdout.rsplit_once("rate 100: ").unwrap();
-    shown.check(after.matches("\u{1b}[2K").count() >= 3, "the progress stays");
     shown.check(
-        shown.stdout.trim_end().ends_with("Report: benchmark-results/report.html"),
+        after.matches("\u{1b}[2K").count() >= 3,
+        "the progress stays",
+    );
+    shown.check(
+        shown
+            .stdout
+            .trim_end()
+            .ends_with("Report: benchmark-results/report.html"),
         "the answer isn't last",
     );
 }
@@ -116,12 +172,21 @@ fn progress_is_gone_when_the_answer_comes() {
 #[ignore = "needs script (util-linux)"]
 fn answers_warnings_and_errors_fit_the_terminal() {
     for (command, words) in [
-        ("plan --rate 100 --message-size 1000 --data-compression zstd", "warning: "),
+        (
+            "plan --rate 100 --message-size 1000 --data-compression zstd",
+            "warning: ",
+        ),
         ("plan --rate 100 --commit-interval auto", "error: "),
     ] {
-        let line = format!("stty rows 24 cols 80; {} {command}", env!("CARGO_BIN_EXE_s3mq"));
+        let line = format!(
+            "stty rows 24 cols 80; {} {command}",
+            env!("CARGO_BIN_EXE_s3mq")
+        );
         let shown = on_a_terminal(&line).run();
         shown.check(shown.stdout.contains(words), words);
-        shown.check(lines(&shown).all(|line| line.chars().count() <= 80), "more than 80 columns");
+        shown.check(
+            lines(&shown).all(|line| line.chars().count() <= 80),
+            "more than 80 columns",
+        );
     }
 }

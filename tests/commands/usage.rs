@@ -11,7 +11,12 @@ const BENCH: &str = "bench --range-start 100 --range-end 100 --range-step 100";
 /// A command that has a store, as far as it can tell: nothing listens there.
 fn with_variables(arguments: &str) -> S3mq {
     let values = [&closed_endpoint(), "queue", "key", "secret"];
-    VARIABLES.iter().zip(values).fold(s3mq(arguments), |command, (name, value)| command.env(name, value))
+    VARIABLES
+        .iter()
+        .zip(values)
+        .fold(s3mq(arguments), |command, (name, value)| {
+            command.env(name, value)
+        })
 }
 
 #[test]
@@ -19,9 +24,18 @@ fn invalid_rates_are_refused() {
     let mut texts = Vec::new();
     for rate in ["0", "-1", "-0.5", "nan", "inf", "-inf", "1e12", "many"] {
         for flag in ["start", "end", "step"] {
-            let others = ["start", "end", "step"].into_iter().filter(|other| *other != flag);
-            let others: String = others.map(|other| format!(" --range-{other} 100")).collect();
-            texts.push(s3mq(&format!("bench{others}")).arg(format!("--range-{flag}={rate}")).run().refusal());
+            let others = ["start", "end", "step"]
+                .into_iter()
+                .filter(|other| *other != flag);
+            let others: String = others
+                .map(|other| format!(" --range-{other} 100"))
+                .collect();
+            texts.push(
+                s3mq(&format!("bench{others}"))
+                    .arg(format!("--range-{flag}={rate}"))
+                    .run()
+                    .refusal(),
+            );
         }
         texts.push(
             with_variables("producer --lake-path queue --messages 1")
@@ -38,19 +52,25 @@ fn a_negative_rate_is_refused_as_a_rate_and_not_as_an_unknown_flag() {
     let finished = s3mq("bench --range-start -1 --range-end 100 --range-step 100").run();
     snapshot!([
         finished.refusal(),
-        with_variables("producer --lake-path queue --messages 1 --rate -1").run().refusal()
+        with_variables("producer --lake-path queue --messages 1 --rate -1")
+            .run()
+            .refusal()
     ]);
 }
 
 #[test]
 fn a_switch_in_the_environment_is_on_or_off_and_nothing_else() {
-    snapshot!([with_variables("consumer --lake-path queue").env("S3MQ_QUIET", "maybe").run().refusal()]);
+    snapshot!([with_variables("consumer --lake-path queue")
+        .env("S3MQ_QUIET", "maybe")
+        .run()
+        .refusal()]);
 }
 
 #[test]
 fn one_rate_needs_no_range_and_goes_with_none() {
-    let bench =
-        s3mq("bench --rate 1k --seconds-to-stream 500ms --autocommit-duration-ms 50ms --message-size 300B");
+    let bench = s3mq(
+        "bench --rate 1k --seconds-to-stream 500ms --autocommit-duration-ms 50ms --message-size 300B",
+    );
     let finished = bench.arg("--quiet").run();
     finished.exits(0);
     let result = finished.result(1000);
@@ -67,26 +87,39 @@ fn one_rate_needs_no_range_and_goes_with_none() {
 fn an_unknown_option_has_no_misleading_tip() {
     let finished = s3mq("bench --rate 10 --commit-period 50").run();
     snapshot!([finished.refusal()]);
-    finished.check(!finished.stderr.contains("--checkpoint-interval"), "another option is suggested");
+    finished.check(
+        !finished.stderr.contains("--checkpoint-interval"),
+        "another option is suggested",
+    );
 }
 
 #[test]
 fn a_range_that_runs_backwards_is_refused() {
-    snapshot!([s3mq("bench --range-start 200 --range-end 100 --range-step 100").run().refusal()]);
+    snapshot!([
+        s3mq("bench --range-start 200 --range-end 100 --range-step 100")
+            .run()
+            .refusal()
+    ]);
 }
 
 #[test]
 fn a_sweep_of_too_many_rates_is_refused() {
-    snapshot!([s3mq("bench --range-start 1 --range-end 100000000 --range-step 0.000001 --data-dir data")
-        .run()
-        .refusal()]);
+    snapshot!([s3mq(
+        "bench --range-start 1 --range-end 100000000 --range-step 0.000001 --data-dir data"
+    )
+    .run()
+    .refusal()]);
 }
 
 #[test]
 fn a_rate_at_which_no_message_is_due_is_refused() {
     snapshot!([
-        s3mq("bench --range-start 0.1 --range-end 1 --range-step 1 --seconds-to-stream 2").run().refusal(),
-        with_variables("producer --lake-path queue --rate 0.1 --seconds-to-stream 2").run().refusal()
+        s3mq("bench --range-start 0.1 --range-end 1 --range-step 1 --seconds-to-stream 2")
+            .run()
+            .refusal(),
+        with_variables("producer --lake-path queue --rate 0.1 --seconds-to-stream 2")
+            .run()
+            .refusal()
     ]);
 }
 
@@ -94,13 +127,33 @@ fn a_rate_at_which_no_message_is_due_is_refused() {
 fn invalid_times_are_refused() {
     let mut texts = Vec::new();
     for seconds in ["0", "-1", "nan", "inf", "1e12"] {
-        texts.push(s3mq(BENCH).arg(format!("--seconds-to-stream={seconds}")).run().refusal());
-        texts.push(s3mq(BENCH).arg(format!("--drain-timeout-seconds={seconds}")).run().refusal());
+        texts.push(
+            s3mq(BENCH)
+                .arg(format!("--seconds-to-stream={seconds}"))
+                .run()
+                .refusal(),
+        );
+        texts.push(
+            s3mq(BENCH)
+                .arg(format!("--drain-timeout-seconds={seconds}"))
+                .run()
+                .refusal(),
+        );
     }
     for seconds in ["-1", "nan", "inf"] {
-        texts.push(s3mq(BENCH).arg(format!("--warmup-seconds={seconds}")).run().refusal());
+        texts.push(
+            s3mq(BENCH)
+                .arg(format!("--warmup-seconds={seconds}"))
+                .run()
+                .refusal(),
+        );
     }
-    texts.push(s3mq(BENCH).arg("--autocommit-duration-ms=0").run().refusal());
+    texts.push(
+        s3mq(BENCH)
+            .arg("--autocommit-duration-ms=0")
+            .run()
+            .refusal(),
+    );
     snapshot!(grouped(texts));
 }
 
@@ -119,9 +172,11 @@ fn a_payload_file_that_cannot_be_sent_is_refused() {
     ] {
         texts.push(s3mq(&format!("{BENCH} {flags}")).run().refusal());
         texts.push(
-            with_variables(&format!("producer --lake-path queue --rate 1 --messages 1 {flags}"))
-                .run()
-                .refusal(),
+            with_variables(&format!(
+                "producer --lake-path queue --rate 1 --messages 1 {flags}"
+            ))
+            .run()
+            .refusal(),
         );
     }
     snapshot!(grouped(texts));
@@ -129,15 +184,22 @@ fn a_payload_file_that_cannot_be_sent_is_refused() {
 
 #[test]
 fn a_warm_up_that_leaves_nothing_to_measure_is_refused() {
-    snapshot!([s3mq(BENCH).arg("--seconds-to-stream=2").arg("--warmup-seconds=2").run().refusal()]);
+    snapshot!([s3mq(BENCH)
+        .arg("--seconds-to-stream=2")
+        .arg("--warmup-seconds=2")
+        .run()
+        .refusal()]);
 }
 
 #[test]
 fn an_unknown_backend_is_refused_with_those_there_are() {
     let mut texts = Vec::new();
-    for command in
-        [BENCH, "producer --lake-path queue --rate 1 --messages 1", "consumer --lake-path queue", "check"]
-    {
+    for command in [
+        BENCH,
+        "producer --lake-path queue --rate 1 --messages 1",
+        "consumer --lake-path queue",
+        "check",
+    ] {
         texts.push(s3mq(command).arg("--s3-backend=azure").run().refusal());
     }
     snapshot!(grouped(texts));
@@ -147,18 +209,32 @@ fn an_unknown_backend_is_refused_with_those_there_are() {
 #[ignore = "slow"]
 fn each_missing_variable_is_named() {
     let mut texts = Vec::new();
-    let commands =
-        [BENCH, "producer --lake-path queue --rate 1 --messages 1", "consumer --lake-path queue", "check"];
-    for (command, variable) in
-        VARIABLES.iter().flat_map(|variable| commands.map(|command| (command, variable)))
+    let commands = [
+        BENCH,
+        "producer --lake-path queue --rate 1 --messages 1",
+        "consumer --lake-path queue",
+        "check",
+    ];
+    for (command, variable) in VARIABLES
+        .iter()
+        .flat_map(|variable| commands.map(|command| (command, variable)))
     {
         let arguments = format!("{command} --s3-backend minio");
-        texts.push(with_variables(&arguments).env_remove(variable).run().refusal());
+        texts.push(
+            with_variables(&arguments)
+                .env_remove(variable)
+                .run()
+                .refusal(),
+        );
         texts.push(with_variables(&arguments).env(variable, "").run().refusal());
     }
     for command in commands {
         texts.push(
-            s3mq(command).arg("--s3-backend=s3").env("AWS_ENDPOINT_URL", &closed_endpoint()).run().refusal(),
+            s3mq(command)
+                .arg("--s3-backend=s3")
+                .env("AWS_ENDPOINT_URL", &closed_endpoint())
+                .run()
+                .refusal(),
         );
     }
     snapshot!(grouped(texts));
@@ -195,12 +271,20 @@ fn a_malformed_endpoint_is_refused() {
         "http://h:x",
     ] {
         let with = |arguments| with_variables(arguments).env("MINIO_S3_ENDPOINT", endpoint);
-        for command in
-            [BENCH, "producer --lake-path queue --rate 1 --messages 1", "consumer --lake-path queue"]
-        {
+        for command in [
+            BENCH,
+            "producer --lake-path queue --rate 1 --messages 1",
+            "consumer --lake-path queue",
+        ] {
             texts.push(with(command).run().refusal());
         }
-        texts.push(with_variables("check").arg("--endpoint").arg(endpoint).run().refusal());
+        texts.push(
+            with_variables("check")
+                .arg("--endpoint")
+                .arg(endpoint)
+                .run()
+                .refusal(),
+        );
     }
     snapshot!(grouped(texts));
 }
@@ -221,12 +305,25 @@ fn a_lake_path_without_a_bucket_or_out_of_it_is_refused() {
         "gs://b/x",
     ] {
         for command in ["producer --rate 1 --messages 1", "consumer"] {
-            texts.push(with_variables(command).arg(format!("--lake-path={path}")).run().refusal());
+            texts.push(
+                with_variables(command)
+                    .arg(format!("--lake-path={path}"))
+                    .run()
+                    .refusal(),
+            );
         }
     }
     // A bucket's name that no store takes.
-    texts.push(with_variables("consumer --lake-path s3://Bu_cket/x").run().refusal());
-    texts.push(with_variables("consumer --lake-path s3://one-bucket/x --bucket another").run().refusal());
+    texts.push(
+        with_variables("consumer --lake-path s3://Bu_cket/x")
+            .run()
+            .refusal(),
+    );
+    texts.push(
+        with_variables("consumer --lake-path s3://one-bucket/x --bucket another")
+            .run()
+            .refusal(),
+    );
     snapshot!(grouped(texts));
 }
 
@@ -234,8 +331,18 @@ fn a_lake_path_without_a_bucket_or_out_of_it_is_refused() {
 fn a_prefix_that_is_empty_or_means_several_places_is_refused() {
     let mut texts = Vec::new();
     for prefix in ["", "/", "a/../b", "100%41"] {
-        texts.push(with_variables("check").arg(format!("--prefix={prefix}")).run().refusal());
-        texts.push(s3mq(BENCH).arg(format!("--prefix={prefix}")).run().refusal());
+        texts.push(
+            with_variables("check")
+                .arg(format!("--prefix={prefix}"))
+                .run()
+                .refusal(),
+        );
+        texts.push(
+            s3mq(BENCH)
+                .arg(format!("--prefix={prefix}"))
+                .run()
+                .refusal(),
+        );
     }
     snapshot!(grouped(texts));
 }
@@ -261,7 +368,13 @@ fn results_that_cannot_be_written_are_refused() {
 fn a_result_file_whose_name_is_taken_by_a_directory_is_refused() {
     let mut texts = Vec::new();
     for flag in ["--output-path", "--raw-output-path"] {
-        texts.push(with_variables("consumer --lake-path queue").arg(flag).arg(".").run().refusal());
+        texts.push(
+            with_variables("consumer --lake-path queue")
+                .arg(flag)
+                .arg(".")
+                .run()
+                .refusal(),
+        );
     }
     snapshot!(grouped(texts));
 }
@@ -269,9 +382,15 @@ fn a_result_file_whose_name_is_taken_by_a_directory_is_refused() {
 #[test]
 fn two_results_in_one_file_are_refused() {
     let mut texts = Vec::new();
-    for files in ["--output-path a.csv --raw-output-path a.csv", "--raw-output-path a --hlog-output-path ./a"]
-    {
-        texts.push(with_variables(&format!("consumer --lake-path queue {files}")).run().refusal());
+    for files in [
+        "--output-path a.csv --raw-output-path a.csv",
+        "--raw-output-path a --hlog-output-path ./a",
+    ] {
+        texts.push(
+            with_variables(&format!("consumer --lake-path queue {files}"))
+                .run()
+                .refusal(),
+        );
     }
     snapshot!(grouped(texts));
 }
@@ -296,11 +415,15 @@ fn flags_that_exclude_each_other_are_refused() {
     let mut texts = vec![
         s3mq(BENCH).arg("--interval-seconds=0.001").run().refusal(),
         s3mq(BENCH).arg("--poll-interval-ms=5").run().refusal(),
-        with_variables("consumer --lake-path queue --poll-interval-ms 5").run().refusal(),
+        with_variables("consumer --lake-path queue --poll-interval-ms 5")
+            .run()
+            .refusal(),
         with_variables("producer --lake-path queue --rate 1 --messages 1 --seconds-to-stream 1")
             .run()
             .refusal(),
-        with_variables("producer --lake-path queue --rate 1").run().refusal(),
+        with_variables("producer --lake-path queue --rate 1")
+            .run()
+            .refusal(),
     ];
     for share in ["0/2", "3/2", "2"] {
         texts.push(
@@ -321,36 +444,55 @@ fn flags_that_exclude_each_other_are_refused() {
             .refusal(),
     );
     texts.push(with_variables(BENCH).arg("--data-dir=data").run().refusal());
-    texts.push(s3mq(BENCH).args(["--bucket=mine", "--s3-backend=embedded"]).run().refusal());
+    texts.push(
+        s3mq(BENCH)
+            .args(["--bucket=mine", "--s3-backend=embedded"])
+            .run()
+            .refusal(),
+    );
     snapshot!(grouped(texts));
 }
 
 #[test]
 fn a_role_on_its_own_is_told_how_to_get_an_embedded_store() {
     let mut texts = Vec::new();
-    for command in ["producer --lake-path queue --rate 1 --messages 1", "consumer --lake-path queue", "check"]
-    {
+    for command in [
+        "producer --lake-path queue --rate 1 --messages 1",
+        "consumer --lake-path queue",
+        "check",
+    ] {
         texts.push(s3mq(command).run().refusal());
-        texts.push(with_variables(command).arg("--s3-backend=embedded").run().refusal());
+        texts.push(
+            with_variables(command)
+                .arg("--s3-backend=embedded")
+                .run()
+                .refusal(),
+        );
     }
     snapshot!(grouped(texts));
 }
 
 #[test]
 fn a_bench_that_would_fill_the_memory_is_refused() {
-    let sweep =
-        "bench --range-start 100000000 --range-end 100000000 --range-step 1 --seconds-to-stream 31536000";
+    let sweep = "bench --range-start 100000000 --range-end 100000000 --range-step 1 --seconds-to-stream 31536000";
     let mut texts = vec![s3mq(sweep).run().refusal()];
     // Each rate would fit; all of them, kept, would not, however large their sum becomes.
     let sweep = "bench --range-start 1 --range-end 100000000 --range-step 20000 --seconds-to-stream 31536000";
     texts.push(s3mq(sweep).arg("--keep-data").run().refusal());
-    snapshot!(texts.iter().map(|text| masked(text, r"[\d,]+ MB of memory", "[N] MB of memory")));
+    snapshot!(
+        texts
+            .iter()
+            .map(|text| masked(text, r"[\d,]+ MB of memory", "[N] MB of memory"))
+    );
 }
 
 #[test]
 #[cfg(not(feature = "kafka"))]
 fn a_profile_needs_kafka() {
-    snapshot!([s3mq(&format!("profile --kafka-bootstrap {} --kafka-topic orders", closed_address()))
-        .run()
-        .refusal()]);
+    snapshot!([s3mq(&format!(
+        "profile --kafka-bootstrap {} --kafka-topic orders",
+        closed_address()
+    ))
+    .run()
+    .refusal()]);
 }

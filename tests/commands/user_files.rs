@@ -24,10 +24,15 @@ fn stdout(finished: Finished) -> String {
 /// The ways in which this text may be saved.
 pub(crate) fn as_saved(text: &str) -> [Vec<u8>; 4] {
     let of_windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
-    let utf16 = of_windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let utf16 = of_windows
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
     let spaced = format!("\n{}", text.trim_end().replace('\n', "\n \n"));
     let mut gzip = Vec::new();
-    GzEncoder::new(text.as_bytes(), Compression::fast()).read_to_end(&mut gzip).unwrap();
+    GzEncoder::new(text.as_bytes(), Compression::fast())
+        .read_to_end(&mut gzip)
+        .unwrap();
     [of_windows.into(), utf16, spaced.into(), gzip]
 }
 
@@ -38,8 +43,14 @@ fn a_file_means_the_same_however_it_was_saved() {
     for (flag, text) in [
         ("--config", "message-size = '300B'\nproducers = 3\n"),
         ("--payload-file", RECORDS),
-        ("--faults", include_str!("../../examples/faults/throttled.toml")),
-        ("--store-model", include_str!("../../fuzz/corpus/models/minio-lan.toml")),
+        (
+            "--faults",
+            include_str!("../../examples/faults/throttled.toml"),
+        ),
+        (
+            "--store-model",
+            include_str!("../../fuzz/corpus/models/minio-lan.toml"),
+        ),
         ("--prices", include_str!("../../src/model/prices/r2.toml")),
     ] {
         let plan = format!("plan --rate 100 --json {flag}");
@@ -54,7 +65,10 @@ fn a_file_means_the_same_however_it_was_saved() {
 fn the_records_of_a_json_array_are_its_elements() {
     let plan = "plan --rate 100 --json --payload-file";
     let array = "[\n  { \"city\": \"S\u{e3}o Paulo\" },\n  { \"total\": 1.50 }\n]";
-    assert_eq!(stdout(with_file(plan, array)), stdout(with_file(plan, RECORDS)));
+    assert_eq!(
+        stdout(with_file(plan, array)),
+        stdout(with_file(plan, RECORDS))
+    );
     snapshot!([with_file(plan, array.trim_end_matches(']')).failure(2)]);
 }
 
@@ -65,35 +79,70 @@ async fn a_payload_file_may_be_an_object_of_any_bucket() {
     use s3mq_queue::storage;
 
     let store = Store::start();
-    let config = storage::Config::of_server(store.endpoint(), "samples", ACCESS_KEY, SECRET_KEY).unwrap();
+    let config =
+        storage::Config::of_server(store.endpoint(), "samples", ACCESS_KEY, SECRET_KEY).unwrap();
     let samples = storage::Store::connect(config).await.unwrap();
     samples.admin().create_bucket().await.unwrap();
     // The file is too large for one request.
     let large = format!("{}\n", "x".repeat(999)).repeat(9_000) + "last";
-    for (key, content) in
-        [("a b/large", large.as_bytes()), ("small.gz", &as_saved(RECORDS)[3]), ("empty", b"")]
-    {
-        samples.objects().put(&key.into(), content.to_vec().into()).await.unwrap();
+    for (key, content) in [
+        ("a b/large", large.as_bytes()),
+        ("small.gz", &as_saved(RECORDS)[3]),
+        ("empty", b""),
+    ] {
+        samples
+            .objects()
+            .put(&key.into(), content.to_vec().into())
+            .await
+            .unwrap();
     }
     let with = |command: &str, key: &str| {
-        store.s3mq(command).arg(format!("--payload-file=s3://samples/{key}")).run()
+        store
+            .s3mq(command)
+            .arg(format!("--payload-file=s3://samples/{key}"))
+            .run()
     };
 
-    let bench = with("bench --bucket s3mq --rate 100 --duration 1s --commit-interval 50ms", "a b/large");
+    let bench = with(
+        "bench --bucket s3mq --rate 100 --duration 1s --commit-interval 50ms",
+        "a b/large",
+    );
     let result = bench.exits(0).result(100);
     let file = &result["run"]["payload_file"];
-    assert_eq!((&file["file"], &file["records"]), (&"s3://samples/a b/large".into(), &9_001.into()));
-    assert_eq!(file["mean_bytes"].as_f64().map(|mean| (mean * 9_001.0).round()), Some(8_991_004.0));
+    assert_eq!(
+        (&file["file"], &file["records"]),
+        (&"s3://samples/a b/large".into(), &9_001.into())
+    );
+    assert_eq!(
+        file["mean_bytes"]
+            .as_f64()
+            .map(|mean| (mean * 9_001.0).round()),
+        Some(8_991_004.0)
+    );
 
-    with("producer --lake-path queue --rate max --messages 2", "small.gz").exits(0);
-    assert_eq!(stdout(store.s3mq("receive --lake-path queue").run()), RECORDS);
+    with(
+        "producer --lake-path queue --rate max --messages 2",
+        "small.gz",
+    )
+    .exits(0);
+    assert_eq!(
+        stdout(store.s3mq("receive --lake-path queue").run()),
+        RECORDS
+    );
     for key in ["absent", "empty", "a b/"] {
-        for command in ["plan --rate 1", "producer --lake-path queue --rate 1 --messages 1"] {
+        for command in [
+            "plan --rate 1",
+            "producer --lake-path queue --rate 1 --messages 1",
+        ] {
             texts.push(with(command, key).refusal());
         }
     }
     let plan = store.s3mq("plan --rate 1 --payload-file s3://samples/empty");
-    texts.push(plan.env("MINIO_S3_SECRET_ACCESS_KEY", "wrong").run().failure(1));
+    texts.push(
+        plan.env("MINIO_S3_SECRET_ACCESS_KEY", "wrong")
+            .run()
+            .failure(1),
+    );
     snapshot!(grouped(texts));
 }
 
@@ -113,7 +162,8 @@ fn settings_that_are_huge_or_no_text_are_refused() {
 
 #[test]
 fn options_may_be_spelled_as_people_type_them() {
-    let plan = |options: &str| stdout(s3mq(&format!("plan --json --subscription a {options}")).run());
+    let plan =
+        |options: &str| stdout(s3mq(&format!("plan --json --subscription a {options}")).run());
     let plain = plan(
         "--rate 1000 --seconds-to-stream 5400 --autocommit-duration-ms 200 --message-size 1000 --retention 604800 \
          --keys 1000 --subscription-type key_shared",
@@ -125,7 +175,10 @@ fn options_may_be_spelled_as_people_type_them() {
     assert_eq!(typed, plain);
     let file = "rate = 1_000\nduration = '1h 30m'\ncommit_interval = '200ms'\nmessage_size = '1 kB'\n\
                 retention = '7 days'\nkeys = '1k'\nsubscription_type = 'key-shared'\npercentiles = [50, 99.9]\n";
-    assert_eq!(stdout(with_file("plan --json --subscription a --config", file)), plain);
+    assert_eq!(
+        stdout(with_file("plan --json --subscription a --config", file)),
+        plain
+    );
     snapshot!([s3mq("plan --rate 100,200").run().refusal()]);
 }
 
@@ -134,13 +187,22 @@ fn a_bench_takes_its_payload_from_standard_input() {
     let mut texts = Vec::new();
     let bench = "TMPDIR=. \"$0\" bench --rate 100 --duration 0.5 --commit-interval 50ms --producers 2 --quiet \
                  --data-compression zstd --payload-file /dev/stdin";
-    for script in [format!("echo first | {bench}"), format!("echo first > given; {bench} < given")] {
+    for script in [
+        format!("echo first | {bench}"),
+        format!("echo first > given; {bench} < given"),
+    ] {
         let finished = by(&["/bin/sh", "-c", &script, env!("CARGO_BIN_EXE_s3mq")], "").run();
         let file = finished.exits(0).result(100);
         assert_eq!(file["result"]["producer"]["data_bytes"], 50 * "first".len());
         assert_eq!(file["run"]["payload_file"]["file"], "/dev/stdin");
         texts.push(lines_with(&finished.stderr, "record"));
-        finished.check(!finished.files().iter().any(|name| name.starts_with("s3mq-")), "a copy is left");
+        finished.check(
+            !finished
+                .files()
+                .iter()
+                .any(|name| name.starts_with("s3mq-")),
+            "a copy is left",
+        );
     }
     snapshot!(grouped(texts));
 }
@@ -148,13 +210,23 @@ fn a_bench_takes_its_payload_from_standard_input() {
 #[test]
 fn warns_if_few_records_exaggerate_compression() {
     let mut texts = Vec::new();
-    let many: String = (0..20_000).map(|number| format!("{number:099}\n")).collect();
-    for (compression, records, is_flattered) in
-        [("lz4", RECORDS, true), ("none", RECORDS, false), ("zstd", &many, false)]
-    {
-        let plan =
-            with_file(&format!("plan --rate 100 --data-compression {compression} --payload-file"), records);
-        assert_eq!(plan.exits(0).complaints().len(), usize::from(is_flattered), "{plan}");
+    let many: String = (0..20_000)
+        .map(|number| format!("{number:099}\n"))
+        .collect();
+    for (compression, records, is_flattered) in [
+        ("lz4", RECORDS, true),
+        ("none", RECORDS, false),
+        ("zstd", &many, false),
+    ] {
+        let plan = with_file(
+            &format!("plan --rate 100 --data-compression {compression} --payload-file"),
+            records,
+        );
+        assert_eq!(
+            plan.exits(0).complaints().len(),
+            usize::from(is_flattered),
+            "{plan}"
+        );
         texts.push(plan.errors());
     }
     snapshot!(grouped(texts));

@@ -10,12 +10,21 @@ const BENCH: &str = "bench --range-start 1000 --range-end 2000 --range-step 1000
 #[test]
 fn a_failed_assertion_fails_the_bench() {
     let asserting = |assertions: &[&str]| {
-        assertions.iter().fold(s3mq(BENCH), |bench, assertion| bench.arg("--assert").arg(assertion)).run()
+        assertions
+            .iter()
+            .fold(s3mq(BENCH), |bench, assertion| {
+                bench.arg("--assert").arg(assertion)
+            })
+            .run()
     };
     asserting(&["sustained", "p50<60s", "lost=0", "2000:cost<1000000"]).exits(0);
     let one = asserting(&["p50<60s", "2000:p99<1ms"]);
     one.exits(4);
-    one.check(one.files().contains(&"benchmark-results/2000.json".to_owned()), "the results are there");
+    one.check(
+        one.files()
+            .contains(&"benchmark-results/2000.json".to_owned()),
+        "the results are there",
+    );
     let both = asserting(&["p50<1ms"]);
     snapshot!([&one, both.exits(4)].map(|bench| without_figures(&bench.errors())));
 }
@@ -34,15 +43,22 @@ fn the_objective_of_a_file_counts_in_every_command() {
     let mut texts = Vec::new();
     for objective in ["slo = 'cost<0.01'", "assert = ['cost<0.01']"] {
         let run = |command: &str| {
-            let command = s3mq(command).args(["--config=topic.toml", "--seconds-to-stream=1", "--quiet"]);
+            let command =
+                s3mq(command).args(["--config=topic.toml", "--seconds-to-stream=1", "--quiet"]);
             std::fs::write(command.path("topic.toml"), objective).unwrap();
             command.run()
         };
-        for command in ["bench --rate 100", "tune --rate 100 --commit-intervals 500", "capacity --max-rate 1"]
-        {
+        for command in [
+            "bench --rate 100",
+            "tune --rate 100 --commit-intervals 500",
+            "capacity --max-rate 1",
+        ] {
             let missed = run(command);
             texts.push(without_figures(&missed.exits(4).verdict()));
-            missed.check(!missed.stdout.contains("doesn't sustain"), "it contradicts the verdict");
+            missed.check(
+                !missed.stdout.contains("doesn't sustain"),
+                "it contradicts the verdict",
+            );
         }
         let plan = run("plan --rate 100");
         texts.push(lines_with(&plan.exits(0).stdout, "cost <"));

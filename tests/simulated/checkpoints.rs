@@ -16,14 +16,23 @@ async fn a_checkpoint_on_a_dead_endpoint_ends_when_told() {
     let store = world::start(S3::default().rule("action = 'stall'")).await;
     let mut texts = Vec::new();
     for deadlines in ["", IMPATIENT] {
-        let command =
-            format!("checkpoint --lake-path queue --at-version 3 --stall-timeout-seconds 6 {deadlines}");
+        let command = format!(
+            "checkpoint --lake-path queue --at-version 3 --stall-timeout-seconds 6 {deadlines}"
+        );
         let start = elapsed();
         let finished = store.run(&command).await;
         let took = elapsed() - start;
-        finished.exits(1).check(took.as_secs() == 6, format_args!("it took {took:?}"));
-        finished.check(finished.stderr.lines().count() == 2, "expected a warning and an error");
-        texts.extend([finished.errors(), finished.event("failed")["error"].to_string()]);
+        finished
+            .exits(1)
+            .check(took.as_secs() == 6, format_args!("it took {took:?}"));
+        finished.check(
+            finished.stderr.lines().count() == 2,
+            "expected a warning and an error",
+        );
+        texts.extend([
+            finished.errors(),
+            finished.event("failed")["error"].to_string(),
+        ]);
     }
     snapshot!(texts);
 }
@@ -31,9 +40,16 @@ async fn a_checkpoint_on_a_dead_endpoint_ends_when_told() {
 #[s3mq_testkit::test]
 async fn a_checkpoint_survives_a_stall_that_is_longer_than_a_request_is_retried() {
     let store = world::start(S3::default().rule("action = 'stall'\nafter = 10\nuntil = 17")).await;
-    store.run("producer --lake-path short --rate max --messages 5").await.exits(0);
+    store
+        .run("producer --lake-path short --rate max --messages 5")
+        .await
+        .exits(0);
     sleep(Duration::from_secs(10) - elapsed()).await;
-    let checkpoint = store.run(&format!("checkpoint --lake-path short --at-version 1 {IMPATIENT}")).await;
+    let checkpoint = store
+        .run(&format!(
+            "checkpoint --lake-path short --at-version 1 {IMPATIENT}"
+        ))
+        .await;
     snapshot!([checkpoint.exits(0).errors()]);
 }
 
@@ -50,10 +66,16 @@ async fn an_interrupted_checkpoint_does_not_wait_for_the_store() {
 #[s3mq_testkit::test]
 async fn a_new_producers_checkpoint_fetches_the_earlier_entries_in_parallel() {
     let store = world::start(S3::default().model("s3-standard")).await;
-    store.run("preload --lake-path jobs --versions 260 --checkpoint-interval 0 --quiet").await.exits(0);
+    store
+        .run("preload --lake-path jobs --versions 260 --checkpoint-interval 0 --quiet")
+        .await
+        .exits(0);
     let mut producer =
         store.spawn("producer --lake-path jobs --rate 1 --duration 30s --checkpoint-interval 200");
     let mark = producer.wait_for_event("mark", |_| true).await;
     // One after the other, the GETs take 8 s.
-    assert!(mark["outcome"] == "made" && mark["seconds"].as_f64().unwrap() < 4.0, "{mark}");
+    assert!(
+        mark["outcome"] == "made" && mark["seconds"].as_f64().unwrap() < 4.0,
+        "{mark}"
+    );
 }

@@ -1,5 +1,5 @@
-//! The findings of `s3mq compare`, `--repeat` and `--baseline`, which depend on the verdicts of the runs.
-//! scripts/soak/compare_check.py measures whether a comparison finds what there is to find.
+//! The findings of `s3mq compare`, `--repeat` and `--baseline`, which depend on the verdicts of the
+//! runs. scripts/soak/compare_check.py measures whether a comparison finds what there is to find.
 
 use std::fs;
 
@@ -12,7 +12,8 @@ use crate::support::snapshots::masked;
 
 const BENCH: &str = "bench --rate 3000 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet";
 
-/// Results of five runs, as `--repeat 5` leaves them, and of five more whose latencies are `factor` times as long.
+/// Results of five runs, as `--repeat 5` leaves them, and of five more whose latencies are `factor`
+/// times as long.
 fn two_sets(bench: &Finished, factor: f64) {
     for set in ["before", "after"] {
         for run in 1..=5 {
@@ -20,7 +21,10 @@ fn two_sets(bench: &Finished, factor: f64) {
             let mut result = bench.result(3000);
             // Runs differ by themselves.
             let factor = if set == "after" { factor } else { 1.0 } * (1.0 + 0.01 * f64::from(run));
-            for percentile in result["result"]["consumer"]["percentiles"].as_array_mut().unwrap() {
+            for percentile in result["result"]["consumer"]["percentiles"]
+                .as_array_mut()
+                .unwrap()
+            {
                 percentile["us"] = ((percentile["us"].as_f64().unwrap() * factor) as u64).into();
             }
             for name in ["p50_us", "p99_us"] {
@@ -28,7 +32,11 @@ fn two_sets(bench: &Finished, factor: f64) {
                 *us = ((us.as_f64().unwrap() * factor) as u64).into();
             }
             result["run"]["begun"] = format!("2026-01-01T00:0{run}:00Z").into();
-            fs::write(bench.path(&format!("{set}/{run}/3000.json")), result.to_string()).unwrap();
+            fs::write(
+                bench.path(&format!("{set}/{run}/3000.json")),
+                result.to_string(),
+            )
+            .unwrap();
         }
     }
 }
@@ -38,20 +46,34 @@ fn tells_a_difference_from_noise() {
     let mut texts = Vec::new();
     let bench = s3mq(BENCH).run();
     bench.exits(0);
-    let compare =
-        |options: &str| s3mq(&format!("compare before after {options}")).in_directory_of(&bench).run();
+    let compare = |options: &str| {
+        s3mq(&format!("compare before after {options}"))
+            .in_directory_of(&bench)
+            .run()
+    };
     let finding = |compared: &Finished, figure: &str| {
-        let row = compared.stdout.lines().find(|line| line.contains(figure)).map(str::to_owned);
-        row.and_then(|row| Some(row.split_whitespace().last()?.to_owned())).unwrap_or_default()
+        let row = compared
+            .stdout
+            .lines()
+            .find(|line| line.contains(figure))
+            .map(str::to_owned);
+        row.and_then(|row| Some(row.split_whitespace().last()?.to_owned()))
+            .unwrap_or_default()
     };
     two_sets(&bench, 1.015);
     let same = compare("--fail-on p99>10%");
-    same.exits(0).check(finding(&same, "p99") == "indistinguishable", "the same");
+    same.exits(0)
+        .check(finding(&same, "p99") == "indistinguishable", "the same");
 
     two_sets(&bench, 1.5);
     let slower = compare("--fail-on p99>10%");
-    slower.exits(4).check(finding(&slower, "p99") == "worse", "worse");
-    slower.check(finding(&slower, "cost") == "indistinguishable", "the cost is the same");
+    slower
+        .exits(4)
+        .check(finding(&slower, "p99") == "worse", "worse");
+    slower.check(
+        finding(&slower, "cost") == "indistinguishable",
+        "the cost is the same",
+    );
     texts.extend([slower.failure(4), lines_with(&same.stdout, "passes")]);
     slower.check(!slower.stdout.contains("passes"), "the gate passes");
     let markdown = compare("--markdown --fail-on p99>10%");
@@ -63,14 +85,30 @@ fn tells_a_difference_from_noise() {
     compare("--fail-on p99>60%").exits(0);
     // A figure that is unknown doesn't pass.
     texts.push(compare("--fail-on p99.9>60%").exits(4).errors());
-    let faster = s3mq("compare after before --fail-on p99>0%").in_directory_of(&bench).run();
-    faster.exits(0).check(finding(&faster, "p99") == "better", "better");
+    let faster = s3mq("compare after before --fail-on p99>0%")
+        .in_directory_of(&bench)
+        .run();
+    faster
+        .exits(0)
+        .check(finding(&faster, "p99") == "better", "better");
 
     // Two runs in each set are too few to show a difference.
-    let few = s3mq("compare before/1,before/2 after/1,after/2").in_directory_of(&bench).run();
+    let few = s3mq("compare before/1,before/2 after/1,after/2")
+        .in_directory_of(&bench)
+        .run();
     texts.push(without_figures(&few.exits(0).transcript()));
-    texts.push(s3mq("compare before/1 after/1 --fail-on p99>10%").in_directory_of(&bench).run().failure(2));
-    texts.push(s3mq("compare before/1,before/1 after").in_directory_of(&bench).run().failure(2));
+    texts.push(
+        s3mq("compare before/1 after/1 --fail-on p99>10%")
+            .in_directory_of(&bench)
+            .run()
+            .failure(2),
+    );
+    texts.push(
+        s3mq("compare before/1,before/1 after")
+            .in_directory_of(&bench)
+            .run()
+            .failure(2),
+    );
     snapshot!(texts);
 }
 
@@ -80,8 +118,11 @@ fn a_figure_missing_from_a_run_fails_the_gate() {
     let mut texts = Vec::new();
     let bench = s3mq(BENCH).run();
     bench.exits(0);
-    let compare =
-        |options: &str| s3mq(&format!("compare before after {options}")).in_directory_of(&bench).run();
+    let compare = |options: &str| {
+        s3mq(&format!("compare before after {options}"))
+            .in_directory_of(&bench)
+            .run()
+    };
     let change = |run: &str, pointer: &str, value: Value| {
         let mut result = bench.json(&format!("{run}/3000.json"));
         *result.pointer_mut(pointer).unwrap() = value;
@@ -112,7 +153,10 @@ fn a_repeated_bench_is_a_set_and_can_be_held_against_another() {
     for run in ["1", "2"] {
         first.read(&format!("benchmark-results/{run}/3000.json"));
     }
-    let again = s3mq(BENCH).arg("--output-dir=new").in_directory_of(&first).run();
+    let again = s3mq(BENCH)
+        .arg("--output-dir=new")
+        .in_directory_of(&first)
+        .run();
     again.exits(0);
     let second = s3mq(BENCH)
         .args(["--repeat=2", "--output-dir=new"])
@@ -124,24 +168,53 @@ fn a_repeated_bench_is_a_set_and_can_be_held_against_another() {
         r"([a-z]\w+) .* % +",
         "$1 [FIGURES] ",
     ));
-    second.check(!second.files().contains(&"new/3000.json".to_owned()), "an older result is still there");
-    texts.push(s3mq(BENCH).arg("--baseline=benchmark-results").in_directory_of(&first).run().failure(2));
-    s3mq(BENCH)
-        .args(["--baseline=benchmark-results", "--output-dir=other", "--message-size=99"])
-        .in_directory_of(&first)
-        .run()
-        .exits(2)
-        .check(!first.files().iter().any(|file| file.starts_with("other/3000")), "it ran all the same");
+    second.check(
+        !second.files().contains(&"new/3000.json".to_owned()),
+        "an older result is still there",
+    );
     texts.push(
         s3mq(BENCH)
-            .args(["--baseline=benchmark-results", "--fail-on=p99>10%", "--output-dir=other"])
+            .arg("--baseline=benchmark-results")
             .in_directory_of(&first)
             .run()
             .failure(2),
     );
-    s3mq("report benchmark-results -o page.html").in_directory_of(&first).run().exits(0);
+    s3mq(BENCH)
+        .args([
+            "--baseline=benchmark-results",
+            "--output-dir=other",
+            "--message-size=99",
+        ])
+        .in_directory_of(&first)
+        .run()
+        .exits(2)
+        .check(
+            !first
+                .files()
+                .iter()
+                .any(|file| file.starts_with("other/3000")),
+            "it ran all the same",
+        );
+    texts.push(
+        s3mq(BENCH)
+            .args([
+                "--baseline=benchmark-results",
+                "--fail-on=p99>10%",
+                "--output-dir=other",
+            ])
+            .in_directory_of(&first)
+            .run()
+            .failure(2),
+    );
+    s3mq("report benchmark-results -o page.html")
+        .in_directory_of(&first)
+        .run()
+        .exits(0);
     texts.push(without_figures(headline(&first.read("page.html"))));
-    s3mq("report benchmark-results new").in_directory_of(&first).run().exits(0);
+    s3mq("report benchmark-results new")
+        .in_directory_of(&first)
+        .run()
+        .exits(0);
     texts.push(without_figures(headline(&first.read("report.html"))));
     snapshot!(texts);
 }

@@ -12,48 +12,82 @@ const FILE: &str = "rate = '1k'\nseconds-to-stream = 1\nautocommit-duration-ms =
 
 #[test]
 fn options_come_from_a_file_and_a_flag_goes_before_it() {
-    let bench =
-        s3mq("bench --config bench.toml --message-size 200 --json").env("S3MQ_SECONDS_TO_STREAM", "2");
+    let bench = s3mq("bench --config bench.toml --message-size 200 --json")
+        .env("S3MQ_SECONDS_TO_STREAM", "2");
     fs::write(bench.path("bench.toml"), FILE).unwrap();
     let finished = bench.run();
-    finished.exits(0).check(finished.stdout.lines().count() == 1, "a line for each rate");
+    finished
+        .exits(0)
+        .check(finished.stdout.lines().count() == 1, "a line for each rate");
     let line: Value = serde_json::from_str(&finished.stdout).unwrap();
-    finished.check(line["message_bytes"] == 200 && line["planned"] == 2000, &line);
-    finished.check(line["p50"].is_number() && line["verdict"] == "sustained", &line);
+    finished.check(
+        line["message_bytes"] == 200 && line["planned"] == 2000,
+        &line,
+    );
+    finished.check(
+        line["p50"].is_number() && line["verdict"] == "sustained",
+        &line,
+    );
     let result = finished.result(1000);
     finished.check(result["run"]["tags"]["network"] == "10G", "tags");
 
     // A range on the command line excludes the rate of the file.
-    let range = "bench --config bench.toml --range-start 100 --range-end 100 --range-step 1 --print-config";
+    let range =
+        "bench --config bench.toml --range-start 100 --range-end 100 --range-step 1 --print-config";
     let ranged = s3mq(range).in_directory_of(&finished).run();
-    ranged.exits(0).check(!ranged.stdout.contains("\nrate ="), "the rate of the file");
+    ranged
+        .exits(0)
+        .check(!ranged.stdout.contains("\nrate ="), "the rate of the file");
 
     // The printed file gives the same configuration.
-    let print =
-        |options: &str| s3mq(&format!("bench {options} --print-config")).in_directory_of(&finished).run();
+    let print = |options: &str| {
+        s3mq(&format!("bench {options} --print-config"))
+            .in_directory_of(&finished)
+            .run()
+    };
     let printed = print("--config bench.toml --message-size 200");
-    printed.exits(0).check(printed.stdout.contains("\nmessage-size = 200\n"), "a flag");
-    printed.check(printed.stdout.contains("\n# payload = \"text\"\n"), "a default is a comment");
+    printed
+        .exits(0)
+        .check(printed.stdout.contains("\nmessage-size = 200\n"), "a flag");
+    printed.check(
+        printed.stdout.contains("\n# payload = \"text\"\n"),
+        "a default is a comment",
+    );
     fs::write(finished.path("printed.toml"), &printed.stdout).unwrap();
     let again = print("--config printed.toml");
-    again.exits(0).check(again.stdout == printed.stdout, format_args!("it was\n{}", printed.stdout));
+    again.exits(0).check(
+        again.stdout == printed.stdout,
+        format_args!("it was\n{}", printed.stdout),
+    );
 }
 
 #[test]
 fn a_bench_goes_on_where_it_was_interrupted() {
-    let sweep =
-        "bench --range-start 100 --range-step 100 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet";
+    let sweep = "bench --range-start 100 --range-step 100 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet";
     let first = s3mq(&format!("{sweep} --range-end 200")).run();
     first.exits(0);
     let before = first.read("benchmark-results/200.json");
-    let resumed = s3mq(&format!("{sweep} --range-end 400 --resume")).in_directory_of(&first).run();
+    let resumed = s3mq(&format!("{sweep} --range-end 400 --resume"))
+        .in_directory_of(&first)
+        .run();
     let kept = lines_with(&resumed.exits(0).stdout, "finished");
-    resumed.check(resumed.read("benchmark-results/200.json") == before, "a finished rate ran again");
-    let rates = resumed.read("benchmark-results/summary.csv").lines().count();
+    resumed.check(
+        resumed.read("benchmark-results/200.json") == before,
+        "a finished rate ran again",
+    );
+    let rates = resumed
+        .read("benchmark-results/summary.csv")
+        .lines()
+        .count();
     resumed.check(rates == 5, "the summary has all rates");
-    let report = s3mq("report benchmark-results").in_directory_of(&first).run();
+    let report = s3mq("report benchmark-results")
+        .in_directory_of(&first)
+        .run();
 
-    let other =
-        s3mq(&format!("{sweep} --range-end 200 --resume --message-size 50")).in_directory_of(&first).run();
+    let other = s3mq(&format!(
+        "{sweep} --range-end 200 --resume --message-size 50"
+    ))
+    .in_directory_of(&first)
+    .run();
     snapshot!([kept, report.exits(0).verdict(), other.failure(2)]);
 }

@@ -15,7 +15,8 @@ fn expire_in_the_second_rate(status: u16, matching: &str) -> Finished {
         "[[rule]]\nafter = 5.5\naction = 'status'\nstatus = {status}\ncode = 'ExpiredToken'\n{matching}"
     );
     fs::write(bench.path("faults.toml"), rule).unwrap();
-    // Retrying is allowed for ten minutes. A bench that still retries after 20 s is interrupted, and exits with 130.
+    // Retrying is allowed for ten minutes. A bench that still retries after 20 s is interrupted,
+    // and exits with 130.
     let finished = bench.env("SIMULATION_SIGTERM_AT", "25.5").run();
     finished.exits(1);
     for name in ["100.csv", "100.json", "summary.csv", "200.csv.partial"] {
@@ -26,7 +27,11 @@ fn expire_in_the_second_rate(status: u16, matching: &str) -> Finished {
 
 /// The last line of standard error. Warnings about a failed clean-up may come before that line.
 fn error(finished: &Finished) -> String {
-    masked(finished.stderr.lines().last().unwrap_or_default(), r"version \d+", "version [N]")
+    masked(
+        finished.stderr.lines().last().unwrap_or_default(),
+        r"version \d+",
+        "version [N]",
+    )
 }
 
 #[test]
@@ -34,9 +39,13 @@ fn credentials_that_expire_in_the_middle_of_a_run_end_it_at_once_by_name() {
     // AWS answers 400, others 403.
     snapshot!([403, 400].map(|status| {
         let finished = expire_in_the_second_rate(status, "");
-        // The only other complaint may be that the table couldn't be deleted, and no advice may be specific to AWS.
+        // The only other complaint may be that the table couldn't be deleted, and no advice may be
+        // specific to AWS.
         let lines = finished.complaints().len();
-        finished.check(lines <= 2 && !finished.stderr.contains("SSO"), format_args!("{lines} lines"));
+        finished.check(
+            lines <= 2 && !finished.stderr.contains("SSO"),
+            format_args!("{lines} lines"),
+        );
         // Either role may be the first to notice.
         masked(
             &error(&finished),
@@ -49,8 +58,11 @@ fn credentials_that_expire_in_the_middle_of_a_run_end_it_at_once_by_name() {
 #[test]
 fn each_role_says_that_the_credentials_have_expired() {
     let (log, data) = ("*/_delta_log/0*", "*.parquet");
-    snapshot!([("GET", log), ("GET", data), ("PUT", log), ("PUT", data)].map(|(method, key)| {
-        let finished = expire_in_the_second_rate(400, &format!("method = '{method}'\nkey = '{key}'"));
-        format!("{method} {key}\n{}", error(&finished))
-    }));
+    snapshot!(
+        [("GET", log), ("GET", data), ("PUT", log), ("PUT", data)].map(|(method, key)| {
+            let finished =
+                expire_in_the_second_rate(400, &format!("method = '{method}'\nkey = '{key}'"));
+            format!("{method} {key}\n{}", error(&finished))
+        })
+    );
 }

@@ -13,15 +13,19 @@ const BENCH: &str = "bench --range-start 500 --range-end 500 --range-step 1 --se
 
 #[test]
 fn a_bench_keeps_its_lock_when_responses_are_lost() {
-    // The lock's PUT is applied but reported as failed, when the lock is taken and at its first heartbeat. Each retry
-    // finds its own write.
+    // The lock's PUT is applied but reported as failed, when the lock is taken and at its first
+    // heartbeat. Each retry finds its own write.
     let (_directory, path) = toml_file(
         "[[rule]]\nmethod = 'PUT'\nkey = '*/.s3mq-bench.lock'\nnth = [1, 3]\naction = 'apply-then-status'\nstatus = 500",
     );
-    let bench = "bench --range-start 50 --range-end 50 --range-step 1 --seconds-to-stream 7 --quiet";
+    let bench =
+        "bench --range-start 50 --range-end 50 --range-step 1 --seconds-to-stream 7 --quiet";
     let finished = s3mq(bench).arg("--faults").arg(&path).run();
     finished.exits(0);
-    finished.check(!finished.stderr.contains("another bench"), "it takes itself for another");
+    finished.check(
+        !finished.stderr.contains("another bench"),
+        "it takes itself for another",
+    );
     let result = finished.read("benchmark-results/50.json");
     finished.check(result.contains("\"received\": 350,"), "not all came");
 }
@@ -36,9 +40,15 @@ fn a_bench_over_faults_loses_nothing_and_says_what_fired() {
     let finished = s3mq(BENCH).arg("--faults").arg(&path).run();
     finished.exits(0);
     let result = &finished.result(500)["result"];
-    finished.check(result["consumer"]["received"] == 1000, format_args!("not all came: {result}"));
+    finished.check(
+        result["consumer"]["received"] == 1000,
+        format_args!("not all came: {result}"),
+    );
     let faults = result["faults"].as_array().unwrap();
-    let names: Vec<_> = faults.iter().map(|fault| (&fault["rule"], &fault["action"])).collect();
+    let names: Vec<_> = faults
+        .iter()
+        .map(|fault| (&fault["rule"], &fault["action"]))
+        .collect();
     finished.check(
         names
             == [
@@ -48,14 +58,30 @@ fn a_bench_over_faults_loses_nothing_and_says_what_fired() {
             ],
         format_args!("{names:?}"),
     );
-    let (matched, fired) = (faults[0]["matched"].as_u64().unwrap(), faults[0]["fired"].as_u64().unwrap());
-    finished.check(fired > 0 && fired == matched / 3, format_args!("{faults:?}"));
-    finished.check(faults[1]["fired"] == 1 && faults[2]["matched"] == 0, format_args!("{faults:?}"));
+    let (matched, fired) = (
+        faults[0]["matched"].as_u64().unwrap(),
+        faults[0]["fired"].as_u64().unwrap(),
+    );
+    finished.check(
+        fired > 0 && fired == matched / 3,
+        format_args!("{faults:?}"),
+    );
+    finished.check(
+        faults[1]["fired"] == 1 && faults[2]["matched"] == 0,
+        format_args!("{faults:?}"),
+    );
     // A rule is identified by its position and by what it matches.
     let matcher = "method = \"PUT\", key = \"*/_delta_log/*.json\", every = 3";
-    finished.check(faults[0]["matcher"] == matcher && faults[0]["position"] == 1, format_args!("{faults:?}"));
+    finished.check(
+        faults[0]["matcher"] == matcher && faults[0]["position"] == 1,
+        format_args!("{faults:?}"),
+    );
     let rules = lines_with(&finished.stdout, "fault rule");
-    let rules = rules.replacen(&format!(" {fired} of {matched} "), " [FIRED] of [MATCHED] ", 1);
+    let rules = rules.replacen(
+        &format!(" {fired} of {matched} "),
+        " [FIRED] of [MATCHED] ",
+        1,
+    );
     snapshot!([rules.replace(&format!(" of {} ", faults[1]["matched"]), " of [MATCHED] ")]);
 }
 
@@ -65,12 +91,14 @@ fn a_rate_that_failed_says_what_fired() {
     let (_directory, path) =
         toml_file("[[rule]]\nmethod = 'PUT'\nkey = '*.parquet'\naction = 'status'\nstatus = 403");
     // One message, so one file.
-    let finished =
-        s3mq("bench --rate 1 --seconds-to-stream 1 --no-hedging --quiet --faults").arg(&path).run();
+    let finished = s3mq("bench --rate 1 --seconds-to-stream 1 --no-hedging --quiet --faults")
+        .arg(&path)
+        .run();
     finished.exits(1);
     texts.push(lines_with(&finished.stdout, "fault rule"));
 
-    let (_directory, path) = toml_file("[[rule]]\nmethod = 'LIST'\naction = 'status'\nstatus = 403");
+    let (_directory, path) =
+        toml_file("[[rule]]\nmethod = 'LIST'\naction = 'status'\nstatus = 403");
     let finished = s3mq(BENCH).arg("--faults").arg(&path).run();
     finished.exits(1);
     texts.push(lines_with(&finished.stdout, "fault rule"));
@@ -79,7 +107,8 @@ fn a_rate_that_failed_says_what_fired() {
 
 #[s3mq_testkit::test]
 async fn a_check_survives_what_is_retryable() {
-    // The answer to its PUT is lost, then the connection of the one that must be refused; a body is cut off, and so on.
+    // The answer to its PUT is lost, then the connection of the one that must be refused; a body is
+    // cut off, and so on.
     let store = S3::default()
         .rule("method = 'PUT'\nnth = 1\naction = 'apply-then-reset'")
         .rule("method = 'PUT'\nnth = 3\naction = 'reset'")
@@ -89,5 +118,8 @@ async fn a_check_survives_what_is_retryable() {
     let store = world::start(store).await;
     store.run("check").await.exits(0);
     let rules = store.server.as_ref().unwrap().fault_counts();
-    assert_eq!(Vec::from_iter(rules.iter().map(|rule| rule.fired)), [1, 1, 1, 5, 1]);
+    assert_eq!(
+        Vec::from_iter(rules.iter().map(|rule| rule.fired)),
+        [1, 1, 1, 5, 1]
+    );
 }

@@ -18,7 +18,10 @@ fn worker(store: &TestStore, name: &str) -> Running {
 }
 
 fn leader(store: &TestStore, results: &TempDir, options: &str) -> Running {
-    store.spawn(&format!("bench {options} --run {RUN} --workers 2 --output-dir {}", results.path().display()))
+    store.spawn(&format!(
+        "bench {options} --run {RUN} --workers 2 --output-dir {}",
+        results.path().display()
+    ))
 }
 
 #[s3mq_testkit::test]
@@ -44,19 +47,31 @@ async fn a_fleet_ends_a_rate_once_it_is_decided() {
 async fn all_hosts_give_up_on_a_store_that_stops_answering() {
     let store = world::start(S3::default().rule("after = 50\naction = 'stall'")).await;
     let (results, impatient) = (tempdir().unwrap(), "--stall-timeout-seconds 8");
-    let sweep = "--prefix tables --range-start 100 --range-end 200 --range-step 100 --seconds-to-stream 25";
+    let sweep =
+        "--prefix tables --range-start 100 --range-end 200 --range-step 100 --seconds-to-stream 25";
     let leader = leader(&store, &results, &format!("{sweep} {impatient}"));
     let [a, b] = ["a", "b"].map(|name| worker(&store, &format!("{name} {impatient}")));
     sleep(Duration::from_millis(49_900)).await;
-    assert!(has_data(&store, "tables/200/").await, "the second rate isn't sending");
-    let hosts = timeout(LOSS, join_all([leader, a, b].map(Running::finish))).await.unwrap();
-    snapshot!(hosts.iter().map(|host| host.exits(1).stderr.lines().last().unwrap()));
+    assert!(
+        has_data(&store, "tables/200/").await,
+        "the second rate isn't sending"
+    );
+    let hosts = timeout(LOSS, join_all([leader, a, b].map(Running::finish)))
+        .await
+        .unwrap();
+    snapshot!(
+        hosts
+            .iter()
+            .map(|host| host.exits(1).stderr.lines().last().unwrap())
+    );
 }
 
 #[s3mq_testkit::test]
 async fn nobody_waits_beyond_the_join_timeout() {
     let (store, results) = (world::start(S3::default()).await, tempdir().unwrap());
     let worker = worker(&store, "a --join-timeout-seconds 1").finish().await;
-    let leader = leader(&store, &results, "--rate 1 --join-timeout-seconds 1").finish().await;
+    let leader = leader(&store, &results, "--rate 1 --join-timeout-seconds 1")
+        .finish()
+        .await;
     snapshot!([worker, leader].map(|host| host.exits(1).errors()));
 }

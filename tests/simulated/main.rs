@@ -1,7 +1,7 @@
 //! Commands whose results depend on time, run on a paused clock.
 //!
-//! Here the harness's `s3mq` runs `program.rs`, which gives one command and its children a simulated world. Several
-//! commands share a world through the module `world`.
+//! Here the harness's `s3mq` runs `program.rs`, which gives one command and its children a
+//! simulated world. Several commands share a world through the module `world`.
 
 // The harness looks into /proc.
 #![cfg(target_os = "linux")]

@@ -12,11 +12,18 @@ use crate::world;
 #[s3mq_testkit::test]
 async fn a_table_is_maintained_until_interrupted() {
     let store = world::start(S3::default()).await;
-    store.run("producer --lake-path kept --rate max --messages 5").await.exits(0);
+    store
+        .run("producer --lake-path kept --rate max --messages 5")
+        .await
+        .exits(0);
     tokio::time::sleep(Duration::from_millis(10_100)).await;
     let mut maintain = store.spawn("maintain --lake-path kept --retention 10s --every 100ms");
-    maintain.wait_for_event("maintained", |event| event["expired_files"] == 1).await;
-    maintain.wait_for_event("maintained", |event| event["expired_files"] == 0).await;
+    maintain
+        .wait_for_event("maintained", |event| event["expired_files"] == 1)
+        .await;
+    maintain
+        .wait_for_event("maintained", |event| event["expired_files"] == 0)
+        .await;
     maintain.terminate();
     maintain.finish().await.exits(130);
 }
@@ -26,8 +33,11 @@ async fn a_producer_removes_its_old_messages() {
     let store = world::start(S3::default()).await;
     let mut producer =
         store.spawn("producer --lake-path kept --rate 1 --seconds-to-stream 55 --retention 10s");
-    let mut expired =
-        async || producer.wait_for_event("maintained", |_| true).await["expired_files"].as_u64().unwrap();
+    let mut expired = async || {
+        producer.wait_for_event("maintained", |_| true).await["expired_files"]
+            .as_u64()
+            .unwrap()
+    };
     assert_eq!(expired().await, 0, "the first round is after 5 s");
     while expired().await == 0 {}
 }
@@ -36,9 +46,18 @@ async fn a_producer_removes_its_old_messages() {
 async fn a_producer_warns_of_a_subscriptions_messages_that_it_expires_or_keeps_them() {
     let store = world::start(S3::default()).await;
     let start = async |table: &str, flag: &str| {
-        store.run(&format!("producer --lake-path {table} --rate max --messages 5")).await.exits(0);
+        store
+            .run(&format!(
+                "producer --lake-path {table} --rate max --messages 5"
+            ))
+            .await
+            .exits(0);
         for (name, messages) in [("billing", 1), ("done", 5)] {
-            let mut subscription = queue(&store, table).subscription(name).open().await.unwrap();
+            let mut subscription = queue(&store, table)
+                .subscription(name)
+                .open()
+                .await
+                .unwrap();
             for _ in 0..messages {
                 subscription.receive().await.unwrap().ack();
             }
@@ -49,15 +68,26 @@ async fn a_producer_warns_of_a_subscriptions_messages_that_it_expires_or_keeps_t
         ))
     };
     let mut expiring = start("expired", "").await;
-    expiring.wait_for_event("maintained", |event| event["deleted_log_files"].as_u64() > Some(0)).await;
+    expiring
+        .wait_for_event("maintained", |event| {
+            event["deleted_log_files"].as_u64() > Some(0)
+        })
+        .await;
     expiring.terminate();
     let expiring = expiring.finish().await;
-    expiring
-        .check(!expiring.stderr.contains("`done` has not acknowledged, from version 1 "), "no false alarm");
+    expiring.check(
+        !expiring
+            .stderr
+            .contains("`done` has not acknowledged, from version 1 "),
+        "no false alarm",
+    );
 
     let mut keeping = start("kept", "--keep-unacknowledged").await;
     for _ in 0..4 {
-        assert_eq!(keeping.wait_for_event("maintained", |_| true).await["expired_files"], 0);
+        assert_eq!(
+            keeping.wait_for_event("maintained", |_| true).await["expired_files"],
+            0
+        );
     }
     keeping.terminate();
     let keeping = keeping.finish().await;
@@ -67,18 +97,27 @@ async fn a_producer_warns_of_a_subscriptions_messages_that_it_expires_or_keeps_t
 
 #[test]
 fn a_bench_maintains_its_tables_and_counts_what_that_costs() {
-    let finished = s3mq("bench --rate 600 --seconds-to-stream 15 --autocommit-duration-ms 500 --quiet")
-        .arg("--producers=2")
-        .arg("--tables=2")
-        .arg("--retention=10s")
-        .run();
+    let finished =
+        s3mq("bench --rate 600 --seconds-to-stream 15 --autocommit-duration-ms 500 --quiet")
+            .arg("--producers=2")
+            .arg("--tables=2")
+            .arg("--retention=10s")
+            .run();
     finished.exits(0);
     let result = finished.result(600)["result"].take();
     finished.check(result["consumer"]["received"] == 9_000, "all came");
     // Each table has a round after 5 s, and perhaps further rounds.
-    finished.check((2..=6).contains(&result["retention"].as_array().unwrap().len()), &result["retention"]);
-    finished.check(result["cost"]["retention_usd_per_month"].as_f64() > Some(0.0), &result["cost"]);
+    finished.check(
+        (2..=6).contains(&result["retention"].as_array().unwrap().len()),
+        &result["retention"],
+    );
+    finished.check(
+        result["cost"]["retention_usd_per_month"].as_f64() > Some(0.0),
+        &result["cost"],
+    );
     let said = finished.said();
-    let lines = said.lines().filter(|line| line.contains("retention") && line.contains("rate 600: "));
+    let lines = said
+        .lines()
+        .filter(|line| line.contains("retention") && line.contains("rate 600: "));
     snapshot!(lines.map(|line| masked(line, r"([ $])[\d.,]*\d([^:\d]|$)", "$1[N]$2")));
 }

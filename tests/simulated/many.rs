@@ -16,31 +16,66 @@ const BENCH: &str = "bench --rate 600 --seconds-to-stream 2 --autocommit-duratio
 #[test]
 fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
     let mut texts = Vec::new();
-    // Without random delays, both consumers would write the same log, which `merge` takes for a copy.
+    // Without random delays, both consumers would write the same log, which `merge` takes for a
+    // copy.
     let bench = s3mq(BENCH).delaying("method = 'GET'\nprobability = 0.5\ndelay_ms = 1");
-    let finished = bench.args(["--producers=3", "--consumers=2", "--raw-output"]).run();
+    let finished = bench
+        .args(["--producers=3", "--consumers=2", "--raw-output"])
+        .run();
     finished.exits(0);
     let result = finished.result(600)["result"].take();
     let (producers, consumers) = (&result["producers"], &result["consumers"]);
-    finished.check(counts(producers, "committed") == [400, 400, 400], "what each producer committed");
-    finished.check(counts(consumers, "received") == [1_200, 1_200], "what each consumer received");
-    finished.check(counts(consumers, "number") == [1, 2], "how the consumers are numbered");
-    finished.check(result["producer"]["committed"] == 1_200, "what all producers committed");
-    finished.check(result["consumer"]["received"] == 2_400, "what all consumers received");
+    finished.check(
+        counts(producers, "committed") == [400, 400, 400],
+        "what each producer committed",
+    );
+    finished.check(
+        counts(consumers, "received") == [1_200, 1_200],
+        "what each consumer received",
+    );
+    finished.check(
+        counts(consumers, "number") == [1, 2],
+        "how the consumers are numbered",
+    );
+    finished.check(
+        result["producer"]["committed"] == 1_200,
+        "what all producers committed",
+    );
+    finished.check(
+        result["consumer"]["received"] == 2_400,
+        "what all consumers received",
+    );
     finished.check(result["unsent"] == 0, "all was sent");
     // Each consumer has its account of each producer.
-    let streams = result["consumer"]["integrity"]["streams"].as_array().unwrap();
+    let streams = result["consumer"]["integrity"]["streams"]
+        .as_array()
+        .unwrap();
     let is_whole = |stream: &&Value| stream["received"] == 400 && stream["ended_with"] == 400;
-    finished.check(streams.iter().filter(is_whole).count() == 6, format_args!("{streams:?}"));
+    finished.check(
+        streams.iter().filter(is_whole).count() == 6,
+        format_args!("{streams:?}"),
+    );
     let schedule: Vec<_> = (0..1_200).map(|index| index * 1_000_000 / 600).collect();
     for consumer in ["600.consumer-1", "600.consumer-2"] {
-        finished.check(due_us(&finished, &[consumer]) == schedule, format_args!("{consumer}: due times"));
+        finished.check(
+            due_us(&finished, &[consumer]) == schedule,
+            format_args!("{consumer}: due times"),
+        );
     }
-    let files = ["600.csv", "600.hlog", "600.intervals.csv", "600.json", "report.html", "summary.csv"]
-        .map(str::to_owned);
+    let files = [
+        "600.csv",
+        "600.hlog",
+        "600.intervals.csv",
+        "600.json",
+        "report.html",
+        "summary.csv",
+    ]
+    .map(str::to_owned);
     let own = ["csv", "hlog", "raw.csv"].into_iter();
-    let mut files: Vec<_> =
-        own.flat_map(|kind| [1, 2].map(|n| format!("600.consumer-{n}.{kind}"))).chain(files).collect();
+    let mut files: Vec<_> = own
+        .flat_map(|kind| [1, 2].map(|n| format!("600.consumer-{n}.{kind}")))
+        .chain(files)
+        .collect();
     files.sort();
     finished.check(
         files_below(&finished.path("benchmark-results")) == files,
@@ -49,16 +84,33 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
 
     let said = finished.said();
     texts.push(lines_with(&said, "2 consumers:"));
-    finished.check(!said.contains("P x C"), "an estimate beside what was counted");
-    for name in ["producer 3 of 3", "producers", "consumer 2 of 2", "consumers"] {
-        let row = said.lines().find(|line| line.trim_start().starts_with(&format!("{name} ")));
-        finished.check(row.is_some(), format_args!("the table of the processes has no {name}"));
+    finished.check(
+        !said.contains("P x C"),
+        "an estimate beside what was counted",
+    );
+    for name in [
+        "producer 3 of 3",
+        "producers",
+        "consumer 2 of 2",
+        "consumers",
+    ] {
+        let row = said
+            .lines()
+            .find(|line| line.trim_start().starts_with(&format!("{name} ")));
+        finished.check(
+            row.is_some(),
+            format_args!("the table of the processes has no {name}"),
+        );
     }
 
     // The combined log and the consumers' own logs have the same messages, so they can't be merged.
-    let [whole, first, second] =
-        ["600", "600.consumer-1", "600.consumer-2"].map(|name| format!("benchmark-results/{name}.hlog"));
-    let merge = |logs: &str| s3mq(&format!("merge {logs}")).in_directory_of(&finished).run();
+    let [whole, first, second] = ["600", "600.consumer-1", "600.consumer-2"]
+        .map(|name| format!("benchmark-results/{name}.hlog"));
+    let merge = |logs: &str| {
+        s3mq(&format!("merge {logs}"))
+            .in_directory_of(&finished)
+            .run()
+    };
     texts.push(merge(&format!("{whole} {first}")).failure(2));
     let [sum, parts] = [merge(&whole), merge(&format!("{first} {second}"))];
     sum.exits(0);
@@ -67,15 +119,24 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
     // A rerun with fewer consumers leaves no files of the earlier consumers.
     let again = s3mq(BENCH).in_directory_of(&finished).run();
     again.exits(0);
-    again.check(!again.files().iter().any(|name| name.contains("consumer-")), "files of the first sweep");
-    again.check(!again.said().contains("processes at rate"), "a table of one producer and one consumer");
+    again.check(
+        !again.files().iter().any(|name| name.contains("consumer-")),
+        "files of the first sweep",
+    );
+    again.check(
+        !again.said().contains("processes at rate"),
+        "a table of one producer and one consumer",
+    );
     snapshot!(texts);
 }
 
 #[test]
 fn poisson_arrivals_of_several_producers_are_those_of_one() {
     let bench = |producers: &str| {
-        let bench = s3mq(BENCH).arg("--arrival=poisson").arg("--seed=7").arg("--raw-output");
+        let bench = s3mq(BENCH)
+            .arg("--arrival=poisson")
+            .arg("--seed=7")
+            .arg("--raw-output");
         let finished = bench.arg(producers).run();
         finished.exits(0);
         due_us(&finished, &["600"])
@@ -97,56 +158,85 @@ fn producers_that_share_a_rate_by_keys_have_unequal_loads_and_one_schedule() {
     finished.exits(0);
     let result = finished.result(600)["result"].take();
     let committed = counts(&result["producers"], "committed");
-    finished.check(committed.iter().sum::<u64>() == 1_200 && result["unsent"] == 0, "all was sent");
+    finished.check(
+        committed.iter().sum::<u64>() == 1_200 && result["unsent"] == 0,
+        "all was sent",
+    );
     finished.check(
         committed.iter().max() > committed.iter().min().map(|fewest| fewest * 5 / 4).as_ref(),
         "loads",
     );
-    finished.check(counts(&result["producers"], "planned") == committed, "what was planned");
-    finished.check(counts(&result["consumers"], "received") == committed, "each its table");
+    finished.check(
+        counts(&result["producers"], "planned") == committed,
+        "what was planned",
+    );
+    finished.check(
+        counts(&result["consumers"], "received") == committed,
+        "each its table",
+    );
     let schedule: Vec<_> = (0..1_200).map(|index| index * 1_000_000 / 600).collect();
     let consumers = ["600.consumer-1", "600.consumer-2", "600.consumer-3"];
     finished.check(due_us(&finished, &consumers) == schedule, "due times");
     let said = finished.said();
     for (number, messages) in (1..).zip(&committed) {
         let name = format!("producer {number} of 3 ");
-        let row = said.lines().find(|line| line.trim_start().starts_with(&name));
-        let has_its_load = |row: &str| row.split_whitespace().any(|field| field == messages.to_string());
-        finished.check(row.is_some_and(has_its_load), format_args!("{messages} messages of {name}"));
+        let row = said
+            .lines()
+            .find(|line| line.trim_start().starts_with(&name));
+        let has_its_load = |row: &str| {
+            row.split_whitespace()
+                .any(|field| field == messages.to_string())
+        };
+        finished.check(
+            row.is_some_and(has_its_load),
+            format_args!("{messages} messages of {name}"),
+        );
     }
 }
 
 #[test]
 fn a_producer_that_has_no_key_of_its_own_sends_nothing() {
-    let bench = s3mq(BENCH).arg("--producers=2").arg("--tables=2").arg("--keys=1").arg("--partition-by=key");
+    let bench = s3mq(BENCH)
+        .arg("--producers=2")
+        .arg("--tables=2")
+        .arg("--keys=1")
+        .arg("--partition-by=key");
     let finished = bench.run();
     finished.exits(0);
     let result = finished.result(600)["result"].take();
     let mut committed = counts(&result["producers"], "committed");
     committed.sort_unstable();
     finished.check(committed == [0, 1_200], format_args!("{committed:?}"));
-    finished.check(result["verdict"]["outcome"] == "sustained", &result["verdict"]);
+    finished.check(
+        result["verdict"]["outcome"] == "sustained",
+        &result["verdict"],
+    );
 }
 
 #[test]
 fn few_producers_commit_together_only_if_their_commits_would_be_close() {
     for (interval_ms, is_together) in [(100, true), (700, false)] {
-        let flags =
-            format!("--rate 9 --producers 3 --seconds-to-stream 1 --autocommit-duration-ms {interval_ms}");
+        let flags = format!(
+            "--rate 9 --producers 3 --seconds-to-stream 1 --autocommit-duration-ms {interval_ms}"
+        );
         let bench = s3mq(&format!("bench {flags}")).run();
-        bench
-            .exits(0)
-            .check(bench.said().contains("of all producers together") == is_together, "the default");
+        bench.exits(0).check(
+            bench.said().contains("of all producers together") == is_together,
+            "the default",
+        );
     }
 }
 
 #[s3mq_testkit::test]
 async fn producers_that_start_a_quarter_of_an_interval_apart_share_their_commits() {
     let store = &world::start(S3::default()).await;
-    let line = "producer --lake-path t --group-commit --rate 100 --duration 6 --commit-interval 400ms";
+    let line =
+        "producer --lake-path t --group-commit --rate 100 --duration 6 --commit-interval 400ms";
     let producers = (0..4).map(|index| async move {
         sleep(Duration::from_millis(100) * index).await;
-        store.run(line).await.exits(0).event("produced")["commits"].as_u64().unwrap()
+        store.run(line).await.exits(0).event("produced")["commits"]
+            .as_u64()
+            .unwrap()
     });
     let commits = futures::future::join_all(producers).await;
     // Without group commit, the producers would make 64 commits.

@@ -10,8 +10,15 @@ async fn a_consumer_says_that_it_measures_an_earlier_run() {
     let store = world::start(S3::default()).await;
     let mut first = store.spawn("consumer --lake-path used --quiet");
     first.wait_for_event("ready", |_| true).await;
-    store.run("producer --lake-path used --rate 100 --duration 3s").await.exits(0);
+    store
+        .run("producer --lake-path used --rate 100 --duration 3s")
+        .await
+        .exits(0);
     assert_eq!(first.finish().await.exits(0).stderr, "");
     let late = store.run("consumer --lake-path used --quiet").await;
-    snapshot!([masked(&late.exits(0).stderr, r"up to [\d.]+ s", "up to [N] s")]);
+    snapshot!([masked(
+        &late.exits(0).stderr,
+        r"up to [\d.]+ s",
+        "up to [N] s"
+    )]);
 }

@@ -1,4 +1,5 @@
-//! The figures of runs with a pause or a deadline, against an independent computation and the published schema.
+//! The figures of runs with a pause or a deadline, against an independent computation and the
+//! published schema.
 
 use crate::support::oracle::Results;
 

@@ -13,14 +13,20 @@ use crate::world::{self, Running};
 
 fn bench(store: &TestStore, results: &TempDir, prefix: &str, seconds: u32) -> Running {
     let results = results.path().display();
-    store.spawn(&format!("bench --rate 10 --duration {seconds} --prefix {prefix} --output-dir {results}"))
+    store.spawn(&format!(
+        "bench --rate 10 --duration {seconds} --prefix {prefix} --output-dir {results}"
+    ))
 }
 
 /// Starts a bench, and returns when it is sending.
 async fn sending(store: &TestStore, results: &TempDir, prefix: &str, seconds: u32) -> Running {
     let bench = bench(store, results, prefix, seconds);
     tokio::time::sleep(Duration::from_secs(3)).await;
-    assert!(has_data(store, &format!("{prefix}/10/")).await, "{}", bench.finish().await);
+    assert!(
+        has_data(store, &format!("{prefix}/10/")).await,
+        "{}",
+        bench.finish().await
+    );
     bench
 }
 
@@ -44,7 +50,9 @@ async fn messages_that_are_sent_to_the_table_of_a_running_bench_stay() {
     snapshot!([bench.finish().await.errors()]);
     let mut subscription = table.subscription("s").open().await.unwrap();
     let found = async { while subscription.receive().await.unwrap().data() != b"order" {} };
-    tokio::time::timeout(Duration::from_secs(5), found).await.expect("the message is gone");
+    tokio::time::timeout(Duration::from_secs(5), found)
+        .await
+        .expect("the message is gone");
 }
 
 #[s3mq_testkit::test]
@@ -52,7 +60,12 @@ async fn a_second_bench_on_one_prefix_is_refused_and_told_who_is_there() {
     let (store, results) = (world::start(S3::default()).await, tempdir().unwrap());
     let first = sending(&store, &results, "shared", 50).await;
     let second = short_bench(&store, "shared").await;
-    second.check(second.stderr.contains(&format!("process {} ", std::process::id())), "the holder's id");
+    second.check(
+        second
+            .stderr
+            .contains(&format!("process {} ", std::process::id())),
+        "the holder's id",
+    );
     snapshot!([locked_out(&second)]);
     // Another prefix is free.
     short_bench(&store, "shared-not").await.exits(0);
@@ -66,16 +79,24 @@ async fn a_second_bench_on_one_prefix_is_refused_and_told_who_is_there() {
 #[s3mq_testkit::test]
 async fn clean_refuses_a_prefix_in_use() {
     let (store, results) = (world::start(S3::default()).await, tempdir().unwrap());
-    store.run("producer --rate max --messages 5 --lake-path used/queue").await.exits(0);
+    store
+        .run("producer --rate max --messages 5 --lake-path used/queue")
+        .await
+        .exits(0);
     let mut errors = Vec::new();
     for (prefix, places) in [
-        ("used", &["--prefix used", "--lake-path used/10", "--prefix used/10"][..]),
+        (
+            "used",
+            &["--prefix used", "--lake-path used/10", "--prefix used/10"][..],
+        ),
         // A prefix is also in use if a bench runs below it.
         ("used/below", &["--prefix used"]),
     ] {
         let bench = sending(&store, &results, prefix, 50).await;
         for place in places {
-            errors.push(locked_out(&store.run(&format!("clean {place} --yes")).await));
+            errors.push(locked_out(
+                &store.run(&format!("clean {place} --yes")).await,
+            ));
         }
         bench.terminate();
         bench.finish().await.exits(130);

@@ -11,9 +11,14 @@ fn released_results_are_a_baseline() {
         .run();
     bench.exits(0);
     for release in &RELEASES[1..] {
-        let merge = s3mq(&format!("merge {release}/100.hlog benchmark-results/100.hlog"));
+        let merge = s3mq(&format!(
+            "merge {release}/100.hlog benchmark-results/100.hlog"
+        ));
         merge.in_directory_of(&bench).run().exits(0);
-        s3mq(&format!("compare {release} benchmark-results")).in_directory_of(&bench).run().exits(0);
+        s3mq(&format!("compare {release} benchmark-results"))
+            .in_directory_of(&bench)
+            .run()
+            .exits(0);
     }
 }
 
@@ -27,9 +32,17 @@ fn a_released_sweep_is_resumed() {
         texts.push(resume().arg("--consumers=2").run().failure(2));
         let resumed = resume().run();
         texts.push(lines_with(&resumed.exits(0).stdout, "finished"));
-        let report = s3mq("report --markdown").arg(release).in_directory_of(&resumed).run();
+        let report = s3mq("report --markdown")
+            .arg(release)
+            .in_directory_of(&resumed)
+            .run();
         texts.push(report.exits(0).errors());
-        report.check(["\n| 100 |", "\n| 200 |"].iter().all(|row| report.stdout.contains(row)), "one sweep");
+        report.check(
+            ["\n| 100 |", "\n| 200 |"]
+                .iter()
+                .all(|row| report.stdout.contains(row)),
+            "one sweep",
+        );
     }
     snapshot!(texts);
 }

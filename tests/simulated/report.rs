@@ -12,13 +12,18 @@ const BENCH: &str = "bench --range-start 500 --range-end 1000 --range-step 500 -
 #[test]
 fn a_report_has_the_answer_and_the_figures_of_the_results() {
     let mut texts = Vec::new();
-    let bench = s3mq(BENCH).args(["--broker-cost-per-month=400", "--slo=p50<60s"]).run();
+    let bench = s3mq(BENCH)
+        .args(["--broker-cost-per-month=400", "--slo=p50<60s"])
+        .run();
     bench.exits(0);
     let report = s3mq("report -o page.html").in_directory_of(&bench).run();
     texts.push(without_figures(&report.exits(0).verdict()));
     let page = bench.read("page.html");
     texts.push(without_figures(headline(&page)));
-    report.check(page == bench.read("benchmark-results/report.html"), "the bench wrote another report");
+    report.check(
+        page == bench.read("benchmark-results/report.html"),
+        "the bench wrote another report",
+    );
     for words in [
         "This is a test server",
         "would cost a month",
@@ -31,35 +36,61 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
     }
     for rate in ["500", "1000"] {
         let result = bench.result(rate);
-        let p99_us = result["result"]["consumer"]["latency"]["p99_us"].as_f64().unwrap();
-        report.check(page.contains(&format!("{:.1}</td>", p99_us / 1e3)), format_args!("p99 of {rate}"));
+        let p99_us = result["result"]["consumer"]["latency"]["p99_us"]
+            .as_f64()
+            .unwrap();
+        report.check(
+            page.contains(&format!("{:.1}</td>", p99_us / 1e3)),
+            format_args!("p99 of {rate}"),
+        );
     }
-    report.check(!page.contains("src=") && !page.contains("href="), "it fetches something");
-    let markdown = s3mq("report --markdown benchmark-results").in_directory_of(&bench).run();
-    markdown.exits(0).check(markdown.stdout.contains("\n| 1000 | sustained | "), "a row");
+    report.check(
+        !page.contains("src=") && !page.contains("href="),
+        "it fetches something",
+    );
+    let markdown = s3mq("report --markdown benchmark-results")
+        .in_directory_of(&bench)
+        .run();
+    markdown
+        .exits(0)
+        .check(markdown.stdout.contains("\n| 1000 | sustained | "), "a row");
     texts.push(lines_with(&markdown.stdout, "producers: 1"));
 
     // With a second sweep, the report has both answers.
     fs::create_dir(bench.path("other")).unwrap();
     for name in ["500.json", "500.hlog", "500.intervals.csv"] {
-        fs::copy(bench.path(&format!("benchmark-results/{name}")), bench.path(&format!("other/{name}")))
-            .unwrap();
+        fs::copy(
+            bench.path(&format!("benchmark-results/{name}")),
+            bench.path(&format!("other/{name}")),
+        )
+        .unwrap();
     }
-    s3mq("report benchmark-results other").in_directory_of(&bench).run().exits(0);
+    s3mq("report benchmark-results other")
+        .in_directory_of(&bench)
+        .run()
+        .exits(0);
     let page = bench.read("report.html");
     texts.push(without_figures(headline(&page)));
-    report.check(page.contains("other: p50"), "the second sweep has no legend");
+    report.check(
+        page.contains("other: p50"),
+        "the second sweep has no legend",
+    );
     snapshot!(texts);
 }
 
 #[test]
 fn a_profile_or_a_price_file_brings_kafka_into_the_answer() {
     for flags in ["", "--config topic.toml", "--prices kafka.toml"] {
-        let bench = s3mq(&format!("bench --rate 100 --duration 1s --commit-interval 100ms {flags}"));
+        let bench = s3mq(&format!(
+            "bench --rate 100 --duration 1s --commit-interval 100ms {flags}"
+        ));
         fs::write(bench.path("topic.toml"), "kafka-replication-factor = 3").unwrap();
         fs::write(bench.path("kafka.toml"), "[kafka]").unwrap();
         let bench = bench.run();
-        let is_compared = bench.exits(0).said().contains("uncompressed, kept for a month");
+        let is_compared = bench
+            .exits(0)
+            .said()
+            .contains("uncompressed, kept for a month");
         bench.check(is_compared != flags.is_empty(), "whether Kafka is compared");
     }
 }
@@ -72,12 +103,21 @@ async fn a_bench_has_the_prices_of_its_store_and_of_its_encryption() {
         ("plain", Some(kms), "is for calls to KMS"),
     ] {
         // The embedded store of a bench has neither a directory bucket nor encryption.
-        let store = crate::support::common::TestStore::of(s3mq_server::Config::in_memory(bucket)).await;
+        let store =
+            crate::support::common::TestStore::of(s3mq_server::Config::in_memory(bucket)).await;
         let results = tempfile::tempdir().unwrap();
-        let options = format!("--bucket {bucket} --output-dir {}", results.path().display());
+        let options = format!(
+            "--bucket {bucket} --output-dir {}",
+            results.path().display()
+        );
         let bench = format!("bench --rate 100 --duration 1s --commit-interval 100ms {options}");
-        let bench = store.spawn_with(&bench, encryption.as_slice()).finish().await;
-        let page = bench.exits(0).read(results.path().join("report.html").to_str().unwrap());
+        let bench = store
+            .spawn_with(&bench, encryption.as_slice())
+            .finish()
+            .await;
+        let page = bench
+            .exits(0)
+            .read(results.path().join("report.html").to_str().unwrap());
         bench.check(page.contains(words), words);
     }
 }
@@ -85,18 +125,29 @@ async fn a_bench_has_the_prices_of_its_store_and_of_its_encryption() {
 #[test]
 fn a_report_has_the_commands_for_production() {
     at_once(PRODUCTION, |case| {
-        let options =
-            "--keys 5 --subscription a --subscription-type key_shared --consumers 2 --data-compression zstd";
+        let options = "--keys 5 --subscription a --subscription-type key_shared --consumers 2 --data-compression zstd";
         let bench = s3mq(&format!(
             "bench --rate 100 --duration 1 --commit-interval 200ms --quiet {options} {}",
             case.messages
         ));
         write_rows(&bench);
         let bench = bench.run();
-        let markdown = s3mq("report --markdown").in_directory_of(bench.exits(0)).run();
-        let code = markdown.exits(0).stdout.lines().filter_map(|line| line.strip_prefix("    "));
-        assert_eq!(Vec::from_iter(code.filter(|line| line.contains("--lake-path"))), case.commands);
+        let markdown = s3mq("report --markdown")
+            .in_directory_of(bench.exits(0))
+            .run();
+        let code = markdown
+            .exits(0)
+            .stdout
+            .lines()
+            .filter_map(|line| line.strip_prefix("    "));
+        assert_eq!(
+            Vec::from_iter(code.filter(|line| line.contains("--lake-path"))),
+            case.commands
+        );
         let page = bench.read("benchmark-results/report.html");
-        bench.check(page.contains(&case.commands.join("\n")), "the page has other commands");
+        bench.check(
+            page.contains(&case.commands.join("\n")),
+            "the page has other commands",
+        );
     });
 }

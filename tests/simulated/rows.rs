@@ -14,8 +14,19 @@ fn a_bench_accounts_for_each_row() {
     for flags in shapes {
         let bench = with_orders(s3mq(&format!("{BENCH} {flags}")));
         let consumer = &bench.exits(0).result(300)["result"]["consumer"];
-        bench.check(ledger(consumer) == [300, 0, 0, 0] && consumer["latency"]["count"] == 300, consumer);
-        let raw = bench.files().into_iter().filter(|name| name.ends_with(".raw.csv"));
-        assert_eq!(raw.map(|name| bench.read(&name).lines().count() - 1).sum::<usize>(), 300, "{flags}");
+        bench.check(
+            ledger(consumer) == [300, 0, 0, 0] && consumer["latency"]["count"] == 300,
+            consumer,
+        );
+        let raw = bench
+            .files()
+            .into_iter()
+            .filter(|name| name.ends_with(".raw.csv"));
+        assert_eq!(
+            raw.map(|name| bench.read(&name).lines().count() - 1)
+                .sum::<usize>(),
+            300,
+            "{flags}"
+        );
     }
 }

@@ -32,20 +32,32 @@ async fn permanent_errors_fail_fast() {
         ("no-such-bucket", ACCESS_KEY, SECRET_KEY),
     ] {
         let config = Config::of_server(&server.endpoint(), bucket, access_key, secret_key).unwrap();
-        let store = TestStore { store: Store::connect(config).await.unwrap(), server: None };
+        let store = TestStore {
+            store: Store::connect(config).await.unwrap(),
+            server: None,
+        };
         for command in commands(&results) {
-            timeout(LIMIT, store.run(&command)).await.expect(&command).failure(1);
+            timeout(LIMIT, store.run(&command))
+                .await
+                .expect(&command)
+                .failure(1);
         }
     }
 }
 
 #[s3mq_testkit::test]
 async fn a_role_that_waits_for_a_store_in_vain_can_be_interrupted() {
-    let (store, results) = (world::start(S3::default().rule("action = 'stall'")).await, tempdir().unwrap());
+    let (store, results) = (
+        world::start(S3::default().rule("action = 'stall'")).await,
+        tempdir().unwrap(),
+    );
     for command in commands(&results) {
         let running = store.spawn(&command);
         sleep(Duration::from_millis(100)).await;
         running.terminate();
-        timeout(Duration::from_secs(15), running.finish()).await.expect(&command).exits(130);
+        timeout(Duration::from_secs(15), running.finish())
+            .await
+            .expect(&command)
+            .exits(130);
     }
 }

@@ -17,18 +17,33 @@ fn a_bench_over_a_model_takes_its_times_and_says_so() {
     finished.exits(0);
     let json = finished.result(500);
     let model = &json["run"]["store_model"];
-    finished.check(model["name"] == "constant" && model["seed"] == 3, format_args!("{model}"));
-    finished.check(model["operations"]["put-conditional"]["p99_ms"] == 60.0, format_args!("{model}"));
+    finished.check(
+        model["name"] == "constant" && model["seed"] == 3,
+        format_args!("{model}"),
+    );
+    finished.check(
+        model["operations"]["put-conditional"]["p99_ms"] == 60.0,
+        format_args!("{model}"),
+    );
     let store = json["run"]["store"].as_str().unwrap();
-    finished.check(store.ends_with(", modelled: constant"), format_args!("{store}"));
+    finished.check(
+        store.ends_with(", modelled: constant"),
+        format_args!("{store}"),
+    );
     let (consumer, producer) = (&json["result"]["consumer"], &json["result"]["producer"]);
     let server = producer["store_server"].as_str().unwrap();
-    finished.check(server.ends_with(" (modelled: constant)"), format_args!("{server}"));
-    // The data file, half of the commit, half of the entry's GET (it may have looked as the commit took effect).
-    // The data file's GET may run beside them. The minimum is exact.
+    finished.check(
+        server.ends_with(" (modelled: constant)"),
+        format_args!("{server}"),
+    );
+    // The data file, half of the commit, half of the entry's GET (it may have looked as the commit
+    // took effect). The data file's GET may run beside them. The minimum is exact.
     let min_us = consumer["latency"]["min_us"].as_u64().unwrap();
     finished.check(min_us >= 80_000, format_args!("a message took {min_us} us"));
-    snapshot!([finished.stdout.lines().next().unwrap(), &lines_with(&finished.said(), "constant;")]);
+    snapshot!([
+        finished.stdout.lines().next().unwrap(),
+        &lines_with(&finished.said(), "constant;")
+    ]);
 }
 
 #[s3mq_testkit::test]
@@ -37,7 +52,9 @@ async fn a_check_says_how_commits_are_found() {
     for store in [S3::default().model("minio-lan"), S3::default()] {
         let check = world::start(store).await.run("check --round-trips 3").await;
         texts.push(without_figures(
-            &["notifications", "If-Match"].map(|word| lines_with(&check.exits(0).stdout, word)).join("\n"),
+            &["notifications", "If-Match"]
+                .map(|word| lines_with(&check.exits(0).stdout, word))
+                .join("\n"),
         ));
     }
     snapshot!(texts);
@@ -53,11 +70,20 @@ fn a_bench_says_how_commits_are_found() {
 
 #[test]
 fn a_client_far_from_its_store_is_told_so() {
-    let operations = ["get", "get-absent", "head", "put", "put-conditional", "list", "delete"];
+    let operations = [
+        "get",
+        "get-absent",
+        "head",
+        "put",
+        "put-conditional",
+        "list",
+        "delete",
+    ];
     let times = operations.map(|name| format!("[operations.{name}]\np50_ms = 200\np99_ms = 201\n"));
     let (_directory, file) = model_file(|_| format!("name = 'far'\n{}", times.concat()));
-    let bench = s3mq("bench --s3-backend embedded --rate 100 --duration 5s --slo mean<700ms --store-model")
-        .arg(file)
-        .run();
+    let bench =
+        s3mq("bench --s3-backend embedded --rate 100 --duration 5s --slo mean<700ms --store-model")
+            .arg(file)
+            .run();
     snapshot!([lines_with(&bench.exits(4).said(), "round trip")]);
 }

@@ -6,7 +6,11 @@ use crate::support::snapshots::masked;
 #[test]
 #[ignore = "slow"]
 fn consumers_of_a_bench_share_a_subscription() {
-    let cases = [("shared", "--receivers 2"), ("key_shared", "--keys 64"), ("failover", "")];
+    let cases = [
+        ("shared", "--receivers 2"),
+        ("key_shared", "--keys 64"),
+        ("failover", ""),
+    ];
     let reasons = cases.map(|(subscription_type, more)| {
         let bench =
             s3mq("bench --rate 2000 --seconds-to-stream 4 --autocommit-duration-ms 50 --quiet --consumers 2")

@@ -1,4 +1,5 @@
-//! Tables that vanish or have gaps, while a role is about to give up or to finish, and what a bench leaves behind.
+//! Tables that vanish or have gaps, while a role is about to give up or to finish, and what a bench
+//! leaves behind.
 
 use crate::support::common::TestStore;
 use crate::support::common::streams::put;
@@ -13,7 +14,8 @@ impl Role for Running {
     }
 
     async fn has_received(&mut self, messages: u64) {
-        self.wait_for_event("progress", |event| event["messages"] == messages).await;
+        self.wait_for_event("progress", |event| event["messages"] == messages)
+            .await;
     }
 
     async fn ended(self) -> Finished {
@@ -43,8 +45,14 @@ async fn a_bench_releases_a_new_lock_and_one_that_it_took_over() {
     put(&store, &"abandoned/.s3mq-bench.lock".into(), abandoned).await;
     for prefix in ["new", "abandoned"] {
         let results = tempfile::tempdir().unwrap();
-        let places = format!("--prefix {prefix} --output-dir {}", results.path().display());
-        store.run(&format!("bench --rate 100 --duration 1s {places}")).await.exits(0);
+        let places = format!(
+            "--prefix {prefix} --output-dir {}",
+            results.path().display()
+        );
+        store
+            .run(&format!("bench --rate 100 --duration 1s {places}"))
+            .await
+            .exits(0);
         assert_eq!(objects(&store, prefix).await, [].into());
     }
 }

@@ -7,8 +7,8 @@ use crate::support::harness::s3mq;
 #[test]
 #[ignore = "slow"]
 fn a_store_that_takes_less_than_is_sent_makes_a_rate_degrade() {
-    // A hundred megabytes a second are due; files of 8 MiB take two seconds each, and so does their commit.
-    // Small PUTs are as slow, so the bandwidth is not to blame.
+    // A hundred megabytes a second are due; files of 8 MiB take two seconds each, and so does their
+    // commit. Small PUTs are as slow, so the bandwidth is not to blame.
     let bench = s3mq(
         "bench --s3-backend embedded --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 5 \
          --autocommit-duration-ms 100 --message-size 1000000 --warmup-seconds 0 --quiet",
@@ -40,13 +40,19 @@ fn a_consumer_that_does_not_catch_up_makes_a_rate_collapse() {
 #[test]
 #[ignore = "slow"]
 fn a_window_that_cannot_widen_further_is_named_instead_of_the_store() {
-    let bench = s3mq("bench --s3-backend embedded --rate 200 --duration 6s --message-size 1000000 --quiet")
-        .delaying("method = 'PUT'\nkey = '*.parquet'\ndelay_ms = 2_000")
-        .run();
+    let bench =
+        s3mq("bench --s3-backend embedded --rate 200 --duration 6s --message-size 1000000 --quiet")
+            .delaying("method = 'PUT'\nkey = '*.parquet'\ndelay_ms = 2_000")
+            .run();
     let verdict = verdict_of(bench.exits(0), "200");
     bench.check(
         verdict["harness_bound"] == true && !bench.stdout.contains("bandwidth"),
         format_args!("{verdict}"),
     );
-    snapshot!([verdict["reasons"].as_array().unwrap().last().unwrap().to_string()]);
+    snapshot!([verdict["reasons"]
+        .as_array()
+        .unwrap()
+        .last()
+        .unwrap()
+        .to_string()]);
 }

@@ -1,8 +1,9 @@
 //! Several commands around one store, as simulated processes of a `#[s3mq_testkit::test]`.
 //!
-//! They share the statics and the working directory of the test program. So give them absolute paths, and run `tune` and
-//! anything with `--config` or `--json` through the harness's `s3mq`, which starts a world for each command.
-//! `send` and `receive` use the real standard streams, and can't run here.
+//! They share the statics and the working directory of the test program. So give them absolute
+//! paths, and run `tune` and anything with `--config` or `--json` through the harness's `s3mq`,
+//! which starts a world for each command. `send` and `receive` use the real standard streams, and
+//! can't run here.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,13 +35,31 @@ impl TestStore {
     pub(crate) fn spawn_with(&self, arguments: &str, further: &[(&str, &str)]) -> Running {
         process::set_program(s3mq::cli::simulated_main);
         let words = Vec::from_iter(arguments.split_whitespace().map(str::to_owned));
-        let variables = self.environment().into_iter().map(|(name, value)| (name.to_owned(), value));
-        let variables =
-            variables.chain(further.iter().map(|(name, value)| (name.to_string(), value.to_string())));
-        let Started { child, stdout, stderr, .. } = process::start(&words, &Vec::from_iter(variables));
-        let [stdout, stderr] =
-            [stdout, stderr].map(|pipe| Output { pipe: BufReader::new(pipe.unwrap()), text: String::new() });
-        Running { command: words.join(" "), child, stdout, stderr }
+        let variables = self
+            .environment()
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), value));
+        let variables = variables.chain(
+            further
+                .iter()
+                .map(|(name, value)| (name.to_string(), value.to_string())),
+        );
+        let Started {
+            child,
+            stdout,
+            stderr,
+            ..
+        } = process::start(&words, &Vec::from_iter(variables));
+        let [stdout, stderr] = [stdout, stderr].map(|pipe| Output {
+            pipe: BufReader::new(pipe.unwrap()),
+            text: String::new(),
+        });
+        Running {
+            command: words.join(" "),
+            child,
+            stdout,
+            stderr,
+        }
     }
 
     /// Runs a command to its end.
@@ -59,8 +78,16 @@ pub(crate) struct Running {
 
 impl Running {
     /// Waits until a role prints an event of this name that `wanted` accepts.
-    pub(crate) async fn wait_for_event(&mut self, name: &str, wanted: impl Fn(&Value) -> bool) -> Value {
-        match self.stdout.find(|line| event(line, name).filter(&wanted)).await {
+    pub(crate) async fn wait_for_event(
+        &mut self,
+        name: &str,
+        wanted: impl Fn(&Value) -> bool,
+    ) -> Value {
+        match self
+            .stdout
+            .find(|line| event(line, name).filter(&wanted))
+            .await
+        {
             Some(event) => event,
             None => panic!("no such event `{name}`\n{}", self.collect().await),
         }
@@ -68,7 +95,8 @@ impl Running {
 
     /// Waits until the role has sent or received something.
     pub(crate) async fn wait_for_progress(&mut self) {
-        self.wait_for_event("progress", |event| event["messages"].as_u64() > Some(0)).await;
+        self.wait_for_event("progress", |event| event["messages"].as_u64() > Some(0))
+            .await;
     }
 
     /// Sends SIGTERM.

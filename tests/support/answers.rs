@@ -5,8 +5,14 @@ use super::store::Store;
 
 /// An answer's head, with the line break that ends its last header, and its body.
 pub(crate) fn parts(answer: &[u8]) -> (String, &[u8]) {
-    let end = answer.windows(4).position(|bytes| bytes == b"\r\n\r\n").unwrap_or(answer.len() - 2);
-    (String::from_utf8_lossy(&answer[..end + 2]).into_owned(), answer.get(end + 4..).unwrap_or_default())
+    let end = answer
+        .windows(4)
+        .position(|bytes| bytes == b"\r\n\r\n")
+        .unwrap_or(answer.len() - 2);
+    (
+        String::from_utf8_lossy(&answer[..end + 2]).into_owned(),
+        answer.get(end + 4..).unwrap_or_default(),
+    )
 }
 
 /// The answer without its header of this name.
@@ -28,7 +34,10 @@ pub(crate) fn with_body(answer: &[u8], body: &str) -> Vec<u8> {
 pub(crate) fn in_chunks(answer: &[u8]) -> Vec<u8> {
     let without = without_header(answer, "content-length");
     let (head, body) = parts(&without);
-    let head = format!("{head}Transfer-Encoding: chunked\r\n\r\n{:x}\r\n", body.len());
+    let head = format!(
+        "{head}Transfer-Encoding: chunked\r\n\r\n{:x}\r\n",
+        body.len()
+    );
     [head.as_bytes(), body, b"\r\n0\r\n\r\n"].concat()
 }
 
@@ -44,6 +53,9 @@ pub(crate) fn before_an_unsorted_store(store: &Store) -> Gateway {
         let last = last + "</Contents>".len();
         let mut contents: Vec<_> = text[first..last].split_inclusive("</Contents>").collect();
         contents.reverse();
-        with_body(&answer, &format!("{}{}{}", &text[..first], contents.concat(), &text[last..]))
+        with_body(
+            &answer,
+            &format!("{}{}{}", &text[..first], contents.concat(), &text[last..]),
+        )
     })
 }

@@ -10,7 +10,8 @@ use crate::support::common::python::interpreter;
 use crate::support::harness::{Finished, S3mq};
 use crate::support::snapshots::masked;
 
-/// Masks the measured figures of a text, which any change of the queue's requests may move. Settings and limits stay.
+/// Masks the measured figures of a text, which any change of the queue's requests may move.
+/// Settings and limits stay.
 pub(crate) fn without_figures(text: &str) -> String {
     let figures = [
         (r"\$[1-9][0-9,.]*", "$$[N]"),
@@ -19,22 +20,37 @@ pub(crate) fn without_figures(text: &str) -> String {
         (r" +[0-9]+\.[0-9] (ms|s|%|a second)", " [N] $1"),
         (r"[1-9][0-9]* by ", "[N] by "),
     ];
-    figures.iter().fold(text.to_owned(), |text, (pattern, mask)| masked(&text, pattern, mask))
+    figures
+        .iter()
+        .fold(text.to_owned(), |text, (pattern, mask)| {
+            masked(&text, pattern, mask)
+        })
 }
 
 /// The lines of a command that ran with `--json`.
 pub(crate) fn json_lines(finished: &Finished) -> Vec<Value> {
-    finished.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    finished
+        .stdout
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
 }
 
 /// Has scripts/checks/decisions.py check a decision against the files that a command left.
 pub(crate) fn recompute(finished: &Finished, arguments: &str) {
     let mut script = interpreter();
-    script.args(["-m", "scripts.checks.decisions"]).env("PYTHONPATH", crate::ROOT);
+    script
+        .args(["-m", "scripts.checks.decisions"])
+        .env("PYTHONPATH", crate::ROOT);
     script.args(arguments.split(' '));
-    script.args(["--binary", crate::PROGRAM]).current_dir(finished.path("."));
+    script
+        .args(["--binary", crate::PROGRAM])
+        .current_dir(finished.path("."));
     let output = script.output().unwrap();
-    finished.check(output.status.success(), format_args!("{script:?}: {output:?}"));
+    finished.check(
+        output.status.success(),
+        format_args!("{script:?}: {output:?}"),
+    );
 }
 
 /// A file outside the directory of the command that reads it.
@@ -47,7 +63,12 @@ pub(crate) fn toml_file(text: &str) -> (TempDir, PathBuf) {
 
 /// One field of each of the producers or consumers of a result.
 pub(crate) fn counts(accounts: &Value, field: &str) -> Vec<u64> {
-    accounts.as_array().unwrap().iter().map(|account| account[field].as_u64().unwrap()).collect()
+    accounts
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|account| account[field].as_u64().unwrap())
+        .collect()
 }
 
 /// When the messages were due that these raw files have, in microseconds after the first.
@@ -55,8 +76,11 @@ pub(crate) fn due_us(finished: &Finished, names: &[&str]) -> Vec<i64> {
     let mut due_us = Vec::new();
     for name in names {
         let text = finished.read(&format!("benchmark-results/{name}.raw.csv"));
-        due_us
-            .extend(text.lines().skip(1).map(|line| line.split_once(',').unwrap().0.parse::<i64>().unwrap()));
+        due_us.extend(
+            text.lines()
+                .skip(1)
+                .map(|line| line.split_once(',').unwrap().0.parse::<i64>().unwrap()),
+        );
     }
     due_us.sort_unstable();
     let first_us = due_us[0];
@@ -68,8 +92,9 @@ pub(crate) fn headline(page: &str) -> &str {
     &page[page.find("<h1").unwrap()..page.find("</h1>").unwrap() + "</h1>".len()]
 }
 
-/// The commands for production that a report suggests. Only a sustained rate has them, so a simulated test checks that
-/// the report has these commands, and a test with real processes runs them.
+/// The commands for production that a report suggests. Only a sustained rate has them, so a
+/// simulated test checks that the report has these commands, and a test with real processes runs
+/// them.
 pub(crate) struct Production {
     /// The options of the bench that describe its messages.
     pub(crate) messages: &'static str,
@@ -77,7 +102,8 @@ pub(crate) struct Production {
     pub(crate) printed: &'static str,
 }
 
-const RECEIVE: &str = "s3mq receive --lake-path orders --subscription=a --subscription-type key_shared";
+const RECEIVE: &str =
+    "s3mq receive --lake-path orders --subscription=a --subscription-type key_shared";
 const ROW: &str = "{\"id\":1}\n";
 
 pub(crate) const PRODUCTION: [Production; 2] = [
@@ -119,8 +145,12 @@ pub(crate) fn model_file(change: impl Fn(String) -> String) -> (TempDir, PathBuf
         ("list", 10),
         ("delete", 10),
     ];
-    let tables = times_ms.map(|(name, ms)| format!("[operations.{name}]\np50_ms = {ms}\np99_ms = {ms}\n"));
-    toml_file(&change(format!("name = 'constant'\nseed = 3\n{}", tables.concat())))
+    let tables =
+        times_ms.map(|(name, ms)| format!("[operations.{name}]\np50_ms = {ms}\np99_ms = {ms}\n"));
+    toml_file(&change(format!(
+        "name = 'constant'\nseed = 3\n{}",
+        tables.concat()
+    )))
 }
 
 /// The verdict in the result file of a rate. Asserts that summary.csv agrees.
@@ -130,6 +160,9 @@ pub(crate) fn verdict_of(finished: &Finished, rate: &str) -> Value {
     let verdict = result["result"]["verdict"].clone();
     let summary = finished.read("benchmark-results/summary.csv");
     let outcome = verdict["outcome"].as_str().unwrap();
-    finished.check(summary.contains(&format!("\n{rate},{outcome},")), "summary.csv says otherwise");
+    finished.check(
+        summary.contains(&format!("\n{rate},{outcome},")),
+        "summary.csv says otherwise",
+    );
     verdict
 }

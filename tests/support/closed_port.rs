@@ -1,4 +1,5 @@
-//! A port that refuses connections. The tests hold it without listening, so no other program can answer there.
+//! A port that refuses connections. The tests hold it without listening, so no other program can
+//! answer there.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::LazyLock;

@@ -10,11 +10,16 @@ pub(crate) const RUN: &str = "s3://s3mq/runs/a";
 pub(crate) const LOSS: Duration = Duration::from_secs(40);
 
 pub(crate) fn worker(store: &Store, name: &str) -> S3mq {
-    store.s3mq(&format!("worker --run {RUN} --name {name}")).env_remove("MINIO_S3_BUCKET").env("TMPDIR", ".")
+    store
+        .s3mq(&format!("worker --run {RUN} --name {name}"))
+        .env_remove("MINIO_S3_BUCKET")
+        .env("TMPDIR", ".")
 }
 
 pub(crate) fn leader(store: &Store, command: &str) -> S3mq {
-    store.s3mq(&format!("{command} --run {RUN} --workers 2")).env_remove("MINIO_S3_BUCKET")
+    store
+        .s3mq(&format!("{command} --run {RUN} --workers 2"))
+        .env_remove("MINIO_S3_BUCKET")
 }
 
 /// Runs the last line of a leader, and returns its arguments.

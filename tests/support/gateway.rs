@@ -1,5 +1,5 @@
-//! A gateway between a command and its store. It records each request's head, answers or forwards the request, and may
-//! change the answer. This module also has a TLS proxy.
+//! A gateway between a command and its store. It records each request's head, answers or forwards
+//! the request, and may change the answer. This module also has a TLS proxy.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -22,11 +22,13 @@ pub(crate) struct Gateway {
 
 /// The gateway's own answer to a request with this head, if it has one.
 type Answer = dyn Fn(&str) -> Option<String> + Send + Sync;
-/// Changes the store's answer to a request with this head. An empty result breaks the connection off.
+/// Changes the store's answer to a request with this head. An empty result breaks the connection
+/// off.
 type Change = dyn Fn(&str, Vec<u8>) -> Vec<u8> + Send + Sync;
 
 impl Gateway {
-    /// A gateway in front of `store` (`http://HOST:PORT`), which forwards the requests that `answer` doesn't answer.
+    /// A gateway in front of `store` (`http://HOST:PORT`), which forwards the requests that
+    /// `answer` doesn't answer.
     pub(crate) fn before(
         store: &str,
         answer: impl Fn(&str) -> Option<String> + Send + Sync + 'static,
@@ -44,7 +46,10 @@ impl Gateway {
 
     fn with(store: &str, answer: Arc<Answer>, change: Arc<Change>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (address, heads) = (listener.local_addr().unwrap(), Arc::new(Mutex::new(Vec::new())));
+        let (address, heads) = (
+            listener.local_addr().unwrap(),
+            Arc::new(Mutex::new(Vec::new())),
+        );
         let store = store.trim_start_matches("http://").to_owned();
         let noted = heads.clone();
         std::thread::spawn(move || {
@@ -72,15 +77,20 @@ impl Gateway {
     }
 }
 
-/// An answer with this status line's end, further header lines (each with its line break), and body.
+/// An answer with this status line's end, further header lines (each with its line break), and
+/// body.
 pub(crate) fn answer(status: &str, headers: &str, body: &str) -> String {
-    format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n{headers}Connection: close\r\n\r\n{body}", body.len())
+    format!(
+        "HTTP/1.1 {status}\r\nContent-Length: {}\r\n{headers}Connection: close\r\n\r\n{body}",
+        body.len()
+    )
 }
 
 /// S3's way to refuse something.
 pub(crate) fn refusal(status: &str, code: &str, message: &str) -> String {
-    let body =
-        format!("<?xml version=\"1.0\"?><Error><Code>{code}</Code><Message>{message}</Message></Error>");
+    let body = format!(
+        "<?xml version=\"1.0\"?><Error><Code>{code}</Code><Message>{message}</Message></Error>"
+    );
     answer(status, "Content-Type: application/xml\r\n", &body)
 }
 
@@ -104,9 +114,13 @@ fn serve(
         }
     };
     let head = String::from_utf8_lossy(&request[..head_bytes]).into_owned();
-    let length = head
-        .lines()
-        .find_map(|line| line.to_lowercase().strip_prefix("content-length:")?.trim().parse().ok());
+    let length = head.lines().find_map(|line| {
+        line.to_lowercase()
+            .strip_prefix("content-length:")?
+            .trim()
+            .parse()
+            .ok()
+    });
     while request.len() < head_bytes + length.unwrap_or(0) {
         match client.read(&mut some) {
             Ok(0) | Err(_) => return None,
@@ -130,8 +144,8 @@ fn serve(
     client.write_all(&answer).ok()
 }
 
-/// Starts a TLS proxy on loopback in front of `store` (`http://HOST:PORT`), and returns its endpoint. The certificate
-/// is for `localhost` and 127.0.0.1.
+/// Starts a TLS proxy on loopback in front of `store` (`http://HOST:PORT`), and returns its
+/// endpoint. The certificate is for `localhost` and 127.0.0.1.
 pub(crate) fn tls_door(store: &str) -> String {
     tls_door_on("127.0.0.1", store)
 }
@@ -139,7 +153,10 @@ pub(crate) fn tls_door(store: &str) -> String {
 /// Like `tls_door`, on another address.
 pub(crate) fn tls_door_on(address: &str, store: &str) -> String {
     let pem = |name: &str| format!("{}/tests/tls/{name}", env!("CARGO_MANIFEST_DIR"));
-    let chain = CertificateDer::pem_file_iter(pem("server.pem")).unwrap().map(Result::unwrap).collect();
+    let chain = CertificateDer::pem_file_iter(pem("server.pem"))
+        .unwrap()
+        .map(Result::unwrap)
+        .collect();
     let key = PrivateKeyDer::from_pem_file(pem("server.key")).unwrap();
     let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
@@ -153,7 +170,10 @@ pub(crate) fn tls_door_on(address: &str, store: &str) -> String {
     listener.set_nonblocking(true).unwrap();
     let store = store.trim_start_matches("http://").to_owned();
     std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
         runtime.block_on(async move {
             let listener = tokio::net::TcpListener::from_std(listener).unwrap();
             while let Ok((client, _)) = listener.accept().await {

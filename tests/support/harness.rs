@@ -19,13 +19,14 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-/// After this time, a command counts as hung: it is killed, and its test fails. A busy machine needs a long limit, since
-/// checkpoints run at a low priority.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(if crate::MAY_BE_STARVED { 600 } else { 60 });
+/// After this time, a command counts as hung: it is killed, and its test fails. A busy machine
+/// needs a long limit, since checkpoints run at a low priority.
+pub(crate) const DEADLINE: Duration =
+    Duration::from_secs(if crate::MAY_BE_STARVED { 600 } else { 60 });
 
-/// For a short bench that has to be `sustained`. The achieved rate goes by the last message, which is then due a second before
-/// the end of the schedule, so a pacer that wakes late doesn't lower it. In a run of one second, all messages are part of
-/// the warm-up, unless there is none.
+/// For a short bench that has to be `sustained`. The achieved rate goes by the last message, which
+/// is then due a second before the end of the schedule, so a pacer that wakes late doesn't lower
+/// it. In a run of one second, all messages are part of the warm-up, unless there is none.
 pub(crate) const EARLY: &str = "--arrival=burst";
 
 /// Part of the warning that `report` gives for the results of a debug build.
@@ -51,8 +52,8 @@ pub(crate) struct S3mq {
     stdin: Option<String>,
 }
 
-/// `s3mq` with these arguments, separated by blanks, in a fresh directory and without any variable that
-/// it knows.
+/// `s3mq` with these arguments, separated by blanks, in a fresh directory and without any variable
+/// that it knows.
 pub(crate) fn s3mq(arguments: &str) -> S3mq {
     by(&[crate::PROGRAM], arguments)
 }
@@ -61,10 +62,23 @@ pub(crate) fn s3mq(arguments: &str) -> S3mq {
 pub(crate) fn by(program: &[&str], arguments: &str) -> S3mq {
     let directory = Arc::new(tempfile::tempdir().unwrap());
     let mut command = Command::new(program[0]);
-    command.args(&program[1..]).args(arguments.split_whitespace()).env_clear().current_dir(directory.path());
+    command
+        .args(&program[1..])
+        .args(arguments.split_whitespace())
+        .env_clear()
+        .current_dir(directory.path());
     // No profile of whoever runs the tests, and no role of their machine.
-    command.env("HOME", directory.path()).env("AWS_EC2_METADATA_DISABLED", "true");
-    S3mq { command, directory, reads_one_line: false, stdout: None, stderr: None, stdin: None }
+    command
+        .env("HOME", directory.path())
+        .env("AWS_EC2_METADATA_DISABLED", "true");
+    S3mq {
+        command,
+        directory,
+        reads_one_line: false,
+        stdout: None,
+        stderr: None,
+        stdin: None,
+    }
 }
 
 impl S3mq {
@@ -86,7 +100,8 @@ impl S3mq {
         self
     }
 
-    /// Has the embedded store delay the requests that a fault rule matches, which must name `delay_ms` too.
+    /// Has the embedded store delay the requests that a fault rule matches, which must name
+    /// `delay_ms` too.
     pub(crate) fn delaying(self, rule: &str) -> Self {
         let file = self.path("faults.toml");
         fs::write(&file, format!("[[rule]]\naction = 'delay'\n{rule}")).unwrap();
@@ -111,7 +126,8 @@ impl S3mq {
         self
     }
 
-    /// Makes the command the leader of a process group, which can then be signalled as a terminal does.
+    /// Makes the command the leader of a process group, which can then be signalled as a terminal
+    /// does.
     pub(crate) fn leading_a_group(mut self) -> Self {
         self.command.process_group(0);
         self
@@ -125,17 +141,26 @@ impl S3mq {
 
     /// Gives the command this text as its standard input, which is otherwise empty.
     pub(crate) fn stdin_of(self, text: impl Into<String>) -> Self {
-        Self { stdin: Some(text.into()), ..self }
+        Self {
+            stdin: Some(text.into()),
+            ..self
+        }
     }
 
     /// Redirects standard output to this file, instead of capturing it.
     pub(crate) fn stdout_to(self, path: &'static str) -> Self {
-        Self { stdout: Some(path), ..self }
+        Self {
+            stdout: Some(path),
+            ..self
+        }
     }
 
     /// Redirects standard error to this file, instead of capturing it.
     pub(crate) fn stderr_to(self, path: &'static str) -> Self {
-        Self { stderr: Some(path), ..self }
+        Self {
+            stderr: Some(path),
+            ..self
+        }
     }
 
     /// Starts the command.
@@ -150,7 +175,10 @@ impl S3mq {
             file.rewind().unwrap();
             file.into()
         });
-        self.command.stdin(stdin).stdout(output(self.stdout)).stderr(output(self.stderr));
+        self.command
+            .stdin(stdin)
+            .stdout(output(self.stdout))
+            .stderr(output(self.stderr));
         let mut child = self.command.spawn().unwrap();
         let (sender, lines) = mpsc::channel();
         let stdout: Box<dyn Read + Send> = match child.stdout.take() {
@@ -161,7 +189,11 @@ impl S3mq {
         let most = if self.reads_one_line { 1 } else { usize::MAX };
         let stdout = std::thread::spawn(move || {
             let mut text = String::new();
-            for line in BufReader::new(stdout).lines().map_while(Result::ok).take(most) {
+            for line in BufReader::new(stdout)
+                .lines()
+                .map_while(Result::ok)
+                .take(most)
+            {
                 text.push_str(&line);
                 text.push('\n');
                 // Whoever waited for lines may have seen enough.
@@ -172,13 +204,24 @@ impl S3mq {
         let log = Arc::<Mutex<String>>::default();
         let logged = log.clone();
         let stderr = std::thread::spawn(move || {
-            let Some(mut stderr) = stderr.map(BufReader::new) else { return };
+            let Some(mut stderr) = stderr.map(BufReader::new) else {
+                return;
+            };
             let mut line = Vec::new();
-            while stderr.read_until(b'\n', &mut line).is_ok_and(|bytes| bytes > 0) {
-                logged.lock().unwrap().push_str(&String::from_utf8_lossy(&std::mem::take(&mut line)));
+            while stderr
+                .read_until(b'\n', &mut line)
+                .is_ok_and(|bytes| bytes > 0)
+            {
+                logged
+                    .lock()
+                    .unwrap()
+                    .push_str(&String::from_utf8_lossy(&std::mem::take(&mut line)));
             }
         });
-        let command = self.command.get_args().map(|argument| argument.to_string_lossy().into_owned());
+        let command = self
+            .command
+            .get_args()
+            .map(|argument| argument.to_string_lossy().into_owned());
         Running {
             command: command.collect::<Vec<_>>().join(" "),
             directory: self.directory,
@@ -222,7 +265,10 @@ impl Running {
     pub(crate) fn wait_for_line<T>(&mut self, what: &str, wanted: impl Fn(&str) -> Option<T>) -> T {
         let until = Instant::now() + DEADLINE;
         loop {
-            match self.lines.recv_timeout(until.saturating_duration_since(Instant::now())) {
+            match self
+                .lines
+                .recv_timeout(until.saturating_duration_since(Instant::now()))
+            {
                 Ok(line) => {
                     if let Some(found) = wanted(&line) {
                         return found;
@@ -230,7 +276,8 @@ impl Running {
                 }
                 Err(RecvTimeoutError::Timeout) => self.give_up(&format!("never said {what}")),
                 Err(RecvTimeoutError::Disconnected) => {
-                    self.collect().check(false, format_args!("ended without having said {what}"));
+                    self.collect()
+                        .check(false, format_args!("ended without having said {what}"));
                 }
             }
         }
@@ -262,7 +309,8 @@ impl Running {
 
     /// Whether the CSV file of a running rate, such as `benchmark-results/100.csv`, has a row.
     pub(crate) fn has_rows(&self, name: &str) -> bool {
-        fs::read_to_string(self.path(&format!("{name}.partial"))).is_ok_and(|text| text.lines().count() > 1)
+        fs::read_to_string(self.path(&format!("{name}.partial")))
+            .is_ok_and(|text| text.lines().count() > 1)
     }
 
     /// Waits until the CSV file of a running rate has a row.
@@ -355,30 +403,53 @@ impl Finished {
     /// Asserts that the command ended with this exit code.
     #[track_caller]
     pub(crate) fn exits(&self, code: i32) -> &Self {
-        self.check(self.status.code() == Some(code), format_args!("expected exit code {code}"))
+        self.check(
+            self.status.code() == Some(code),
+            format_args!("expected exit code {code}"),
+        )
     }
 
     /// The verdict of the command's answer on one line, without the mark and in lower case.
     #[track_caller]
     pub(crate) fn verdict(&self) -> String {
-        let verdict = self.stdout.split("\n\n").find_map(|part| part.strip_prefix(['✓', '✗', '?', '•']));
+        let verdict = self
+            .stdout
+            .split("\n\n")
+            .find_map(|part| part.strip_prefix(['✓', '✗', '?', '•']));
         self.check(verdict.is_some(), "there is no verdict");
-        verdict.unwrap().split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase()
+        verdict
+            .unwrap()
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ")
+            .to_lowercase()
     }
 
-    /// The command's standard output, and all that `report --markdown` says of its results, without Markdown's escapes
-    /// and indentation.
+    /// The command's standard output, and all that `report --markdown` says of its results, without
+    /// Markdown's escapes and indentation.
     #[track_caller]
     pub(crate) fn said(&self) -> String {
-        let report = self.stdout.lines().find_map(|line| line.strip_prefix("Report: "));
+        let report = self
+            .stdout
+            .lines()
+            .find_map(|line| line.strip_prefix("Report: "));
         let results = report.and_then(|file| Path::new(file).parent());
         self.check(results.is_some(), "it names no report");
-        let markdown = s3mq("report --markdown").arg(results.unwrap()).in_directory_of(self).run();
-        let plain = markdown.exits(0).stdout.replace("&lt;", "<").replace("\n    ", "\n").replace('\\', "");
+        let markdown = s3mq("report --markdown")
+            .arg(results.unwrap())
+            .in_directory_of(self)
+            .run();
+        let plain = markdown
+            .exits(0)
+            .stdout
+            .replace("&lt;", "<")
+            .replace("\n    ", "\n")
+            .replace('\\', "");
         self.stdout.clone() + &plain
     }
 
-    /// The lines of standard error, without progress and the warnings that a slow machine or build causes.
+    /// The lines of standard error, without progress and the warnings that a slow machine or build
+    /// causes.
     pub(crate) fn complaints(&self) -> Vec<&str> {
         static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
             let patterns = [
@@ -397,10 +468,18 @@ impl Finished {
                 "older than this consumer",
                 SLOW_BUILD,
             ]);
-            let is_stall = has_any(&["(the stall timeout)", "the store answers again", "takes long to "]);
-            !line.starts_with("error: ") && (is_progress || is_delay || is_stall && crate::MAY_BE_STARVED)
+            let is_stall = has_any(&[
+                "(the stall timeout)",
+                "the store answers again",
+                "takes long to ",
+            ]);
+            !line.starts_with("error: ")
+                && (is_progress || is_delay || is_stall && crate::MAY_BE_STARVED)
         };
-        self.stderr.lines().filter(|line| !is_of_slowness(line)).collect()
+        self.stderr
+            .lines()
+            .filter(|line| !is_of_slowness(line))
+            .collect()
     }
 
     /// Asserts that standard error has one line, with all of these words.
@@ -409,7 +488,10 @@ impl Finished {
         let is_one_line = matches!(self.complaints()[..], [line] if line.starts_with("error: "));
         self.check(is_one_line, "expected one line on standard error");
         for word in words {
-            self.check(self.stderr.contains(word), format_args!("standard error does not say `{word}`"));
+            self.check(
+                self.stderr.contains(word),
+                format_args!("standard error does not say `{word}`"),
+            );
         }
         self
     }
@@ -419,18 +501,33 @@ impl Finished {
     pub(crate) fn refuses(&self, words: &[&str]) -> &Self {
         self.exits(2);
         // What clap refuses may have clap's shape: the reason, then a pointer to the help.
-        let reason = match self.stderr.split_once("\n\nFor more information, try '--help'.") {
+        let reason = match self
+            .stderr
+            .split_once("\n\nFor more information, try '--help'.")
+        {
             Some((reason, "\n")) => reason.split("\n\nUsage: ").next().unwrap_or_default(),
             _ => {
-                self.check(self.stderr.lines().count() == 1, "expected one line on standard error");
+                self.check(
+                    self.stderr.lines().count() == 1,
+                    "expected one line on standard error",
+                );
                 self.stderr.trim_end()
             }
         };
-        self.check(reason.starts_with("error: "), "standard error does not begin with `error: `");
+        self.check(
+            reason.starts_with("error: "),
+            "standard error does not begin with `error: `",
+        );
         for word in words {
-            self.check(reason.contains(word), format_args!("the reason does not say `{word}`"));
+            self.check(
+                reason.contains(word),
+                format_args!("the reason does not say `{word}`"),
+            );
         }
-        self.check(self.stdout.is_empty(), "it said something on standard output");
+        self.check(
+            self.stdout.is_empty(),
+            "it said something on standard output",
+        );
         self.check(self.files().is_empty(), "it left something behind")
     }
 
@@ -471,7 +568,10 @@ impl Finished {
     #[track_caller]
     pub(crate) fn rows(&self, name: &str) -> Vec<HashMap<String, String>> {
         let text = self.read(&format!("benchmark-results/{name}"));
-        csv::Reader::from_reader(text.as_bytes()).deserialize().map(Result::unwrap).collect()
+        csv::Reader::from_reader(text.as_bytes())
+            .deserialize()
+            .map(Result::unwrap)
+            .collect()
     }
 
     /// How many messages the consumers of a bench received at this rate.
@@ -488,7 +588,11 @@ impl Finished {
 
 impl Display for Finished {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let signal = self.status.signal().map(|signal| format!(" by signal {signal}")).unwrap_or_default();
+        let signal = self
+            .status
+            .signal()
+            .map(|signal| format!(" by signal {signal}"))
+            .unwrap_or_default();
         writeln!(f, "command: s3mq {}", self.command)?;
         writeln!(f, "ended: {}{signal}", self.status)?;
         writeln!(f, "--- standard output\n{}", shortened(&self.stdout))?;
@@ -504,14 +608,19 @@ fn shortened(text: &str) -> String {
     match lines.len().checked_sub(2 * LINES) {
         None | Some(0) => text.to_owned(),
         Some(left_out) => {
-            let (head, tail) = (lines[..LINES].join("\n"), lines[lines.len() - LINES..].join("\n"));
+            let (head, tail) = (
+                lines[..LINES].join("\n"),
+                lines[lines.len() - LINES..].join("\n"),
+            );
             format!("{head}\n... {left_out} lines ...\n{tail}")
         }
     }
 }
 
 pub(crate) fn event(line: &str, name: &str) -> Option<Value> {
-    serde_json::from_str::<Value>(line).ok().filter(|event| event["event"] == name)
+    serde_json::from_str::<Value>(line)
+        .ok()
+        .filter(|event| event["event"] == name)
 }
 
 /// All files and empty directories below a directory, sorted, as paths relative to it.
@@ -519,12 +628,20 @@ pub(crate) fn files_below(directory: &Path) -> Vec<String> {
     let mut files = Vec::new();
     let mut left = vec![directory.to_owned()];
     while let Some(next) = left.pop() {
-        let entries: Vec<_> = fs::read_dir(&next).into_iter().flatten().flatten().collect();
+        let entries: Vec<_> = fs::read_dir(&next)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect();
         if entries.is_empty() && next != directory {
             files.push(next.clone());
         }
         for entry in entries {
-            if entry.path().is_dir() { left.push(entry.path()) } else { files.push(entry.path()) }
+            if entry.path().is_dir() {
+                left.push(entry.path())
+            } else {
+                files.push(entry.path())
+            }
         }
     }
     let relative = |path: &PathBuf| path.strip_prefix(directory).unwrap().display().to_string();

@@ -8,18 +8,24 @@ use super::store::Store;
 /// A lease that a consumer keeps although a busy machine holds it up.
 pub(crate) const LONG_LEASE: &str = "--lease-seconds=45";
 
-/// A script that sends a line and a half. The sender holds the pipe's writing end itself, so its input never ends.
-pub(crate) const ENDLESS_SEND: &str =
-    "mkfifo pipe; exec 0<>pipe; printf 'a\\nhalf' >&0; exec \"$0\" send --lake-path t --commit-interval 10ms";
+/// A script that sends a line and a half. The sender holds the pipe's writing end itself, so its
+/// input never ends.
+pub(crate) const ENDLESS_SEND: &str = "mkfifo pipe; exec 0<>pipe; printf 'a\\nhalf' >&0; exec \"$0\" send --lake-path t --commit-interval 10ms";
 
 pub(crate) fn send(store: &Store, options: &str, input: &str) -> Finished {
-    store.s3mq(&format!("send --lake-path t {options}")).stdin_of(input).run()
+    store
+        .s3mq(&format!("send --lake-path t {options}"))
+        .stdin_of(input)
+        .run()
 }
 
 /// A subscription gets [`LONG_LEASE`], unless the options name a lease.
 pub(crate) fn receive(store: &Store, options: &str) -> S3mq {
     let needs_lease = options.contains("--subscription") && !options.contains("--lease-seconds");
-    store.s3mq(&format!("receive --lake-path t {options} {}", if needs_lease { LONG_LEASE } else { "" }))
+    store.s3mq(&format!(
+        "receive --lake-path t {options} {}",
+        if needs_lease { LONG_LEASE } else { "" }
+    ))
 }
 
 #[track_caller]
@@ -35,6 +41,9 @@ pub(crate) fn shell(store: &Store, script: &str) -> S3mq {
 /// s3mq, for a test that gives it its standard streams.
 pub(crate) fn with_streams(store: &Store, arguments: &str) -> Command {
     let mut command = Command::new(crate::PROGRAM);
-    command.args(arguments.split_whitespace()).env_clear().envs(store.variables());
+    command
+        .args(arguments.split_whitespace())
+        .env_clear()
+        .envs(store.variables());
     command
 }

@@ -1,5 +1,5 @@
-//! What the tests of `commands`, `simulated` and `system` share. Each of them defines `PROGRAM`, `ROOT` and
-//! `MAY_BE_STARVED`.
+//! What the tests of `commands`, `simulated` and `system` share. Each of them defines `PROGRAM`,
+//! `ROOT` and `MAY_BE_STARVED`.
 #![allow(dead_code, reason = "no test program uses all of it")]
 
 #[macro_use]

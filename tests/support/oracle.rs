@@ -24,11 +24,18 @@ impl Results {
         command
             .args(["bench", "--raw-output", "--quiet", "--output-dir", "."])
             .args(flags.split_whitespace());
-        let output = command.env_clear().current_dir(directory.path()).output().unwrap();
+        let output = command
+            .env_clear()
+            .current_dir(directory.path())
+            .output()
+            .unwrap();
         assert!(output.status.success(), "{command:?}: {output:?}");
         let report = s3mq("report --markdown").arg(directory.path()).run();
         let details = report.exits(0).stdout.replace("\n    ", "\n");
-        let results = Self { directory, stdout: String::from_utf8(output.stdout).unwrap() + &details };
+        let results = Self {
+            directory,
+            stdout: String::from_utf8(output.stdout).unwrap() + &details,
+        };
         results.have_numbers_only();
         results
     }
@@ -45,7 +52,10 @@ impl Results {
         for entry in fs::read_dir(self.directory.path()).unwrap() {
             let path = entry.unwrap().path();
             // Base64 may spell anything.
-            if path.extension().is_some_and(|extension| extension != "hlog") {
+            if path
+                .extension()
+                .is_some_and(|extension| extension != "hlog")
+            {
                 check_numbers(&fs::read_to_string(&path).unwrap(), &path);
             }
         }
@@ -60,10 +70,22 @@ impl Results {
         );
         let rows = fs::read_to_string(self.path(&format!("{rate}.csv"))).unwrap();
         assert_eq!(rows, "time_from_start,p50,p75,p85,p95,p99\n");
-        let mut table =
-            self.stdout.lines().skip_while(|line| !(line.starts_with("rate/s") && line.contains("sent")));
-        let table_row = table.find(|line| line.trim_start().starts_with(&format!("{rate} "))).unwrap();
-        assert!(table_row.split_whitespace().filter(|cell| *cell == "-").count() >= 6, "{}", self.stdout);
+        let mut table = self
+            .stdout
+            .lines()
+            .skip_while(|line| !(line.starts_with("rate/s") && line.contains("sent")));
+        let table_row = table
+            .find(|line| line.trim_start().starts_with(&format!("{rate} ")))
+            .unwrap();
+        assert!(
+            table_row
+                .split_whitespace()
+                .filter(|cell| *cell == "-")
+                .count()
+                >= 6,
+            "{}",
+            self.stdout
+        );
         self.agree_with_the_oracle(&[rate]);
         self.are_of_the_schema();
     }
@@ -80,7 +102,8 @@ impl Results {
 
     /// Checks that the oracle notices if the figure at this pointer of a JSON file is `wrong`.
     pub(crate) fn disagree_where(&self, file: &str, pointer: &str, wrong: i64) {
-        let mut document: Value = serde_json::from_slice(&fs::read(self.path(file)).unwrap()).unwrap();
+        let mut document: Value =
+            serde_json::from_slice(&fs::read(self.path(file)).unwrap()).unwrap();
         *document.pointer_mut(pointer).unwrap() = wrong.into();
         self.disagree(file, &document.to_string())
     }
@@ -98,21 +121,30 @@ impl Results {
 
     fn oracle(&self) -> Output {
         let script = Path::new(crate::ROOT).join("scripts/oracle.py");
-        interpreter().arg(script).arg(self.directory.path()).output().unwrap()
+        interpreter()
+            .arg(script)
+            .arg(self.directory.path())
+            .output()
+            .unwrap()
     }
 
     pub(crate) fn agree_with_the_oracle(&self, rates: &[&str]) {
         let output = self.oracle();
         let said = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{said}\n{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         for file in rates.iter().flat_map(|rate| {
             ["json", "csv", "intervals.csv", "hlog"]
                 .map(|kind| format!("{rate}.{kind}"))
                 .into_iter()
                 .chain([format!("summary.csv, rate {rate}")])
         }) {
-            let compared =
-                said.lines().any(|line| line.starts_with(&format!("{file}: ")) && line.contains("agree"));
+            let compared = said
+                .lines()
+                .any(|line| line.starts_with(&format!("{file}: ")) && line.contains("agree"));
             assert!(compared, "{file} was not compared:\n{said}");
         }
         // With `--nocapture`, this shows how closely the figures agree.
@@ -120,8 +152,13 @@ impl Results {
     }
 
     pub(crate) fn are_of_the_schema(&self) {
-        let files = fs::read_dir(self.directory.path()).unwrap().flatten().map(|entry| entry.path());
-        let files: Vec<_> = files.filter(|path| path.extension().is_some_and(|end| end == "json")).collect();
+        let files = fs::read_dir(self.directory.path())
+            .unwrap()
+            .flatten()
+            .map(|entry| entry.path());
+        let files: Vec<_> = files
+            .filter(|path| path.extension().is_some_and(|end| end == "json"))
+            .collect();
         assert!(!files.is_empty());
         assert_of_schema("result.schema.json", &files);
     }
@@ -139,12 +176,23 @@ for path in map(pathlib.Path, sys.argv[2:]):
         sys.exit(f"{path.name}: {error.json_path}: {error.message}")
 "#;
     let schema = Path::new(crate::ROOT).join("schemas").join(schema);
-    let output = interpreter().args(["-c", script]).arg(schema).args(files).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let output = interpreter()
+        .args(["-c", script])
+        .arg(schema)
+        .args(files)
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 fn check_numbers(text: &str, of: &Path) {
     let words = text.split(|c: char| !c.is_alphanumeric());
-    let none = words.map(str::to_lowercase).find(|word| matches!(word.as_str(), "nan" | "inf" | "infinity"));
+    let none = words
+        .map(str::to_lowercase)
+        .find(|word| matches!(word.as_str(), "nan" | "inf" | "infinity"));
     assert_eq!(none, None, "{}:\n{text}", of.display());
 }

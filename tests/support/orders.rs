@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::harness::{Finished, S3mq};
 
-pub(crate) const ORDERS: &str = "{\"id\":1,\"address\":{\"city\":\"Oslo\"}}\n { \"id\" : 2 } \n{ }\n";
+pub(crate) const ORDERS: &str =
+    "{\"id\":1,\"address\":{\"city\":\"Oslo\"}}\n { \"id\" : 2 } \n{ }\n";
 pub(crate) const BENCH: &str =
     "bench --rate 300 --duration 1s --commit-interval 100ms --warmup-seconds 0 --quiet";
 
@@ -17,13 +18,24 @@ pub(crate) fn fields(fields: &[(&str, Value)]) -> Value {
 
 /// The schema of the orders, with more columns.
 pub(crate) fn schema(more: &[(&str, Value)]) -> Value {
-    fields(&[&[("id", json!("long")), ("address", fields(&[("city", json!("string"))]))], more].concat())
+    fields(
+        &[
+            &[
+                ("id", json!("long")),
+                ("address", fields(&[("city", json!("string"))])),
+            ],
+            more,
+        ]
+        .concat(),
+    )
 }
 
 pub(crate) fn with_files(command: S3mq, schema: impl AsRef<[u8]>, records: &str) -> Finished {
     fs::write(command.path("schema"), schema).unwrap();
     fs::write(command.path("orders"), records).unwrap();
-    command.args(["--schema=schema", "--payload-file=orders"]).run()
+    command
+        .args(["--schema=schema", "--payload-file=orders"])
+        .run()
 }
 
 pub(crate) fn with_orders(command: S3mq) -> Finished {
@@ -33,6 +45,10 @@ pub(crate) fn with_orders(command: S3mq) -> Finished {
 /// How many messages a consumer's ledger has as received, lost, duplicated and out of order.
 pub(crate) fn ledger(consumer: &Value) -> [u64; 4] {
     let streams = consumer["integrity"]["streams"].as_array().unwrap();
-    ["received", "lost", "duplicated", "out_of_order"]
-        .map(|name| streams.iter().map(|stream| stream[name].as_u64().unwrap()).sum())
+    ["received", "lost", "duplicated", "out_of_order"].map(|name| {
+        streams
+            .iter()
+            .map(|stream| stream[name].as_u64().unwrap())
+            .sum()
+    })
 }

@@ -7,10 +7,15 @@ use serde_json::Value;
 
 use super::harness::{S3mq, files_below, s3mq};
 
-pub(crate) const RELEASES: [&str; 6] = ["4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da", "1fa03e05"];
+pub(crate) const RELEASES: [&str; 6] = [
+    "4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da", "1fa03e05",
+];
 
 pub(crate) fn released(release: &str, name: &str) -> PathBuf {
-    Path::new(crate::ROOT).join("tests/released").join(release).join(name)
+    Path::new(crate::ROOT)
+        .join("tests/released")
+        .join(release)
+        .join(name)
 }
 
 pub(crate) fn json(file: &Path) -> Value {
@@ -27,11 +32,14 @@ fn edit(file: &Path, change: impl FnOnce(&mut Value)) {
 fn build_profile() -> &'static str {
     match s3mq::cli::VERSION.trim_end_matches(')') {
         version if version.ends_with("debug build") => "debug",
-        version => version.split_once(", ").map_or("release", |(_, level)| level),
+        version => version
+            .split_once(", ")
+            .map_or("release", |(_, level)| level),
     }
 }
 
-/// A command that finds the results of each release in a directory of its name, as if made on this machine and profile.
+/// A command that finds the results of each release in a directory of its name, as if made on this
+/// machine and profile.
 pub(crate) fn with_results(arguments: &str) -> S3mq {
     let command = s3mq(arguments);
     for release in RELEASES {

@@ -7,7 +7,8 @@ use serde_json::Value;
 use super::harness::{Finished, S3mq};
 use super::store::{SECRET_KEY, Store};
 
-/// Attempts are given up soon, so that more than one of a request fails in a stall of a few seconds.
+/// Attempts are given up soon, so that more than one of a request fails in a stall of a few
+/// seconds.
 pub(crate) const IMPATIENT: &str = "--request-timeout-seconds 1 --retry-timeout-seconds 2";
 /// A command must report an unusable store within this time.
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);
@@ -22,16 +23,22 @@ pub(crate) const COMMANDS: [&str; 4] = [
 /// Everything that the producer committed came, once and in order.
 #[track_caller]
 pub(crate) fn nothing_is_missing(consumer: &Finished, consumed: &Value, committed: u64) {
-    consumer.check(consumed["received"] == committed, format_args!("not {committed} received"));
+    consumer.check(
+        consumed["received"] == committed,
+        format_args!("not {committed} received"),
+    );
     for stream in consumed["integrity"]["streams"].as_array().unwrap() {
         for wrong in ["lost", "duplicated", "out_of_order", "beyond_end"] {
-            consumer.check(stream[wrong] == 0, format_args!("{wrong}: {}", stream[wrong]));
+            consumer.check(
+                stream[wrong] == 0,
+                format_args!("{wrong}: {}", stream[wrong]),
+            );
         }
     }
 }
 
-/// Runs all [`COMMANDS`] at once on a store that `spoil` makes unusable. Each must fail within `limit`, and neither write
-/// anything nor print the secret.
+/// Runs all [`COMMANDS`] at once on a store that `spoil` makes unusable. Each must fail within
+/// `limit`, and neither write anything nor print the secret.
 pub(crate) fn each_command_fails(limit: Duration, spoil: impl Fn(S3mq) -> S3mq) -> [Finished; 4] {
     let store = Store::start();
     let running = COMMANDS.map(|command| spoil(store.s3mq(command)).spawn());
@@ -40,6 +47,10 @@ pub(crate) fn each_command_fails(limit: Duration, spoil: impl Fn(S3mq) -> S3mq) 
         let said = finished.stdout.contains(SECRET_KEY) || finished.stderr.contains(SECRET_KEY);
         finished.exits(1).check(!said, "it said the secret");
     }
-    assert!(store.keys().is_empty(), "something was written: {:?}", store.keys());
+    assert!(
+        store.keys().is_empty(),
+        "something was written: {:?}",
+        store.keys()
+    );
     all
 }

@@ -12,8 +12,12 @@ pub(crate) const ACCESS_KEY: &str = "test-access-key";
 pub(crate) const SECRET_KEY: &str = "test-secret-key-that-nobody-may-see";
 
 /// The four variables of the backend `minio`.
-pub(crate) const VARIABLES: [&str; 4] =
-    ["MINIO_S3_ENDPOINT", "MINIO_S3_BUCKET", "MINIO_S3_ACCESS_KEY", "MINIO_S3_SECRET_ACCESS_KEY"];
+pub(crate) const VARIABLES: [&str; 4] = [
+    "MINIO_S3_ENDPOINT",
+    "MINIO_S3_BUCKET",
+    "MINIO_S3_ACCESS_KEY",
+    "MINIO_S3_SECRET_ACCESS_KEY",
+];
 
 /// A running server with an empty bucket, on disk. It ends when it is dropped.
 pub(crate) struct Store {
@@ -45,7 +49,10 @@ impl Store {
             });
             (name.to_owned(), value)
         });
-        Self { server, exports: exports.into() }
+        Self {
+            server,
+            exports: exports.into(),
+        }
     }
 
     /// `s3mq` with these arguments and the exported variables.
@@ -55,12 +62,15 @@ impl Store {
 
     /// A command with the exported variables.
     pub(crate) fn reached_by(&self, command: S3mq) -> S3mq {
-        self.variables().fold(command, |command, (name, value)| command.env(name, value))
+        self.variables()
+            .fold(command, |command, (name, value)| command.env(name, value))
     }
 
     /// The exported variables.
     pub(crate) fn variables(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.exports.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+        self.exports
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
     /// The server's URL.
@@ -75,29 +85,42 @@ impl Store {
 
     /// How many bytes the object of this key has.
     pub(crate) fn size(&self, of: &str) -> usize {
-        let mut objects = fs::read_dir(self.server.path("data/buckets/s3mq")).unwrap().flatten();
-        let object = objects.find(|object| key(&object.path()).is_some_and(|key| key == of)).unwrap();
+        let mut objects = fs::read_dir(self.server.path("data/buckets/s3mq"))
+            .unwrap()
+            .flatten();
+        let object = objects
+            .find(|object| key(&object.path()).is_some_and(|key| key == of))
+            .unwrap();
         let bytes = fs::read(object.path()).unwrap();
         bytes.len() - bytes.iter().position(|&byte| byte == b'\n').unwrap() - 1
     }
 
     /// The contents of the object whose key ends like this, after a line with its metadata.
     pub(crate) fn read(&self, ending: &str) -> String {
-        let mut objects = fs::read_dir(self.server.path("data/buckets/s3mq")).unwrap().flatten();
-        let object = objects.find(|object| key(&object.path()).is_some_and(|key| key.ends_with(ending)));
+        let mut objects = fs::read_dir(self.server.path("data/buckets/s3mq"))
+            .unwrap()
+            .flatten();
+        let object =
+            objects.find(|object| key(&object.path()).is_some_and(|key| key.ends_with(ending)));
         fs::read_to_string(object.unwrap().path()).unwrap()
     }
 
     /// Removes the objects whose key matches `is_gone`, and returns their number.
     pub(crate) fn remove(&self, is_gone: impl Fn(&str) -> bool) -> usize {
-        let objects = fs::read_dir(self.server.path("data/buckets/s3mq")).unwrap().flatten();
+        let objects = fs::read_dir(self.server.path("data/buckets/s3mq"))
+            .unwrap()
+            .flatten();
         let gone = objects.filter(|object| key(&object.path()).is_some_and(|key| is_gone(&key)));
-        gone.map(|object| fs::remove_file(object.path()).unwrap()).count()
+        gone.map(|object| fs::remove_file(object.path()).unwrap())
+            .count()
     }
 
-    /// Zeroes the last eight bytes of the objects whose key ends like this, and returns their number.
+    /// Zeroes the last eight bytes of the objects whose key ends like this, and returns their
+    /// number.
     pub(crate) fn spoil(&self, ending: &str) -> usize {
-        let objects = fs::read_dir(self.server.path("data/buckets/s3mq")).unwrap().flatten();
+        let objects = fs::read_dir(self.server.path("data/buckets/s3mq"))
+            .unwrap()
+            .flatten();
         objects
             .filter(|object| key(&object.path()).is_some_and(|key| key.ends_with(ending)))
             .map(|object| {
@@ -113,7 +136,11 @@ impl Store {
         self.server.signal(signal);
         if signal == Signal::STOP {
             // The server's threads go on answering until one of them has taken the signal.
-            waitpid(Pid::from_raw(self.server.pid() as i32), WaitOptions::UNTRACED).unwrap();
+            waitpid(
+                Pid::from_raw(self.server.pid() as i32),
+                WaitOptions::UNTRACED,
+            )
+            .unwrap();
         }
     }
 
@@ -123,20 +150,29 @@ impl Store {
     }
 }
 
-/// The sorted keys of all objects in an embedded store's directory, without the locks of prefixes, which always stay.
-/// Empty if the directory doesn't exist yet.
+/// The sorted keys of all objects in an embedded store's directory, without the locks of prefixes,
+/// which always stay. Empty if the directory doesn't exist yet.
 pub(crate) fn keys_below(data_dir: &Path) -> Vec<String> {
-    let objects = fs::read_dir(data_dir.join("buckets/s3mq")).into_iter().flatten().flatten();
+    let objects = fs::read_dir(data_dir.join("buckets/s3mq"))
+        .into_iter()
+        .flatten()
+        .flatten();
     let keys = objects.filter_map(|object| key(&object.path()));
-    let mut keys: Vec<_> = keys.filter(|key| !key.ends_with("/.s3mq-bench.lock")).collect();
+    let mut keys: Vec<_> = keys
+        .filter(|key| !key.ends_with("/.s3mq-bench.lock"))
+        .collect();
     keys.sort();
     keys
 }
 
-/// The key of the object in this file: a line of JSON has it, then come the bytes. An object that is just
-/// being deleted has none.
+/// The key of the object in this file: a line of JSON has it, then come the bytes. An object that
+/// is just being deleted has none.
 fn key(file: &Path) -> Option<String> {
     let bytes = fs::read(file).ok()?;
     let header = bytes.split(|&byte| byte == b'\n').next()?;
-    Some(serde_json::from_slice::<Value>(header).ok()?["key"].as_str()?.to_owned())
+    Some(
+        serde_json::from_slice::<Value>(header).ok()?["key"]
+            .as_str()?
+            .to_owned(),
+    )
 }

@@ -21,18 +21,31 @@ macro_rules! snapshot_of_every_store {
 
 /// `s3mq` with these arguments and the variables of a real store.
 pub(crate) fn s3mq_on(store: &TestStore, arguments: &str) -> S3mq {
-    store.environment().iter().fold(s3mq(arguments), |command, (name, value)| command.env(name, value))
+    store
+        .environment()
+        .iter()
+        .fold(s3mq(arguments), |command, (name, value)| {
+            command.env(name, value)
+        })
 }
 
-/// Everything below a prefix, with what tells one body from another. A lock that was given back is left out.
+/// Everything below a prefix, with what tells one body from another. A lock that was given back is
+/// left out.
 pub(crate) async fn objects(store: &TestStore, prefix: &str) -> BTreeMap<String, Option<String>> {
     let listing = store.store.objects().list(Some(&Path::from(prefix)));
     let objects = listing.map_ok(|object| (object.location.to_string(), object.e_tag));
     let mut objects: BTreeMap<_, _> = objects.try_collect().await.unwrap();
     let lock = format!("{prefix}/.s3mq-bench.lock");
     if objects.contains_key(&lock) {
-        let holder =
-            store.store.objects().get(&Path::from(lock.as_str())).await.unwrap().bytes().await.unwrap();
+        let holder = store
+            .store
+            .objects()
+            .get(&Path::from(lock.as_str()))
+            .await
+            .unwrap()
+            .bytes()
+            .await
+            .unwrap();
         if holder.windows(13).any(|bytes| bytes == b"\"holder\":null") {
             objects.remove(&lock);
         }

@@ -1,5 +1,5 @@
-//! Tables that vanish or have gaps, while a role is about to give up or to finish. These cases run in the simulated world,
-//! and with real processes on MinIO. Each returns the errors of its roles.
+//! Tables that vanish or have gaps, while a role is about to give up or to finish. These cases run
+//! in the simulated world, and with real processes on MinIO. Each returns the errors of its roles.
 
 use std::time::Duration;
 
@@ -23,14 +23,23 @@ fn role<R: Role>(store: &TestStore, lake: &Lake, arguments: &str) -> R {
 
 async fn errors(role: impl Role, code: i32) -> String {
     let ended = role.ended().await;
-    ended.exits(code).check(!ended.stderr.contains("may have died"), "it blames a producer").errors()
+    ended
+        .exits(code)
+        .check(
+            !ended.stderr.contains("may have died"),
+            "it blames a producer",
+        )
+        .errors()
 }
 
 pub(crate) async fn consumers_at_a_gap<R: Role>(store: &TestStore) -> Vec<String> {
     let lake = lake(store, "gap-and-giving-up");
     send_each(&lake, 5).await;
     // The table can be opened all the same.
-    make_checkpoint(&lake, 5, Default::default()).await.1.unwrap();
+    make_checkpoint(&lake, 5, Default::default())
+        .await
+        .1
+        .unwrap();
     clean(store, &lake, 3..4).await;
     let mut said = Vec::new();
     // By itself, the consumer would list the log only after ten seconds.
@@ -48,7 +57,11 @@ pub(crate) async fn consumers_at_a_gap<R: Role>(store: &TestStore) -> Vec<String
 pub(crate) async fn consumer_of_a_log_made_anew<R: Role>(store: &TestStore) -> String {
     let lake = lake(store, "anew-and-giving-up");
     send_each(&lake, 5).await;
-    let mut consumer: R = role(store, &lake, "consumer --expected-messages 1000 --drain-timeout-seconds 3");
+    let mut consumer: R = role(
+        store,
+        &lake,
+        "consumer --expected-messages 1000 --drain-timeout-seconds 3",
+    );
     consumer.has_received(50).await;
     clean(store, &lake, 0..7).await;
     send(&lake, 2, 1).await;
@@ -57,7 +70,11 @@ pub(crate) async fn consumer_of_a_log_made_anew<R: Role>(store: &TestStore) -> S
 
 pub(crate) async fn producer_of_a_deleted_table<R: Role>(store: &TestStore) -> String {
     let lake = lake(store, "deleted-under-a-producer");
-    let producer: R = role(store, &lake, "producer --rate 20 --messages 60 --autocommit-duration-ms 100");
+    let producer: R = role(
+        store,
+        &lake,
+        "producer --rate 20 --messages 60 --autocommit-duration-ms 100",
+    );
     let committed = async {
         while store.store.objects().head(&entry(&lake, 3)).await.is_err() {
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -9,8 +9,8 @@ use crate::support::harness::S3mq;
 use crate::support::snapshots::masked;
 use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
 
-/// Makes the default chain of a command find keys that are good for `seconds`, by a process that notes each call
-/// and, once a file `refuse` is there, gives none.
+/// Makes the default chain of a command find keys that are good for `seconds`, by a process that
+/// notes each call and, once a file `refuse` is there, gives none.
 fn with_process(command: S3mq, seconds: u32) -> S3mq {
     let script = format!(
         "echo >> calls\nif [ -e refuse ]; then echo no keys today >&2; exit 1; fi\n\
@@ -21,8 +21,11 @@ fn with_process(command: S3mq, seconds: u32) -> S3mq {
     fs::create_dir_all(command.path(".aws")).unwrap();
     fs::write(command.path("keys.sh"), script).unwrap();
     let process = command.path("keys.sh").display().to_string();
-    fs::write(command.path(".aws/config"), format!("[default]\ncredential_process = /bin/sh {process}\n"))
-        .unwrap();
+    fs::write(
+        command.path(".aws/config"),
+        format!("[default]\ncredential_process = /bin/sh {process}\n"),
+    )
+    .unwrap();
     command
 }
 
@@ -37,7 +40,9 @@ fn credentials_are_renewed_while_a_run_goes_on() {
         "bench --s3-backend s3 --bucket s3mq --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 6 \
          --autocommit-duration-ms 100 --quiet --endpoint",
     );
-    let bench = with_process(bench.arg(store.endpoint()), 3).env("RUST_LOG", "trace").spawn();
+    let bench = with_process(bench.arg(store.endpoint()), 3)
+        .env("RUST_LOG", "trace")
+        .spawn();
     bench.wait_for_rows("benchmark-results/100.csv");
     let before = calls(&bench.path("calls"));
     let finished = bench.finish();
@@ -65,12 +70,20 @@ fn credentials_that_can_not_be_renewed_are_used_to_their_end_and_named() {
     let finished = producer.finish_within(Duration::from_secs(40));
     finished.exits(1);
 
-    // While the keys were still valid, the command kept running and tried to renew them now and then.
+    // While the keys were still valid, the command kept running and tried to renew them now and
+    // then.
     let asked = calls(&finished.path("calls")) - before;
-    finished.check((2..=40).contains(&asked), format_args!("asked {asked} times"));
+    finished.check(
+        (2..=40).contains(&asked),
+        format_args!("asked {asked} times"),
+    );
     let warnings = lines_with(&finished.stderr, "renewed yet");
     // Any request may be the first one after the keys have expired.
     let last = finished.stderr.lines().last().unwrap();
-    let error = masked(last, "^error: .*(the credentials could not)", "error: [REQUEST] $1");
+    let error = masked(
+        last,
+        "^error: .*(the credentials could not)",
+        "error: [REQUEST] $1",
+    );
     snapshot!([warnings.lines().next().unwrap(), &error]);
 }

@@ -10,16 +10,30 @@ use crate::support::harness::{self, Running};
 use crate::support::snapshots::masked;
 use crate::support::store::Store;
 
-/// `tune` needs a sustained rate. It keeps its command line in a static, so it can't share a simulated world with workers.
+/// `tune` needs a sustained rate. It keeps its command line in a static, so it can't share a
+/// simulated world with workers.
 #[test]
 fn tune_keeps_its_workers_for_all_settings() {
     let store = Store::start();
     let _workers = ["a", "b"].map(|name| worker(&store, name).spawn());
-    let tuned = leader(&store, "tune --rate 100 --seconds-to-stream 2 --commit-intervals 250ms,500ms").run();
+    let tuned = leader(
+        &store,
+        "tune --rate 100 --seconds-to-stream 2 --commit-intervals 250ms,500ms",
+    )
+    .run();
     let command = fetch_report(&store, &tuned);
-    assert_eq!(command, format!("report {RUN} --endpoint {}", store.endpoint()));
-    let stored = store.keys().iter().filter(|key| key.ends_with("/100.json")).count();
-    tuned.exits(0).check(stored == 2, "not both settings are stored");
+    assert_eq!(
+        command,
+        format!("report {RUN} --endpoint {}", store.endpoint())
+    );
+    let stored = store
+        .keys()
+        .iter()
+        .filter(|key| key.ends_with("/100.json"))
+        .count();
+    tuned
+        .exits(0)
+        .check(stored == 2, "not both settings are stored");
 }
 
 /// `--json` is kept in a static too.
@@ -34,20 +48,35 @@ fn a_leader_with_json_prints_only_its_row() {
 
 /// Starts a leader and two workers, and returns when the second rate is sending.
 fn in_second_rate(store: &Store) -> [Running; 3] {
-    let sweep =
-        "bench --prefix tables --range-start 100 --range-end 200 --range-step 100 --seconds-to-stream 3";
-    let [mut leader, a, b] = [leader(store, sweep), worker(store, "a"), worker(store, "b")]
-        .map(|host| host.arg("--stall-timeout-seconds=8").leading_a_group().spawn());
+    let sweep = "bench --prefix tables --range-start 100 --range-end 200 --range-step 100 --seconds-to-stream 3";
+    let [mut leader, a, b] =
+        [leader(store, sweep), worker(store, "a"), worker(store, "b")].map(|host| {
+            host.arg("--stall-timeout-seconds=8")
+                .leading_a_group()
+                .spawn()
+        });
     let began = tokio::time::Instant::now();
-    while !store.keys().iter().any(|key| key.starts_with("tables/200/") && key.ends_with(".parquet")) {
-        assert!(!leader.has_ended() && began.elapsed() < harness::DEADLINE, "{}", leader.finish());
+    while !store
+        .keys()
+        .iter()
+        .any(|key| key.starts_with("tables/200/") && key.ends_with(".parquet"))
+    {
+        assert!(
+            !leader.has_ended() && began.elapsed() < harness::DEADLINE,
+            "{}",
+            leader.finish()
+        );
         std::thread::sleep(Duration::from_millis(200));
     }
     [leader, a, b]
 }
 
 fn clean_leaves_only_the_results(store: &Store) {
-    store.s3mq("clean --yes --prefix tables --run").arg(RUN).run().exits(0);
+    store
+        .s3mq("clean --yes --prefix tables --run")
+        .arg(RUN)
+        .run()
+        .exits(0);
     let mut keys = store.keys();
     keys.retain(|key| !key.starts_with("runs/a/_s3mq/results/"));
     assert_eq!(keys, ["runs/a/_s3mq/run.json"]);
@@ -62,7 +91,10 @@ fn a_killed_or_frozen_worker_is_named() {
         b.signal(signal);
         let surplus = worker(&store, "b").run();
         let leader = leader.finish_within(LOSS);
-        let texts = [surplus.failure(1), lines_with(&leader.exits(1).stderr, "error: ")];
+        let texts = [
+            surplus.failure(1),
+            lines_with(&leader.exits(1).stderr, "error: "),
+        ];
         assert_eq!(leader.received("100"), 300);
         a.finish_within(LOSS).exits(0);
         drop(b);
@@ -74,7 +106,11 @@ fn a_killed_or_frozen_worker_is_named() {
             .map(|signal| scope.spawn(move || lose(signal)))
             .map(|case| case.join().unwrap())
     });
-    snapshot!(texts.concat().iter().map(|text| masked(text, "the (consumer|producer) ", "the [ROLE] ")));
+    snapshot!(texts.concat().iter().map(|text| masked(
+        text,
+        "the (consumer|producer) ",
+        "the [ROLE] "
+    )));
 }
 
 #[test]
@@ -85,6 +121,10 @@ fn workers_name_a_killed_leader_and_its_finished_rate_stays() {
     // This waits for the lock of the prefix meanwhile.
     let _tables = store.s3mq("clean --yes --prefix tables").spawn();
     let name = format!(r"\S+-{}\b", leader.pid());
-    snapshot!([a, b].map(|worker| masked(&worker.finish_within(LOSS).exits(1).errors(), &name, "[LEADER]")));
+    snapshot!([a, b].map(|worker| masked(
+        &worker.finish_within(LOSS).exits(1).errors(),
+        &name,
+        "[LEADER]"
+    )));
     clean_leaves_only_the_results(&store);
 }

@@ -17,7 +17,9 @@ fn messages_that_were_due_while_the_producer_was_frozen_are_late_by_the_schedule
     )
     .spawn();
     let producer = wait_for("the producer", || {
-        children(bench.pid()).into_iter().find(|child| child.command.contains(" producer "))
+        children(bench.pid())
+            .into_iter()
+            .find(|child| child.command.contains(" producer "))
     });
     bench.wait_for_rows("benchmark-results/100.csv");
     producer.signal(Signal::STOP);
@@ -26,35 +28,56 @@ fn messages_that_were_due_while_the_producer_was_frozen_are_late_by_the_schedule
     let finished = bench.finish();
     finished.exits(0);
 
-    // The freeze lasts five seconds, at 100 messages a second. The messages of its first four seconds are over a second
-    // late.
+    // The freeze lasts five seconds, at 100 messages a second. The messages of its first four
+    // seconds are over a second late.
     let raw = finished.read("benchmark-results/100.raw.csv");
     let late = raw.lines().skip(1).filter(|line| {
         let (due_us, received_us) = line.split_once(',').unwrap();
         received_us.parse::<i64>().unwrap() - due_us.parse::<i64>().unwrap() > 1_000_000
     });
     let late = late.count();
-    finished.check((395..=600).contains(&late), format_args!("{late} messages more than a second late"));
+    finished.check(
+        (395..=600).contains(&late),
+        format_args!("{late} messages more than a second late"),
+    );
 
-    finished.check(!finished.said().contains("the  stood"), "the role has no name");
+    finished.check(
+        !finished.said().contains("the  stood"),
+        "the role has no name",
+    );
 
     let result = finished.result(100);
     let at = |pointer: &str| result.pointer(pointer).and_then(Value::as_u64).unwrap();
     finished.check(at("/result/consumer/received") == 1_000, "not all came");
-    let pause = result.pointer("/result/producer/resources/longest_pause_seconds").and_then(Value::as_f64);
-    finished.check(pause > Some(4.5), format_args!("it stood still for {pause:?} s"));
-    finished.check(at("/result/producer/send_delay/max_us") > 4_500_000, "the delay is not in send_delay");
-    finished.check(at("/result/consumer/latency/max_us") > 4_500_000, "the delay is not in the latency");
-    // Counted from their hand-over, most messages were as fast as ever: that figure alone would hide the freeze.
-    let (due, since) =
-        (at("/result/consumer/latency/p75_us"), at("/result/consumer/latency_since_handed_over/p75_us"));
+    let pause = result
+        .pointer("/result/producer/resources/longest_pause_seconds")
+        .and_then(Value::as_f64);
+    finished.check(
+        pause > Some(4.5),
+        format_args!("it stood still for {pause:?} s"),
+    );
+    finished.check(
+        at("/result/producer/send_delay/max_us") > 4_500_000,
+        "the delay is not in send_delay",
+    );
+    finished.check(
+        at("/result/consumer/latency/max_us") > 4_500_000,
+        "the delay is not in the latency",
+    );
+    // Counted from their hand-over, most messages were as fast as ever: that figure alone would
+    // hide the freeze.
+    let (due, since) = (
+        at("/result/consumer/latency/p75_us"),
+        at("/result/consumer/latency_since_handed_over/p75_us"),
+    );
     finished.check(
         due > 2_000_000 && since < 1_000_000,
         format_args!("p75 {due} us since due, {since} us since"),
     );
 }
 
-/// The time in which a bench was frozen isn't blamed on the store, whether the store is embedded or separate.
+/// The time in which a bench was frozen isn't blamed on the store, whether the store is embedded or
+/// separate.
 #[test]
 fn a_bench_that_stood_still_says_so_and_blames_nobody_else() {
     let store = Store::start();
@@ -75,11 +98,23 @@ fn a_bench_that_stood_still_says_so_and_blames_nobody_else() {
         bench.exits(0);
         let result = bench.result(100);
         let result = &result["result"];
-        bench.check(result["bench_pause_seconds"].as_f64() > Some(8.0), "its pause is not in the result");
-        bench.check(result["verdict"]["outcome"] != "collapsed", "it has collapsed");
+        bench.check(
+            result["bench_pause_seconds"].as_f64() > Some(8.0),
+            "its pause is not in the result",
+        );
+        bench.check(
+            result["verdict"]["outcome"] != "collapsed",
+            "it has collapsed",
+        );
         bench.check(result["consumer"]["received"] == 600, "not all came");
     }
     let said = "while the bench itself (and an embedded store) stood still for ";
-    embedded.check(embedded.said().contains(said), "the stall is the store's alone");
-    beside.check(!beside.said().contains("did not answer"), "the store is blamed");
+    embedded.check(
+        embedded.said().contains(said),
+        "the stall is the store's alone",
+    );
+    beside.check(
+        !beside.said().contains("did not answer"),
+        "the store is blamed",
+    );
 }

@@ -1,5 +1,5 @@
-//! Whatever is killed, stopped or interrupted: the bench ends in time, leaves no process behind and keeps
-//! what was finished.
+//! Whatever is killed, stopped or interrupted: the bench ends in time, leaves no process behind and
+//! keeps what was finished.
 
 use std::fs;
 use std::sync::Mutex;
@@ -24,8 +24,11 @@ struct Sweep {
 }
 
 impl Sweep {
-    const FINISHED: [&str; 3] =
-        ["benchmark-results/200.csv", "benchmark-results/200.json", "benchmark-results/summary.csv"];
+    const FINISHED: [&str; 3] = [
+        "benchmark-results/200.csv",
+        "benchmark-results/200.json",
+        "benchmark-results/summary.csv",
+    ];
 
     fn in_its_second_rate() -> Self {
         let bench = s3mq(
@@ -42,8 +45,14 @@ impl Sweep {
         };
         let (consumer, producer) = (child("consumer"), child("producer"));
         bench.wait_for_rows("benchmark-results/400.csv");
-        let finished = Self::FINISHED.map(|name| (name, fs::read_to_string(bench.path(name)).unwrap()));
-        Self { bench, consumer, producer, finished: finished.into() }
+        let finished =
+            Self::FINISHED.map(|name| (name, fs::read_to_string(bench.path(name)).unwrap()));
+        Self {
+            bench,
+            consumer,
+            producer,
+            finished: finished.into(),
+        }
     }
 
     /// Waits for the bench to end, and checks what is left.
@@ -51,12 +60,21 @@ impl Sweep {
     fn ends_in_order(self) -> Finished {
         let finished = self.bench.finish_within(NOTICED);
         for child in [&self.consumer, &self.producer] {
-            wait_at_most(NOTICED, "the end of a child", || child.is_gone().then_some(()));
+            wait_at_most(NOTICED, "the end of a child", || {
+                child.is_gone().then_some(())
+            });
         }
         for (name, before) in &self.finished {
-            finished.check(finished.read(name) == *before, format_args!("{name} was changed"));
+            finished.check(
+                finished.read(name) == *before,
+                format_args!("{name} was changed"),
+            );
         }
-        let files: Vec<_> = finished.files().into_iter().filter(|name| name.contains("/400.")).collect();
+        let files: Vec<_> = finished
+            .files()
+            .into_iter()
+            .filter(|name| name.contains("/400."))
+            .collect();
         let partial = !files.is_empty() && files.iter().all(|name| name.ends_with(".partial"));
         finished.check(partial, "the second rate is not only partial");
         finished
@@ -96,9 +114,14 @@ fn an_interrupted_bench_ends_its_children() {
         sweep.bench.signal(signal);
         let finished = sweep.ends_in_order();
         errors.lock().unwrap().push(finished.failure(130));
-        let has_row = finished.stdout.lines().any(|line| line.trim_start().starts_with("200 "));
-        finished
-            .check(has_row && finished.stdout.contains("Partial"), "the row of the finished rate is missing");
+        let has_row = finished
+            .stdout
+            .lines()
+            .any(|line| line.trim_start().starts_with("200 "));
+        finished.check(
+            has_row && finished.stdout.contains("Partial"),
+            "the row of the finished rate is missing",
+        );
     });
     snapshot!(errors.into_inner().unwrap());
 }
@@ -106,13 +129,24 @@ fn an_interrupted_bench_ends_its_children() {
 #[test]
 fn an_interrupted_search_or_set_of_runs_ends_in_time() {
     let cases = [
-        ("capacity --autocommit-duration-ms 50", "capacity-results/search.csv"),
-        ("tune --rate 1000 --commit-intervals 50,100,200", "tune-results/50ms/summary.csv"),
-        ("bench --rate 1000 --repeat 9 --autocommit-duration-ms 50", "benchmark-results/1/summary.csv"),
+        (
+            "capacity --autocommit-duration-ms 50",
+            "capacity-results/search.csv",
+        ),
+        (
+            "tune --rate 1000 --commit-intervals 50,100,200",
+            "tune-results/50ms/summary.csv",
+        ),
+        (
+            "bench --rate 1000 --repeat 9 --autocommit-duration-ms 50",
+            "benchmark-results/1/summary.csv",
+        ),
     ];
     at_once(cases, |(command, first)| {
         let running = s3mq(&format!("{command} --seconds-to-stream 2 --quiet {EARLY}")).spawn();
-        wait_for("a finished rate", || running.path(first).exists().then_some(()));
+        wait_for("a finished rate", || {
+            running.path(first).exists().then_some(())
+        });
         running.signal(Signal::INT);
         running.finish_within(NOTICED).exits(130);
     });
@@ -149,7 +183,11 @@ fn a_consumer_waits_for_a_frozen_producer_beyond_its_drain_timeout() {
     );
     let bench = bench.spawn();
     let child = |role: &'static str| {
-        wait_for(role, || children(bench.pid()).into_iter().find(|child| is_role(child, role)))
+        wait_for(role, || {
+            children(bench.pid())
+                .into_iter()
+                .find(|child| is_role(child, role))
+        })
     };
     let (consumer, producer) = (child("consumer"), child("producer"));
     bench.wait_for_rows("benchmark-results/100.csv");
@@ -160,13 +198,17 @@ fn a_consumer_waits_for_a_frozen_producer_beyond_its_drain_timeout() {
     let finished = bench.finish();
     finished.exits(0);
     let result = finished.result(100);
-    finished.check(!has_given_up && result["result"]["consumer"]["received"] == 500, "the consumer gave up");
+    finished.check(
+        !has_given_up && result["result"]["consumer"]["received"] == 500,
+        "the consumer gave up",
+    );
 }
 
 #[test]
 fn a_second_interruption_ends_at_once() {
     let store = Store::start();
-    let command = "producer --lake-path stuck --rate 100 --seconds-to-stream 50 --autocommit-duration-ms 100";
+    let command =
+        "producer --lake-path stuck --rate 100 --seconds-to-stream 50 --autocommit-duration-ms 100";
     let mut producer = store.s3mq(command).spawn();
     producer.wait_for_progress();
     // From now on nothing can be committed, and a single interruption would wait for a while.
@@ -182,11 +224,19 @@ fn a_second_interruption_ends_at_once() {
 #[test]
 fn a_second_interruption_ends_a_bench_at_once_and_its_children_with_it() {
     let store = Store::start();
-    let command = "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 50 --quiet";
+    let command =
+        "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 50 --quiet";
     let mut bench = store.s3mq(command).spawn();
-    wait_for("data", || store.keys().iter().any(|key| key.ends_with(".parquet")).then_some(()));
+    wait_for("data", || {
+        store
+            .keys()
+            .iter()
+            .any(|key| key.ends_with(".parquet"))
+            .then_some(())
+    });
     let roles = children(bench.pid());
-    // From now on nothing can be brought to its end, and a single interruption would wait for a while.
+    // From now on nothing can be brought to its end, and a single interruption would wait for a
+    // while.
     store.signal(Signal::STOP);
     while !bench.has_ended() {
         bench.signal(Signal::INT);
@@ -194,13 +244,15 @@ fn a_second_interruption_ends_a_bench_at_once_and_its_children_with_it() {
     }
     snapshot!([bench.finish().failure(130)]);
     assert_eq!(roles.len(), 2);
-    wait_at_most(NOTICED, "the end of the roles", || roles.iter().all(Process::is_gone).then_some(()));
+    wait_at_most(NOTICED, "the end of the roles", || {
+        roles.iter().all(Process::is_gone).then_some(())
+    });
 }
 
 #[test]
 fn a_killed_bench_leaves_no_stopped_child_either() {
-    // The kernel continues stopped processes that are orphaned, but not under a supervisor that adopts them and
-    // is of their session, as we are now.
+    // The kernel continues stopped processes that are orphaned, but not under a supervisor that
+    // adopts them and is of their session, as we are now.
     set_child_subreaper(Some(getpid())).unwrap();
     let sweep = Sweep::in_its_second_rate();
     sweep.consumer.signal(Signal::STOP);

@@ -1,4 +1,5 @@
-//! Retention of files that age in real time, since Python's `deltalake` is the oracle and can't reach a simulated store.
+//! Retention of files that age in real time, since Python's `deltalake` is the oracle and can't
+//! reach a simulated store.
 
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
@@ -6,8 +7,8 @@ use object_store::ObjectStoreExt;
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{Backend, Config, Overrides, Store};
 use s3mq_queue::{
-    Batch, Consumer, ConsumerOptions, Lake, Maintained, Producer, ProducerEpoch, ProducerOptions, Received,
-    RetentionOptions, Start, maintain,
+    Batch, Consumer, ConsumerOptions, Lake, Maintained, Producer, ProducerEpoch, ProducerOptions,
+    Received, RetentionOptions, Start, maintain,
 };
 use s3mq_server::{Faults, Server};
 
@@ -23,26 +24,41 @@ on_every_store!(
     a_round_that_is_cut_off_after_any_request_leaves_a_whole_table,
 );
 
-/// Sends batches of ten messages, each a commit of its own, that are not old before an hour has passed.
+/// Sends batches of ten messages, each a commit of its own, that are not old before an hour has
+/// passed.
 async fn send_fresh(lake: &Lake, batches: usize) -> ProducerEpoch {
     let now = Anchor::now().to_string();
     let (wall_us, rest) = now.split_once(':').unwrap();
-    let ahead = format!("{}:{rest}", wall_us.parse::<i64>().unwrap() + 3_600_000_000).parse().unwrap();
-    let options = ProducerOptions { anchor: ahead, checkpoint_interval: 0, ..ProducerOptions::default() };
+    let ahead = format!("{}:{rest}", wall_us.parse::<i64>().unwrap() + 3_600_000_000)
+        .parse()
+        .unwrap();
+    let options = ProducerOptions {
+        anchor: ahead,
+        checkpoint_interval: 0,
+        ..ProducerOptions::default()
+    };
     let mut producer = Producer::open(lake, options).await.unwrap();
     for batch in 0..batches {
-        producer.append(Batch::from_iter((0..10).map(|n| format!("{batch}.{n}")))).await.unwrap();
+        producer
+            .append(Batch::from_iter((0..10).map(|n| format!("{batch}.{n}"))))
+            .await
+            .unwrap();
     }
     let by = producer.epoch();
     producer.finish().await.unwrap();
     by
 }
 
-/// Sends batches of ten messages, each a commit of its own, whose files have the names of a group commit.
+/// Sends batches of ten messages, each a commit of its own, whose files have the names of a group
+/// commit.
 async fn send_announced(lake: &Lake, batches: usize) -> ProducerEpoch {
     let (notices, mut told) = tokio::sync::mpsc::unbounded_channel();
     let (notices, group_commit) = (Some(notices), Some(SECOND / 50));
-    let options = ProducerOptions { notices, group_commit, ..ProducerOptions::default() };
+    let options = ProducerOptions {
+        notices,
+        group_commit,
+        ..ProducerOptions::default()
+    };
     let mut producer = Producer::open(lake, options).await.unwrap();
     append_one_by_one(&mut producer, &mut told, batches).await;
     let by = producer.epoch();
@@ -59,19 +75,33 @@ print(len(rows), len({(row["data"], row["producer"], row["seq"]) for row in rows
 async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestStore) {
     let lake = unhedged(&lake(store, "retention"));
     // What is fresh must stay so for a whole round, and a store may tell times in whole seconds.
-    let three_seconds = RetentionOptions { retention: 3 * SECOND, ..a_second() };
+    let three_seconds = RetentionOptions {
+        retention: 3 * SECOND,
+        ..a_second()
+    };
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
     let old = send_announced(&lake, 6).await;
     let beside = format!("{}/part-of-somebody-else.parquet", prefix(&lake)).into();
     put(store, &beside, "not ours").await;
     // The data file of a producer that was killed before its commit.
-    let orphan = format!("{}/part-3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52.parquet", prefix(&lake)).into();
+    let orphan = format!(
+        "{}/part-3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52.parquet",
+        prefix(&lake)
+    )
+    .into();
     put(store, &orphan, "never committed").await;
     tokio::time::sleep(4 * SECOND).await;
     let fresh = send_fresh(&lake, 3).await;
 
     let first = maintain(&lake, &three_seconds).await.unwrap();
-    assert_eq!((first.expired_files, first.deleted_log_files, first.deleted_data_files), (6, 0, 0));
+    assert_eq!(
+        (
+            first.expired_files,
+            first.deleted_log_files,
+            first.deleted_data_files
+        ),
+        (6, 0, 0)
+    );
     assert_eq!(run_python(store, &prefix(&lake), COUNT).trim(), "30 30");
     // Nothing is gone for whoever follows the log.
     let mut late = Consumer::open(&lake, options()).await.unwrap();
@@ -79,22 +109,39 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
 
     tokio::time::sleep(4 * SECOND).await;
     let second = maintain(&lake, &three_seconds).await.unwrap();
-    assert_eq!((second.expired_files, second.deleted_data_files), (0, 7), "six that expired, and the orphan");
+    assert_eq!(
+        (second.expired_files, second.deleted_data_files),
+        (0, 7),
+        "six that expired, and the orphan"
+    );
     assert!(second.deleted_log_files >= 8, "{second:?}");
     assert_eq!(
-        data_files(store, &lake).await.iter().filter(|file| file.as_ref().contains("/part-")).count(),
+        data_files(store, &lake)
+            .await
+            .iter()
+            .filter(|file| file.as_ref().contains("/part-"))
+            .count(),
         4
     );
     assert!(store.store.objects().head(&beside).await.is_ok());
     assert_eq!(run_python(store, &prefix(&lake), COUNT).trim(), "30 30");
     let third = maintain(&lake, &three_seconds).await.unwrap();
-    assert_eq!(Maintained { requests: Default::default(), ..third }, Maintained::default());
+    assert_eq!(
+        Maintained {
+            requests: Default::default(),
+            ..third
+        },
+        Maintained::default()
+    );
 
     // A consumer that was there all the time has everything, and goes on.
     let more = send(&lake, 7, 2).await;
     let (messages, others) = receive(&mut consumer, 3).await;
     assert!(others.is_empty(), "{others:?}");
-    assert_eq!([old, fresh, more].map(|by| messages[&by].len()), [60, 30, 20]);
+    assert_eq!(
+        [old, fresh, more].map(|by| messages[&by].len()),
+        [60, 30, 20]
+    );
     // A later consumer finds a log that begins later, and gets all that the log still has.
     let mut late = Consumer::open(&lake, options()).await.unwrap();
     assert!(late.first_version() > 8, "{}", late.first_version());
@@ -105,21 +152,35 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
             Received::Batch(_) | Received::End(_) => {}
         }
     }
-    let too_early = ConsumerOptions { start: Start::Version(3), ..options() };
+    let too_early = ConsumerOptions {
+        start: Start::Version(3),
+        ..options()
+    };
     let error = Consumer::open(&lake, too_early).await.unwrap_err();
-    assert!(error.is_loss() && error.to_string().contains("longer retention"), "{error}");
+    assert!(
+        error.is_loss() && error.to_string().contains("longer retention"),
+        "{error}"
+    );
 }
 
-/// The same store by way of a proxy that loses the answer of this request, and refuses all that come after it.
+/// The same store by way of a proxy that loses the answer of this request, and refuses all that
+/// come after it.
 async fn cut_off_after(store: &TestStore, request: u64) -> (Server, Store) {
-    let later: Vec<_> = (request + 1..request + 1000).map(|number| number.to_string()).collect();
+    let later: Vec<_> = (request + 1..request + 1000)
+        .map(|number| number.to_string())
+        .collect();
     let rules = format!(
         "[[rule]]\nnth = {request}\naction = 'apply-then-reset'\n\
          [[rule]]\nnth = [{}]\naction = 'status'\nstatus = 403",
         later.join(",")
     );
     let variables = store.environment();
-    let variable = |name: &str| variables.iter().find(|(is, _)| *is == name).map(|(_, value)| value.clone());
+    let variable = |name: &str| {
+        variables
+            .iter()
+            .find(|(is, _)| *is == name)
+            .map(|(_, value)| value.clone())
+    };
     let behind = variable("MINIO_S3_ENDPOINT").unwrap().parse().unwrap();
     let config = s3mq_server::Config {
         faults: Some(Faults::parse(&rules).unwrap()),
@@ -171,11 +232,19 @@ async fn prepare(lakes: &[Lake]) {
 
 async fn a_round_that_is_cut_off_after_any_request_leaves_a_whole_table(store: &TestStore) {
     let place = prefix(&lake(store, "cut-off"));
-    let lake = |name: u64| Lake::new(&store.store, format!("{place}/{name}").parse().unwrap()).unwrap();
-    let round = RetentionOptions { compact: true, ..a_second() };
+    let lake =
+        |name: u64| Lake::new(&store.store, format!("{place}/{name}").parse().unwrap()).unwrap();
+    let round = RetentionOptions {
+        compact: true,
+        ..a_second()
+    };
     prepare(&[lake(0)]).await;
     let whole = maintain(&unhedged(&lake(0)), &round).await.unwrap();
-    let did = (whole.expired_files, whole.compacted_files, whole.deleted_data_files);
+    let did = (
+        whole.expired_files,
+        whole.compacted_files,
+        whole.deleted_data_files,
+    );
     assert!(did == (2, 3, 2) && whole.deleted_log_files > 3, "{whole:?}");
 
     // The lease, and what comes before it, are requests too.
@@ -189,9 +258,16 @@ async fn a_round_that_is_cut_off_after_any_request_leaves_a_whole_table(store: &
         free_the_lease(store, &prefix(lake)).await;
         failed
     };
-    let failed: Vec<_> = stream::iter((1..).zip(&lakes)).map(cut).buffer_unordered(4).collect().await;
+    let failed: Vec<_> = stream::iter((1..).zip(&lakes))
+        .map(cut)
+        .buffer_unordered(4)
+        .collect()
+        .await;
     let failed: u64 = failed.iter().sum();
-    assert!(failed + 15 > requests, "{failed} of {requests} were cut off");
+    assert!(
+        failed + 15 > requests,
+        "{failed} of {requests} were cut off"
+    );
     // The old messages expire in a single commit.
     let script = format!(
         r#"
@@ -211,7 +287,11 @@ print(sorted(counts))
             let mut consumer = Consumer::open(lake, options()).await.unwrap();
             consumer.ask();
             while let Some(received) = consumer.next_or_nothing().await.unwrap() {
-                assert!(!matches!(received, Received::Lost(_)), "{}: {received:?}", lake.describe());
+                assert!(
+                    !matches!(received, Received::Lost(_)),
+                    "{}: {received:?}",
+                    lake.describe()
+                );
             }
             maintain(lake, &round).await.unwrap();
         }

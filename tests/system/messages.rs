@@ -33,14 +33,22 @@ fn a_signal_that_also_ends_the_pipe_commits_no_half_line() {
     let rounds = ["1\n", "2\n", "3\n", "4\n", "5\n", "6\n"];
     for line in rounds {
         let mut sender = with_streams(&store, "send --lake-path t --commit-interval 10ms");
-        let mut sender = sender.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let mut sender = sender
+            .stdin(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
         let (mut pipe, pid) = (sender.stdin.take().unwrap(), Pid::from_child(&sender));
         pipe.write_all(format!("{line}half").as_bytes()).unwrap();
-        follower.wait_for_line("the message", |printed| (printed == line.trim()).then_some(()));
+        follower.wait_for_line("the message", |printed| {
+            (printed == line.trim()).then_some(())
+        });
         // It finds both when it goes on.
         kill_process(pid, Signal::STOP).unwrap();
         drop(pipe);
-        [Signal::INT, Signal::CONT].into_iter().for_each(|signal| kill_process(pid, signal).unwrap());
+        [Signal::INT, Signal::CONT]
+            .into_iter()
+            .for_each(|signal| kill_process(pid, signal).unwrap());
         assert_eq!(sender.wait().unwrap().code(), Some(130));
     }
     assert_eq!(received(&store, ""), rounds.concat());
@@ -49,7 +57,10 @@ fn a_signal_that_also_ends_the_pipe_commits_no_half_line() {
 #[test]
 fn a_signal_ends_both_commands_while_the_store_is_frozen() {
     // Waiting for the store would outlast the test.
-    let (store, patient) = (Store::start(), "--stall-timeout-seconds 1h --request-timeout-seconds 1h");
+    let (store, patient) = (
+        Store::start(),
+        "--stall-timeout-seconds 1h --request-timeout-seconds 1h",
+    );
     let mut follower = receive(&store, &format!("--follow --subscription s {patient}")).spawn();
     let script = format!(
         "mkfifo pipe; exec 0<>pipe; echo a >&0; exec \"$0\" send --lake-path t --commit-interval 10ms {patient}"
@@ -60,7 +71,11 @@ fn a_signal_ends_both_commands_while_the_store_is_frozen() {
     sender.signal(Signal::TERM);
     follower.signal(Signal::TERM);
     // The store may have frozen before it answered the commit.
-    snapshot!([masked(&sender.finish().failure(130), "at least [01]", "at least [N]")]);
+    snapshot!([masked(
+        &sender.finish().failure(130),
+        "at least [01]",
+        "at least [N]"
+    )]);
     follower.finish().exits(130);
     store.signal(Signal::CONT);
 }
@@ -90,7 +105,9 @@ fn a_follower_ends_with_a_summary_of_its_losses() {
         follower.wait_for_line("the message", |line| (line == "kept").then_some(()));
         follower.signal(Signal::TERM);
         let ended = follower.finish();
-        ended.exits(130).check(ended.stdout == "kept\n", "not only the intact message");
+        ended
+            .exits(130)
+            .check(ended.stdout == "kept\n", "not only the intact message");
         texts.push(ended.errors());
     }
     texts.push(receive(&store, "").run().exits(3).errors());

@@ -14,9 +14,17 @@ fn a_bench_that_ends_early_leaves_nothing_in_the_store() {
     for (signal, code) in [(Signal::INT, 130), (Signal::KILL, 1)] {
         let bench = store.s3mq(SWEEP).spawn();
         let producer = wait_for("the producer", || {
-            children(bench.pid()).into_iter().find(|child| child.command.contains(" producer "))
+            children(bench.pid())
+                .into_iter()
+                .find(|child| child.command.contains(" producer "))
         });
-        wait_for("data", || store.keys().iter().any(|key| key.ends_with(".parquet")).then_some(()));
+        wait_for("data", || {
+            store
+                .keys()
+                .iter()
+                .any(|key| key.ends_with(".parquet"))
+                .then_some(())
+        });
         match signal {
             Signal::INT => bench.signal(signal),
             _ => producer.signal(signal),
@@ -26,7 +34,13 @@ fn a_bench_that_ends_early_leaves_nothing_in_the_store() {
     }
     // With `--keep-data`, the data stays.
     let bench = store.s3mq(SWEEP).arg("--keep-data").spawn();
-    wait_for("data", || store.keys().iter().any(|key| key.ends_with(".parquet")).then_some(()));
+    wait_for("data", || {
+        store
+            .keys()
+            .iter()
+            .any(|key| key.ends_with(".parquet"))
+            .then_some(())
+    });
     bench.signal(Signal::INT);
     bench.finish().exits(130);
     assert!(store.keys().iter().any(|key| key.ends_with(".parquet")));

@@ -1,5 +1,6 @@
-//! Every process of a bench is killed, asked to end, or stopped for a while, in every phase of a rate. The bench must
-//! end in time with the right exit code, one line that says why, no process left, and nothing that looks whole.
+//! Every process of a bench is killed, asked to end, or stopped for a while, in every phase of a
+//! rate. The bench must end in time with the right exit code, one line that says why, no process
+//! left, and nothing that looks whole.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -35,7 +36,8 @@ const ACTIONS: [Action; 4] = [
     Action::StopForAWhile,
 ];
 
-/// A phase: the options that make it last, and how to tell that a bench is in it, given which process is meant.
+/// A phase: the options that make it last, and how to tell that a bench is in it, given which
+/// process is meant.
 struct Phase {
     /// Makes the options from the seconds to stream.
     options: fn(u32) -> String,
@@ -51,19 +53,30 @@ impl Phase {
         // Fifty benches that start together would starve the tests beside them.
         static ONE_PHASE: Mutex<()> = Mutex::new(());
         let _turn = ONE_PHASE.lock().unwrap_or_else(PoisonError::into_inner);
-        let cases = self.targets.iter().flat_map(|&target| ACTIONS.map(|action| (target, action)));
+        let cases = self
+            .targets
+            .iter()
+            .flat_map(|&target| ACTIONS.map(|action| (target, action)));
         at_once(cases, |(target, action)| self.survives(target, action));
     }
 
     fn survives(&self, target: Target, action: Action) {
         // A bench that is to be ended must not end by itself before.
-        let seconds = if action == Action::StopForAWhile { 3 } else { 50 };
+        let seconds = if action == Action::StopForAWhile {
+            3
+        } else {
+            50
+        };
         let bench = s3mq(&format!(
             "bench --range-start 100 --range-end 100 --range-step 1 --data-dir data \
              --autocommit-duration-ms 100 --quiet {}",
             (self.options)(seconds)
         ));
-        let bench = if self.delayed.is_empty() { bench } else { bench.delaying(self.delayed) };
+        let bench = if self.delayed.is_empty() {
+            bench
+        } else {
+            bench.delaying(self.delayed)
+        };
         let mut bench = bench.spawn();
         let name = format!("{target:?}, {action:?}");
         wait_for(&name, || (self.reached)(&bench, target).then_some(()));
@@ -85,20 +98,37 @@ impl Phase {
                 send(&bench, Signal::CONT);
             }
         }
-        assert!(!bench.has_ended() || action != Action::StopForAWhile, "{name}: ended by a pause");
+        assert!(
+            !bench.has_ended() || action != Action::StopForAWhile,
+            "{name}: ended by a pause"
+        );
         let finished = bench.finish_within(IN_TIME);
-        wait_at_most(IN_TIME, "the end of the roles", || roles.iter().all(Process::is_gone).then_some(()));
+        wait_at_most(IN_TIME, "the end of the roles", || {
+            roles.iter().all(Process::is_gone).then_some(())
+        });
 
         let whole = |name: &String| name.contains("100.") && !name.ends_with(".partial");
-        let results: Vec<_> =
-            finished.files().into_iter().filter(|name| name.starts_with("benchmark-results/")).collect();
+        let results: Vec<_> = finished
+            .files()
+            .into_iter()
+            .filter(|name| name.starts_with("benchmark-results/"))
+            .collect();
         if action == Action::StopForAWhile {
-            finished.exits(0).check(results.iter().filter(|name| whole(name)).count() == 4, &name);
+            finished.exits(0).check(
+                results.iter().filter(|name| whole(name)).count() == 4,
+                &name,
+            );
             let result = finished.read("benchmark-results/100.json");
-            finished.check(result.contains("\"received\": 300,"), format_args!("{name}: not all came"));
+            finished.check(
+                result.contains("\"received\": 300,"),
+                format_args!("{name}: not all came"),
+            );
             return;
         }
-        finished.check(!results.iter().any(whole), format_args!("{name}: something looks whole"));
+        finished.check(
+            !results.iter().any(whole),
+            format_args!("{name}: something looks whole"),
+        );
         finished.check(
             !results.iter().any(|name| name.ends_with("summary.csv")),
             format_args!("{name}: a summary"),
@@ -119,7 +149,9 @@ impl Phase {
 }
 
 fn role(bench: &Running, role: &str) -> Option<Process> {
-    children(bench.pid()).into_iter().find(|child| child.command.split(' ').nth(1) == Some(role))
+    children(bench.pid())
+        .into_iter()
+        .find(|child| child.command.split(' ').nth(1) == Some(role))
 }
 
 fn is_there(bench: &Running, target: Target) -> bool {
@@ -132,7 +164,9 @@ fn is_there(bench: &Running, target: Target) -> bool {
 
 /// Whether the store has a data file of the producer.
 fn has_data(bench: &Running) -> bool {
-    crate::support::store::keys_below(&bench.path("data")).iter().any(|key| key.ends_with(".parquet"))
+    crate::support::store::keys_below(&bench.path("data"))
+        .iter()
+        .any(|key| key.ends_with(".parquet"))
 }
 
 #[test]
@@ -150,7 +184,12 @@ fn survives_signals_while_opening() {
 #[test]
 fn survives_signals_during_the_warm_up() {
     static WARM_UP: Phase = Phase {
-        options: |seconds| format!("--seconds-to-stream {seconds} --warmup-seconds {}.9", seconds - 1),
+        options: |seconds| {
+            format!(
+                "--seconds-to-stream {seconds} --warmup-seconds {}.9",
+                seconds - 1
+            )
+        },
         delayed: "",
         targets: &[Bench, Consumer, Producer],
         reached: |bench, _| has_data(bench),

@@ -34,7 +34,8 @@ fn an_endpoint_that_never_answers_is_said() {
 fn a_host_that_does_not_exist_is_said() {
     let endpoint = "http://no-such-host.invalid";
     // The rest of the text depends on the machine's resolver.
-    for finished in each_command_fails(LIMIT, |command| command.env("MINIO_S3_ENDPOINT", endpoint)) {
+    for finished in each_command_fails(LIMIT, |command| command.env("MINIO_S3_ENDPOINT", endpoint))
+    {
         finished.complains(&["does not answer", endpoint]);
     }
 }
@@ -42,12 +43,18 @@ fn a_host_that_does_not_exist_is_said() {
 #[test]
 fn a_command_handles_signals_before_it_connects() {
     let unchecked = [COMMANDS[1], COMMANDS[2]].map(|role| format!("{role} --no-preflight"));
-    at_once(COMMANDS.map(str::to_owned).into_iter().chain(unchecked), |command| {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let endpoint = format!("http://{}", listener.local_addr().unwrap());
-        let running = Store::start().s3mq(&command).env("MINIO_S3_ENDPOINT", &endpoint).spawn();
-        let _connection = listener.accept().unwrap();
-        running.signal(Signal::TERM);
-        running.finish_within(Duration::from_secs(15)).exits(130);
-    });
+    at_once(
+        COMMANDS.map(str::to_owned).into_iter().chain(unchecked),
+        |command| {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let endpoint = format!("http://{}", listener.local_addr().unwrap());
+            let running = Store::start()
+                .s3mq(&command)
+                .env("MINIO_S3_ENDPOINT", &endpoint)
+                .spawn();
+            let _connection = listener.accept().unwrap();
+            running.signal(Signal::TERM);
+            running.finish_within(Duration::from_secs(15)).exits(130);
+        },
+    );
 }

@@ -10,14 +10,21 @@ fn a_store_that_lists_in_another_order_sustains_a_bench() {
     let bench = store.s3mq("bench --rate 100 --duration 1s --commit-interval 50ms --checkpoint-interval 5 --arrival burst --quiet");
     let bench = bench.env("MINIO_S3_ENDPOINT", &gateway.endpoint()).run();
     let verdict = &bench.exits(0).result(100)["result"]["verdict"];
-    bench.check(verdict["outcome"] == "sustained" && bench.received("100") == 100, verdict);
+    bench.check(
+        verdict["outcome"] == "sustained" && bench.received("100") == 100,
+        verdict,
+    );
 }
 
 #[test]
 fn a_producer_makes_checkpoints_on_a_store_that_lists_in_another_order() {
     let store = Store::start();
     let gateway = before_an_unsorted_store(&store);
-    let through_gateway = |command: &str| store.s3mq(command).env("MINIO_S3_ENDPOINT", &gateway.endpoint());
+    let through_gateway = |command: &str| {
+        store
+            .s3mq(command)
+            .env("MINIO_S3_ENDPOINT", &gateway.endpoint())
+    };
     let producer = "producer --lake-path queue --rate 200 --seconds-to-stream 1h --autocommit-duration-ms 50 --checkpoint-interval 4";
     let mut producer = through_gateway(producer).spawn();
     // The second checkpoint starts from the first.
@@ -32,9 +39,13 @@ fn a_producer_makes_checkpoints_on_a_store_that_lists_in_another_order() {
     produced.check(summary["checkpoints"]["failed"] == 0, &summary);
     let committed = &summary["committed"];
     for start in ["earliest", "0"] {
-        let consumed = through_gateway(&format!("consumer --lake-path queue --start {start}")).run();
+        let consumed =
+            through_gateway(&format!("consumer --lake-path queue --start {start}")).run();
         consumed.exits(0);
         let summary = consumed.event("consumed");
-        consumed.check(summary["received"] == *committed && summary["lost_files"] == 0, &summary);
+        consumed.check(
+            summary["received"] == *committed && summary["lost_files"] == 0,
+            &summary,
+        );
     }
 }

@@ -11,8 +11,10 @@ use crate::support::processes::{children, wait_for};
 #[test]
 fn a_signal_that_reaches_the_children_first_is_an_interruption() {
     let errors = [("", 2), ("--preload-versions 100000", 1)].map(|(options, count)| {
-        let bench =
-            s3mq(&format!("bench --rate 200 --duration 600 --warmup-seconds 0 --quiet {options}")).spawn();
+        let bench = s3mq(&format!(
+            "bench --rate 200 --duration 600 --warmup-seconds 0 --quiet {options}"
+        ))
+        .spawn();
         let roles = wait_for("its children", || {
             let roles = children(bench.pid());
             (roles.len() == count).then_some(roles)
@@ -25,7 +27,8 @@ fn a_signal_that_reaches_the_children_first_is_an_interruption() {
     snapshot!(errors);
 }
 
-/// An idle thread of the runtime ends after 10 s, which sends the children that it has started their parent-death signal.
+/// An idle thread of the runtime ends after 10 s, which sends the children that it has started
+/// their parent-death signal.
 #[test]
 fn the_children_outlast_the_idle_threads_of_their_bench() {
     let finished = s3mq("bench --rate 600 --duration 15 --commit-interval 500ms --quiet")

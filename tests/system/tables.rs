@@ -1,4 +1,5 @@
-//! Commands that are frozen or interrupted while others change the store, and roles whose timeouts run out on MinIO.
+//! Commands that are frozen or interrupted while others change the store, and roles whose timeouts
+//! run out on MinIO.
 
 use std::time::Duration;
 
@@ -25,28 +26,41 @@ async fn a_stopped_process_is_told_what_is_gone_and_exits_with_3(store: &TestSto
     let (mut producer, mut committed) = telling(&lake).await;
     append_one_by_one(&mut producer, &mut committed, 50).await;
 
-    let mut consumer =
-        s3mq_on(store, "consumer --autocommit-duration-ms 20 --lake-path").arg(prefix(&lake)).spawn();
+    let mut consumer = s3mq_on(store, "consumer --autocommit-duration-ms 20 --lake-path")
+        .arg(prefix(&lake))
+        .spawn();
     consumer.has_received(500).await;
     consumer.signal(Signal::STOP);
     waitpid(Pid::from_raw(consumer.pid() as i32), WaitOptions::UNTRACED).unwrap();
 
     append_one_by_one(&mut producer, &mut committed, 50).await;
-    make_checkpoint(&lake, 100, Default::default()).await.1.unwrap();
+    make_checkpoint(&lake, 100, Default::default())
+        .await
+        .1
+        .unwrap();
     clean(store, &lake, 0..100).await;
     consumer.signal(Signal::CONT);
 
     let ended = consumer.finish();
     let last = event(ended.exits(3).stdout.lines().last().unwrap(), "failed");
-    ended.check(last.is_some_and(|failed| failed["exit_code"] == 3), "its last event is not the failure");
+    ended.check(
+        last.is_some_and(|failed| failed["exit_code"] == 3),
+        "its last event is not the failure",
+    );
     // A GET that was on its way may still have found version 51.
-    snapshot_of_every_store!([masked(&ended.errors(), "versions 5[12]-", "versions [51 OR 52]-")]);
+    snapshot_of_every_store!([masked(
+        &ended.errors(),
+        "versions 5[12]-",
+        "versions [51 OR 52]-"
+    )]);
 }
 
 async fn a_bench_that_is_interrupted_leaves_what_others_put_there(store: &TestStore) {
     let prefix = fresh_path("interrupted");
-    let long =
-        s3mq_on(store, "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 50");
+    let long = s3mq_on(
+        store,
+        "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 50",
+    );
     let mut bench = long.args(["--quiet", "--prefix", &prefix]).spawn();
     let table = format!("{prefix}/100");
     while objects(store, &table).await.len() < 3 {
@@ -57,14 +71,31 @@ async fn a_bench_that_is_interrupted_leaves_what_others_put_there(store: &TestSt
     put_all(store, [theirs.clone()]).await;
     bench.signal(Signal::INT);
     bench.finish().exits(130);
-    assert_eq!(objects(store, &prefix).await.into_keys().collect::<Vec<_>>(), [theirs]);
+    assert_eq!(
+        objects(store, &prefix)
+            .await
+            .into_keys()
+            .collect::<Vec<_>>(),
+        [theirs]
+    );
 }
 
 async fn a_check_that_is_interrupted_leaves_only_what_others_have(store: &TestStore) {
     let prefix = fresh_path("check");
-    put_all(store, [format!("{prefix}/raw/data-0"), format!("{prefix}/queue/x.parquet")]).await;
+    put_all(
+        store,
+        [
+            format!("{prefix}/raw/data-0"),
+            format!("{prefix}/queue/x.parquet"),
+        ],
+    )
+    .await;
     let before = objects(store, &prefix).await;
-    let mut check = s3mq_on(store, &format!("check --round-trips 60000 --prefix {prefix}")).spawn();
+    let mut check = s3mq_on(
+        store,
+        &format!("check --round-trips 60000 --prefix {prefix}"),
+    )
+    .spawn();
     while objects(store, &prefix).await.len() < before.len() + 50 {
         assert!(!check.has_ended(), "it ended early");
     }
@@ -104,5 +135,9 @@ async fn a_log_made_anew_is_told_before_a_consumer_gives_up() {
 async fn a_producer_whose_table_was_deleted_exits_with_1() {
     let errors = producer_of_a_deleted_table::<Running>(&TestStore::of_minio().await).await;
     // The producer may notice before all of the versions are deleted.
-    snapshot!([masked(&errors, r"versions? [\d-]+ (is|are) gone", "[VERSIONS] are gone")]);
+    snapshot!([masked(
+        &errors,
+        r"versions? [\d-]+ (is|are) gone",
+        "[VERSIONS] are gone"
+    )]);
 }

@@ -1,9 +1,13 @@
 //! Times the calls of the library, in messages a second: `cargo bench`.
 //!
-//! The store is the embedded server, in this process and without delays. So the figures show what a change to the code
-//! costs, and say nothing about a real store.
+//! The store is the embedded server, in this process and without delays. So the figures show what a
+//! change to the code costs, and say nothing about a real store.
 
-#![allow(missing_docs, clippy::unwrap_used, reason = "a benchmark has no API, and fails by a panic")]
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    reason = "a benchmark has no API, and fails by a panic"
+)]
 
 use std::time::Duration;
 
@@ -33,7 +37,10 @@ async fn start_store() -> Store {
         .option("secret_access_key", &keys.secret_key)
         .option("region", "us-east-1");
     let queue = builder.open().await.unwrap();
-    Store { queue, _server: server }
+    Store {
+        queue,
+        _server: server,
+    }
 }
 
 fn calls(criterion: &mut Criterion) {
@@ -56,9 +63,11 @@ fn calls(criterion: &mut Criterion) {
 
     let store = runtime.block_on(start_store());
     run(Calls::Send, &store.queue);
-    for (name, calls) in
-        [("receive", Calls::Receive), ("exclusive", Calls::Exclusive), ("key_shared", Calls::KeyShared)]
-    {
+    for (name, calls) in [
+        ("receive", Calls::Receive),
+        ("exclusive", Calls::Exclusive),
+        ("key_shared", Calls::KeyShared),
+    ] {
         group.bench_function(name, |bencher| bencher.iter(|| run(calls, &store.queue)));
     }
     group.finish();

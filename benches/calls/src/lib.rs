@@ -1,7 +1,8 @@
 //! The calls that users write, one message at a time.
 //!
-//! The work must not depend on the machine's speed, so that its instructions can be counted. So `flush` closes each
-//! batch, readers find their table complete, and no timer runs out before the end.
+//! The work must not depend on the machine's speed, so that its instructions can be counted. So
+//! `flush` closes each batch, readers find their table complete, and no timer runs out before the
+//! end.
 
 use std::hint::black_box;
 use std::time::Duration;
@@ -42,7 +43,12 @@ impl Calls {
 }
 
 async fn send(queue: &Queue, batches: usize) -> Result<(), Error> {
-    let producer = queue.producer().commit_interval(NEVER).checkpoint_interval(0).open().await?;
+    let producer = queue
+        .producer()
+        .commit_interval(NEVER)
+        .checkpoint_interval(0)
+        .open()
+        .await?;
     let keys: Vec<_> = (0..KEYS).map(|key| format!("key-{key}")).collect();
     for _ in 0..batches {
         for key in keys.iter().cycle().take(BATCH_MESSAGES) {
@@ -54,7 +60,12 @@ async fn send(queue: &Queue, batches: usize) -> Result<(), Error> {
 }
 
 async fn receive(queue: &Queue, messages: usize) -> Result<(), Error> {
-    let mut consumer = queue.consumer().start(StartAt::Earliest).poll_interval(NEVER).open().await?;
+    let mut consumer = queue
+        .consumer()
+        .start(StartAt::Earliest)
+        .poll_interval(NEVER)
+        .open()
+        .await?;
     for _ in 0..messages {
         black_box(consumer.receive().await?.data());
     }
@@ -64,8 +75,16 @@ async fn receive(queue: &Queue, messages: usize) -> Result<(), Error> {
 async fn acknowledge(queue: &Queue, kind: SubscriptionType, messages: usize) -> Result<(), Error> {
     // A new subscription starts at the first message.
     let name = format!("reader-{}", Uuid::new_v4().simple());
-    let builder = queue.subscription(&name).subscription_type(kind).start(StartAt::Earliest);
-    let mut subscription = builder.poll_interval(NEVER).lease(NEVER).ack_interval(NEVER).open().await?;
+    let builder = queue
+        .subscription(&name)
+        .subscription_type(kind)
+        .start(StartAt::Earliest);
+    let mut subscription = builder
+        .poll_interval(NEVER)
+        .lease(NEVER)
+        .ack_interval(NEVER)
+        .open()
+        .await?;
     for _ in 0..messages {
         let message = subscription.receive().await?;
         black_box(message.data());

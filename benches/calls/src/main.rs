@@ -16,7 +16,9 @@ struct Args {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
     let args = Args::parse();
-    let builder = Queue::builder(&args.lake_path).hedging(false).notifications(false);
+    let builder = Queue::builder(&args.lake_path)
+        .hedging(false)
+        .notifications(false);
     let queue = builder.open().await?;
     args.calls.run(&queue, args.batches).await
 }

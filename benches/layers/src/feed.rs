@@ -1,5 +1,5 @@
-//! The source of batches for the raw and the queue loop. It has the schedule and batch boundaries of the producer role, but
-//! not its thread, its records and its timeline.
+//! The source of batches for the raw and the queue loop. It has the schedule and batch boundaries
+//! of the producer role, but not its thread, its records and its timeline.
 
 use std::time::Duration;
 
@@ -22,16 +22,25 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    /// Starts the schedule: the first message is due now. A paced job has a batch for each `interval`.
+    /// Starts the schedule: the first message is due now. A paced job has a batch for each
+    /// `interval`.
     pub(super) fn start(job: &Job, interval: Duration) -> Self {
         let (start_ns, interval_ns) = (monotonic_ns(), interval.as_nanos() as u64);
         let boundary_ns = start_ns + interval_ns;
         let payload = Payload::new(Some(job.message_bytes()), job.args.message.payload, 1);
-        Self { job: job.clone(), payload, start_ns, interval_ns, next: 0, boundary_ns, timer: Timer::new() }
+        Self {
+            job: job.clone(),
+            payload,
+            start_ns,
+            interval_ns,
+            next: 0,
+            boundary_ns,
+            timer: Timer::new(),
+        }
     }
 
-    /// Waits until the next batch is closed, and calls `push` with the due time of each of its messages. Returns whether
-    /// there was a batch.
+    /// Waits until the next batch is closed, and calls `push` with the due time of each of its
+    /// messages. Returns whether there was a batch.
     pub(super) async fn next(&mut self, mut push: impl FnMut(&mut Payload, i64)) -> bool {
         let (rate, messages, before) = (self.job.args.rate, self.job.messages, self.next);
         if !self.job.is_paced {
@@ -49,7 +58,8 @@ impl Feed {
                 push(&mut self.payload, start_us + rate.due_us(self.next));
                 self.next += 1;
             }
-            self.boundary_ns = self.start_ns + (elapsed_ns / self.interval_ns + 1) * self.interval_ns;
+            self.boundary_ns =
+                self.start_ns + (elapsed_ns / self.interval_ns + 1) * self.interval_ns;
         }
         before < self.next
     }
@@ -87,6 +97,10 @@ mod tests {
         let paced = job(true, 101, "--rate 2000 --autocommit-duration-ms 10");
         let due = batches(&paced).await.concat();
         assert_eq!(due.len(), 101);
-        assert!(due.iter().enumerate().all(|(i, us)| us - due[0] == rate.due_us(i as u64)));
+        assert!(
+            due.iter()
+                .enumerate()
+                .all(|(i, us)| us - due[0] == rate.due_us(i as u64))
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! The figures of the rounds and the comparison of layers, without I/O. `schemas/layers.schema.json` describes each field.
+//! The figures of the rounds and the comparison of layers, without I/O.
+//! `schemas/layers.schema.json` describes each field.
 
 use serde::{Deserialize, Serialize};
 use statrs::distribution::{Binomial, DiscreteCDF};
@@ -61,9 +62,10 @@ pub(super) struct Row {
 }
 
 impl Row {
-    /// The row of `rounds`, which must not be empty. `store_share` returns the time of the store's own round trips for a
-    /// batch, as a share of the time that a value stands for. It returns `None` for processor time, since the store uses
-    /// none of it, and for a latency that isn't above zero.
+    /// The row of `rounds`, which must not be empty. `store_share` returns the time of the store's
+    /// own round trips for a batch, as a share of the time that a value stands for. It returns
+    /// `None` for processor time, since the store uses none of it, and for a latency that isn't
+    /// above zero.
     pub(super) fn new(
         layer: Layer,
         metric: Metric,
@@ -78,7 +80,16 @@ impl Row {
         };
         let store_share = store_share(median);
         let store_bound = store_share.is_some_and(|share| share >= 0.5);
-        Self { layer, metric, best, median, worst, rounds, store_share, store_bound }
+        Self {
+            layer,
+            metric,
+            best,
+            median,
+            worst,
+            rounds,
+            store_share,
+            store_bound,
+        }
     }
 
     fn spread(&self) -> f64 {
@@ -100,8 +111,8 @@ pub(super) struct Comparison {
     pub(super) paired: Option<PairedRatio>,
 }
 
-/// The ratios of two layers within each round: their median, and its 95 % confidence interval. Unlike the range of the
-/// rounds, the interval narrows with more rounds.
+/// The ratios of two layers within each round: their median, and its 95 % confidence interval.
+/// Unlike the range of the rounds, the interval narrows with more rounds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct PairedRatio {
     pub(super) median: f64,
@@ -113,10 +124,17 @@ impl PairedRatio {
     /// `None` with fewer than six rounds, or if a value isn't above zero.
     fn new(upper: &[f64], lower: &[f64]) -> Option<Self> {
         let ratio = |(upper, lower): (&f64, &f64)| (upper.min(*lower) > 0.0).then(|| upper / lower);
-        let sorted = sorted(std::iter::zip(upper, lower).map(ratio).collect::<Option<_>>()?);
-        // The sign test: the number of rounds below the true median is binomial, whatever their distribution.
+        let sorted = sorted(
+            std::iter::zip(upper, lower)
+                .map(ratio)
+                .collect::<Option<_>>()?,
+        );
+        // The sign test: the number of rounds below the true median is binomial, whatever their
+        // distribution.
         let below = Binomial::new(0.5, sorted.len() as u64).ok()?;
-        let excluded = (0..sorted.len()).take_while(|count| below.cdf(*count as u64) <= 0.025).last()?;
+        let excluded = (0..sorted.len())
+            .take_while(|count| below.cdf(*count as u64) <= 0.025)
+            .last()?;
         Some(Self {
             median: median(&sorted),
             low: sorted[excluded],
@@ -135,9 +153,9 @@ fn median(sorted: &[f64]) -> f64 {
 }
 
 impl Comparison {
-    /// Two layers are indistinguishable if there was only one round, or if their medians differ by less than the rounds of
-    /// either differ among themselves. Then there is no ratio. Nor is there one if a median isn't above zero, as for a
-    /// latency below half the interval.
+    /// Two layers are indistinguishable if there was only one round, or if their medians differ by
+    /// less than the rounds of either differ among themselves. Then there is no ratio. Nor is there
+    /// one if a median isn't above zero, as for a latency below half the interval.
     pub(super) fn new(upper: &Row, lower: &Row) -> Self {
         let difference = (upper.median - lower.median).abs();
         let one_round = upper.rounds.len().min(lower.rounds.len()) < 2;
@@ -174,10 +192,16 @@ mod tests {
     #[test]
     fn the_best_is_the_lowest_time_and_the_highest_rate() {
         let figures = times(&[3.0, 1.0, 2.0]);
-        assert_eq!((figures.best, figures.median, figures.worst), (1.0, 2.0, 3.0));
+        assert_eq!(
+            (figures.best, figures.median, figures.worst),
+            (1.0, 2.0, 3.0)
+        );
         assert_eq!(figures.rounds, [3.0, 1.0, 2.0]);
         let figures = row(Metric::MessagesPerSecond, &[3.0, 1.0, 2.0], 1.0);
-        assert_eq!((figures.best, figures.median, figures.worst), (3.0, 2.0, 1.0));
+        assert_eq!(
+            (figures.best, figures.median, figures.worst),
+            (3.0, 2.0, 1.0)
+        );
     }
 
     #[test]
@@ -188,7 +212,10 @@ mod tests {
 
     #[test]
     fn what_differs_by_more_than_its_rounds_has_a_ratio() {
-        assert_eq!(ratio(&times(&[3.0, 3.1, 2.9]), &times(&[1.5, 1.4, 1.6])), Some(2.0));
+        assert_eq!(
+            ratio(&times(&[3.0, 3.1, 2.9]), &times(&[1.5, 1.4, 1.6])),
+            Some(2.0)
+        );
     }
 
     #[test]
@@ -200,7 +227,10 @@ mod tests {
 
     #[test]
     fn a_difference_as_large_as_the_spread_is_one() {
-        assert_eq!(ratio(&times(&[3.0, 4.0, 5.0]), &times(&[2.0, 2.0, 2.0])), Some(2.0));
+        assert_eq!(
+            ratio(&times(&[3.0, 4.0, 5.0]), &times(&[2.0, 2.0, 2.0])),
+            Some(2.0)
+        );
         // Rounds without any spread differ by nothing.
         assert_eq!(ratio(&times(&[2.0, 2.0]), &times(&[2.0, 2.0])), Some(1.0));
     }
@@ -223,12 +253,20 @@ mod tests {
     #[test]
     fn the_interval_of_a_ratio_has_the_ranks_of_the_sign_test() {
         // From the test's tables, for 95 %.
-        let ranks =
-            [(5, None), (6, Some((1, 6))), (9, Some((2, 8))), (20, Some((6, 15))), (100, Some((40, 61)))];
+        let ranks = [
+            (5, None),
+            (6, Some((1, 6))),
+            (9, Some((2, 8))),
+            (20, Some((6, 15))),
+            (100, Some((40, 61))),
+        ];
         for (rounds, ranks) in ranks {
             let upper = Vec::from_iter((1..=rounds).rev().map(f64::from));
             let paired = PairedRatio::new(&upper, &vec![1.0; upper.len()]);
-            assert_eq!(paired.map(|paired| (paired.low as u32, paired.high as u32)), ranks);
+            assert_eq!(
+                paired.map(|paired| (paired.low as u32, paired.high as u32)),
+                ranks
+            );
         }
     }
 
@@ -237,8 +275,18 @@ mod tests {
         let lower = [1.0, 2.0, 3.0, 4.0, 5.0, 6.0];
         let comparison = Comparison::new(&times(&lower.map(|time| 1.5 * time)), &times(&lower));
         assert!(comparison.indistinguishable);
-        assert_eq!(comparison.paired, Some(PairedRatio { median: 1.5, low: 1.5, high: 1.5 }));
-        assert_eq!(PairedRatio::new(&lower, &lower.map(|time| time - 1.0)), None);
+        assert_eq!(
+            comparison.paired,
+            Some(PairedRatio {
+                median: 1.5,
+                low: 1.5,
+                high: 1.5
+            })
+        );
+        assert_eq!(
+            PairedRatio::new(&lower, &lower.map(|time| time - 1.0)),
+            None
+        );
     }
 
     #[test]
@@ -250,16 +298,24 @@ mod tests {
     #[test]
     fn a_comparison_has_a_ratio_or_says_that_there_is_none() {
         let row = |layer, rounds: &[f64], share| {
-            Row::new(layer, Metric::LatencyP50Us, rounds.to_vec(), |_| Some(share))
+            Row::new(layer, Metric::LatencyP50Us, rounds.to_vec(), |_| {
+                Some(share)
+            })
         };
         let raw = row(Layer::Raw, &[10.0, 11.0], 1.0);
         let queue = row(Layer::Queue, &[20.0, 22.0], 0.1);
         let service = row(Layer::Service, &[19.0, 25.0], 1.0);
         let queue_to_raw = Comparison::new(&queue, &raw);
-        assert_eq!((queue_to_raw.ratio, queue_to_raw.indistinguishable), (Some(2.0), false));
+        assert_eq!(
+            (queue_to_raw.ratio, queue_to_raw.indistinguishable),
+            (Some(2.0), false)
+        );
         assert!(!queue_to_raw.store_bound);
         let service_to_queue = Comparison::new(&service, &queue);
-        assert_eq!((service_to_queue.ratio, service_to_queue.indistinguishable), (None, true));
+        assert_eq!(
+            (service_to_queue.ratio, service_to_queue.indistinguishable),
+            (None, true)
+        );
         assert!(Comparison::new(&service, &raw).store_bound);
     }
 }

@@ -27,11 +27,13 @@ pub(super) enum Layer {
     Queue,
     /// The producer and the consumer role.
     Service,
-    /// The queue's loop, with a reader that has an exclusive subscription and acknowledges every batch.
+    /// The queue's loop, with a reader that has an exclusive subscription and acknowledges every
+    /// batch.
     Exclusive,
     /// Like `Exclusive`, but with a key-shared subscription. Each message has one of 64 keys.
     KeyShared,
-    /// A `Queue` with an exclusive subscription, and one `send`, `receive` and `ack` for each message.
+    /// A `Queue` with an exclusive subscription, and one `send`, `receive` and `ack` for each
+    /// message.
     SingleCalls,
 }
 
@@ -47,7 +49,8 @@ impl Layer {
         Self::SingleCalls,
     ];
 
-    /// Whether the layer's figures mean anything in this build. The SDK is optimized only with `optimized.toml`.
+    /// Whether the layer's figures mean anything in this build. The SDK is optimized only with
+    /// `optimized.toml`.
     pub(super) fn has_figures(self) -> bool {
         self != Self::RawSdk || option_env!("S3MQ_BUILD_OPTIMIZED_SDK").is_some()
     }
@@ -69,7 +72,8 @@ impl Layer {
 #[derive(Clone, Debug)]
 pub(super) struct Job {
     pub(super) args: Arc<Args>,
-    /// Whether messages are due at a fixed rate. Otherwise they are sent as fast as the layer takes them.
+    /// Whether messages are due at a fixed rate. Otherwise they are sent as fast as the layer takes
+    /// them.
     pub(super) is_paced: bool,
     /// The total number of messages.
     pub(super) messages: u64,
@@ -100,7 +104,8 @@ impl Job {
         ProducerOptions::default().max_inflight_batches
     }
 
-    /// The maximum number of batches that are fetched ahead of the reader, derived from the queue's limits.
+    /// The maximum number of batches that are fetched ahead of the reader, derived from the queue's
+    /// limits.
     pub(super) fn max_ahead(&self) -> usize {
         let options = ConsumerOptions::default();
         let by_messages = options.max_inflight_messages / self.batch_messages() as usize;
@@ -110,15 +115,17 @@ impl Job {
 
     pub(super) fn consumer_options(&self) -> ConsumerOptions {
         ConsumerOptions {
-            poll: Poll::Fixed { interval: self.args.poll_interval() },
+            poll: Poll::Fixed {
+                interval: self.args.poll_interval(),
+            },
             anchor: self.anchor.clone(),
             ..ConsumerOptions::default()
         }
     }
 }
 
-/// The figures of a layer's run, from the first delivery to the last message read. The first batch opens this window and
-/// isn't counted.
+/// The figures of a layer's run, from the first delivery to the last message read. The first batch
+/// opens this window and isn't counted.
 #[derive(Debug)]
 pub(super) struct Outcome {
     pub(super) seconds: f64,
@@ -131,11 +138,16 @@ pub(super) struct Outcome {
 
 /// The failure of a run that didn't deliver exactly what was sent, and so has no figures.
 pub(super) fn incomplete(detail: impl Display) -> Failure {
-    Failure { exit: Exit::Lossy, message: format!("it did not deliver what was sent: {detail}") }
+    Failure {
+        exit: Exit::Lossy,
+        message: format!("it did not deliver what was sent: {detail}"),
+    }
 }
 
 /// Spawns a task that is cancelled when its handle is dropped.
-pub(super) fn spawn<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> RemoteHandle<T> {
+pub(super) fn spawn<T: Send + 'static>(
+    work: impl Future<Output = T> + Send + 'static,
+) -> RemoteHandle<T> {
     let (task, handle) = work.remote_handle();
     tokio::spawn(task);
     handle
@@ -147,9 +159,16 @@ pub(super) mod tests {
 
     /// A job for tests, with these arguments and this number of messages.
     pub(crate) fn job(is_paced: bool, messages: u64, arguments: &str) -> Job {
-        let arguments = ["s3mq-layers"].into_iter().chain(arguments.split_whitespace());
+        let arguments = ["s3mq-layers"]
+            .into_iter()
+            .chain(arguments.split_whitespace());
         let args = Arc::new(clap::Parser::parse_from(arguments));
-        Job { args, is_paced, messages, anchor: Anchor::now() }
+        Job {
+            args,
+            is_paced,
+            messages,
+            anchor: Anchor::now(),
+        }
     }
 
     #[test]
@@ -164,15 +183,22 @@ pub(super) mod tests {
             // A batch above either bound is fetched alone.
             (3_000_000, 17, 1),
         ] {
-            let arguments = format!("--batch-messages {batch_messages} --message-size {message_size}");
+            let arguments =
+                format!("--batch-messages {batch_messages} --message-size {message_size}");
             assert_eq!(job(false, 1, &arguments).max_ahead(), ahead, "{arguments}");
         }
     }
 
     #[test]
     fn a_paced_batch_is_what_is_due_in_an_interval() {
-        let paced =
-            |rate| job(true, 1, &format!("--autocommit-duration-ms 20 --rate {rate}")).batch_messages();
+        let paced = |rate| {
+            job(
+                true,
+                1,
+                &format!("--autocommit-duration-ms 20 --rate {rate}"),
+            )
+            .batch_messages()
+        };
         assert_eq!((paced("10000"), paced("0.1")), (200, 1));
     }
 }

@@ -1,5 +1,5 @@
-//! `s3mq-layers` measures what the queue costs compared with plain requests, and what the roles cost compared with the
-//! queue. BENCHMARKS.md describes the method.
+//! `s3mq-layers` measures what the queue costs compared with plain requests, and what the roles
+//! cost compared with the queue. BENCHMARKS.md describes the method.
 
 mod clients;
 mod feed;
@@ -43,12 +43,12 @@ const GRACE: Duration = Duration::from_secs(2);
 
 /// Measure what the queue costs over plain requests, and the roles over the queue
 ///
-/// One process carries the same messages by plain requests of two HTTP clients, by the queue, by the producer and
-/// consumer roles, by two types of subscription, and by single calls of the library, in interleaved rounds, and compares
-/// them; BENCHMARKS.md describes the method.
-/// With --s3-backend embedded the store is a process of its own. The defaults take a few minutes, and on
-/// two fast cores about 12 GB go through the store, of which it holds one run at a time; what a flood sends grows
-/// with --seconds, the whole with --rounds.
+/// One process carries the same messages by plain requests of two HTTP clients, by the queue, by
+/// the producer and consumer roles, by two types of subscription, and by single calls of the
+/// library, in interleaved rounds, and compares them; BENCHMARKS.md describes the method. With
+/// --s3-backend embedded the store is a process of its own. The defaults take a few minutes, and on
+/// two fast cores about 12 GB go through the store, of which it holds one run at a time; what a
+/// flood sends grows with --seconds, the whole with --rounds.
 #[derive(Debug, Parser)]
 #[command(name = "s3mq-layers", version = VERSION)]
 struct Args {
@@ -72,9 +72,15 @@ struct Args {
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
 
-    /// Measure only these layers, separated by commas, and compare the pairs of BENCHMARKS.md among them. Needs --output,
-    /// and leaves the page as it is
-    #[arg(long, value_name = "LAYER", value_delimiter = ',', requires = "output", conflicts_with = "stored")]
+    /// Measure only these layers, separated by commas, and compare the pairs of BENCHMARKS.md among
+    /// them. Needs --output, and leaves the page as it is
+    #[arg(
+        long,
+        value_name = "LAYER",
+        value_delimiter = ',',
+        requires = "output",
+        conflicts_with = "stored"
+    )]
     only: Vec<Layer>,
 
     /// Pause of all readers after asking for something that isn't there yet
@@ -82,7 +88,11 @@ struct Args {
     poll_interval_ms: u64,
 
     /// Results, as JSON
-    #[arg(long, value_name = "FILE", default_value = "benches/results/layers.json")]
+    #[arg(
+        long,
+        value_name = "FILE",
+        default_value = "benches/results/layers.json"
+    )]
     output: PathBuf,
 
     /// Page whose tables, between two marks, are made anew [default: none]
@@ -93,9 +103,13 @@ struct Args {
     #[arg(long)]
     stored: bool,
 
-    /// Where in the bucket to write, at PREFIX/{layer}: nothing but objects of s3mq may be there, which are deleted
-    /// before and after
-    #[arg(long, value_name = "PREFIX", default_value = "adhoc/s3-messaging/layers")]
+    /// Where in the bucket to write, at PREFIX/{layer}: nothing but objects of s3mq may be there,
+    /// which are deleted before and after
+    #[arg(
+        long,
+        value_name = "PREFIX",
+        default_value = "adhoc/s3-messaging/layers"
+    )]
     prefix: Prefix,
 
     /// Print no progress
@@ -123,7 +137,10 @@ async fn run(args: Args) -> Result<Exit, Failure> {
     // Checks the files first, so that a failure doesn't come after minutes of measuring.
     let mut page = None;
     if let Some(path) = args.page.as_ref().filter(|_| args.only.is_empty()) {
-        page = Some((path, given_file::read("--page", path, page::around_the_tables)?));
+        page = Some((
+            path,
+            given_file::read("--page", path, page::around_the_tables)?,
+        ));
         prepare_file(path).map_err(|error| cannot_use("--page", path, &error))?;
     }
     let report = if args.stored {
@@ -146,31 +163,46 @@ fn cannot_write(what: &str, error: &dyn Display) -> Failure {
 }
 
 async fn measure_and_store(args: &Arc<Args>) -> Result<Report, Failure> {
-    let remote = (!args.is_embedded()).then(|| args.storage.resolve(None)).transpose()?;
+    let remote = (!args.is_embedded())
+        .then(|| args.storage.resolve(None))
+        .transpose()?;
     prepare_file(&args.output).map_err(|error| cannot_use("--output", &args.output, &error))?;
 
     let stop = signals::watch(false)?;
     let (own, config) = match remote {
         Some(config) => (None, config),
-        None => own_store::start(&args.storage.deadlines).await.map(|(own, config)| (Some(own), config))?,
+        None => own_store::start(&args.storage.deadlines)
+            .await
+            .map(|(own, config)| (Some(own), config))?,
     };
     let measured = measure(args, config, stop).await;
     if let Some(mut own) = own {
-        // Closes the store's standard input, which ends it. After the timeout, dropping the handle kills it.
+        // Closes the store's standard input, which ends it. After the timeout, dropping the handle
+        // kills it.
         let _ = timeout(GRACE, own.wait()).await;
     }
     let report = measured?;
 
-    let json = serde_json::to_string_pretty(&report).map_err(|error| cannot_write("results", &error))?;
+    let json =
+        serde_json::to_string_pretty(&report).map_err(|error| cannot_write("results", &error))?;
     PartialFile::write_whole(&args.output, format!("{json}\n").as_bytes())
         .map_err(|error| cannot_write("results", &error))?;
     Ok(report)
 }
 
-/// Measures the layers while it holds the lock of the prefix. The objects are deleted afterwards, unless a layer fails or
-/// the run is interrupted.
-async fn measure(args: &Arc<Args>, config: Config, stop: CancellationToken) -> Result<Report, Failure> {
-    let connecting = storage::connect(config.clone(), &args.prefix, args.storage.create_bucket, |_| {});
+/// Measures the layers while it holds the lock of the prefix. The objects are deleted afterwards,
+/// unless a layer fails or the run is interrupted.
+async fn measure(
+    args: &Arc<Args>,
+    config: Config,
+    stop: CancellationToken,
+) -> Result<Report, Failure> {
+    let connecting = storage::connect(
+        config.clone(),
+        &args.prefix,
+        args.storage.create_bucket,
+        |_| {},
+    );
     let store = tokio::select! {
         store = connecting => store?,
         () = stop.cancelled() => return Err(interrupted()),
@@ -197,7 +229,10 @@ impl Args {
 
     /// The layers to measure, from the lowest up.
     fn layers(&self) -> Vec<Layer> {
-        Layer::ALL.into_iter().filter(|layer| self.only.is_empty() || self.only.contains(layer)).collect()
+        Layer::ALL
+            .into_iter()
+            .filter(|layer| self.only.is_empty() || self.only.contains(layer))
+            .collect()
     }
 
     fn commit_interval(&self) -> Duration {
@@ -208,13 +243,15 @@ impl Args {
         Duration::from_millis(self.poll_interval_ms)
     }
 
-    /// The warm-up. Messages that are due less than this after the first one aren't part of the latency.
+    /// The warm-up. Messages that are due less than this after the first one aren't part of the
+    /// latency.
     fn warmup(&self) -> Duration {
         self.seconds.as_duration() / 10
     }
 
-    /// Refuses a layer without figures, messages of an invalid size, batches that the roles would split and the plain loops
-    /// wouldn't, and options of another store together with the embedded one.
+    /// Refuses a layer without figures, messages of an invalid size, batches that the roles would
+    /// split and the plain loops wouldn't, and options of another store together with the embedded
+    /// one.
     fn check(&self) -> Result<(), Failure> {
         if !self.only.iter().all(|layer| layer.has_figures()) {
             return Err(Failure::usage(
@@ -234,6 +271,10 @@ impl Args {
                 )));
             }
         }
-        if self.is_embedded() { self.storage.refuse_other_store() } else { Ok(()) }
+        if self.is_embedded() {
+            self.storage.refuse_other_store()
+        } else {
+            Ok(())
+        }
     }
 }

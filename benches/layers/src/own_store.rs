@@ -1,4 +1,5 @@
-//! The embedded store as a process of its own (`s3mq serve`), so that its processor time isn't counted as the clients'.
+//! The embedded store as a process of its own (`s3mq serve`), so that its processor time isn't
+//! counted as the clients'.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -17,10 +18,12 @@ pub(super) const SERVE: &str = "serve";
 /// The timeout for the store to print its endpoint and credentials.
 const READY: Duration = Duration::from_secs(30);
 
-/// Starts the store and waits until it listens. It ends when its standard input closes, at the latest when this process
-/// ends.
+/// Starts the store and waits until it listens. It ends when its standard input closes, at the
+/// latest when this process ends.
 pub(super) async fn start(deadlines: &DeadlineArgs) -> Result<(Child, Config), Failure> {
-    let failed = |error: &dyn Display| Failure::runtime(format!("the embedded store did not start: {error}"));
+    let failed = |error: &dyn Display| {
+        Failure::runtime(format!("the embedded store did not start: {error}"))
+    };
     let program = std::env::current_exe().map_err(|error| failed(&error))?;
     let mut process = Command::new(program)
         .args([SERVE, "--exit-on-stdin-eof"])
@@ -32,15 +35,22 @@ pub(super) async fn start(deadlines: &DeadlineArgs) -> Result<(Child, Config), F
         .kill_on_drop(true)
         .spawn()
         .map_err(|error| failed(&error))?;
-    let stdout = process.stdout.take().ok_or_else(|| failed(&"it has no standard output"))?;
-    let variables = timeout(READY, variables(stdout)).await.map_err(|error| failed(&error))?;
+    let stdout = process
+        .stdout
+        .take()
+        .ok_or_else(|| failed(&"it has no standard output"))?;
+    let variables = timeout(READY, variables(stdout))
+        .await
+        .map_err(|error| failed(&error))?;
     let overrides = Overrides {
         request_timeout: Some(deadlines.request_timeout_seconds.as_duration()),
         retry_timeout: Some(deadlines.retry_timeout_seconds.as_duration()),
         stall_timeout: Some(deadlines.stall_timeout_seconds.as_duration()),
         ..Overrides::default()
     };
-    let config = Config::resolve(Backend::Minio, &overrides, |name| variables.get(name).cloned());
+    let config = Config::resolve(Backend::Minio, &overrides, |name| {
+        variables.get(name).cloned()
+    });
     Ok((process, config.map_err(|error| failed(&error))?))
 }
 
@@ -51,7 +61,9 @@ async fn variables(stdout: ChildStdout) -> HashMap<String, String> {
     while variables.len() < 4
         && let Ok(Some(line)) = lines.next_line().await
     {
-        let variable = line.strip_prefix("export ").and_then(|variable| variable.split_once('='));
+        let variable = line
+            .strip_prefix("export ")
+            .and_then(|variable| variable.split_once('='));
         variables.extend(variable.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
     variables

@@ -1,4 +1,5 @@
-//! The loop of `raw_loop.rs` over the queue: append replaces the PUTs, the tail or a subscription replaces the GETs.
+//! The loop of `raw_loop.rs` over the queue: append replaces the PUTs, the tail or a subscription
+//! replaces the GETs.
 
 use super::feed::Feed;
 use super::job::{Job, Layer, Outcome, incomplete, spawn};
@@ -7,8 +8,8 @@ use super::reading::Reading;
 use s3mq::cli::Failure;
 use s3mq::producer::Payload;
 use s3mq_queue::{
-    Batch, Consumer, Delivery, Lake, OptionalColumn, Producer, ProducerOptions, Received, Subscription,
-    SubscriptionOptions, SubscriptionType,
+    Batch, Consumer, Delivery, Lake, OptionalColumn, Producer, ProducerOptions, Received,
+    Subscription, SubscriptionOptions, SubscriptionType,
 };
 
 /// The number of different keys, if messages have keys.
@@ -19,7 +20,10 @@ pub(super) async fn run(lake: Lake, job: Job, layer: Layer) -> Result<Outcome, F
     let has_keys = layer == Layer::KeyShared;
     let options = ProducerOptions {
         data_format: job.args.message.data_format(),
-        columns: has_keys.then_some(OptionalColumn::Key).into_iter().collect(),
+        columns: has_keys
+            .then_some(OptionalColumn::Key)
+            .into_iter()
+            .collect(),
         anchor: job.anchor.clone(),
         checkpoint_interval: 0,
         ..ProducerOptions::default()
@@ -38,9 +42,14 @@ pub(super) async fn run(lake: Lake, job: Job, layer: Layer) -> Result<Outcome, F
         }
         Some(subscription_type) => {
             let consumer = job.consumer_options();
-            let options =
-                SubscriptionOptions { subscription_type, consumer, ..SubscriptionOptions::default() };
-            let name = "layers".parse().map_err(|error: String| Failure::runtime(error))?;
+            let options = SubscriptionOptions {
+                subscription_type,
+                consumer,
+                ..SubscriptionOptions::default()
+            };
+            let name = "layers"
+                .parse()
+                .map_err(|error: String| Failure::runtime(error))?;
             let subscription = Subscription::open(&lake, name, options).await?;
             spawn(async move { read_subscription(subscription, reading).await })
         }
@@ -54,8 +63,13 @@ async fn write(mut producer: Producer, job: Job, has_keys: bool) -> Result<(), F
     let mut feed = Feed::start(&job, job.args.commit_interval());
     let empty = || Batch::with_capacity(job.batch_messages() as usize, job.batch_bytes());
     let mut batch = empty();
-    while feed.next(|payload, due_us| push(&mut batch, payload, due_us, has_keys)).await {
-        producer.append(std::mem::replace(&mut batch, empty())).await?;
+    while feed
+        .next(|payload, due_us| push(&mut batch, payload, due_us, has_keys))
+        .await
+    {
+        producer
+            .append(std::mem::replace(&mut batch, empty()))
+            .await?;
     }
     producer.finish().await?;
     Ok(())
@@ -83,9 +97,14 @@ async fn read(mut consumer: Consumer, mut reading: Reading) -> Result<Reading, F
 }
 
 /// Reads a subscription to the end of the stream and acknowledges each batch.
-async fn read_subscription(mut subscription: Subscription, mut reading: Reading) -> Result<Reading, Failure> {
+async fn read_subscription(
+    mut subscription: Subscription,
+    mut reading: Reading,
+) -> Result<Reading, Failure> {
     loop {
-        let Ok(delivery) = tokio::time::timeout(IDLE_TIMEOUT, subscription.receive(usize::MAX)).await else {
+        let Ok(delivery) =
+            tokio::time::timeout(IDLE_TIMEOUT, subscription.receive(usize::MAX)).await
+        else {
             return Err(incomplete("nothing came any more"));
         };
         match delivery? {

@@ -7,7 +7,8 @@ use s3mq::machine::cpu_seconds;
 use s3mq::measure::{Latencies, LatencySummary};
 use s3mq_clock::monotonic_ns;
 
-/// The clock is read once for this many messages of a batch, and at least once a batch, as in the consumer role.
+/// The clock is read once for this many messages of a batch, and at least once a batch, as in the
+/// consumer role.
 const MESSAGES_A_CLOCK_READ: u64 = 1_000;
 
 /// Monotonic nanoseconds, and the processor time so far in seconds.
@@ -56,7 +57,10 @@ impl Reading {
     }
 
     /// Reads a batch that has just been delivered.
-    pub(super) fn read<'a>(&mut self, batch: impl Iterator<Item = &'a [u8]>) -> Result<(), Failure> {
+    pub(super) fn read<'a>(
+        &mut self,
+        batch: impl Iterator<Item = &'a [u8]>,
+    ) -> Result<(), Failure> {
         self.delivered();
         let (mut messages, mut bytes) = (0, 0);
         if self.job.is_paced {
@@ -65,7 +69,8 @@ impl Reading {
                 if messages % MESSAGES_A_CLOCK_READ == 0 {
                     now_us = self.job.anchor.now_us();
                 }
-                let due_us = due_us(message).ok_or_else(|| incomplete("a message has no readable stamp"))?;
+                let due_us =
+                    due_us(message).ok_or_else(|| incomplete("a message has no readable stamp"))?;
                 if due_us >= *self.warm_from_us.get_or_insert(due_us + warmup_us) {
                     self.latencies.record(now_us - due_us, 1);
                 }
@@ -87,7 +92,8 @@ impl Reading {
         self.messages >= self.job.messages
     }
 
-    /// The outcome with the latencies measured here. Fails unless exactly what was sent has arrived.
+    /// The outcome with the latencies measured here. Fails unless exactly what was sent has
+    /// arrived.
     pub(super) fn outcome(self) -> Result<Outcome, Failure> {
         let bytes = self.job.messages * self.job.message_bytes() as u64;
         if (self.messages, self.bytes) != (self.job.messages, bytes) {
@@ -107,9 +113,16 @@ impl Reading {
                 let seconds = (to_ns - from_ns) as f64 / 1e9;
                 let cpu_us_per_message = (cpu_to - cpu_from) * 1e6 / messages;
                 let messages_per_second = messages / seconds;
-                Ok(Outcome { seconds, messages_per_second, cpu_us_per_message, latency })
+                Ok(Outcome {
+                    seconds,
+                    messages_per_second,
+                    cpu_us_per_message,
+                    latency,
+                })
             }
-            _ => Err(incomplete("everything came at once; there is no window to measure")),
+            _ => Err(incomplete(
+                "everything came at once; there is no window to measure",
+            )),
         }
     }
 }
@@ -154,7 +167,9 @@ mod tests {
     #[test]
     fn messages_of_another_length_are_no_figure() {
         let mut reading = Reading::new(&flood());
-        reading.read([MESSAGE, MESSAGE, MESSAGE, b"short"].into_iter()).unwrap();
+        reading
+            .read([MESSAGE, MESSAGE, MESSAGE, b"short"].into_iter())
+            .unwrap();
         assert!(reading.outcome().unwrap_err().message.contains("56 bytes"));
     }
 
@@ -167,6 +182,10 @@ mod tests {
         let outcome = reading(&paced("10"), &[2, 2]).outcome().unwrap();
         assert_eq!(outcome.latency, None);
         let mut unreadable = Reading::new(&paced("10"));
-        assert!(unreadable.read([&b"no stamp, but long"[..]].into_iter()).is_err());
+        assert!(
+            unreadable
+                .read([&b"no stamp, but long"[..]].into_iter())
+                .is_err()
+        );
     }
 }

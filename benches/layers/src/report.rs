@@ -66,8 +66,9 @@ pub(super) struct RoundTripRow {
     pub(super) p99_us: u64,
 }
 
-/// The pairs of layers that are compared. They show the cost of the queue, of the whole stack and of the harness, the
-/// difference between the two HTTP clients, and the cost of the two types of subscription and of single calls.
+/// The pairs of layers that are compared. They show the cost of the queue, of the whole stack and
+/// of the harness, the difference between the two HTTP clients, and the cost of the two types of
+/// subscription and of single calls.
 const PAIRS: [(Layer, Layer); 7] = [
     (Layer::Queue, Layer::Raw),
     (Layer::Service, Layer::Raw),
@@ -87,7 +88,11 @@ pub(super) struct Rounds {
 
 impl Rounds {
     pub(super) fn shortest_seconds(&self) -> f64 {
-        self.outcomes.iter().flatten().map(|run| run.seconds).fold(f64::INFINITY, f64::min)
+        self.outcomes
+            .iter()
+            .flatten()
+            .map(|run| run.seconds)
+            .fold(f64::INFINITY, f64::min)
     }
 }
 
@@ -100,23 +105,44 @@ impl Report {
         paced: &Rounds,
     ) -> Self {
         let half_interval_us = args.commit_interval().as_secs_f64() * 1e6 / 2.0;
-        let small_us = batch_us(&round_trip, paced.job.batch_bytes(), paced.job.batch_bytes());
-        let large_us = batch_us(&round_trip, flood.job.batch_bytes(), paced.job.batch_bytes());
+        let small_us = batch_us(
+            &round_trip,
+            paced.job.batch_bytes(),
+            paced.job.batch_bytes(),
+        );
+        let large_us = batch_us(
+            &round_trip,
+            flood.job.batch_bytes(),
+            paced.job.batch_bytes(),
+        );
         let row = |layer: Layer, metric: Metric| {
             let runs = if metric.is_from_flood() { flood } else { paced };
             let runs = runs.outcomes[layer as usize].iter();
-            let rounds = runs.map(|run| metric.value(run, half_interval_us)).collect();
+            let rounds = runs
+                .map(|run| metric.value(run, half_interval_us))
+                .collect();
             Row::new(layer, metric, rounds, |median| match metric {
-                Metric::MessagesPerSecond => Some(large_us * median / (args.batch_messages as f64 * 1e6)),
+                Metric::MessagesPerSecond => {
+                    Some(large_us * median / (args.batch_messages as f64 * 1e6))
+                }
                 Metric::CpuUsPerMessage | Metric::PacedCpuUsPerMessage => None,
                 _ => (median > 0.0).then(|| small_us / median),
             })
         };
-        let layers = args.layers().into_iter().filter(|layer| layer.has_figures());
-        let layers: Vec<_> = layers.flat_map(|layer| Metric::ALL.map(|metric| row(layer, metric))).collect();
+        let layers = args
+            .layers()
+            .into_iter()
+            .filter(|layer| layer.has_figures());
+        let layers: Vec<_> = layers
+            .flat_map(|layer| Metric::ALL.map(|metric| row(layer, metric)))
+            .collect();
         let rows = |layer: Layer| layers.iter().filter(move |row| row.layer == layer);
-        let pairs = PAIRS.into_iter().flat_map(|(upper, lower)| rows(upper).zip(rows(lower)));
-        let comparisons = pairs.map(|(upper, lower)| Comparison::new(upper, lower)).collect();
+        let pairs = PAIRS
+            .into_iter()
+            .flat_map(|(upper, lower)| rows(upper).zip(rows(lower)));
+        let comparisons = pairs
+            .map(|(upper, lower)| Comparison::new(upper, lower))
+            .collect();
         Self {
             build: Build {
                 version: VERSION.to_owned(),
@@ -154,12 +180,13 @@ impl Report {
     }
 }
 
-/// The total of a batch's round trips in microseconds: the PUT of its data (`body_bytes`), the conditional PUT, and the
-/// reader's GETs of the log entry (about `entry_bytes`) and of the data.
+/// The total of a batch's round trips in microseconds: the PUT of its data (`body_bytes`), the
+/// conditional PUT, and the reader's GETs of the log entry (about `entry_bytes`) and of the data.
 fn batch_us(round_trips: &[RoundTripRow], body_bytes: usize, entry_bytes: usize) -> f64 {
     let mean = |request: &str, body_bytes: usize| {
-        let trips =
-            round_trips.iter().filter(|trip| trip.request == request && trip.body_bytes == body_bytes);
+        let trips = round_trips
+            .iter()
+            .filter(|trip| trip.request == request && trip.body_bytes == body_bytes);
         let times: Vec<_> = trips.map(|trip| trip.p50_us as f64).collect();
         times.iter().sum::<f64>() / times.len().max(1) as f64
     };
@@ -175,7 +202,14 @@ mod tests {
 
     fn trip(when: &str, body_bytes: usize, request: &str, p50_us: u64) -> RoundTripRow {
         let (when, request) = (when.to_owned(), request.to_owned());
-        RoundTripRow { when, body_bytes, request, count: 1, p50_us, p99_us: p50_us }
+        RoundTripRow {
+            when,
+            body_bytes,
+            request,
+            count: 1,
+            p50_us,
+            p99_us: p50_us,
+        }
     }
 
     #[test]
@@ -188,6 +222,9 @@ mod tests {
             trips.push(trip(when, 1_000, "conditional PUT", 50 * times));
             trips.push(trip(when, 1_000, "GET", 500 * times));
         }
-        assert_eq!(batch_us(&trips, 1_000, 10), 2_000.0 + 100.0 + 200.0 + 1_000.0);
+        assert_eq!(
+            batch_us(&trips, 1_000, 10),
+            2_000.0 + 100.0 + 200.0 + 1_000.0
+        );
     }
 }

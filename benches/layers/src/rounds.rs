@@ -1,4 +1,5 @@
-//! The sequence of measurements: round trips, a trial that sizes the flood, the rounds of both jobs, round trips again.
+//! The sequence of measurements: round trips, a trial that sizes the flood, the rounds of both
+//! jobs, round trips again.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -22,7 +23,8 @@ const TRIAL_BATCHES: u64 = 8;
 const TRIAL_SECONDS: f64 = 0.5;
 /// The factor by which the flood is larger than the measured speed requires.
 const MARGIN: f64 = 1.2;
-/// How often a round of the flood is tried, each time with more messages, if its runs are too short.
+/// How often a round of the flood is tried, each time with more messages, if its runs are too
+/// short.
 const MAX_TRIES: usize = 5;
 
 /// Measures the layers on `store`, which has passed its preflight.
@@ -50,10 +52,16 @@ impl Bench<'_> {
     }
 
     fn job(&self, is_paced: bool, messages: u64) -> Job {
-        Job { args: self.args.clone(), is_paced, messages, anchor: Anchor::now() }
+        Job {
+            args: self.args.clone(),
+            is_paced,
+            messages,
+            anchor: Anchor::now(),
+        }
     }
 
-    /// The number of messages, rounded up to whole batches, of which there are at least [`TRIAL_BATCHES`].
+    /// The number of messages, rounded up to whole batches, of which there are at least
+    /// [`TRIAL_BATCHES`].
     fn whole_batches(&self, messages: f64) -> u64 {
         let batch_messages = self.args.batch_messages;
         ((messages / batch_messages as f64).ceil() as u64).max(TRIAL_BATCHES) * batch_messages
@@ -62,9 +70,13 @@ impl Bench<'_> {
     fn paced(&self) -> Job {
         let rate = self.args.rate.per_second();
         let job = self.job(true, 0);
-        // The first batch opens the window. The messages after it last for the warm-up and the measured seconds.
+        // The first batch opens the window. The messages after it last for the warm-up and the
+        // measured seconds.
         let seconds = self.args.seconds.as_f64() + self.args.warmup().as_secs_f64();
-        Job { messages: job.batch_messages() + (rate * seconds).ceil() as u64, ..job }
+        Job {
+            messages: job.batch_messages() + (rate * seconds).ceil() as u64,
+            ..job
+        }
     }
 
     /// Returns a flood that lasts long enough even for the fastest layer.
@@ -84,7 +96,9 @@ impl Bench<'_> {
         }
         let job = self.job(false, self.whole_batches(fastest * least * MARGIN));
         let (speed, messages) = (grouped(fastest as u64), grouped(job.messages));
-        self.say(&format!("trial: {speed} messages/s at most, so a flood is {messages} messages"));
+        self.say(&format!(
+            "trial: {speed} messages/s at most, so a flood is {messages} messages"
+        ));
         Ok(job)
     }
 
@@ -104,11 +118,16 @@ impl Bench<'_> {
         let least = self.args.seconds.as_f64();
         for _ in 0..MAX_TRIES {
             let runs = self.round(name, round, job).await?;
-            let shortest = runs.iter().map(|(_, run)| run.seconds).fold(f64::INFINITY, f64::min);
+            let shortest = runs
+                .iter()
+                .map(|(_, run)| run.seconds)
+                .fold(f64::INFINITY, f64::min);
             if job.is_paced || shortest >= least {
                 return Ok(runs);
             }
-            self.say(&format!("a run lasted {shortest:.2} s only; once more with a larger flood"));
+            self.say(&format!(
+                "a run lasted {shortest:.2} s only; once more with a larger flood"
+            ));
             job.messages = self.whole_batches(job.messages as f64 * least / shortest * MARGIN);
         }
         Err(Failure::runtime(format!(
@@ -123,26 +142,47 @@ impl Bench<'_> {
         for &layer in layers.iter().cycle().skip(round).take(layers.len()) {
             let outcome = self.carry(layer, job).await?;
             if layer.has_figures() {
-                self.say(&format!("{name}, round {}: {}, {}", round + 1, layer.name(), in_words(&outcome)));
+                self.say(&format!(
+                    "{name}, round {}: {}, {}",
+                    round + 1,
+                    layer.name(),
+                    in_words(&outcome)
+                ));
             }
             runs.push((layer, outcome));
         }
         Ok(runs)
     }
 
-    /// Runs a layer once, in a directory that has nothing but the marker before and is empty afterwards.
+    /// Runs a layer once, in a directory that has nothing but the marker before and is empty
+    /// afterwards.
     async fn carry(&self, layer: Layer, job: &Job) -> Result<Outcome, Failure> {
         self.refuse_too_large(job)?;
         let prefix = self.args.prefix.child(layer.name());
         let lake = Lake::new(self.store, prefix.clone())?;
         if let Some(foreign) = s3mq_queue::empty_directory(&lake).await? {
-            return Err(QueueError::Foreign { place: lake.describe(), foreign }.into());
+            return Err(QueueError::Foreign {
+                place: lake.describe(),
+                foreign,
+            }
+            .into());
         }
         s3mq_queue::mark_directory(&lake).await?;
-        let job = Job { anchor: Anchor::now(), ..job.clone() };
+        let job = Job {
+            anchor: Anchor::now(),
+            ..job.clone()
+        };
         let outcome = match layer {
             Layer::RawSdk | Layer::Raw => {
-                raw_loop::run(Client { store: self.store.clone(), prefix, layer }, job).await
+                raw_loop::run(
+                    Client {
+                        store: self.store.clone(),
+                        prefix,
+                        layer,
+                    },
+                    job,
+                )
+                .await
             }
             Layer::Queue | Layer::Exclusive | Layer::KeyShared => {
                 queue_loop::run(lake.clone(), job, layer).await
@@ -160,15 +200,18 @@ impl Bench<'_> {
 
     /// Refuses a job that would take more than half of the memory in the embedded store.
     fn refuse_too_large(&self, job: &Job) -> Result<(), Failure> {
-        // The bytes that a batch's Parquet file adds to each message, measured with messages of 17 bytes.
+        // The bytes that a batch's Parquet file adds to each message, measured with messages of 17
+        // bytes.
         const OVERHEAD_BYTES: u64 = 5;
         let bytes = job.messages * (job.message_bytes() as u64 + OVERHEAD_BYTES);
         match s3mq_limits::memory_bytes().map(|memory| memory / 2) {
-            Some(max_bytes) if self.args.is_embedded() && bytes > max_bytes => Err(Failure::usage(format!(
-                "a flood would put {} MB into the embedded store, which may have {} MB; lower --seconds",
-                grouped(bytes >> 20),
-                grouped(max_bytes >> 20)
-            ))),
+            Some(max_bytes) if self.args.is_embedded() && bytes > max_bytes => {
+                Err(Failure::usage(format!(
+                    "a flood would put {} MB into the embedded store, which may have {} MB; lower --seconds",
+                    grouped(bytes >> 20),
+                    grouped(max_bytes >> 20)
+                )))
+            }
             _ => Ok(()),
         }
     }
@@ -178,10 +221,19 @@ impl Bench<'_> {
         let mut rows = Vec::new();
         for is_paced in [true, false] {
             let body_bytes = self.job(is_paced, 0).batch_bytes();
-            let trips =
-                round_trips(self.store, &self.args.prefix, ROUND_TRIPS, body_bytes, pending()).await?;
+            let trips = round_trips(
+                self.store,
+                &self.args.prefix,
+                ROUND_TRIPS,
+                body_bytes,
+                pending(),
+            )
+            .await?;
             // Leave out LIST, which a consumer sends only if no commits come.
-            let trips = trips.into_iter().flatten().filter(|trip| trip.request != "LIST");
+            let trips = trips
+                .into_iter()
+                .flatten()
+                .filter(|trip| trip.request != "LIST");
             rows.extend(trips.map(|trip| RoundTripRow {
                 when: when.to_owned(),
                 body_bytes,
@@ -197,7 +249,11 @@ impl Bench<'_> {
 
 fn in_words(outcome: &Outcome) -> String {
     match &outcome.latency {
-        Some(latency) => format!("p50 {} ms, p99 {} ms", ms(latency.p50_us), ms(latency.p99_us)),
+        Some(latency) => format!(
+            "p50 {} ms, p99 {} ms",
+            ms(latency.p50_us),
+            ms(latency.p99_us)
+        ),
         None => {
             let speed = grouped(outcome.messages_per_second as u64);
             format!("{speed} messages/s for {:.1} s", outcome.seconds)

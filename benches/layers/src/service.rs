@@ -24,7 +24,10 @@ pub(super) async fn run(lake: Lake, job: Job) -> Result<Outcome, Failure> {
     let stop = CancellationToken::new();
     let (ready, is_ready) = oneshot::channel();
     let (table, stop_too, config) = (lake.clone(), stop.clone(), consumer_config(&job));
-    let mut watch = Watch { ready: Some(ready), reading: Reading::new(&job) };
+    let mut watch = Watch {
+        ready: Some(ready),
+        reading: Reading::new(&job),
+    };
     let consumer = spawn(async move {
         let consumed = consumer::run(config, &table, stop_too, &mut watch).await?;
         Ok::<_, Failure>((consumed.summary, watch.reading))
@@ -54,7 +57,13 @@ fn producer_config(job: &Job) -> producer::Config {
     let (args, messages) = (&job.args, job.messages);
     let (schedule, commit_interval, max_batch_bytes) = if job.is_paced {
         let (rate, arrival) = (args.rate, Arrival::Uniform);
-        let schedule = Schedule::Paced { rate, messages, arrival, seed: 0, share: Share::WHOLE };
+        let schedule = Schedule::Paced {
+            rate,
+            messages,
+            arrival,
+            seed: 0,
+            share: Share::WHOLE,
+        };
         (schedule, args.commit_interval(), MAX_BATCH_BYTES)
     } else {
         (Schedule::Flood { messages }, NEVER, job.batch_bytes())
@@ -85,7 +94,11 @@ fn consumer_config(job: &Job) -> consumer::Config {
         producers: 1,
         // About one row every half second, as in a bench.
         log_frequency: (job.messages as f64 / job.args.seconds.as_f64() / 2.0).max(1.0) as u64,
-        warmup: if job.is_paced { job.args.warmup() } else { Duration::ZERO },
+        warmup: if job.is_paced {
+            job.args.warmup()
+        } else {
+            Duration::ZERO
+        },
         measured: None,
         wait_timeout: IDLE_TIMEOUT,
         drain_timeout: IDLE_TIMEOUT,

@@ -14,9 +14,17 @@ use s3mq_server::Server;
 use serde_json::Value;
 use tempfile::TempDir;
 
-const SMALL: &str = "--rounds 1 --seconds 0.2 --rate 2000 --batch-messages 500 --output results/layers.json";
+const SMALL: &str =
+    "--rounds 1 --seconds 0.2 --rate 2000 --batch-messages 500 --output results/layers.json";
 /// Without `raw_sdk`, since the tests' build doesn't optimize the SDK.
-const LAYERS: [&str; 6] = ["raw", "queue", "service", "exclusive", "key_shared", "single_calls"];
+const LAYERS: [&str; 6] = [
+    "raw",
+    "queue",
+    "service",
+    "exclusive",
+    "key_shared",
+    "single_calls",
+];
 const PAIRS: [[&str; 2]; 6] = [
     ["queue", "raw"],
     ["service", "raw"],
@@ -43,18 +51,30 @@ struct Layers {
 impl Layers {
     fn new(arguments: &str) -> Self {
         // Not `env!`: the shell of .cargo/rustc-wrapper.sh drops variables that have a hyphen.
-        let (mut command, directory) =
-            (Command::new(std::env::var("CARGO_BIN_EXE_s3mq-layers").unwrap()), tempfile::tempdir().unwrap());
-        command.args(arguments.split_whitespace()).env_clear().current_dir(directory.path());
+        let (mut command, directory) = (
+            Command::new(std::env::var("CARGO_BIN_EXE_s3mq-layers").unwrap()),
+            tempfile::tempdir().unwrap(),
+        );
+        command
+            .args(arguments.split_whitespace())
+            .env_clear()
+            .current_dir(directory.path());
         Self { command, directory }
     }
 
     /// Runs the benchmark to its end, and returns its standard error.
     fn run(&mut self, expected: i32) -> String {
         let output = self.command.output().unwrap();
-        let (stdout, stderr) =
-            (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-        assert_eq!(output.status.code(), Some(expected), "{:?}\n{stdout}\n{stderr}", self.command);
+        let (stdout, stderr) = (
+            String::from_utf8_lossy(&output.stdout),
+            String::from_utf8_lossy(&output.stderr),
+        );
+        assert_eq!(
+            output.status.code(),
+            Some(expected),
+            "{:?}\n{stdout}\n{stderr}",
+            self.command
+        );
         stderr.into_owned()
     }
 
@@ -71,51 +91,89 @@ impl Layers {
 fn every_layer_has_every_figure_and_every_pair_its_verdict() {
     let mut layers = Layers::new(&format!("{SMALL} --s3-backend embedded"));
     assert_eq!(layers.run(0), "");
-    let files: Vec<_> =
-        fs::read_dir(layers.directory.path()).unwrap().flatten().map(|file| file.file_name()).collect();
+    let files: Vec<_> = fs::read_dir(layers.directory.path())
+        .unwrap()
+        .flatten()
+        .map(|file| file.file_name())
+        .collect();
     assert_eq!(files, ["results"]);
     let results = layers.results();
 
     let layers = results["layers"].as_array().unwrap();
-    assert!(layers.len() == LAYERS.len() * METRICS.len(), "not a row for each");
-    for (row, (layer, metric)) in
-        layers.iter().zip(LAYERS.iter().flat_map(|layer| METRICS.map(|metric| (layer, metric))))
-    {
+    assert!(
+        layers.len() == LAYERS.len() * METRICS.len(),
+        "not a row for each"
+    );
+    for (row, (layer, metric)) in layers.iter().zip(
+        LAYERS
+            .iter()
+            .flat_map(|layer| METRICS.map(|metric| (layer, metric))),
+    ) {
         assert!(row["layer"] == *layer && row["metric"] == metric, "{row}");
-        let is_one_round = row["rounds"].as_array().is_some_and(|rounds| rounds.len() == 1);
-        assert!(is_one_round && row["best"] == row["worst"] && row["best"] == row["median"], "{row}");
+        let is_one_round = row["rounds"]
+            .as_array()
+            .is_some_and(|rounds| rounds.len() == 1);
+        assert!(
+            is_one_round && row["best"] == row["worst"] && row["best"] == row["median"],
+            "{row}"
+        );
         // A latency may come out below half the interval.
         let is_positive = row["median"].as_f64() > Some(0.0) || metric.contains("beyond");
         assert!(is_positive, "{row}");
-        assert!(row["store_share"].is_null() == metric.contains("cpu") || metric.contains("beyond"), "{row}");
+        assert!(
+            row["store_share"].is_null() == metric.contains("cpu") || metric.contains("beyond"),
+            "{row}"
+        );
     }
     let comparisons = results["comparisons"].as_array().unwrap();
-    assert!(comparisons.len() == PAIRS.len() * METRICS.len(), "not a row for each pair");
-    for (row, ([upper, lower], metric)) in
-        comparisons.iter().zip(PAIRS.iter().flat_map(|pair| METRICS.map(|metric| (pair, metric))))
-    {
-        assert!(row["upper"] == *upper && row["lower"] == *lower && row["metric"] == metric, "{row}");
+    assert!(
+        comparisons.len() == PAIRS.len() * METRICS.len(),
+        "not a row for each pair"
+    );
+    for (row, ([upper, lower], metric)) in comparisons.iter().zip(
+        PAIRS
+            .iter()
+            .flat_map(|pair| METRICS.map(|metric| (pair, metric))),
+    ) {
+        assert!(
+            row["upper"] == *upper && row["lower"] == *lower && row["metric"] == metric,
+            "{row}"
+        );
         // A single round tells nothing apart.
-        assert!(row["ratio"].is_null() && row["indistinguishable"] == true, "{row}");
+        assert!(
+            row["ratio"].is_null() && row["indistinguishable"] == true,
+            "{row}"
+        );
     }
     let trips = results["round_trip"].as_array().unwrap();
     assert!(trips.len() == 2 * 2 * 4, "not all round trips");
     let job = &results["job"];
-    assert!(job["message_bytes"] == 17 && job["rounds"] == 1 && job["rate"] == 2000.0, "{job}");
+    assert!(
+        job["message_bytes"] == 17 && job["rounds"] == 1 && job["rate"] == 2000.0,
+        "{job}"
+    );
     let whole_batches = job["flood_messages"].as_u64().unwrap().is_multiple_of(500);
     assert!(whole_batches, "{job}");
 }
 
 #[test]
 fn only_the_chosen_layers_are_measured_and_compared() {
-    let mut layers = Layers::new(&format!("{SMALL} --s3-backend embedded --only service,queue,service"));
+    let mut layers = Layers::new(&format!(
+        "{SMALL} --s3-backend embedded --only service,queue,service"
+    ));
     fs::write(layers.directory.path().join("page.md"), "as it was").unwrap();
     layers.command.arg("--page=page.md");
     layers.run(0);
     assert_eq!(layers.read("page.md"), "as it was");
     let results = layers.results();
     let column = |table: &str, field: &str| {
-        Vec::from_iter(results[table].as_array().unwrap().iter().map(|row| row[field].as_str().unwrap()))
+        Vec::from_iter(
+            results[table]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|row| row[field].as_str().unwrap()),
+        )
     };
     let (queue, service) = (["queue"; METRICS.len()], ["service"; METRICS.len()]);
     assert_eq!(column("layers", "layer"), [queue, service].concat());
@@ -131,7 +189,9 @@ fn only_the_chosen_layers_are_measured_and_compared() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_its_own_objects_are_deleted_and_the_page_is_rewritten() {
-    let server = Server::start(s3mq_server::Config::in_memory("s3mq")).await.unwrap();
+    let server = Server::start(s3mq_server::Config::in_memory("s3mq"))
+        .await
+        .unwrap();
     let keys = server.credentials();
     let on_the_store = |layers: &mut Layers| {
         layers.command.envs([
@@ -144,33 +204,76 @@ async fn only_its_own_objects_are_deleted_and_the_page_is_rewritten() {
     let mut layers = Layers::new(SMALL);
     on_the_store(&mut layers);
     layers.run(0);
-    let config = Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
+    let config = Config::of_server(
+        &server.endpoint(),
+        "s3mq",
+        &keys.access_key,
+        &keys.secret_key,
+    )
+    .unwrap();
     let store = Store::connect(config).await.unwrap();
     let prefix: Prefix = "adhoc".parse().unwrap();
-    let left: Vec<_> = store.objects().list(Some(prefix.path())).try_collect().await.unwrap();
+    let left: Vec<_> = store
+        .objects()
+        .list(Some(prefix.path()))
+        .try_collect()
+        .await
+        .unwrap();
     let is_lock = |object: &ObjectMeta| object.location.filename() == Some(".s3mq-bench.lock");
     assert!(left.iter().all(is_lock), "{left:?}");
     let theirs = prefix.join("s3-messaging/layers/raw/theirs.csv");
     store.objects().put(&theirs, "theirs".into()).await.unwrap();
     let said = layers.run(2);
-    assert!(said.contains("raw/theirs.csv") && said.contains("1 object"), "{said}");
-    assert_eq!(store.objects().get(&theirs).await.unwrap().bytes().await.unwrap(), "theirs");
+    assert!(
+        said.contains("raw/theirs.csv") && said.contains("1 object"),
+        "{said}"
+    );
+    assert_eq!(
+        store
+            .objects()
+            .get(&theirs)
+            .await
+            .unwrap()
+            .bytes()
+            .await
+            .unwrap(),
+        "theirs"
+    );
     store.objects().delete(&theirs).await.unwrap();
 
-    let marks =
-        include_str!("../../../BENCHMARKS.md").lines().filter(|line| line.starts_with("<!-- ")).take(2);
-    let page: Vec<_> = ["before"].into_iter().chain(marks).chain(["after", ""]).collect();
+    let marks = include_str!("../../../BENCHMARKS.md")
+        .lines()
+        .filter(|line| line.starts_with("<!-- "))
+        .take(2);
+    let page: Vec<_> = ["before"]
+        .into_iter()
+        .chain(marks)
+        .chain(["after", ""])
+        .collect();
     fs::write(layers.directory.path().join("page.md"), page.join("\n")).unwrap();
 
     layers.command.arg("--page=page.md");
     layers.run(0);
     let page = layers.read("page.md");
-    assert!(page.starts_with("before\n<!-- ") && page.ends_with("\n<!-- end -->\nafter\n"), "{page}");
-    assert!(page.contains("| `queue` to `raw` | indistinguishable"), "{page}");
-    assert!(page.contains("`raw_sdk` is left out") && !page.contains("| `raw_sdk`"), "{page}");
+    assert!(
+        page.starts_with("before\n<!-- ") && page.ends_with("\n<!-- end -->\nafter\n"),
+        "{page}"
+    );
+    assert!(
+        page.contains("| `queue` to `raw` | indistinguishable"),
+        "{page}"
+    );
+    assert!(
+        page.contains("`raw_sdk` is left out") && !page.contains("| `raw_sdk`"),
+        "{page}"
+    );
 
     // Without the store, the stored results give the same page.
-    fs::write(layers.directory.path().join("page.md"), page.replace("indistinguishable", "old")).unwrap();
+    fs::write(
+        layers.directory.path().join("page.md"),
+        page.replace("indistinguishable", "old"),
+    )
+    .unwrap();
     layers.command.env_clear().arg("--stored");
     layers.run(0);
     assert_eq!(layers.read("page.md"), page);
@@ -193,19 +296,29 @@ fn what_can_not_be_measured_or_kept_is_refused_before_anything_is_started() {
         let said = Layers::new(&format!("--s3-backend embedded {arguments}")).run(2);
         assert!(words.iter().all(|words| said.contains(words)), "{said}");
     }
-    // The embedded store's figures would be taken for those of a store whose variables are half set.
+    // The embedded store's figures would be taken for those of a store whose variables are half
+    // set.
     let mut half_set = Layers::new("");
     half_set.command.env("MINIO_S3_BUCKET", "queue");
     let said = half_set.run(2);
-    assert!(said.contains("MINIO_S3_BUCKET") && said.contains("MINIO_S3_ENDPOINT"), "{said}");
+    assert!(
+        said.contains("MINIO_S3_BUCKET") && said.contains("MINIO_S3_ENDPOINT"),
+        "{said}"
+    );
 }
 
 #[test]
 fn an_interrupted_measuring_leaves_neither_its_store_nor_results() {
-    let mut layers = Layers::new(&SMALL.replace("--rounds 1", "--rounds 1000 --s3-backend embedded"));
+    let mut layers =
+        Layers::new(&SMALL.replace("--rounds 1", "--rounds 1000 --s3-backend embedded"));
     let mut running = layers.command.stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(running.stdout.take().unwrap()).lines();
-    assert!(lines.by_ref().map_while(Result::ok).any(|line| line.starts_with("trial: ")));
+    assert!(
+        lines
+            .by_ref()
+            .map_while(Result::ok)
+            .any(|line| line.starts_with("trial: "))
+    );
     let pid = Pid::from_raw(running.id() as i32).unwrap();
     // Any of the benchmark's threads may have started the store.
     let children = fs::read_dir(format!("/proc/{pid}/task"))
@@ -216,7 +329,12 @@ fn an_interrupted_measuring_leaves_neither_its_store_nor_results() {
     kill_process(pid, Signal::INT).unwrap();
     let store: i32 = children.split_whitespace().next().unwrap().parse().unwrap();
     assert_eq!(running.wait().unwrap().code(), Some(130));
-    assert_eq!(fs::read_dir(layers.directory.path().join("results")).unwrap().count(), 0);
+    assert_eq!(
+        fs::read_dir(layers.directory.path().join("results"))
+            .unwrap()
+            .count(),
+        0
+    );
     while test_kill_process(Pid::from_raw(store).unwrap()).is_ok() {
         std::thread::sleep(Duration::from_millis(20));
     }

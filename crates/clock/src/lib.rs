@@ -7,8 +7,8 @@
 //! turn into latency. `s3mq bench` hands one anchor to both of its roles, which makes their stamps
 //! comparable to the microsecond on one host.
 //!
-//! Across hosts an anchor is of no use (another boot, another monotonic clock): [`Anchor::is_of_this_boot`]
-//! says so, and each role then takes its own.
+//! Across hosts an anchor is of no use (another boot, another monotonic clock):
+//! [`Anchor::is_of_this_boot`] says so, and each role then takes its own.
 
 // The one place that may read the raw clocks; clippy.toml bans them elsewhere.
 #![allow(clippy::disallowed_methods)]
@@ -34,7 +34,8 @@ pub fn monotonic_ns() -> u64 {
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
 }
 
-/// Nanoseconds of `CLOCK_BOOTTIME`: like [`monotonic_ns`], but it goes on while the machine is suspended.
+/// Nanoseconds of `CLOCK_BOOTTIME`: like [`monotonic_ns`], but it goes on while the machine is
+/// suspended.
 pub fn boottime_ns() -> u64 {
     if let Some(world) = world() {
         return world.now().0 + world.suspended_ns();
@@ -43,7 +44,8 @@ pub fn boottime_ns() -> u64 {
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
 }
 
-/// A reading of the boot-time clock. Use it for the age of what is known about others, who go on while this machine sleeps.
+/// A reading of the boot-time clock. Use it for the age of what is known about others, who go on
+/// while this machine sleeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BootInstant(u64);
 
@@ -59,7 +61,8 @@ impl BootInstant {
     }
 }
 
-/// Processor time that this thread has used, in microseconds, without the time that it waited for a processor.
+/// Processor time that this thread has used, in microseconds, without the time that it waited for a
+/// processor.
 pub fn thread_cpu_us() -> i64 {
     if is_simulated() {
         return 0;
@@ -80,7 +83,8 @@ pub fn wall_us() -> i64 {
     }
 }
 
-/// Blocks this thread until the monotonic clock reads `deadline_ns`; returns at once if that is past.
+/// Blocks this thread until the monotonic clock reads `deadline_ns`; returns at once if that is
+/// past.
 ///
 /// Accurate to the kernel's timer slack (tens of microseconds). A task waits with a [`Timer`].
 pub fn sleep_until_ns(deadline_ns: u64) {
@@ -105,8 +109,8 @@ pub struct Anchor {
 impl Anchor {
     /// Reads both clocks now.
     pub fn now() -> Self {
-        // Take the attempt with the shortest time between its readings: a pre-emption between them would shift every stamp
-        // of the run.
+        // Take the attempt with the shortest time between its readings: a pre-emption between them
+        // would shift every stamp of the run.
         let (_, wall_us, monotonic_ns) = (0..5)
             .map(|_| {
                 let before = monotonic_ns();
@@ -116,14 +120,22 @@ impl Anchor {
             })
             .min_by_key(|(width_ns, ..)| *width_ns)
             .unwrap_or((0, wall_us(), monotonic_ns()));
-        Self { wall_us, monotonic_ns, boot_id: boot_id(), follows_sleep: false }
+        Self {
+            wall_us,
+            monotonic_ns,
+            boot_id: boot_id(),
+            follows_sleep: false,
+        }
     }
 
-    /// The same anchor for dating things instead of measuring them. Its times follow a wall clock that has leapt ahead, as
-    /// it does while the machine sleeps.
+    /// The same anchor for dating things instead of measuring them. Its times follow a wall clock
+    /// that has leapt ahead, as it does while the machine sleeps.
     #[must_use]
     pub fn following_sleep(self) -> Self {
-        Self { follows_sleep: true, ..self }
+        Self {
+            follows_sleep: true,
+            ..self
+        }
     }
 
     /// The wall clock that belongs to the anchor's monotonic reading.
@@ -133,7 +145,11 @@ impl Anchor {
             return self.wall_us;
         }
         let base_us = wall_us() - (monotonic_ns() as i64 - self.monotonic_ns as i64) / 1_000;
-        if base_us > self.wall_us + MIN_LEAP_US { base_us } else { self.wall_us }
+        if base_us > self.wall_us + MIN_LEAP_US {
+            base_us
+        } else {
+            self.wall_us
+        }
     }
 
     /// Whether the anchor was taken since this host booted. It is useless otherwise.
@@ -151,8 +167,8 @@ impl Anchor {
         self.base_us() + (monotonic_ns as i64 - self.monotonic_ns as i64).div_euclid(1_000)
     }
 
-    /// The monotonic reading at a time given in Unix microseconds; `None` if that is before this host booted or out of
-    /// range.
+    /// The monotonic reading at a time given in Unix microseconds; `None` if that is before this
+    /// host booted or out of range.
     pub fn ns_at(&self, us: i64) -> Option<u64> {
         let since_ns = us.checked_sub(self.base_us())?.checked_mul(1_000)?;
         u64::try_from(since_ns.checked_add(self.monotonic_ns as i64)?).ok()
@@ -163,7 +179,8 @@ impl Anchor {
         self.wall_us
     }
 
-    /// Microseconds from the anchor to `us`, a time by this anchor. Processes that share an anchor share this scale.
+    /// Microseconds from the anchor to `us`, a time by this anchor. Processes that share an anchor
+    /// share this scale.
     pub fn since_us(&self, us: i64) -> i64 {
         us - self.wall_us
     }
@@ -195,7 +212,12 @@ impl FromStr for Anchor {
             (Ok(wall_us), Ok(monotonic_ns), boot_id)
                 if !boot_id.is_empty() && is_a_time(wall_us, monotonic_ns) =>
             {
-                Ok(Self { wall_us, monotonic_ns, boot_id: boot_id.to_owned(), follows_sleep: false })
+                Ok(Self {
+                    wall_us,
+                    monotonic_ns,
+                    boot_id: boot_id.to_owned(),
+                    follows_sleep: false,
+                })
             }
             _ => Err(format!("`{text}` is not WALL_US:MONOTONIC_NS:BOOT_ID")),
         }
@@ -215,7 +237,9 @@ mod tests {
 
     #[test]
     fn time_at_the_anchor_is_its_wall_clock() {
-        let anchor: Anchor = "1700000000000000:5000000000:boot".parse().unwrap_or_else(|e| panic!("{e}"));
+        let anchor: Anchor = "1700000000000000:5000000000:boot"
+            .parse()
+            .unwrap_or_else(|e| panic!("{e}"));
         assert_eq!(anchor.at_us(5_000_000_000), 1_700_000_000_000_000);
         assert_eq!(anchor.at_us(5_000_001_999), 1_700_000_000_000_001);
         assert_eq!(anchor.at_us(4_999_999_000), 1_699_999_999_999_999);

@@ -10,9 +10,10 @@ use super::monotonic_ns;
 
 /// Wakes a task when the monotonic clock reads a given time, accurate to some tens of microseconds.
 ///
-/// tokio's own timer has a resolution of one millisecond, which is as long as a whole round trip to a near store. A
-/// `timerfd` is watched by the same reactor as the sockets, so an exact wake-up costs two more system calls and no thread.
-/// If no `timerfd` can be created (another kernel, no descriptors left), tokio's timer is used.
+/// tokio's own timer has a resolution of one millisecond, which is as long as a whole round trip to
+/// a near store. A `timerfd` is watched by the same reactor as the sockets, so an exact wake-up
+/// costs two more system calls and no thread. If no `timerfd` can be created (another kernel, no
+/// descriptors left), tokio's timer is used.
 #[derive(Debug)]
 pub struct Timer {
     fd: Option<AsyncFd<OwnedFd>>,
@@ -20,12 +21,17 @@ pub struct Timer {
 
 impl Timer {
     /// Creates a timer on the current tokio runtime.
-    #[allow(deprecated, reason = "an OwnedFd keeps what the unsafe successor of `new` asks to be promised")]
+    #[allow(
+        deprecated,
+        reason = "an OwnedFd keeps what the unsafe successor of `new` asks to be promised"
+    )]
     pub fn new() -> Self {
         if s3mq_seam::is_simulated() || s3mq_system::IS_PORTABLE {
             return Self { fd: None };
         }
-        Self { fd: exact::create().and_then(AsyncFd::new).ok() }
+        Self {
+            fd: exact::create().and_then(AsyncFd::new).ok(),
+        }
     }
 
     /// Waits until the monotonic clock reads `at_ns`; returns at once if that is past.
@@ -36,7 +42,8 @@ impl Timer {
             let waited = match &self.fd {
                 Some(fd) => exact::wait(fd, at_ns).await,
                 None => {
-                    tokio::time::sleep(Duration::from_nanos(at_ns.saturating_sub(monotonic_ns()))).await;
+                    tokio::time::sleep(Duration::from_nanos(at_ns.saturating_sub(monotonic_ns())))
+                        .await;
                     Ok(())
                 }
             };
@@ -63,13 +70,25 @@ mod exact {
     use super::{AsyncFd, OwnedFd, io};
 
     pub(super) fn create() -> io::Result<OwnedFd> {
-        Ok(timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?)
+        Ok(timerfd_create(
+            TimerfdClockId::Monotonic,
+            TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC,
+        )?)
     }
 
     pub(super) async fn wait(fd: &AsyncFd<OwnedFd>, at_ns: u64) -> io::Result<()> {
-        let zero = Timespec { tv_sec: 0, tv_nsec: 0 };
-        let at = Timespec { tv_sec: (at_ns / 1_000_000_000) as i64, tv_nsec: (at_ns % 1_000_000_000) as i64 };
-        let once = Itimerspec { it_interval: zero, it_value: at };
+        let zero = Timespec {
+            tv_sec: 0,
+            tv_nsec: 0,
+        };
+        let at = Timespec {
+            tv_sec: (at_ns / 1_000_000_000) as i64,
+            tv_nsec: (at_ns % 1_000_000_000) as i64,
+        };
+        let once = Itimerspec {
+            it_interval: zero,
+            it_value: at,
+        };
         timerfd_settime(fd.get_ref(), TimerfdTimerFlags::ABSTIME, &once)?;
         loop {
             let mut ready = fd.readable().await?;

@@ -4,10 +4,12 @@ use s3mq_seam::spawn_blocking;
 
 use crate::error::CoreError;
 
-/// Up to this many bytes, encoding or decoding takes less time than a switch to another thread and back.
+/// Up to this many bytes, encoding or decoding takes less time than a switch to another thread and
+/// back.
 const QUICK_BYTES: usize = 64 << 10;
 
-/// Runs `work`, which processes `bytes` bytes; on a thread that may block if that is more than `QUICK_BYTES`.
+/// Runs `work`, which processes `bytes` bytes; on a thread that may block if that is more than
+/// `QUICK_BYTES`.
 pub(crate) async fn offload<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,

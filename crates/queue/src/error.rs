@@ -31,60 +31,109 @@ pub enum ErrorKind {
     TakenOver,
     /// Committed messages are lost, and were skipped. The consumer goes on with the next call.
     Lost,
-    /// The log has a gap, can't be read, or was replaced, so messages may be lost. Nothing more is sent or delivered.
+    /// The log has a gap, can't be read, or was replaced, so messages may be lost. Nothing more is
+    /// sent or delivered.
     Broken,
     /// The producer or subscription was closed.
     Closed,
-    /// Anything else, such as a request that the store refused. Such errors may get a kind of their own.
+    /// Anything else, such as a request that the store refused. Such errors may get a kind of their
+    /// own.
     Other,
 }
 
-/// A failure of the queue, with all that is known of it; its text is one line. The `Queue` API and `compat`
-/// derive their errors from it. Variants that were released are described in `compat`.
+/// A failure of the queue, with all that is known of it; its text is one line. The `Queue` API and
+/// `compat` derive their errors from it. Variants that were released are described in `compat`.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum CoreError {
     #[error(transparent)]
     Storage(#[from] StoreError),
     #[error("{what} failed: {detail}")]
-    Request { what: String, detail: String, cause: Cause },
+    Request {
+        what: String,
+        detail: String,
+        cause: Cause,
+    },
     #[error("the store {answer} for {seconds:.0} s: {detail}; {CHECK} ({place}), or wait longer")]
-    Stalled { place: String, answer: String, seconds: f64, detail: String },
-    #[error("the commit of version {version} failed after {attempts} attempts in {seconds:.1} s: {detail}")]
-    Commit { version: u64, attempts: u32, seconds: f64, detail: String },
+    Stalled {
+        place: String,
+        answer: String,
+        seconds: f64,
+        detail: String,
+    },
+    #[error(
+        "the commit of version {version} failed after {attempts} attempts in {seconds:.1} s: {detail}"
+    )]
+    Commit {
+        version: u64,
+        attempts: u32,
+        seconds: f64,
+        detail: String,
+    },
     /// The log no longer shows whether another producer of the group has committed our files.
     #[error("cannot commit to the table at {place}: {detail}")]
     CommitUnknown { place: String, detail: String },
     #[error("cannot {action} the table at {place}: {detail}")]
-    Table { action: &'static str, place: String, detail: String },
+    Table {
+        action: &'static str,
+        place: String,
+        detail: String,
+    },
     #[error("cannot {action} {place}: {reason}")]
-    Unsupported { action: &'static str, place: String, reason: String },
+    Unsupported {
+        action: &'static str,
+        place: String,
+        reason: String,
+    },
     #[error("cannot open the table at {0}: it doesn't exist")]
     NoTable(String),
     /// The caller asked for a version that is gone, or not there yet.
     #[error("cannot {action} the table at {place}: {detail}")]
-    OutsideLog { action: &'static str, place: String, detail: String },
+    OutsideLog {
+        action: &'static str,
+        place: String,
+        detail: String,
+    },
     #[error("cannot {action} {place}: {reason}")]
-    Obstructed { obstacle: Obstacle, action: &'static str, place: String, reason: String },
+    Obstructed {
+        obstacle: Obstacle,
+        action: &'static str,
+        place: String,
+        reason: String,
+    },
     #[error("the table at {0} was not created by s3mq")]
     ForeignTable(String),
     #[error("{place} has {foreign}; use another place")]
     Foreign { place: String, foreign: Foreign },
     #[error("the log has a gap: {} missing, while {next} exists; some writer or cleanup lost messages", versions(.missing))]
-    Gap { missing: RangeInclusive<u64>, next: u64 },
+    Gap {
+        missing: RangeInclusive<u64>,
+        next: u64,
+    },
     #[error("{} gone, the oldest that is left is {oldest}; start at `earliest`, and use a longer retention", versions(.gone))]
-    CleanedAway { gone: RangeInclusive<u64>, oldest: u64 },
+    CleanedAway {
+        gone: RangeInclusive<u64>,
+        oldest: u64,
+    },
     #[error("{} not delivered: {detail}", versions(.lost))]
-    Unreadable { lost: RangeInclusive<u64>, detail: String },
+    Unreadable {
+        lost: RangeInclusive<u64>,
+        detail: String,
+    },
     #[error(
         "the table at {place} was deleted or made anew: its version {known} is gone or another one has replaced it; start again to use the current table"
     )]
     MadeAnew { place: String, known: u64 },
-    #[error("another writer has set the version of the application `{app_id}` in {place} meanwhile")]
+    #[error(
+        "another writer has set the version of the application `{app_id}` in {place} meanwhile"
+    )]
     TxnConflict { place: String, app_id: String },
     #[error(
         "{} gone that this producer committed to {place}: the log was deleted or made anew while it ran, so consumers won't receive those messages", versions(.gone)
     )]
-    Vanished { place: String, gone: RangeInclusive<u64> },
+    Vanished {
+        place: String,
+        gone: RangeInclusive<u64>,
+    },
     #[error("version {version} of the log can't be read: {detail}")]
     BadEntry { version: u64, detail: String },
     #[error("{0}")]
@@ -100,7 +149,11 @@ pub(crate) enum CoreError {
     #[error("{key} is held by {holder}")]
     LeaseHeld { key: Path, holder: String },
     #[error("{key} was taken over by {holder}, after generation {generation}")]
-    Superseded { key: Path, generation: u64, holder: String },
+    Superseded {
+        key: Path,
+        generation: u64,
+        holder: String,
+    },
     #[error("an object is at {0} that s3mq didn't write")]
     LeaseForeign(Path),
     #[error("the lease {0} has ended")]
@@ -112,23 +165,44 @@ pub(crate) enum CoreError {
     #[error("{key}: {error}")]
     LeaseStore { key: Path, error: StoreError },
     #[error("the subscription `{name}` is consumed by {holder}; stop that consumer first{hint}")]
-    Held { name: SubscriptionName, holder: String, hint: &'static str },
-    #[error("the subscription `{name}` is {existing}; open it with that type, or choose another name")]
-    OtherType { name: SubscriptionName, existing: SubscriptionType },
+    Held {
+        name: SubscriptionName,
+        holder: String,
+        hint: &'static str,
+    },
+    #[error(
+        "the subscription `{name}` is {existing}; open it with that type, or choose another name"
+    )]
+    OtherType {
+        name: SubscriptionName,
+        existing: SubscriptionType,
+    },
     #[error(
         "the subscription `{name}` has the key column `{existing}`; leave the key out, or choose another name"
     )]
-    OtherKey { name: SubscriptionName, existing: String },
+    OtherKey {
+        name: SubscriptionName,
+        existing: String,
+    },
     #[error(
         "the subscription `{name}` was created to deliver {existing}; leave the option for rows out, or choose another name"
     )]
-    OtherContent { name: SubscriptionName, existing: &'static str },
+    OtherContent {
+        name: SubscriptionName,
+        existing: &'static str,
+    },
     #[error(
         "the subscription `{name}` is {subscription_type}: acknowledge its messages individually, not cumulatively"
     )]
-    NotCumulative { name: SubscriptionName, subscription_type: SubscriptionType },
+    NotCumulative {
+        name: SubscriptionName,
+        subscription_type: SubscriptionType,
+    },
     #[error("there is no subscription `{name}` of {place}")]
-    Missing { name: SubscriptionName, place: String },
+    Missing {
+        name: SubscriptionName,
+        place: String,
+    },
 }
 
 impl From<JoinError> for CoreError {
@@ -137,7 +211,8 @@ impl From<JoinError> for CoreError {
     }
 }
 
-/// An obstacle that the caller can remove by other options. A program can tell its users which of its settings do that.
+/// An obstacle that the caller can remove by other options. A program can tell its users which of
+/// its settings do that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Obstacle {
@@ -156,7 +231,10 @@ impl fmt::Display for Obstacle {
         match self {
             Self::MissingColumn(column) => {
                 let (name, kind) = column.described();
-                write!(f, "it has no column `{name}` of type {kind}, which a table gets when it is created")
+                write!(
+                    f,
+                    "it has no column `{name}` of type {kind}, which a table gets when it is created"
+                )
             }
             Self::AppendOnly => f.write_str("it is append-only (delta.appendOnly=true)"),
             Self::LockHeld => f.write_str("it is in use"),
@@ -178,7 +256,9 @@ impl Obstacle {
     pub(crate) fn with_remedy(self, words: impl Fn(Remedy) -> &'static str) -> String {
         let remedy = words(self.remedy());
         match self {
-            Self::LockHeld => format!("{self} by another bench; wait until it has ended, or {remedy}"),
+            Self::LockHeld => {
+                format!("{self} by another bench; wait until it has ended, or {remedy}")
+            }
             Self::LockUnusable => format!("{self}; delete it if it is of no use, or {remedy}"),
             _ => format!("{self}; {remedy}"),
         }
@@ -228,7 +308,9 @@ impl CoreError {
     /// The setting that helps, if one is known to.
     pub(crate) fn remedy(&self) -> Option<Remedy> {
         match self {
-            Self::Stalled { .. } | Self::Request { .. } | Self::LeaseStore { .. } => self.cause().timeout(),
+            Self::Stalled { .. } | Self::Request { .. } | Self::LeaseStore { .. } => {
+                self.cause().timeout()
+            }
             Self::Storage(error) => error.remedy,
             Self::Obstructed { obstacle, .. } => Some(obstacle.remedy()),
             Self::ForeignTable(_) | Self::Foreign { .. } => Some(Remedy::AppendToExisting),
@@ -267,7 +349,10 @@ impl CoreError {
 
     /// Whether opening failed because of what is in the log, and not because of the store.
     pub(crate) fn is_broken_table(&self) -> bool {
-        matches!(self, Self::Table { .. } | Self::Gap { .. } | Self::BadEntry { .. })
+        matches!(
+            self,
+            Self::Table { .. } | Self::Gap { .. } | Self::BadEntry { .. }
+        )
     }
 }
 
@@ -284,7 +369,11 @@ pub struct Foreign {
 
 impl Foreign {
     pub(crate) fn one(first: String) -> Self {
-        Self { first, count: 1, is_at_least: false }
+        Self {
+            first,
+            count: 1,
+            is_at_least: false,
+        }
     }
 
     pub(crate) fn and(self, other: Self) -> Self {
@@ -304,7 +393,11 @@ impl fmt::Display for Foreign {
         } else {
             "objects of other programs or tables"
         };
-        write!(f, "{at_least}{} {objects}, the first is `{}`", self.count, self.first)
+        write!(
+            f,
+            "{at_least}{} {objects}, the first is `{}`",
+            self.count, self.first
+        )
     }
 }
 
@@ -338,7 +431,10 @@ mod tests {
 
     #[test]
     fn what_others_wrote_is_said_on_one_line_of_bounded_length() {
-        assert_eq!(shortened("part-1.parquet: größer"), "part-1.parquet: größer");
+        assert_eq!(
+            shortened("part-1.parquet: größer"),
+            "part-1.parquet: größer"
+        );
         assert_eq!(shortened("a\nb\u{7}"), "a\\nb\\u{7}");
         let long = shortened(&"ü\n".repeat(1 << 20));
         assert!(long.len() < 310 && long.ends_with('…'), "{}", long.len());
@@ -346,11 +442,22 @@ mod tests {
 
     #[test]
     fn ranges_are_named_in_words() {
-        let gap = CoreError::Gap { missing: 3..=3, next: 4 };
-        assert!(gap.to_string().contains("version 3 is missing, while 4 exists"), "{gap}");
-        let gone = CoreError::CleanedAway { gone: 51..=99, oldest: 100 };
+        let gap = CoreError::Gap {
+            missing: 3..=3,
+            next: 4,
+        };
         assert!(
-            gone.to_string().contains("versions 51-99 are gone, the oldest that is left is 100"),
+            gap.to_string()
+                .contains("version 3 is missing, while 4 exists"),
+            "{gap}"
+        );
+        let gone = CoreError::CleanedAway {
+            gone: 51..=99,
+            oldest: 100,
+        };
+        assert!(
+            gone.to_string()
+                .contains("versions 51-99 are gone, the oldest that is left is 100"),
             "{gone}"
         );
     }

@@ -1,6 +1,7 @@
 //! Samples for tests, which only this crate can make.
 //!
-//! This module has no feature of its own, since Cargo would then compile the crate a second time for the tests.
+//! This module has no feature of its own, since Cargo would then compile the crate a second time
+//! for the tests.
 
 use object_store::path::Path;
 
@@ -9,8 +10,8 @@ use crate::queue::Error;
 use crate::storage::{Cause, StoreError};
 use crate::subscription_spec::{SubscriptionName, SubscriptionType};
 
-/// An error for each variant of the private error, paired with that variant's name. Tests pin their texts and
-/// exit codes.
+/// An error for each variant of the private error, paired with that variant's name. Tests pin their
+/// texts and exit codes.
 #[inline]
 pub fn sample_errors(subscription: &SubscriptionName) -> Vec<(String, Error)> {
     use CoreError::*;
@@ -19,42 +20,136 @@ pub fn sample_errors(subscription: &SubscriptionName) -> Vec<(String, Error)> {
     let name = || subscription.clone();
     let errors = [
         Storage(StoreError::other(detail())),
-        Request { what: "GET".into(), detail: detail(), cause: Cause::Other },
-        Stalled { place: place(), answer: "is silent".into(), seconds: 1.25, detail: detail() },
-        Commit { version: 1, attempts: 2, seconds: 3.25, detail: detail() },
-        CommitUnknown { place: place(), detail: detail() },
-        Table { action, place: place(), detail: detail() },
-        OutsideLog { action, place: place(), detail: detail() },
+        Request {
+            what: "GET".into(),
+            detail: detail(),
+            cause: Cause::Other,
+        },
+        Stalled {
+            place: place(),
+            answer: "is silent".into(),
+            seconds: 1.25,
+            detail: detail(),
+        },
+        Commit {
+            version: 1,
+            attempts: 2,
+            seconds: 3.25,
+            detail: detail(),
+        },
+        CommitUnknown {
+            place: place(),
+            detail: detail(),
+        },
+        Table {
+            action,
+            place: place(),
+            detail: detail(),
+        },
+        OutsideLog {
+            action,
+            place: place(),
+            detail: detail(),
+        },
         NoTable(place()),
-        Unsupported { action, place: place(), reason: detail() },
-        Obstructed { obstacle: Obstacle::AppendOnly, action, place: place(), reason: detail() },
+        Unsupported {
+            action,
+            place: place(),
+            reason: detail(),
+        },
+        Obstructed {
+            obstacle: Obstacle::AppendOnly,
+            action,
+            place: place(),
+            reason: detail(),
+        },
         ForeignTable(place()),
-        Foreign { place: place(), foreign: self::Foreign::one("a".into()) },
-        Gap { missing: 1..=2, next: 3 },
-        CleanedAway { gone: 1..=2, oldest: 3 },
-        Unreadable { lost: 1..=2, detail: detail() },
-        MadeAnew { place: place(), known: 1 },
-        TxnConflict { place: place(), app_id: "app".into() },
-        Vanished { place: place(), gone: 1..=2 },
-        BadEntry { version: 1, detail: detail() },
+        Foreign {
+            place: place(),
+            foreign: self::Foreign::one("a".into()),
+        },
+        Gap {
+            missing: 1..=2,
+            next: 3,
+        },
+        CleanedAway {
+            gone: 1..=2,
+            oldest: 3,
+        },
+        Unreadable {
+            lost: 1..=2,
+            detail: detail(),
+        },
+        MadeAnew {
+            place: place(),
+            known: 1,
+        },
+        TxnConflict {
+            place: place(),
+            app_id: "app".into(),
+        },
+        Vanished {
+            place: place(),
+            gone: 1..=2,
+        },
+        BadEntry {
+            version: 1,
+            detail: detail(),
+        },
         Checkpoint(detail()),
         Batch(detail()),
         RowsRemoved { version: 1 },
         TaskEnded(detail()),
-        LeaseHeld { key: key(), holder: holder() },
-        Superseded { key: key(), generation: 1, holder: holder() },
+        LeaseHeld {
+            key: key(),
+            holder: holder(),
+        },
+        Superseded {
+            key: key(),
+            generation: 1,
+            holder: holder(),
+        },
         LeaseForeign(key()),
         LeaseEnded(key()),
         NoConditions(key()),
-        LeaseStore { key: key(), error: StoreError::other(detail()) },
-        Held { name: name(), holder: holder(), hint: CoreError::SHARING_HINT },
-        OtherType { name: name(), existing: SubscriptionType::Shared },
-        NotCumulative { name: name(), subscription_type: SubscriptionType::Shared },
-        Missing { name: name(), place: place() },
-        OtherKey { name: name(), existing: "id".into() },
-        OtherContent { name: name(), existing: "bytes" },
+        LeaseStore {
+            key: key(),
+            error: StoreError::other(detail()),
+        },
+        Held {
+            name: name(),
+            holder: holder(),
+            hint: CoreError::SHARING_HINT,
+        },
+        OtherType {
+            name: name(),
+            existing: SubscriptionType::Shared,
+        },
+        NotCumulative {
+            name: name(),
+            subscription_type: SubscriptionType::Shared,
+        },
+        Missing {
+            name: name(),
+            place: place(),
+        },
+        OtherKey {
+            name: name(),
+            existing: "id".into(),
+        },
+        OtherContent {
+            name: name(),
+            existing: "bytes",
+        },
     ];
-    let variant =
-        |error: &CoreError| format!("{error:?}").chars().take_while(char::is_ascii_alphabetic).collect();
-    errors.into_iter().map(|error| (variant(&error), error.into())).collect()
+    let variant = |error: &CoreError| {
+        format!("{error:?}")
+            .chars()
+            .take_while(char::is_ascii_alphabetic)
+            .collect()
+    };
+    errors
+        .into_iter()
+        .map(|error| (variant(&error), error.into()))
+        .collect()
 }

@@ -12,7 +12,8 @@ use crate::table::access::Access;
 /// Decodes a data file completely and returns its number of messages.
 pub fn decode(file: Bytes) -> Result<usize, String> {
     const PART_BYTES: usize = 64 << 20;
-    let mut decoder = parquet_file::open(file, None, &Layout::OURS.without_keys())?.decoder(0, PART_BYTES);
+    let mut decoder =
+        parquet_file::open(file, None, &Layout::OURS.without_keys())?.decoder(0, PART_BYTES);
     let mut messages = 0;
     loop {
         let part = decoder.next_part()?;
@@ -40,11 +41,23 @@ impl LogEntry {
 
     /// The fields that s3mq's producers set in their commits.
     pub fn commit(&self) -> impl PartialEq + Debug {
-        let Entry { commit_id, commit_sent_us, end, adds, .. } = &self.0;
-        (commit_id, commit_sent_us, end.map(|end| (end.by, end.count)), adds)
+        let Entry {
+            commit_id,
+            commit_sent_us,
+            end,
+            adds,
+            ..
+        } = &self.0;
+        (
+            commit_id,
+            commit_sent_us,
+            end.map(|end| (end.by, end.count)),
+            adds,
+        )
     }
 
-    /// Whether a table with the entry's protocol and schema may be read, and whether it may be written to.
+    /// Whether a table with the entry's protocol and schema may be read, and whether it may be
+    /// written to.
     pub fn check(&self) -> [Result<(), String>; 2] {
         [Access::Read, Access::Write]
             .map(|access| access.check_entry(self.0.protocol.as_ref(), self.0.metadata.as_ref()))
@@ -52,7 +65,13 @@ impl LogEntry {
 
     /// The entry as s3mq would write it; `None` if s3mq makes no such commits.
     pub fn written_again(&self) -> Option<Vec<u8>> {
-        let Entry { commit_id, commit_sent_us, end, adds, .. } = &self.0;
+        let Entry {
+            commit_id,
+            commit_sent_us,
+            end,
+            adds,
+            ..
+        } = &self.0;
         if let Some(end) = end {
             return (adds.is_empty() && commit_sent_us.is_none())
                 .then(|| commit_id.map(|commit_id| commit_of_end(commit_id, *end, 0)))?;
@@ -61,7 +80,9 @@ impl LogEntry {
         let files = adds.iter().map(|add| {
             // The names of s3mq's data files need no percent-encoding, and its writer does none.
             let is_plain = !add.path.contains('%');
-            let origin = add.origin.filter(|origin| origin.by == by && add.rows == Some(origin.rows))?;
+            let origin = add
+                .origin
+                .filter(|origin| origin.by == by && add.rows == Some(origin.rows))?;
             let (path, stamps) = (add.path.clone(), add.stamps.clone()?);
             is_plain.then_some(StoredFile {
                 path,
@@ -73,7 +94,11 @@ impl LogEntry {
                 stamps,
             })
         });
-        Some(commit_of_files((*commit_id)?, (*commit_sent_us)?, &files.collect::<Option<Vec<_>>>()?))
+        Some(commit_of_files(
+            (*commit_id)?,
+            (*commit_sent_us)?,
+            &files.collect::<Option<Vec<_>>>()?,
+        ))
     }
 }
 
@@ -87,7 +112,9 @@ mod tests {
             let batch = (0..messages).map(|_| "1724403133.066217").collect();
             assert_eq!(
                 decode(
-                    parquet_file::encode(batch, 0, 0, Default::default(), &Default::default()).unwrap().body
+                    parquet_file::encode(batch, 0, 0, Default::default(), &Default::default())
+                        .unwrap()
+                        .body
                 ),
                 Ok(messages)
             );

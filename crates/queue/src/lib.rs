@@ -18,20 +18,21 @@
 //! }
 //! ```
 //!
-//! A producer collects messages in batches: each batch becomes one small Parquet file, and its commit one
-//! conditional PUT of a log entry. Consumers follow the table's versions. Any number of producers and
-//! consumers may use one table; the store's conditional PUT is the only thing that orders them.
+//! A producer collects messages in batches: each batch becomes one small Parquet file, and its
+//! commit one conditional PUT of a log entry. Consumers follow the table's versions. Any number of
+//! producers and consumers may use one table; the store's conditional PUT is the only thing that
+//! orders them.
 //!
-//! A message is committed exactly once, or its producer reports an error. The messages of one producer come
-//! in order. Messages of different producers come in the order of their commits. No committed message is
-//! skipped silently.
+//! A message is committed exactly once, or its producer reports an error. The messages of one
+//! producer come in order. Messages of different producers come in the order of their commits. No
+//! committed message is skipped silently.
 //!
-//! If a table has a column `data`, each message is the bytes in that column. In any other table, each message
-//! is a row: JSON where bytes are wanted, and Arrow batches of the version that is re-exported here
-//! ([`MessageBatch::rows`]).
+//! If a table has a column `data`, each message is the bytes in that column. In any other table,
+//! each message is a row: JSON where bytes are wanted, and Arrow batches of the version that is
+//! re-exported here ([`MessageBatch::rows`]).
 //!
-//! [`low_level`] has the parts that `Queue` is built from, and the calls for transactions, checkpoints and
-//! deleting tables.
+//! [`low_level`] has the parts that `Queue` is built from, and the calls for transactions,
+//! checkpoints and deleting tables.
 
 mod blocking;
 mod compat;
@@ -65,8 +66,9 @@ pub use lease::leases_released;
 pub use low_level::*;
 pub use queue::{
     Confirmation, ConsumerBuilder, ConsumerControl, ConsumerMetrics, Error, Message, MessageBatch,
-    ProducerBuilder, ProducerMetrics, Queue, QueueBuilder, QueueConsumer, QueueProducer, QueueSubscription,
-    Receipt, Statistics, StoreMetrics, SubscriptionBuilder, SubscriptionControl, prometheus_text,
+    ProducerBuilder, ProducerMetrics, Queue, QueueBuilder, QueueConsumer, QueueProducer,
+    QueueSubscription, Receipt, Statistics, StoreMetrics, SubscriptionBuilder, SubscriptionControl,
+    prometheus_text,
 };
 #[doc(hidden)]
 pub use queue::{Loss, command};
@@ -77,16 +79,16 @@ pub use subscription::CloseReason;
 pub use subscription_spec::SubscriptionType;
 pub use {arrow_array, arrow_schema};
 
-/// The parts that [`Queue`] is built from: whole batches without a copy, transactions, checkpoints, retention and deleting.
-/// All of these names also work at the root of the crate.
+/// The parts that [`Queue`] is built from: whole batches without a copy, transactions, checkpoints,
+/// retention and deleting. All of these names also work at the root of the crate.
 pub mod low_level {
     pub use crate::compat::{
-        CheckpointAnswer, CheckpointBy, Consumer, ConsumerOptions, Dispatcher, Lake, LeaseError, Owned,
-        Producer, ProducerOptions, QueueError, Receiver, Subscription, SubscriptionError,
-        SubscriptionMonitor, SubscriptionOptions, TransactionalProducer, delete_subscription, delete_tables,
-        empty_directory, find_owned, list_subscriptions, lock_out_benches, lock_prefix, maintain,
-        make_checkpoint, mark_directory, preload, preload_as, refuse_foreign, seek_subscription,
-        subscription_stats, what_is_left,
+        CheckpointAnswer, CheckpointBy, Consumer, ConsumerOptions, Dispatcher, Lake, LeaseError,
+        Owned, Producer, ProducerOptions, QueueError, Receiver, Subscription, SubscriptionError,
+        SubscriptionMonitor, SubscriptionOptions, TransactionalProducer, delete_subscription,
+        delete_tables, empty_directory, find_owned, list_subscriptions, lock_out_benches,
+        lock_prefix, maintain, make_checkpoint, mark_directory, preload, preload_as,
+        refuse_foreign, seek_subscription, subscription_stats, what_is_left,
     };
     pub use crate::consume::consumer::Start;
     pub use crate::consume::discovery::Poll;

@@ -6,7 +6,9 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 /// The name of a subscription: up to 100 letters, digits, `-`, `_` and `.`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(
+    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema,
+)]
 #[serde(try_from = "String")]
 pub struct SubscriptionName(String);
 
@@ -15,13 +17,14 @@ impl FromStr for SubscriptionName {
 
     fn from_str(name: &str) -> Result<Self, String> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        let is_one = (1..=100).contains(&name.len()) && name.chars().all(is_plain) && !name.starts_with('.');
+        let is_one =
+            (1..=100).contains(&name.len()) && name.chars().all(is_plain) && !name.starts_with('.');
         match is_one {
             true => Ok(Self(name.to_owned())),
-            false => {
-                Err("must be up to 100 letters, digits, `-`, `_` and `.`, and not begin with a dot"
-                    .to_owned())
-            }
+            false => Err(
+                "must be up to 100 letters, digits, `-`, `_` and `.`, and not begin with a dot"
+                    .to_owned(),
+            ),
         }
     }
 }
@@ -42,7 +45,16 @@ impl fmt::Display for SubscriptionName {
 
 /// Who gets the messages of a subscription.
 #[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, strum::Display, schemars::JsonSchema,
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    schemars::JsonSchema,
 )]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 #[cfg_attr(feature = "clap", value(rename_all = "snake_case"))]

@@ -25,11 +25,16 @@ pub struct RowBuilder {
 impl RowBuilder {
     /// An empty builder.
     pub fn new(schema: &Schema) -> Self {
-        Self { schema: schema.clone(), rows: Column::new(&schema.root), room: Room::unlimited() }
+        Self {
+            schema: schema.clone(),
+            rows: Column::new(&schema.root),
+            room: Room::unlimited(),
+        }
     }
 
-    /// Limits the rows that are added from now on to this many [bytes](Self::bytes) in total. A row that would exceed the
-    /// limit is refused before its memory is allocated. A new builder has no limit.
+    /// Limits the rows that are added from now on to this many [bytes](Self::bytes) in total. A row
+    /// that would exceed the limit is refused before its memory is allocated. A new builder has no
+    /// limit.
     pub fn set_room(&mut self, bytes: usize) {
         self.room = Room::new(bytes);
     }
@@ -44,21 +49,27 @@ impl RowBuilder {
         &self.schema
     }
 
-    /// Adds the row in a JSON object, spelled as by [`write_json`](crate::write_json). A byte order mark and white space may
-    /// surround the object. Numbers may be in quotes, and `NaN` and the infinities need no quotes. Dates and times may have
-    /// other common spellings that have only one meaning.
+    /// Adds the row in a JSON object, spelled as by [`write_json`](crate::write_json). A byte order
+    /// mark and white space may surround the object. Numbers may be in quotes, and `NaN` and the
+    /// infinities need no quotes. Dates and times may have other common spellings that have only
+    /// one meaning.
     pub fn push_json(&mut self, line: &[u8]) -> Result<(), RowError> {
         self.one_row(|rows, room| json::read(line, rows, room))
     }
 
     /// Adds a row: a [`Value::Struct`], or a [`Value::Map`] with the names of columns as keys.
     pub fn push(&mut self, row: &Value<'_>) -> Result<(), RowError> {
-        self.one_row(
-            |rows, room| if *row == Value::Null { Err(rows.refuse("null")) } else { rows.push(row, room) },
-        )
+        self.one_row(|rows, room| {
+            if *row == Value::Null {
+                Err(rows.refuse("null"))
+            } else {
+                rows.push(row, room)
+            }
+        })
     }
 
-    /// Adds a copy of all rows of a batch, converted as by [`Schema::conform_frame`]. On an error, no row is added.
+    /// Adds a copy of all rows of a batch, converted as by [`Schema::conform_frame`]. On an error,
+    /// no row is added.
     pub fn append(&mut self, batch: &RecordBatch) -> Result<(), RowError> {
         let schema = self.schema.clone();
         self.whole(|rows, room| rows.append(&StructArray::from(schema.conform_in(batch, room)?)))
@@ -68,7 +79,10 @@ impl RowBuilder {
         &mut self,
         push: impl FnOnce(&mut Column, &mut Room) -> Result<(), RowError>,
     ) -> Result<(), RowError> {
-        self.whole(|rows, room| room.take(rows.field.fixed_bytes).and_then(|()| push(rows, room)))
+        self.whole(|rows, room| {
+            room.take(rows.field.fixed_bytes)
+                .and_then(|()| push(rows, room))
+        })
     }
 
     fn whole(
@@ -106,16 +120,27 @@ impl RowBuilder {
     }
 
     /// Takes the rows, and leaves the builder empty.
-    #[expect(clippy::expect_used, reason = "Arrow checks only what each push has checked")]
+    #[expect(
+        clippy::expect_used,
+        reason = "Arrow checks only what each push has checked"
+    )]
     pub fn finish(&mut self) -> RecordBatch {
-        self.rows.finish().expect("the columns fit the schema").as_struct().into()
+        self.rows
+            .finish()
+            .expect("the columns fit the schema")
+            .as_struct()
+            .into()
     }
 }
 
-/// The size of some rows of a built or conformed batch, as [`RowBuilder::bytes`] counts it. Takes the same time for any
-/// number of rows. Panics unless the batch has these rows.
+/// The size of some rows of a built or conformed batch, as [`RowBuilder::bytes`] counts it. Takes
+/// the same time for any number of rows. Panics unless the batch has these rows.
 pub fn bytes(batch: &RecordBatch, rows: Range<usize>) -> usize {
-    batch.columns().iter().map(|column| array_bytes(column, rows.clone())).sum()
+    batch
+        .columns()
+        .iter()
+        .map(|column| array_bytes(column, rows.clone()))
+        .sum()
 }
 
 pub(crate) fn array_bytes(array: &dyn Array, rows: Range<usize>) -> usize {
@@ -123,12 +148,20 @@ pub(crate) fn array_bytes(array: &dyn Array, rows: Range<usize>) -> usize {
     let content = match array.data_type() {
         DataType::Utf8 => within(array.as_string::<i32>().offsets()).len(),
         DataType::Binary => within(array.as_binary::<i32>().offsets()).len(),
-        DataType::List(_) => {
-            array_bytes(array.as_list::<i32>().values(), within(array.as_list::<i32>().offsets()))
+        DataType::List(_) => array_bytes(
+            array.as_list::<i32>().values(),
+            within(array.as_list::<i32>().offsets()),
+        ),
+        DataType::Map(..) => {
+            array_bytes(array.as_map().entries(), within(array.as_map().offsets()))
         }
-        DataType::Map(..) => array_bytes(array.as_map().entries(), within(array.as_map().offsets())),
         DataType::Struct(_) => {
-            return array.as_struct().columns().iter().map(|child| array_bytes(child, rows.clone())).sum();
+            return array
+                .as_struct()
+                .columns()
+                .iter()
+                .map(|child| array_bytes(child, rows.clone()))
+                .sum();
         }
         data_type => return rows.len() * width(data_type),
     };

@@ -1,4 +1,5 @@
-//! A column that grows value by value. The rules for what fits a type are here, for values from any source.
+//! A column that grows value by value. The rules for what fits a type are here, for values from any
+//! source.
 //!
 //! A push that fails may leave a part of its value behind, which [`Column::truncate`] removes.
 
@@ -15,7 +16,9 @@ use arrow_array::{
     Array, ArrayRef, BinaryArray, BooleanArray, GenericByteArray, ListArray, MapArray, NullArray,
     PrimitiveArray, StructArray, downcast_primitive, downcast_primitive_array,
 };
-use arrow_buffer::{ArrowNativeType, Buffer, MutableBuffer, NullBuffer, NullBufferBuilder, OffsetBuffer};
+use arrow_buffer::{
+    ArrowNativeType, Buffer, MutableBuffer, NullBuffer, NullBufferBuilder, OffsetBuffer,
+};
 use arrow_schema::{ArrowError, DataType};
 
 use crate::error::{RowError, excerpt};
@@ -28,7 +31,8 @@ use crate::{number, time};
 #[derive(Debug)]
 pub(crate) struct Column {
     pub field: Arc<Field>,
-    /// The column's settings; `None` for values from a table's files and log, which must be in the column's own form.
+    /// The column's settings; `None` for values from a table's files and log, which must be in the
+    /// column's own form.
     settings: Option<Settings>,
     /// Which values are null. The length of this buffer is also the number of values.
     nulls: NullBufferBuilder,
@@ -44,17 +48,37 @@ pub(crate) struct Column {
 impl Clone for Column {
     fn clone(&self) -> Self {
         let mut nulls = NullBufferBuilder::new(0);
-        nulls.append_buffer(&self.nulls.finish_cloned().unwrap_or_else(|| NullBuffer::new_valid(self.len())));
+        nulls.append_buffer(
+            &self
+                .nulls
+                .finish_cloned()
+                .unwrap_or_else(|| NullBuffer::new_valid(self.len())),
+        );
         let mut values = MutableBuffer::new(self.values.len());
         values.extend_from_slice(&self.values);
-        let (field, offsets, children) = (self.field.clone(), self.offsets.clone(), self.children.clone());
-        Self { field, settings: self.settings, nulls, values, width: self.width, offsets, children }
+        let (field, offsets, children) = (
+            self.field.clone(),
+            self.offsets.clone(),
+            self.children.clone(),
+        );
+        Self {
+            field,
+            settings: self.settings,
+            nulls,
+            values,
+            width: self.width,
+            offsets,
+            children,
+        }
     }
 }
 
 impl Column {
     pub(crate) fn new(field: &Arc<Field>) -> Self {
-        let has_offsets = matches!(field.kind, Kind::String | Kind::Binary | Kind::List | Kind::Map);
+        let has_offsets = matches!(
+            field.kind,
+            Kind::String | Kind::Binary | Kind::List | Kind::Map
+        );
         Self {
             field: field.clone(),
             settings: Some(field.settings),
@@ -96,7 +120,9 @@ impl Column {
         self.offsets.truncate(len + 1);
         let end = self.offsets.last().map(|end| end.as_usize());
         self.values.truncate(end.unwrap_or(len * self.width));
-        self.children.iter_mut().for_each(|child| child.truncate(end.unwrap_or(len)));
+        self.children
+            .iter_mut()
+            .for_each(|child| child.truncate(end.unwrap_or(len)));
     }
 
     /// Frees the memory of values that were truncated.
@@ -132,7 +158,9 @@ impl Column {
                     Value::Text(text) => number::parse_scaled(text, scale),
                     _ => number::scaled(value, scale),
                 };
-                self.push_fixed(digits.filter(|digits| digits.unsigned_abs() < 10u128.pow(precision.into())))
+                self.push_fixed(
+                    digits.filter(|digits| digits.unsigned_abs() < 10u128.pow(precision.into())),
+                )
             }
             (Kind::Date, _) => self.push_fixed(time::days(value)),
             (Kind::Timestamp, _) => self.push_fixed(time::micros(value, true)),
@@ -140,7 +168,11 @@ impl Column {
             (Kind::Struct | Kind::List | Kind::Map, _) => return self.push_nested(value, room),
             _ => false,
         };
-        if fits { Ok(()) } else { self.push_respelled(value, room) }
+        if fits {
+            Ok(())
+        } else {
+            self.push_respelled(value, room)
+        }
     }
 
     /// Adds a null even if the column isn't nullable, as is needed within a struct that is null.
@@ -180,25 +212,36 @@ impl Column {
         match (self.field.kind, value) {
             (Kind::Struct, Value::Struct(fields)) => {
                 for (index, (name, value)) in fields.iter().enumerate() {
-                    self.push_field(self.find_field(name, index)?, |column| column.push(value, room))?;
+                    self.push_field(self.find_field(name, index)?, |column| {
+                        column.push(value, room)
+                    })?;
                 }
             }
             (Kind::Struct, Value::Map(fields)) => {
                 for (index, (name, value)) in fields.iter().enumerate() {
                     let Value::Text(name) = name else {
-                        return Err(RowError::new(format!("{} is not the name of a field", describe(name))));
+                        return Err(RowError::new(format!(
+                            "{} is not the name of a field",
+                            describe(name)
+                        )));
                     };
-                    self.push_field(self.find_field(name, index)?, |column| column.push(value, room))?;
+                    self.push_field(self.find_field(name, index)?, |column| {
+                        column.push(value, room)
+                    })?;
                 }
             }
             (Kind::List, Value::List(items)) => {
                 room.take(items.len().saturating_mul(self.field.item_bytes()))?;
                 for (index, item) in items.iter().enumerate() {
-                    self.children[0].push(item, room).map_err(|error| error.in_item(index))?;
+                    self.children[0]
+                        .push(item, room)
+                        .map_err(|error| error.in_item(index))?;
                 }
             }
             (Kind::Map, Value::Map(entries)) => {
-                entries.iter().try_for_each(|(key, value)| self.push_entry(key, value, room))?;
+                entries
+                    .iter()
+                    .try_for_each(|(key, value)| self.push_entry(key, value, room))?;
             }
             (Kind::Map, Value::List(pairs)) => {
                 for (index, pair) in pairs.iter().enumerate() {
@@ -206,7 +249,8 @@ impl Column {
                     self.push_entry(key, value, room)?;
                 }
             }
-            // pandas and polars turn dicts into structs, in which a key that other rows have becomes null.
+            // pandas and polars turn dicts into structs, in which a key that other rows have
+            // becomes null.
             (Kind::Map, Value::Struct(fields)) => {
                 for (name, value) in fields {
                     if *value == Value::Null {
@@ -221,7 +265,8 @@ impl Column {
         self.close()
     }
 
-    /// The index of a struct's field. Rows mostly have their fields in the schema's order, so `guess` is tried first.
+    /// The index of a struct's field. Rows mostly have their fields in the schema's order, so
+    /// `guess` is tried first.
     pub(crate) fn find_field(&self, name: &str, guess: usize) -> Result<usize, RowError> {
         let mut indexes = (guess..self.children.len()).chain(0..guess.min(self.children.len()));
         indexes
@@ -237,12 +282,21 @@ impl Column {
         push: impl FnOnce(&mut Self) -> Result<(), RowError>,
     ) -> Result<(), RowError> {
         let (len, child) = (self.len(), &mut self.children[index]);
-        let pushed = if child.len() > len { Err(repeated_field()) } else { push(child) };
+        let pushed = if child.len() > len {
+            Err(repeated_field())
+        } else {
+            push(child)
+        };
         pushed.map_err(|error| error.in_field(child.field.name()))
     }
 
     /// Adds an entry to the open map.
-    fn push_entry(&mut self, key: &Value<'_>, value: &Value<'_>, room: &mut Room) -> Result<(), RowError> {
+    fn push_entry(
+        &mut self,
+        key: &Value<'_>,
+        value: &Value<'_>,
+        room: &mut Room,
+    ) -> Result<(), RowError> {
         self.push_key(key, room)?;
         self.push_value_of(key, |column| column.push(value, room))
     }
@@ -251,7 +305,9 @@ impl Column {
     pub(crate) fn push_key(&mut self, key: &Value<'_>, room: &mut Room) -> Result<(), RowError> {
         room.take(self.field.item_bytes())?;
         let index = self.open_items().len();
-        self.children[0].push(key, room).map_err(|error| error.in_field("key").in_item(index))
+        self.children[0]
+            .push(key, room)
+            .map_err(|error| error.in_field("key").in_item(index))
     }
 
     /// Ends the entry that [`Self::push_key`] has begun.
@@ -292,7 +348,8 @@ impl Column {
         Ok(())
     }
 
-    /// Checks that these values can be the keys of one map: Spark and DuckDB fail on a key that is there twice.
+    /// Checks that these values can be the keys of one map: Spark and DuckDB fail on a key that is
+    /// there twice.
     pub(crate) fn check_keys(&self, keys: Range<usize>) -> Result<(), RowError> {
         if keys.len() > 1 && self.has_duplicates(keys) {
             Err(RowError::new("the map has a key twice"))
@@ -304,35 +361,53 @@ impl Column {
     fn has_duplicates(&self, keys: Range<usize>) -> bool {
         if keys.len() <= 16 && self.field.kind == Kind::String {
             let key = |index| &self.values[span(&self.offsets, index)];
-            return keys.clone().any(|a| (keys.start..a).any(|b| key(a) == key(b)));
+            return keys
+                .clone()
+                .any(|a| (keys.start..a).any(|b| key(a) == key(b)));
         }
         let (mut bytes, mut ends) = (Vec::new(), vec![0]);
         for key in keys {
             self.write_identity(key, &mut bytes);
             ends.push(bytes.len());
         }
-        let mut identities: Vec<_> = ends.windows(2).map(|ends| &bytes[ends[0]..ends[1]]).collect();
+        let mut identities: Vec<_> = ends
+            .windows(2)
+            .map(|ends| &bytes[ends[0]..ends[1]])
+            .collect();
         identities.sort_unstable();
         identities.windows(2).any(|pair| pair[0] == pair[1])
     }
 
     /// Writes bytes that are the same for two values if and only if SQL finds the values equal.
     fn write_identity(&self, index: usize, out: &mut Vec<u8>) {
-        let range = if self.offsets.is_empty() { index..index + 1 } else { span(&self.offsets, index) };
+        let range = if self.offsets.is_empty() {
+            index..index + 1
+        } else {
+            span(&self.offsets, index)
+        };
         out.push(self.nulls.is_valid(index).into());
         if !self.nulls.is_valid(index) {
             return;
         }
         out.extend((range.len() as u32).to_le_bytes());
         // Adding zero turns -0.0 into 0.0.
-        let canonical = |float: f64| if float.is_nan() { f64::NAN } else { float + 0.0 }.to_le_bytes();
+        let canonical = |float: f64| {
+            if float.is_nan() {
+                f64::NAN
+            } else {
+                float + 0.0
+            }
+            .to_le_bytes()
+        };
         match self.field.kind {
             Kind::Float => out.extend(canonical(self.values.typed_data::<f32>()[index].into())),
             Kind::Double => out.extend(canonical(self.values.typed_data::<f64>()[index])),
             Kind::String | Kind::Binary => out.extend(&self.values[range]),
             Kind::Struct | Kind::List | Kind::Map => {
                 range.for_each(|index| {
-                    self.children.iter().for_each(|child| child.write_identity(index, out))
+                    self.children
+                        .iter()
+                        .for_each(|child| child.write_identity(index, out))
                 });
             }
             _ => out.extend(&self.values[index * self.width..][..self.width]),
@@ -343,7 +418,9 @@ impl Column {
     pub(crate) fn append(&mut self, array: &dyn Array) -> Result<(), RowError> {
         match self.field.kind {
             Kind::Void => {}
-            Kind::Boolean => self.values.extend(array.as_boolean().values().iter().map(u8::from)),
+            Kind::Boolean => self
+                .values
+                .extend(array.as_boolean().values().iter().map(u8::from)),
             Kind::String => self.append_bytes(array.as_string::<i32>())?,
             Kind::Binary => self.append_bytes(array.as_binary::<i32>())?,
             Kind::Struct => self.append_children(array.as_struct().columns())?,
@@ -370,7 +447,10 @@ impl Column {
     }
 
     fn append_children(&mut self, arrays: &[ArrayRef]) -> Result<(), RowError> {
-        self.children.iter_mut().zip(arrays).try_for_each(|(child, array)| child.append(array))
+        self.children
+            .iter_mut()
+            .zip(arrays)
+            .try_for_each(|(child, array)| child.append(array))
     }
 
     fn append_bytes<T: ByteArrayType<Offset = i32>>(
@@ -387,13 +467,18 @@ impl Column {
         let (start, end) = (self.offsets[self.len()], offsets[offsets.len() - 1]);
         let spanned = offsets[0].as_usize()..end.as_usize();
         offset(start.as_usize() + spanned.len())?;
-        self.offsets.extend(offsets[1..].iter().map(|end| end - offsets[0] + start));
+        self.offsets
+            .extend(offsets[1..].iter().map(|end| end - offsets[0] + start));
         Ok(spanned)
     }
 
     /// Takes the values, and leaves the column empty.
     pub(crate) fn finish(&mut self) -> Result<ArrayRef, ArrowError> {
-        let children = self.children.iter_mut().map(Self::finish).collect::<Result<Vec<_>, _>>()?;
+        let children = self
+            .children
+            .iter_mut()
+            .map(Self::finish)
+            .collect::<Result<Vec<_>, _>>()?;
         let (len, nulls) = (self.len(), self.nulls.finish());
         let values = Buffer::from(mem::take(&mut self.values));
         let mut offsets = || OffsetBuffer::new(mem::replace(&mut self.offsets, vec![0]).into());
@@ -401,15 +486,21 @@ impl Column {
         macro_rules! primitive {
             ($type:ty) => {
                 Arc::new(
-                    PrimitiveArray::<$type>::try_new(values.into(), nulls)?.with_data_type(data_type.clone()),
+                    PrimitiveArray::<$type>::try_new(values.into(), nulls)?
+                        .with_data_type(data_type.clone()),
                 )
             };
         }
         Ok(match self.field.kind {
-            Kind::Boolean => {
-                Arc::new(BooleanArray::new(values.iter().map(|byte| *byte != 0).collect(), nulls))
-            }
-            Kind::String => Arc::new(GenericByteArray::<Utf8Type>::try_new(offsets(), values, nulls)?),
+            Kind::Boolean => Arc::new(BooleanArray::new(
+                values.iter().map(|byte| *byte != 0).collect(),
+                nulls,
+            )),
+            Kind::String => Arc::new(GenericByteArray::<Utf8Type>::try_new(
+                offsets(),
+                values,
+                nulls,
+            )?),
             Kind::Binary => Arc::new(BinaryArray::try_new(offsets(), values, nulls)?),
             Kind::Struct => nested(data_type, None, children, nulls, len)?,
             Kind::List | Kind::Map => nested(data_type, Some(offsets()), children, nulls, len)?,
@@ -431,11 +522,15 @@ impl Column {
         let kind = self.field.kind;
         let takes = match kind {
             _ if self.field.name().is_empty() => {
-                return RowError::new(format!("{value} is not a row, which has its columns by name"));
+                return RowError::new(format!(
+                    "{value} is not a row, which has its columns by name"
+                ));
             }
             Kind::Binary => ", which takes bytes, or base64 in JSON",
             Kind::Date => ", which takes a date such as 2026-01-31",
-            Kind::Timestamp => ", which takes whole microseconds with a zone, such as 2026-01-31T12:00:00Z",
+            Kind::Timestamp => {
+                ", which takes whole microseconds with a zone, such as 2026-01-31T12:00:00Z"
+            }
             Kind::TimestampNtz => {
                 ", which takes whole microseconds without a zone, such as 2026-01-31T12:00:00"
             }
@@ -454,18 +549,34 @@ pub(crate) fn nested(
     len: usize,
 ) -> Result<ArrayRef, ArrowError> {
     Ok(match (data_type, offsets) {
-        (DataType::Struct(fields), _) => {
-            Arc::new(StructArray::try_new_with_length(fields.clone(), children, nulls, len)?)
-        }
-        (DataType::List(element), Some(offsets)) => {
-            Arc::new(ListArray::try_new(element.clone(), offsets, children[0].clone(), nulls)?)
-        }
+        (DataType::Struct(fields), _) => Arc::new(StructArray::try_new_with_length(
+            fields.clone(),
+            children,
+            nulls,
+            len,
+        )?),
+        (DataType::List(element), Some(offsets)) => Arc::new(ListArray::try_new(
+            element.clone(),
+            offsets,
+            children[0].clone(),
+            nulls,
+        )?),
         (DataType::Map(entry, _), Some(offsets)) => {
             let len = children[0].len();
             let entries = nested(entry.data_type(), None, children, None, len)?;
-            Arc::new(MapArray::try_new(entry.clone(), offsets, entries.as_struct().clone(), nulls, false)?)
+            Arc::new(MapArray::try_new(
+                entry.clone(),
+                offsets,
+                entries.as_struct().clone(),
+                nulls,
+                false,
+            )?)
         }
-        _ => return Err(ArrowError::InvalidArgumentError(format!("{data_type} is not nested"))),
+        _ => {
+            return Err(ArrowError::InvalidArgumentError(format!(
+                "{data_type} is not nested"
+            )));
+        }
     })
 }
 
@@ -496,8 +607,9 @@ fn describe(value: &Value<'_>) -> String {
 
 #[inline]
 pub(crate) fn offset(end: usize) -> Result<i32, RowError> {
-    end.try_into()
-        .map_err(|_| RowError::new("a column of a batch can't have more than 2 GiB; send less at a time"))
+    end.try_into().map_err(|_| {
+        RowError::new("a column of a batch can't have more than 2 GiB; send less at a time")
+    })
 }
 
 pub(crate) fn not_nullable() -> RowError {

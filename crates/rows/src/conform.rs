@@ -1,7 +1,8 @@
 //! Converts users' frames and the batches of data files to the columns and types of a schema.
 //!
-//! Structs and lists are taken apart. Another array is shared or converted [at once](at_once) if it can be, and else value by
-//! value, by the rules of [`Column`]. Arrow may keep any value under a null struct or list; such values are never judged.
+//! Structs and lists are taken apart. Another array is shared or converted [at once](at_once) if it
+//! can be, and else value by value, by the rules of [`Column`]. Arrow may keep any value under a
+//! null struct or list; such values are never judged.
 
 mod at_once;
 
@@ -14,7 +15,9 @@ use arrow_schema::{DataType, Fields};
 use arrow_select::take::take;
 
 use crate::builder::array_bytes;
-use crate::column::{Column, missing_field, nested, not_nullable, offset, repeated_field, unknown_field};
+use crate::column::{
+    Column, missing_field, nested, not_nullable, offset, repeated_field, unknown_field,
+};
 use crate::error::RowError;
 use crate::partition;
 use crate::room::Room;
@@ -28,15 +31,16 @@ enum Source {
 }
 
 impl Schema {
-    /// Converts a user's batch to the columns and types of the schema. Fields are matched by name and converted by value. A
-    /// missing field becomes null. An unknown field is refused, unless it holds the row numbers of pandas. The result may
-    /// share buffers with `frame`.
+    /// Converts a user's batch to the columns and types of the schema. Fields are matched by name
+    /// and converted by value. A missing field becomes null. An unknown field is refused, unless it
+    /// holds the row numbers of pandas. The result may share buffers with `frame`.
     pub fn conform_frame(&self, frame: &RecordBatch) -> Result<RecordBatch, RowError> {
         self.conform_in(frame, &mut Room::unlimited())
     }
 
-    /// Like [`Schema::conform_frame`], but fails before the result takes more than `max_bytes`, as [`bytes`](crate::bytes)
-    /// counts them. Missing fields and dictionaries can make the result far larger than the frame.
+    /// Like [`Schema::conform_frame`], but fails before the result takes more than `max_bytes`, as
+    /// [`bytes`](crate::bytes) counts them. Missing fields and dictionaries can make the result far
+    /// larger than the frame.
     pub fn conform_frame_within(
         &self,
         frame: &RecordBatch,
@@ -45,8 +49,9 @@ impl Schema {
         self.conform_in(frame, &mut Room::new(max_bytes))
     }
 
-    /// Like [`Schema::conform_frame_within`], but converts only the first rows: about `part_bytes` of them, and at most
-    /// twice that. The first row is always included, and may take up to `max_bytes` by itself.
+    /// Like [`Schema::conform_frame_within`], but converts only the first rows: about `part_bytes`
+    /// of them, and at most twice that. The first row is always included, and may take up to
+    /// `max_bytes` by itself.
     pub fn conform_first_rows(
         &self,
         frame: &RecordBatch,
@@ -54,11 +59,13 @@ impl Schema {
         max_bytes: usize,
     ) -> Result<RecordBatch, RowError> {
         // The size of rows is known only after their conversion, so start with a few.
-        let mut first = self.conform_frame_within(&frame.slice(0, frame.num_rows().min(1)), max_bytes)?;
+        let mut first =
+            self.conform_frame_within(&frame.slice(0, frame.num_rows().min(1)), max_bytes)?;
         let mut most = frame.num_rows();
         loop {
             let count = first.num_rows();
-            let more = most.min(count * (part_bytes / crate::bytes(&first, 0..count).max(1)).min(64));
+            let more =
+                most.min(count * (part_bytes / crate::bytes(&first, 0..count).max(1)).min(64));
             if more <= count {
                 return Ok(first);
             }
@@ -70,31 +77,41 @@ impl Schema {
         }
     }
 
-    pub(crate) fn conform_in(&self, frame: &RecordBatch, room: &mut Room) -> Result<RecordBatch, RowError> {
+    pub(crate) fn conform_in(
+        &self,
+        frame: &RecordBatch,
+        room: &mut Room,
+    ) -> Result<RecordBatch, RowError> {
         room.take(frame.num_rows().saturating_mul(self.root.fixed_bytes))?;
         let is_data = |field: &arrow_schema::Field| {
             !is_pandas_index(field) || self.arrow().column_with_name(field.name()).is_some()
         };
         let fields = frame.schema_ref().fields().iter().enumerate();
-        let columns: Vec<_> = fields.filter(|(_, field)| is_data(field)).map(|(index, _)| index).collect();
+        let columns: Vec<_> = fields
+            .filter(|(_, field)| is_data(field))
+            .map(|(index, _)| index)
+            .collect();
         let frame = StructArray::from(frame.project(&columns).map_err(RowError::new)?);
         self.batch(Source::Frame.children(&self.root, &frame, None, room)?)
     }
 
-    /// The indexes of the top-level columns of a data file that [`Schema::conform_file`] needs, in ascending order.
+    /// The indexes of the top-level columns of a data file that [`Schema::conform_file`] needs, in
+    /// ascending order.
     pub fn columns_in(&self, file: &arrow_schema::Schema) -> Vec<usize> {
         let columns = self.root.children.iter().enumerate();
         let stored = columns.filter(|(index, _)| !self.partition_columns.contains(index));
-        let mut found: Vec<_> =
-            stored.filter_map(|(_, column)| Source::File.find(column, file.fields())).collect();
+        let mut found: Vec<_> = stored
+            .filter_map(|(_, column)| Source::File.find(column, file.fields()))
+            .collect();
         found.sort_unstable();
         found.dedup();
         found
     }
 
-    /// Converts a data file's batch to the columns and types of the schema. Fields are matched by id or physical name at
-    /// every depth. A field that was added later becomes null, a dropped field is left out, and a widened type is converted.
-    /// `partition_values` come from the file's `add` action.
+    /// Converts a data file's batch to the columns and types of the schema. Fields are matched by
+    /// id or physical name at every depth. A field that was added later becomes null, a dropped
+    /// field is left out, and a widened type is converted. `partition_values` come from the file's
+    /// `add` action.
     pub fn conform_file(
         &self,
         batch: &RecordBatch,
@@ -105,12 +122,21 @@ impl Schema {
             if !self.partition_columns.contains(&index) {
                 return Source::File.child(field, &file, None, &mut Room::unlimited());
             }
-            let found =
-                position(&field.physical_name, partition_values.iter().map(|(name, _)| name.as_str()));
+            let found = position(
+                &field.physical_name,
+                partition_values.iter().map(|(name, _)| name.as_str()),
+            );
             let text = found.and_then(|found| partition_values[found].1.as_deref());
             partition::column(field, text, file.len()).map_err(|error| error.in_field(field.name()))
         };
-        self.batch(self.root.children.iter().enumerate().map(column).collect::<Result<_, _>>()?)
+        self.batch(
+            self.root
+                .children
+                .iter()
+                .enumerate()
+                .map(column)
+                .collect::<Result<_, _>>()?,
+        )
     }
 
     fn batch(&self, columns: Vec<ArrayRef>) -> Result<RecordBatch, RowError> {
@@ -120,18 +146,27 @@ impl Schema {
 
 impl Source {
     fn find(self, field: &Field, among: &Fields) -> Option<usize> {
-        let id =
-            |field: &arrow_schema::FieldRef| field.metadata().get("PARQUET:field_id")?.parse::<i64>().ok();
+        let id = |field: &arrow_schema::FieldRef| {
+            field
+                .metadata()
+                .get("PARQUET:field_id")?
+                .parse::<i64>()
+                .ok()
+        };
         match self {
             Self::Frame => among.iter().position(|other| other.name() == field.name()),
             Self::File if field.id.is_some() && among.iter().any(|other| id(other).is_some()) => {
                 among.iter().position(|other| id(other) == field.id)
             }
-            Self::File => position(&field.physical_name, among.iter().map(|other| other.name().as_str())),
+            Self::File => position(
+                &field.physical_name,
+                among.iter().map(|other| other.name().as_str()),
+            ),
         }
     }
 
-    /// Conforms the fields of a struct. `present` has a null where the struct, or a struct around it, is null.
+    /// Conforms the fields of a struct. `present` has a null where the struct, or a struct around
+    /// it, is null.
     fn children(
         self,
         field: &Field,
@@ -144,12 +179,21 @@ impl Source {
             for name in array.column_names() {
                 let Some(index) = unused.iter().position(|unused| *unused == name) else {
                     let is_known = field.children.iter().any(|child| child.name() == name);
-                    return Err(if is_known { repeated_field() } else { unknown_field() }.in_field(name));
+                    return Err(if is_known {
+                        repeated_field()
+                    } else {
+                        unknown_field()
+                    }
+                    .in_field(name));
                 };
                 unused.remove(index);
             }
         }
-        field.children.iter().map(|child| self.child(child, array, present, room)).collect()
+        field
+            .children
+            .iter()
+            .map(|child| self.child(child, array, present, room))
+            .collect()
     }
 
     fn child(
@@ -159,7 +203,8 @@ impl Source {
         present: Option<&NullBuffer>,
         room: &mut Room,
     ) -> Result<ArrayRef, RowError> {
-        let is_needed = !field.is_nullable() && present.map_or(0, NullBuffer::null_count) < parent.len();
+        let is_needed =
+            !field.is_nullable() && present.map_or(0, NullBuffer::null_count) < parent.len();
         let child = match self.find(field, parent.fields()) {
             Some(index) => self.conform(field, parent.column(index), present, room),
             None if is_needed => Err(missing_field()),
@@ -168,8 +213,8 @@ impl Source {
         child.map_err(|error| error.in_field(field.name()))
     }
 
-    /// Conforms an array to its field. An error's row is an index of `array`. The caller has taken the `fixed_bytes` of each
-    /// value from `room`.
+    /// Conforms an array to its field. An error's row is an index of `array`. The caller has taken
+    /// the `fixed_bytes` of each value from `room`.
     fn conform(
         self,
         field: &Arc<Field>,
@@ -180,8 +225,9 @@ impl Source {
         let nulls = array.logical_nulls();
         let present = NullBuffer::union(parent, nulls.as_ref());
         if let Some(nulls) = nulls.filter(|nulls| !field.is_nullable() && nulls.null_count() > 0) {
-            let is_refused =
-                |row: &usize| nulls.is_null(*row) && parent.is_none_or(|parent| parent.is_valid(*row));
+            let is_refused = |row: &usize| {
+                nulls.is_null(*row) && parent.is_none_or(|parent| parent.is_valid(*row))
+            };
             if let Some(row) = (0..array.len()).find(is_refused) {
                 return Err(not_nullable().in_row(row));
             }
@@ -189,7 +235,14 @@ impl Source {
         match (field.kind, array.data_type(), Lists::new(array)) {
             (Kind::Struct, DataType::Struct(_), _) => {
                 let children = self.children(field, array.as_struct(), present.as_ref(), room)?;
-                nested(field.arrow.data_type(), None, children, present, array.len()).map_err(RowError::new)
+                nested(
+                    field.arrow.data_type(),
+                    None,
+                    children,
+                    present,
+                    array.len(),
+                )
+                .map_err(RowError::new)
             }
             (Kind::List, _, Some(lists)) | (Kind::Map, DataType::Map(..), Some(lists)) => {
                 self.lists(field, &lists, present, array.len(), room)
@@ -203,7 +256,8 @@ impl Source {
         }
     }
 
-    /// Conforms lists or maps. The names of their elements, keys and values don't matter: writers differ in them.
+    /// Conforms lists or maps. The names of their elements, keys and values don't matter: writers
+    /// differ in them.
     fn lists(
         self,
         field: &Field,
@@ -218,24 +272,46 @@ impl Source {
             _ => std::slice::from_ref(&items),
         };
         let locate = |error: RowError| {
-            let Some(item) = error.row() else { return error };
+            let Some(item) = error.row() else {
+                return error;
+            };
             let row = offsets.partition_point(|start| start.as_usize() <= item) - 1;
             error.in_item(item - offsets[row].as_usize()).in_row(row)
         };
         let child = |(child, column): (&Arc<Field>, _)| {
-            let named =
-                |error: RowError| if field.kind == Kind::Map { error.in_field(child.name()) } else { error };
-            self.conform(child, column, None, room).map_err(named).map_err(locate)
+            let named = |error: RowError| {
+                if field.kind == Kind::Map {
+                    error.in_field(child.name())
+                } else {
+                    error
+                }
+            };
+            self.conform(child, column, None, room)
+                .map_err(named)
+                .map_err(locate)
         };
-        let children = field.children.iter().zip(columns).map(child).collect::<Result<Vec<_>, _>>()?;
+        let children = field
+            .children
+            .iter()
+            .zip(columns)
+            .map(child)
+            .collect::<Result<Vec<_>, _>>()?;
         if field.kind == Kind::Map && self == Self::Frame {
             let mut keys = Column::new(&field.children[0]);
             keys.append(&children[0])?;
             (0..len).try_for_each(|row| {
-                keys.check_keys(span(&offsets, row)).map_err(|error| error.in_row(row))
+                keys.check_keys(span(&offsets, row))
+                    .map_err(|error| error.in_row(row))
             })?;
         }
-        nested(field.arrow.data_type(), Some(offsets), children, present, len).map_err(RowError::new)
+        nested(
+            field.arrow.data_type(),
+            Some(offsets),
+            children,
+            present,
+            len,
+        )
+        .map_err(RowError::new)
     }
 
     fn by_value(
@@ -245,7 +321,11 @@ impl Source {
         present: Option<&NullBuffer>,
         room: &mut Room,
     ) -> Result<ArrayRef, RowError> {
-        let mut column = if self == Self::File { Column::of_stored(field) } else { Column::new(field) };
+        let mut column = if self == Self::File {
+            Column::of_stored(field)
+        } else {
+            Column::new(field)
+        };
         for row in 0..array.len() {
             if present.is_some_and(|present| present.is_null(row)) {
                 column.push_null();
@@ -278,8 +358,13 @@ fn items(
     len: usize,
     room: &mut Room,
 ) -> Result<(OffsetBuffer<i32>, ArrayRef), RowError> {
-    let range =
-        |row| if present.is_none_or(|present| present.is_valid(row)) { (lists.range)(row) } else { 0..0 };
+    let range = |row| {
+        if present.is_none_or(|present| present.is_valid(row)) {
+            (lists.range)(row)
+        } else {
+            0..0
+        }
+    };
     let (mut offsets, mut count, mut start, mut has_gaps) = (vec![0], 0, None, false);
     for range in (0..len).map(range) {
         has_gaps |= !range.is_empty() && range.start != *start.get_or_insert(range.start) + count;
@@ -288,7 +373,8 @@ fn items(
     }
     room.take(count.saturating_mul(field.item_bytes()))?;
     let items = if has_gaps {
-        let indexes = UInt64Array::from_iter_values((0..len).flat_map(range).map(|index| index as u64));
+        let indexes =
+            UInt64Array::from_iter_values((0..len).flat_map(range).map(|index| index as u64));
         take(lists.items, &indexes, None).map_err(RowError::new)?
     } else {
         lists.items.slice(start.unwrap_or(0), count)
@@ -296,8 +382,9 @@ fn items(
     Ok((OffsetBuffer::new(offsets.into()), items))
 }
 
-/// What a value in a table's files or log stands for. There the schema alone says whether a time has a zone and whether
-/// bytes are text, and times count to the microsecond, although INT96 has room for nanoseconds.
+/// What a value in a table's files or log stands for. There the schema alone says whether a time
+/// has a zone and whether bytes are text, and times count to the microsecond, although INT96 has
+/// room for nanoseconds.
 pub(crate) fn as_stored(kind: Kind, value: Value<'_>) -> Value<'_> {
     match (kind, value) {
         (
@@ -305,7 +392,11 @@ pub(crate) fn as_stored(kind: Kind, value: Value<'_>) -> Value<'_> {
             Value::Timestamp { nanos } | Value::TimestampNtz { nanos },
         ) => {
             let nanos = nanos - nanos.rem_euclid(1000);
-            if kind == Kind::Timestamp { Value::Timestamp { nanos } } else { Value::TimestampNtz { nanos } }
+            if kind == Kind::Timestamp {
+                Value::Timestamp { nanos }
+            } else {
+                Value::TimestampNtz { nanos }
+            }
         }
         (Kind::Binary, Value::Text(text)) => Value::Bytes(text.into_owned().into_bytes().into()),
         (_, value) => value,

@@ -48,7 +48,8 @@ impl RowError {
         self.0.is_unknown_field
     }
 
-    /// The index of the row in its batch, from 0; `None` for a single row, and if no row is at fault.
+    /// The index of the row in its batch, from 0; `None` for a single row, and if no row is at
+    /// fault.
     pub fn row(&self) -> Option<usize> {
         self.0.row
     }
@@ -81,7 +82,11 @@ impl RowError {
 
     fn within(mut self, parent: String) -> Self {
         let field = &self.0.field;
-        let dot = if field.is_empty() || field.starts_with('[') { "" } else { "." };
+        let dot = if field.is_empty() || field.starts_with('[') {
+            ""
+        } else {
+            "."
+        };
         self.0.field = format!("{parent}{dot}{field}");
         self
     }
@@ -89,7 +94,12 @@ impl RowError {
 
 impl Display for RowError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Refusal { row, field, problem, .. } = &*self.0;
+        let Refusal {
+            row,
+            field,
+            problem,
+            ..
+        } = &*self.0;
         if let Some(row) = row {
             write!(f, "row {row}: ")?;
         }

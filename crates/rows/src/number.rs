@@ -1,4 +1,5 @@
-//! Numbers as the integers, decimals and floats of a column. `None` means that a number doesn't fit.
+//! Numbers as the integers, decimals and floats of a column. `None` means that a number doesn't
+//! fit.
 
 use std::str::FromStr;
 
@@ -32,13 +33,16 @@ pub(crate) fn parse_scaled(text: &str, scale: u8) -> Option<i128> {
     if whole.is_empty() && fraction.is_empty() {
         return None;
     }
-    // Zeros are multiplied in only before another digit, so that any number of them may follow the last.
+    // Zeros are multiplied in only before another digit, so that any number of them may follow the
+    // last.
     let (mut digits, mut zeros) = (0u128, 0u32);
     for digit in whole.bytes().chain(fraction.bytes()) {
         match digit {
             b'0' => zeros = zeros.saturating_add(u32::from(digits != 0)),
             b'1'..=b'9' => {
-                let shifted = digits.checked_mul(10u128.checked_pow(zeros)?)?.checked_mul(10)?;
+                let shifted = digits
+                    .checked_mul(10u128.checked_pow(zeros)?)?
+                    .checked_mul(10)?;
                 (digits, zeros) = (shifted.checked_add((digit - b'0').into())?, 0);
             }
             _ => return None,
@@ -46,18 +50,34 @@ pub(crate) fn parse_scaled(text: &str, scale: u8) -> Option<i128> {
     }
     let exponent = i64::from(exponent.parse::<i32>().ok()?);
     let shift = exponent + i64::from(scale) + i64::from(zeros) - fraction.len() as i64;
-    let factor = if digits == 0 { 0 } else { 10u128.checked_pow(shift.try_into().ok()?)? };
+    let factor = if digits == 0 {
+        0
+    } else {
+        10u128.checked_pow(shift.try_into().ok()?)?
+    };
     let magnitude = i128::try_from(digits.checked_mul(factor)?).ok()?;
-    Some(if text.starts_with('-') { -magnitude } else { magnitude })
+    Some(if text.starts_with('-') {
+        -magnitude
+    } else {
+        magnitude
+    })
 }
 
-/// The nanoseconds in a number of units of 10^`power` nanoseconds. A fraction of a nanosecond makes the result odd, within
-/// the same microsecond.
+/// The nanoseconds in a number of units of 10^`power` nanoseconds. A fraction of a nanosecond makes
+/// the result odd, within the same microsecond.
 pub(crate) fn nanos(value: &Value<'_>, power: u8) -> Option<i128> {
     scaled(value, power).or_else(|| {
-        let Digits { is_negative, significant, point } = Digits::of(value)?;
+        let Digits {
+            is_negative,
+            significant,
+            point,
+        } = Digits::of(value)?;
         let whole = significant.get(..usize::try_from(point + i64::from(power)).unwrap_or(0))?;
-        let whole = if whole.is_empty() { 0 } else { whole.parse::<i128>().ok()? };
+        let whole = if whole.is_empty() {
+            0
+        } else {
+            whole.parse::<i128>().ok()?
+        };
         Some(if is_negative { -whole - 1 } else { whole } | 1)
     })
 }
@@ -76,12 +96,15 @@ impl Digits {
     pub(crate) fn of(value: &Value<'_>) -> Option<Self> {
         let mut json = Vec::new();
         value.write_json(&mut json);
-        let text = str::from_utf8(&json).ok().filter(|text| crate::json::number(text).is_some())?;
+        let text = str::from_utf8(&json)
+            .ok()
+            .filter(|text| crate::json::number(text).is_some())?;
         let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
         let all = [whole, fraction].concat();
         let digits = all.trim_start_matches(['-', '0']);
-        let point = i64::from(exponent.parse::<i32>().ok()?) + digits.len() as i64 - fraction.len() as i64;
+        let point =
+            i64::from(exponent.parse::<i32>().ok()?) + digits.len() as i64 - fraction.len() as i64;
         Some(Self {
             is_negative: text.starts_with('-'),
             significant: digits.trim_end_matches('0').to_owned(),
@@ -94,7 +117,11 @@ impl Digits {
 pub(crate) fn decimal_text(digits: impl ToString, scale: i8) -> String {
     let mut text = digits.to_string();
     let Ok(scale @ 1..) = usize::try_from(scale) else {
-        return if scale == 0 { text } else { format!("{text}e{}", scale.unsigned_abs()) };
+        return if scale == 0 {
+            text
+        } else {
+            format!("{text}e{}", scale.unsigned_abs())
+        };
     };
     let sign = usize::from(text.starts_with('-'));
     while text.len() - sign <= scale {
@@ -111,7 +138,9 @@ pub(crate) fn double(value: &Value<'_>) -> Option<f64> {
         Value::Float(float) => Some((*float).into()),
         Value::Integer(integer) => Some(*integer as f64),
         Value::Number(text) => parse_float(text),
-        Value::Text(text) if matches!(&**text, "NaN" | "Infinity" | "-Infinity") => text.parse().ok(),
+        Value::Text(text) if matches!(&**text, "NaN" | "Infinity" | "-Infinity") => {
+            text.parse().ok()
+        }
         _ => None,
     }
 }
@@ -125,7 +154,8 @@ pub(crate) fn float(value: &Value<'_>) -> Option<f32> {
         _ => {
             let double = double(value)?;
             let float = double as f32;
-            (float.is_finite() == double.is_finite() && (float == 0.0) == (double == 0.0)).then_some(float)
+            (float.is_finite() == double.is_finite() && (float == 0.0) == (double == 0.0))
+                .then_some(float)
         }
     }
 }

@@ -14,13 +14,20 @@ use crate::time;
 use crate::value::Value;
 
 /// A column with the same value in all rows.
-pub(crate) fn column(field: &Arc<Field>, text: Option<&str>, rows: usize) -> Result<ArrayRef, RowError> {
+pub(crate) fn column(
+    field: &Arc<Field>,
+    text: Option<&str>,
+    rows: usize,
+) -> Result<ArrayRef, RowError> {
     // The protocol makes the empty string null, in any type.
     let Some(text) = text.filter(|text| !text.is_empty()) else {
         return Ok(new_null_array(field.arrow.data_type(), rows));
     };
     let mut column = Column::of_stored(field);
-    column.push(&as_stored(field.kind, parse(field.kind, text)), &mut Room::unlimited())?;
+    column.push(
+        &as_stored(field.kind, parse(field.kind, text)),
+        &mut Room::unlimited(),
+    )?;
     let value = column.finish().map_err(RowError::new)?;
     take(&value, &UInt32Array::from(vec![0; rows]), None).map_err(RowError::new)
 }
@@ -37,7 +44,8 @@ fn parse(kind: Kind, text: &str) -> Value<'_> {
     parsed.unwrap_or(Value::Text(text.into()))
 }
 
-/// delta-rs spells each byte as the six characters `\u00XX`. Any other text stands for its UTF-8, as Spark writes it.
+/// delta-rs spells each byte as the six characters `\u00XX`. Any other text stands for its UTF-8,
+/// as Spark writes it.
 fn escaped_bytes(text: &str) -> Option<Vec<u8>> {
     let byte = |escape: &[u8]| match escape {
         [b'\\', b'u', b'0', b'0', high, low] => {

@@ -1,8 +1,10 @@
-//! A limit on the memory of rows. The size of the input says little about that: `{}` may stand for thousands of nulls.
+//! A limit on the memory of rows. The size of the input says little about that: `{}` may stand for
+//! thousands of nulls.
 
 use crate::error::RowError;
 
-/// How many more bytes rows may take, as [`bytes`](crate::bytes) counts them. They are counted before they are allocated.
+/// How many more bytes rows may take, as [`bytes`](crate::bytes) counts them. They are counted
+/// before they are allocated.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Room {
     max_bytes: usize,
@@ -11,7 +13,10 @@ pub(crate) struct Room {
 
 impl Room {
     pub(crate) fn new(max_bytes: usize) -> Self {
-        Self { max_bytes, taken_bytes: 0 }
+        Self {
+            max_bytes,
+            taken_bytes: 0,
+        }
     }
 
     pub(crate) fn unlimited() -> Self {
@@ -30,7 +35,11 @@ impl Room {
     #[inline]
     pub(crate) fn take(&mut self, bytes: usize) -> Result<(), RowError> {
         self.taken_bytes = self.taken_bytes.saturating_add(bytes);
-        if self.is_exceeded() { Err(self.refusal()) } else { Ok(()) }
+        if self.is_exceeded() {
+            Err(self.refusal())
+        } else {
+            Ok(())
+        }
     }
 
     #[cold]

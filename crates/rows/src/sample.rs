@@ -1,6 +1,7 @@
 //! Proposing a schema from a sample of rows.
 //!
-//! Each row is reduced to its [`Shape`], which is merged into the shape of the rows before it. No value is kept.
+//! Each row is reduced to its [`Shape`], which is merged into the shape of the rows before it. No
+//! value is kept.
 
 mod scalars;
 mod shape;
@@ -17,7 +18,8 @@ use crate::schema::settings::JSON;
 use crate::schema::{MAX_DEPTH, Schema, join};
 use crate::value::Value;
 
-/// Proposes a schema that all rows of a sample fit. Its memory grows with the schema, not with the number of rows.
+/// Proposes a schema that all rows of a sample fit. Its memory grows with the schema, not with the
+/// number of rows.
 ///
 /// ```
 /// let mut sample = s3mq_rows::Sample::new();
@@ -60,7 +62,8 @@ impl Display for Guess {
 }
 
 impl Sample {
-    /// The most fields in a proposal, counted at all depths. Beyond that, the largest objects become maps.
+    /// The most fields in a proposal, counted at all depths. Beyond that, the largest objects
+    /// become maps.
     pub const MAX_FIELDS: usize = 10_000;
 
     /// A sample without rows.
@@ -68,17 +71,20 @@ impl Sample {
         Self::default()
     }
 
-    /// Adds a row as [`RowBuilder::push_json`](crate::RowBuilder::push_json) takes it. A row that is refused leaves no trace.
+    /// Adds a row as [`RowBuilder::push_json`](crate::RowBuilder::push_json) takes it. A row that
+    /// is refused leaves no trace.
     pub fn push_json(&mut self, line: &[u8]) -> Result<(), RowError> {
         self.push(&json::read_untyped(line, MAX_DEPTH + 1)?)
     }
 
-    /// Adds a row as [`RowBuilder::push`](crate::RowBuilder::push) takes it. Give an object that may become a map as a
-    /// [`Value::Map`], since a map refuses the nulls of a [`Value::Struct`].
+    /// Adds a row as [`RowBuilder::push`](crate::RowBuilder::push) takes it. Give an object that
+    /// may become a map as a [`Value::Map`], since a map refuses the nulls of a [`Value::Struct`].
     pub fn push(&mut self, row: &Value<'_>) -> Result<(), RowError> {
-        let columns = shape::named(row).ok_or_else(|| RowError::new("a row has its columns by name"))?;
+        let columns =
+            shape::named(row).ok_or_else(|| RowError::new("a row has its columns by name"))?;
         for (name, value) in &columns {
-            if let Some(Value::Unsupported(what)) = value.find(&|part| matches!(part, Value::Unsupported(_)))
+            if let Some(Value::Unsupported(what)) =
+                value.find(&|part| matches!(part, Value::Unsupported(_)))
             {
                 return Err(RowError::new(format!("{} fits no type", excerpt(what))).in_field(name));
             }
@@ -106,7 +112,11 @@ impl Sample {
         let json = writer.data_type(self.rows, "", 0)?;
         let schema = Schema::from_json(&json)?;
         schema.check_new_table()?;
-        Ok(Proposal { schema, json, guesses: writer.guesses })
+        Ok(Proposal {
+            schema,
+            json,
+            guesses: writer.guesses,
+        })
     }
 }
 
@@ -120,10 +130,18 @@ struct Writer {
 
 impl Writer {
     fn guess(&mut self, path: &str, remark: impl Into<String>) {
-        self.guesses.push(Guess { field: path.to_owned(), remark: remark.into() });
+        self.guesses.push(Guess {
+            field: path.to_owned(),
+            remark: remark.into(),
+        });
     }
 
-    fn data_type(&mut self, mut shape: Shape, path: &str, indent: usize) -> Result<String, SchemaError> {
+    fn data_type(
+        &mut self,
+        mut shape: Shape,
+        path: &str,
+        indent: usize,
+    ) -> Result<String, SchemaError> {
         if let Some(cause) = shape.cause_for_map().filter(|_| indent > 0) {
             shape.make_map(cause);
         }
@@ -136,8 +154,11 @@ impl Writer {
                 let (margin, mut lines) = ("  ".repeat(indent), Vec::new());
                 for (name, shape) in shape::in_order(fields) {
                     let kind = self.data_type(shape, &join(path, &name), indent + 1)?;
-                    let metadata =
-                        self.setting.take().map(|key| format!(r#""{key}": true"#)).unwrap_or_default();
+                    let metadata = self
+                        .setting
+                        .take()
+                        .map(|key| format!(r#""{key}": true"#))
+                        .unwrap_or_default();
                     let name = Json::from(name);
                     lines.push(format!(
                         r#"{margin}  {{"name": {name}, "type": {kind}, "nullable": true, "metadata": {{{metadata}}}}}"#
@@ -150,7 +171,9 @@ impl Writer {
             }
             Form::List(items) => {
                 let kind = self.data_type(*items, &join(path, "element"), indent)?;
-                return Ok(format!(r#"{{"type": "array", "elementType": {kind}, "containsNull": true}}"#));
+                return Ok(format!(
+                    r#"{{"type": "array", "elementType": {kind}, "containsNull": true}}"#
+                ));
             }
             Form::Map(values, cause) => {
                 self.guess(path, format!("{cause}, so it is a map"));
@@ -162,7 +185,10 @@ impl Writer {
             Form::Scalars(scalars) => match scalars.choose(path) {
                 Ok(choice) => {
                     self.setting = choice.setting;
-                    choice.remark.into_iter().for_each(|remark| self.guess(path, remark));
+                    choice
+                        .remark
+                        .into_iter()
+                        .for_each(|remark| self.guess(path, remark));
                     return Ok(format!(r#""{}""#, choice.kind));
                 }
                 Err(cause) => cause,
@@ -179,7 +205,9 @@ impl Writer {
         }
         self.guess(
             path,
-            format!("{cause}, so it holds any value as JSON text, strings with their quotes{advice}"),
+            format!(
+                "{cause}, so it holds any value as JSON text, strings with their quotes{advice}"
+            ),
         );
         self.setting = Some(JSON);
         Ok(r#""string""#.to_owned())

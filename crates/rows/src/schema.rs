@@ -20,8 +20,8 @@ use self::delta::Purpose;
 use self::settings::Settings;
 use crate::error::{SchemaError, excerpt};
 
-/// How many structs, lists and maps may lie within each other in a column. A map takes two levels in Arrow, whose C++
-/// library imports at most 64.
+/// How many structs, lists and maps may lie within each other in a column. A map takes two levels
+/// in Arrow, whose C++ library imports at most 64.
 pub const MAX_DEPTH: usize = 24;
 
 /// How data files identify a table's columns (Delta protocol, "Column Mapping").
@@ -86,23 +86,29 @@ impl Kind {
         (Self::Timestamp, "timestamp_ltz"),
     ];
 
-    /// Finds a type by its name in Delta or Spark SQL, in any letter case. Spark's decimals have 10 digits and no scale by
-    /// default.
+    /// Finds a type by its name in Delta or Spark SQL, in any letter case. Spark's decimals have 10
+    /// digits and no scale by default.
     fn from_name(name: &str) -> Option<Self> {
         let name = name.trim().to_ascii_lowercase();
         let (start, digits) = name.split_once('(').unwrap_or((&name, "10)"));
         if !matches!(start.trim_end(), "decimal" | "dec" | "numeric") {
             let mut names = Self::NAMES.iter().chain(&Self::SQL_NAMES);
-            return names.find(|(_, known)| *known == name).map(|(kind, _)| *kind);
+            return names
+                .find(|(_, known)| *known == name)
+                .map(|(kind, _)| *kind);
         }
         let digits = digits.strip_suffix(')')?;
         let (precision, scale) = digits.split_once(',').unwrap_or((digits, "0"));
         let (precision, scale) = (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
-        ((1..=38).contains(&precision) && scale <= precision).then_some(Self::Decimal { precision, scale })
+        ((1..=38).contains(&precision) && scale <= precision)
+            .then_some(Self::Decimal { precision, scale })
     }
 
     pub(crate) fn is_integer_or_float(self) -> bool {
-        matches!(self, Self::Byte | Self::Short | Self::Integer | Self::Long | Self::Float | Self::Double)
+        matches!(
+            self,
+            Self::Byte | Self::Short | Self::Integer | Self::Long | Self::Float | Self::Double
+        )
     }
 
     pub(crate) fn is_nested(self) -> bool {
@@ -114,7 +120,12 @@ impl Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Decimal { precision, scale } => write!(f, "decimal({precision},{scale})"),
-            _ => f.write_str(Self::NAMES.iter().find(|(kind, _)| kind == self).map_or("", |(_, name)| name)),
+            _ => f.write_str(
+                Self::NAMES
+                    .iter()
+                    .find(|(kind, _)| kind == self)
+                    .map_or("", |(_, name)| name),
+            ),
         }
     }
 }
@@ -127,9 +138,11 @@ pub(crate) struct Field {
     pub kind: Kind,
     /// The fields of a struct, the element of a list, or the key and the value of a map.
     pub children: Vec<Arc<Field>>,
-    /// What each value takes in memory, also a null. The bytes of a string and the items of a list or map come on top.
+    /// What each value takes in memory, also a null. The bytes of a string and the items of a list
+    /// or map come on top.
     pub fixed_bytes: usize,
-    /// The field's name as JSON usually spells it, in quotes and with the colon, so that the parser need only compare.
+    /// The field's name as JSON usually spells it, in quotes and with the colon, so that the parser
+    /// need only compare.
     pub json_name: String,
     /// The field's name in data files and partition values.
     pub physical_name: String,
@@ -142,7 +155,11 @@ pub(crate) struct Field {
 
 impl Field {
     fn new(name: &str, kind: Kind, is_nullable: bool, children: Vec<Arc<Field>>) -> Self {
-        let arrow = Arc::new(arrow_schema::Field::new(name, arrow::data_type(kind, &children), is_nullable));
+        let arrow = Arc::new(arrow_schema::Field::new(
+            name,
+            arrow::data_type(kind, &children),
+            is_nullable,
+        ));
         let (json_name, physical_name) = (format!("{}:", Json::from(name)), name.to_owned());
         let fixed_bytes = match kind {
             Kind::Struct => children.iter().map(|child| child.fixed_bytes).sum(),
@@ -150,7 +167,17 @@ impl Field {
             _ => width(arrow.data_type()),
         };
         let (settings, metadata) = (Settings::default(), Map::new());
-        Self { arrow, kind, children, fixed_bytes, json_name, physical_name, id: None, settings, metadata }
+        Self {
+            arrow,
+            kind,
+            children,
+            fixed_bytes,
+            json_name,
+            physical_name,
+            id: None,
+            settings,
+            metadata,
+        }
     }
 
     /// The `fixed_bytes` of an item of this list, or of an entry of this map.
@@ -171,8 +198,13 @@ impl Field {
     fn check_new(&self, path: &str) -> Result<(), SchemaError> {
         let problem = match refused_char(self.name()) {
             Some(char) => format!("has {char:?} in its name, which Spark refuses; rename it"),
-            None if path.eq_ignore_ascii_case("data") && matches!(self.kind, Kind::String | Kind::Binary) => {
-                format!("of the type {} would make this a table of bytes; rename it", self.kind)
+            None if path.eq_ignore_ascii_case("data")
+                && matches!(self.kind, Kind::String | Kind::Binary) =>
+            {
+                format!(
+                    "of the type {} would make this a table of bytes; rename it",
+                    self.kind
+                )
             }
             None => return Ok(()),
         };
@@ -183,14 +215,22 @@ impl Field {
         self.kind == Kind::Void || self.children.iter().any(|child| child.has_void())
     }
 
-    /// The field without its children of the type `void`. They stay where nothing else would be left, since Parquet can't
-    /// store an array, a map or a struct with nothing in it.
+    /// The field without its children of the type `void`. They stay where nothing else would be
+    /// left, since Parquet can't store an array, a map or a struct with nothing in it.
     fn without_void(&self) -> Arc<Self> {
         let keeps_all =
             self.kind != Kind::Struct || self.children.iter().all(|child| child.kind == Kind::Void);
-        let kept = self.children.iter().filter(|child| keeps_all || child.kind != Kind::Void);
+        let kept = self
+            .children
+            .iter()
+            .filter(|child| keeps_all || child.kind != Kind::Void);
         let children = kept.map(|child| child.without_void()).collect();
-        Arc::new(Self::new(self.name(), self.kind, self.is_nullable(), children))
+        Arc::new(Self::new(
+            self.name(),
+            self.kind,
+            self.is_nullable(),
+            children,
+        ))
     }
 
     /// The fields within this field at any depth, each before its children, with their paths.
@@ -205,15 +245,23 @@ impl Field {
         all
     }
 
-    /// For each kind of `Within`, notes the path of the first struct field that is `NOT NULL` there.
-    fn find_nested_not_null(&self, path: &str, within: Option<Within>, found: &mut BTreeMap<Within, String>) {
+    /// For each kind of `Within`, notes the path of the first struct field that is `NOT NULL`
+    /// there.
+    fn find_nested_not_null(
+        &self,
+        path: &str,
+        within: Option<Within>,
+        found: &mut BTreeMap<Within, String>,
+    ) {
         let within = match self.kind {
             Kind::List | Kind::Map => Some(Within::ListOrMap),
             _ => within.or(self.is_nullable().then_some(Within::NullableStruct)),
         };
         for child in &self.children {
             let path = join(path, child.name());
-            if let Some(within) = within.filter(|_| self.kind == Kind::Struct && !child.is_nullable()) {
+            if let Some(within) =
+                within.filter(|_| self.kind == Kind::Struct && !child.is_nullable())
+            {
                 found.entry(within).or_insert_with(|| path.clone());
             }
             child.find_nested_not_null(&path, within, found);
@@ -234,7 +282,11 @@ pub(crate) fn refused_char(name: &str) -> Option<char> {
 }
 
 pub(crate) fn join(path: &str, name: &str) -> String {
-    if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") }
+    if path.is_empty() {
+        name.to_owned()
+    } else {
+        format!("{path}.{name}")
+    }
 }
 
 /// The columns of a table. Cloning it is cheap.
@@ -248,53 +300,82 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// A schema to write rows with, from Delta's JSON form: a user's file or a table's `schemaString`. Refuses what a writer
-    /// would have to compute or check, such as generated columns and invariants.
+    /// A schema to write rows with, from Delta's JSON form: a user's file or a table's
+    /// `schemaString`. Refuses what a writer would have to compute or check, such as generated
+    /// columns and invariants.
     pub fn from_json(json: impl AsRef<[u8]>) -> Result<Self, SchemaError> {
         Self::new(&delta::parse(json.as_ref())?, Purpose::Write, &[])
     }
 
-    /// A schema to write rows with. A type that Delta lacks becomes one that holds its values: `uint32` and `uint64` become
-    /// `long`, a dictionary the type of its values, any unit of time microseconds. The row numbers that pandas adds as
-    /// `__index_level_0__` are left out. A field keeps the metadata whose keys begin with `s3mq.`.
+    /// A schema to write rows with. A type that Delta lacks becomes one that holds its values:
+    /// `uint32` and `uint64` become `long`, a dictionary the type of its values, any unit of time
+    /// microseconds. The row numbers that pandas adds as `__index_level_0__` are left out. A field
+    /// keeps the metadata whose keys begin with `s3mq.`.
     pub fn from_arrow(schema: &arrow_schema::Schema) -> Result<Self, SchemaError> {
         Self::new(&arrow::to_delta(schema)?, Purpose::Write, &[])
     }
 
-    /// Like [`Schema::from_json`] for the `schemaString` of an existing table, which may have the type `void`.
+    /// Like [`Schema::from_json`] for the `schemaString` of an existing table, which may have the
+    /// type `void`.
     #[doc(hidden)]
     pub fn for_appending(schema_string: &str) -> Result<Self, SchemaError> {
-        Self::new(&delta::parse(schema_string.as_bytes())?, Purpose::Append, &[])
+        Self::new(
+            &delta::parse(schema_string.as_bytes())?,
+            Purpose::Append,
+            &[],
+        )
     }
 
-    /// The schema of data files, if it differs from this schema. Data files leave out fields of the type `void`, so they
-    /// stay readable when such a field gets a real type.
+    /// The schema of data files, if it differs from this schema. Data files leave out fields of the
+    /// type `void`, so they stay readable when such a field gets a real type.
     #[doc(hidden)]
     pub fn without_void(&self) -> Option<Self> {
         let root = self.root.has_void().then(|| self.root.without_void())?;
         let arrow = Arc::new(arrow_schema::Schema::new(arrow::fields(&root.children)));
-        Some(Self { root, partition_columns: Arc::default(), arrow })
+        Some(Self {
+            root,
+            partition_columns: Arc::default(),
+            arrow,
+        })
     }
 
-    /// The schema to read a table's files with. All fields are nullable, since not every writer enforces `NOT NULL`.
+    /// The schema to read a table's files with. All fields are nullable, since not every writer
+    /// enforces `NOT NULL`.
     pub fn for_reading(
         schema_string: &str,
         mapping: ColumnMapping,
         partition_columns: &[String],
     ) -> Result<Self, SchemaError> {
-        Self::new(&delta::parse(schema_string.as_bytes())?, Purpose::Read(mapping), partition_columns)
+        Self::new(
+            &delta::parse(schema_string.as_bytes())?,
+            Purpose::Read(mapping),
+            partition_columns,
+        )
     }
 
-    fn new(json: &Json, purpose: Purpose, partition_columns: &[String]) -> Result<Self, SchemaError> {
+    fn new(
+        json: &Json,
+        purpose: Purpose,
+        partition_columns: &[String],
+    ) -> Result<Self, SchemaError> {
         let root = delta::root(json, purpose)?;
         let index = |name: &String| {
             position(name, root.children.iter().map(|column| column.name()))
                 .filter(|index| !root.children[*index].kind.is_nested())
-                .ok_or_else(|| SchemaError::column(name, "partitions the table, but is missing or nested"))
+                .ok_or_else(|| {
+                    SchemaError::column(name, "partitions the table, but is missing or nested")
+                })
         };
-        let partition_columns = partition_columns.iter().map(index).collect::<Result<_, _>>()?;
+        let partition_columns = partition_columns
+            .iter()
+            .map(index)
+            .collect::<Result<_, _>>()?;
         let arrow = Arc::new(arrow_schema::Schema::new(arrow::fields(&root.children)));
-        Ok(Self { root: Arc::new(root), partition_columns, arrow })
+        Ok(Self {
+            root: Arc::new(root),
+            partition_columns,
+            arrow,
+        })
     }
 
     /// Delta's JSON form, for the `schemaString` of a new table without column mapping.
@@ -309,17 +390,23 @@ impl Schema {
 
     /// Whether a table with this schema needs the feature `timestampNtz`.
     pub fn has_timestamp_ntz(&self) -> bool {
-        self.root.descendants("").iter().any(|(_, field)| field.kind == Kind::TimestampNtz)
+        self.root
+            .descendants("")
+            .iter()
+            .any(|(_, field)| field.kind == Kind::TimestampNtz)
     }
 
-    /// Checks that a table may be created with this schema: Spark must be able to read the table, and no reader may mistake
-    /// it for a table of bytes.
+    /// Checks that a table may be created with this schema: Spark must be able to read the table,
+    /// and no reader may mistake it for a table of bytes.
     pub fn check_new_table(&self) -> Result<(), SchemaError> {
-        self.root.descendants("").iter().try_for_each(|(path, field)| field.check_new(path))
+        self.root
+            .descendants("")
+            .iter()
+            .try_for_each(|(path, field)| field.check_new(path))
     }
 
-    /// What Spark would refuse to do with a table of this schema, because of `NOT NULL` within a column. Each warning names
-    /// the first field that causes it.
+    /// What Spark would refuse to do with a table of this schema, because of `NOT NULL` within a
+    /// column. Each warning names the first field that causes it.
     pub fn warnings(&self) -> Vec<String> {
         let mut found = BTreeMap::new();
         self.root.find_nested_not_null("", None, &mut found);
@@ -338,18 +425,29 @@ impl Schema {
         found.into_iter().map(warning).collect()
     }
 
-    /// The name itself if a column has it, or else the new name of the column that had it when column mapping was turned on.
+    /// The name itself if a column has it, or else the new name of the column that had it when
+    /// column mapping was turned on.
     #[doc(hidden)]
     pub fn current_name(&self, column: &str) -> Option<&str> {
-        let renamed = self.root.children.iter().find(|field| field.physical_name == column);
-        self.root.child(column).or(renamed.map(AsRef::as_ref)).map(Field::name)
+        let renamed = self
+            .root
+            .children
+            .iter()
+            .find(|field| field.physical_name == column);
+        self.root
+            .child(column)
+            .or(renamed.map(AsRef::as_ref))
+            .map(Field::name)
     }
 
     /// Checks that a column can be the key of the messages, and returns its index.
     pub fn check_key(&self, column: &str) -> Result<usize, SchemaError> {
         let columns = &self.root.children;
         match columns.iter().position(|field| field.name() == column) {
-            None => Err(SchemaError::column(column, "can't be the key: there is no such column")),
+            None => Err(SchemaError::column(
+                column,
+                "can't be the key: there is no such column",
+            )),
             Some(index) if columns[index].kind.is_nested() => Err(SchemaError::column(
                 column,
                 format!("can't be the key: its type is {}", columns[index].kind),
@@ -360,7 +458,10 @@ impl Schema {
 }
 
 /// Finds a name in any letter case, as Spark does. An exact match goes first.
-pub(crate) fn position<'a>(name: &str, mut names: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
+pub(crate) fn position<'a>(
+    name: &str,
+    mut names: impl Iterator<Item = &'a str> + Clone,
+) -> Option<usize> {
     let lower = |name: &str| name.to_lowercase();
     names
         .clone()

@@ -1,7 +1,8 @@
 //! The statistics of a data file, by which readers skip it (Delta protocol, "Per-file Statistics").
 //!
-//! A wrong bound hides rows, and a missing one only costs time. So a column has both bounds or none, and none unless every
-//! reader orders and parses them as we do. Booleans and bytes have only a null count; lists and maps have nothing.
+//! A wrong bound hides rows, and a missing one only costs time. So a column has both bounds or
+//! none, and none unless every reader orders and parses them as we do. Booleans and bytes have only
+//! a null count; lists and maps have nothing.
 
 use std::slice;
 use std::sync::Arc;
@@ -19,7 +20,8 @@ use crate::value::Value;
 /// How many characters of a string a bound has.
 const MAX_CHARS: usize = 32;
 
-/// The number of rows, and the bounds and null counts of some columns. Each field of a struct is a column.
+/// The number of rows, and the bounds and null counts of some columns. Each field of a struct is a
+/// column.
 #[derive(Clone, Debug)]
 pub struct Stats {
     schema: Schema,
@@ -56,7 +58,8 @@ enum Bound {
 }
 
 impl Stats {
-    /// How many columns have statistics unless a table says otherwise. A list or a map counts as one.
+    /// How many columns have statistics unless a table says otherwise. A list or a map counts as
+    /// one.
     pub const DEFAULT_COLUMNS: usize = 32;
 
     /// Empty statistics for the first [`Self::DEFAULT_COLUMNS`] columns.
@@ -65,29 +68,51 @@ impl Stats {
         Self::for_columns(schema, |_| left.next().is_some())
     }
 
-    /// Empty statistics for chosen columns. `is_chosen` gets the path of each column in the schema's order, such as
-    /// `["address", "zip"]`.
+    /// Empty statistics for chosen columns. `is_chosen` gets the path of each column in the
+    /// schema's order, such as `["address", "zip"]`.
     pub fn for_columns(schema: &Schema, mut is_chosen: impl FnMut(&[&str]) -> bool) -> Self {
-        Self { schema: schema.clone(), rows: 0, columns: choose(&schema.root.children, &[], &mut is_chosen) }
+        Self {
+            schema: schema.clone(),
+            rows: 0,
+            columns: choose(&schema.root.children, &[], &mut is_chosen),
+        }
     }
 
     /// Includes the rows of a batch. Panics unless it was built with the schema or conformed to it.
     pub fn add(&mut self, batch: &RecordBatch) {
         self.rows += batch.num_rows() as u64;
-        add(&self.schema.root.children, batch.columns(), None, &mut self.columns.iter_mut());
+        add(
+            &self.schema.root.children,
+            batch.columns(),
+            None,
+            &mut self.columns.iter_mut(),
+        );
     }
 
     /// The JSON for the field `stats` of a Delta `add` action.
     pub fn to_json(&self) -> String {
         let section = |name: &'static str, value: Entry| {
-            Some((name.into(), by_name(&self.schema.root.children, &mut self.columns.iter(), value)?))
+            Some((
+                name.into(),
+                by_name(&self.schema.root.children, &mut self.columns.iter(), value)?,
+            ))
         };
-        let is_wide = self.columns.iter().flatten().any(|column| column.bounds.are_wide(column.kind));
+        let is_wide = self
+            .columns
+            .iter()
+            .flatten()
+            .any(|column| column.bounds.are_wide(column.kind));
         let sections = [
             Some(("numRecords".into(), Value::Integer(self.rows.into()))),
-            section("minValues", |column| Some(column.bounds.spelled(column.kind)?.0)),
-            section("maxValues", |column| Some(column.bounds.spelled(column.kind)?.1)),
-            section("nullCount", |column| Some(Value::Integer(column.nulls.into()))),
+            section("minValues", |column| {
+                Some(column.bounds.spelled(column.kind)?.0)
+            }),
+            section("maxValues", |column| {
+                Some(column.bounds.spelled(column.kind)?.1)
+            }),
+            section("nullCount", |column| {
+                Some(Value::Integer(column.nulls.into()))
+            }),
             // Without this, a reader may answer `max(column)` with a bound that no row has.
             is_wide.then(|| ("tightBounds".into(), Value::Boolean(false))),
         ];
@@ -110,7 +135,11 @@ fn choose(
             Kind::Struct => columns.extend(choose(&field.children, &path, is_chosen)),
             kind => {
                 let has_stats = is_chosen(&path) && !kind.is_nested();
-                columns.push(has_stats.then_some(ColumnStats { kind, nulls: 0, bounds: Bounds::Empty }));
+                columns.push(has_stats.then_some(ColumnStats {
+                    kind,
+                    nulls: 0,
+                    bounds: Bounds::Empty,
+                }));
             }
         }
     }
@@ -126,9 +155,16 @@ fn add(
     for (field, array) in fields.iter().zip(arrays) {
         let present = NullBuffer::union(parent, array.logical_nulls().as_ref());
         match field.kind {
-            Kind::Struct => add(&field.children, array.as_struct().columns(), present.as_ref(), columns),
+            Kind::Struct => add(
+                &field.children,
+                array.as_struct().columns(),
+                present.as_ref(),
+                columns,
+            ),
             kind => {
-                let Some(Some(column)) = columns.next() else { continue };
+                let Some(Some(column)) = columns.next() else {
+                    continue;
+                };
                 let nulls = present.as_ref().map_or(0, NullBuffer::null_count) as u64;
                 column.merge(nulls, Bounds::new(kind, array, present.as_ref()));
             }
@@ -161,9 +197,10 @@ impl ColumnStats {
         self.nulls += nulls;
         self.bounds = match (std::mem::take(&mut self.bounds), bounds) {
             (Bounds::Empty, bounds) | (bounds, Bounds::Empty) => bounds,
-            (Bounds::Between(min, max), Bounds::Between(low, high)) => {
-                Bounds::Between(if low < min { low } else { min }, if high > max { high } else { max })
-            }
+            (Bounds::Between(min, max), Bounds::Between(low, high)) => Bounds::Between(
+                if low < min { low } else { min },
+                if high > max { high } else { max },
+            ),
             _ => Bounds::Unknown,
         };
     }
@@ -179,7 +216,8 @@ impl Bounds {
                 Some((Bound::Integer(min.into()), Bound::Integer(max.into())))
             })
         }
-        // A float is written with the digits of the same double, so that it may be parsed as either.
+        // A float is written with the digits of the same double, so that it may be parsed as
+        // either.
         fn floats<T: ArrowPrimitiveType<Native: Into<f64>>>(
             array: &dyn Array,
             present: Option<&NullBuffer>,
@@ -195,7 +233,9 @@ impl Bounds {
             Kind::Long => integers::<Int64Type>(array, present),
             Kind::Decimal { .. } => integers::<Decimal128Type>(array, present),
             Kind::Date => integers::<Date32Type>(array, present),
-            Kind::Timestamp | Kind::TimestampNtz => integers::<TimestampMicrosecondType>(array, present),
+            Kind::Timestamp | Kind::TimestampNtz => {
+                integers::<TimestampMicrosecondType>(array, present)
+            }
             Kind::Float => floats::<Float32Type>(array, present),
             Kind::Double => floats::<Float64Type>(array, present),
             Kind::String => Self::scan(array.as_string::<i32>(), present, |min, max| {
@@ -203,7 +243,10 @@ impl Bounds {
                     let is_shortened = bound != value;
                     Bound::Text(bound, is_shortened)
                 };
-                Some((bound(min.chars().take(MAX_CHARS).collect(), min), bound(at_least(max)?, max)))
+                Some((
+                    bound(min.chars().take(MAX_CHARS).collect(), min),
+                    bound(at_least(max)?, max),
+                ))
             }),
             _ => Self::Unknown,
         }
@@ -215,9 +258,12 @@ impl Bounds {
         present: Option<&NullBuffer>,
         bounds: impl FnOnce(T, T) -> Option<(Bound, Bound)>,
     ) -> Self {
-        let rows = (0..array.len()).filter(|row| present.is_none_or(|present| present.is_valid(*row)));
+        let rows =
+            (0..array.len()).filter(|row| present.is_none_or(|present| present.is_valid(*row)));
         let mut values = rows.map(|row| array.value(row)).peekable();
-        let Some(first) = values.peek().copied() else { return Self::Empty };
+        let Some(first) = values.peek().copied() else {
+            return Self::Empty;
+        };
         let (mut min, mut max) = (first, first);
         for value in values {
             match value.partial_cmp(&min) {
@@ -233,7 +279,9 @@ impl Bounds {
 
     /// Whether a bound is written as a value that the column may not have.
     fn are_wide(&self, kind: Kind) -> bool {
-        let Self::Between(min, max) = self else { return false };
+        let Self::Between(min, max) = self else {
+            return false;
+        };
         [min, max].into_iter().any(|bound| match bound {
             Bound::Text(_, is_shortened) => *is_shortened,
             Bound::Float(float) => *float == 0.0,
@@ -245,7 +293,9 @@ impl Bounds {
 
     /// The lower and the upper bound, if both can be written.
     fn spelled(&self, kind: Kind) -> Option<(Value<'_>, Value<'_>)> {
-        let Self::Between(min, max) = self else { return None };
+        let Self::Between(min, max) = self else {
+            return None;
+        };
         Some((min.spelled(kind, false)?, max.spelled(kind, true)?))
     }
 }
@@ -265,7 +315,8 @@ impl Bound {
             (Self::Integer(days), Kind::Date) => {
                 is_usual(*days).then_some(Value::Date { days: *days as i32 })
             }
-            // Delta has milliseconds here. Rounded outwards, the bounds hold whether or not a reader allows for that.
+            // Delta has milliseconds here. Rounded outwards, the bounds hold whether or not a
+            // reader allows for that.
             (Self::Integer(micros), Kind::Timestamp | Kind::TimestampNtz) => {
                 let nanos = (micros + if is_upper { 999 } else { 0 }).div_euclid(1000) * 1_000_000;
                 let time = if kind == Kind::Timestamp {
@@ -282,8 +333,11 @@ impl Bound {
 
 /// A string of at most [`MAX_CHARS`] characters that doesn't sort before `text`.
 fn at_least(text: &str) -> Option<String> {
-    let Some((end, _)) = text.char_indices().nth(MAX_CHARS) else { return Some(text.to_owned()) };
+    let Some((end, _)) = text.char_indices().nth(MAX_CHARS) else {
+        return Some(text.to_owned());
+    };
     // A range of characters skips the surrogates.
-    let raise = |(at, last): (usize, char)| Some(format!("{}{}", &text[..at], (last..=char::MAX).nth(1)?));
+    let raise =
+        |(at, last): (usize, char)| Some(format!("{}{}", &text[..at], (last..=char::MAX).nth(1)?));
     text[..end].char_indices().rev().find_map(raise)
 }

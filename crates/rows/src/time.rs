@@ -1,5 +1,5 @@
-//! Dates and times in ISO 8601 and the proleptic Gregorian calendar, over the whole range of Delta's types. chrono ends at
-//! the year 262,142, before either of them.
+//! Dates and times in ISO 8601 and the proleptic Gregorian calendar, over the whole range of
+//! Delta's types. chrono ends at the year 262,142, before either of them.
 
 pub(crate) mod spellings;
 
@@ -29,7 +29,11 @@ pub(crate) fn civil_from_days(days: i64) -> (i64, i64, i64) {
     let day_of_year = day - (365 * year + year / 4 - year / 100);
     let from_march = (5 * day_of_year + 2) / 153;
     let month = (from_march + 2) % 12 + 1;
-    (era * 400 + year + i64::from(month <= 2), month, day_of_year - (153 * from_march + 2) / 5 + 1)
+    (
+        era * 400 + year + i64::from(month <= 2),
+        month,
+        day_of_year - (153 * from_march + 2) / 5 + 1,
+    )
 }
 
 /// The part of a text that is still to be parsed.
@@ -38,14 +42,21 @@ struct Scanner<'a>(&'a [u8]);
 impl<'a> Scanner<'a> {
     /// Takes the next byte if it is one of these.
     fn take(&mut self, any: &[u8]) -> Option<u8> {
-        let (first, rest) =
-            self.0.split_first().filter(|(first, _)| any.iter().any(|byte| byte == *first))?;
+        let (first, rest) = self
+            .0
+            .split_first()
+            .filter(|(first, _)| any.iter().any(|byte| byte == *first))?;
         self.0 = rest;
         Some(*first)
     }
 
     fn digits(&mut self) -> &'a [u8] {
-        let (digits, rest) = self.0.split_at(self.0.iter().take_while(|byte| byte.is_ascii_digit()).count());
+        let (digits, rest) = self.0.split_at(
+            self.0
+                .iter()
+                .take_while(|byte| byte.is_ascii_digit())
+                .count(),
+        );
         self.0 = rest;
         digits
     }
@@ -53,16 +64,26 @@ impl<'a> Scanner<'a> {
     fn two_digits(&mut self, max: i64) -> Option<i64> {
         let (digits, rest) = self.0.split_first_chunk::<2>()?;
         self.0 = rest;
-        digits.iter().all(u8::is_ascii_digit).then(|| number(digits)).filter(|number| *number <= max)
+        digits
+            .iter()
+            .all(u8::is_ascii_digit)
+            .then(|| number(digits))
+            .filter(|number| *number <= max)
     }
 
     fn days(&mut self) -> Option<i64> {
-        let sign = if self.take(b"+-") == Some(b'-') { -1 } else { 1 };
-        let year = sign * number(Some(self.digits()).filter(|digits| (4..=7).contains(&digits.len()))?);
+        let sign = if self.take(b"+-") == Some(b'-') {
+            -1
+        } else {
+            1
+        };
+        let year =
+            sign * number(Some(self.digits()).filter(|digits| (4..=7).contains(&digits.len()))?);
         let month = self.take(b"-").and_then(|_| self.two_digits(12))?;
         let day = self.take(b"-").and_then(|_| self.two_digits(31))?;
         let days = days_from_civil(year, month, day);
-        (month > 0 && (1..=28).contains(&day) || civil_from_days(days) == (year, month, day)).then_some(days)
+        (month > 0 && (1..=28).contains(&day) || civil_from_days(days) == (year, month, day))
+            .then_some(days)
     }
 
     fn nanos_of_day(&mut self) -> Option<i64> {
@@ -76,8 +97,8 @@ impl<'a> Scanner<'a> {
         Some(((hour * 60 + minute) * 60 + second) * NANOS_PER_SECOND as i64 + nanos)
     }
 
-    /// Reads the fraction of a second, if any, as nanoseconds. Finer digits make the result odd, so that it never passes for
-    /// whole microseconds.
+    /// Reads the fraction of a second, if any, as nanoseconds. Finer digits make the result odd, so
+    /// that it never passes for whole microseconds.
     #[inline(always)]
     fn fraction(&mut self) -> Option<i64> {
         if self.take(b".,").is_none() {
@@ -109,7 +130,9 @@ impl<'a> Scanner<'a> {
 }
 
 fn number(digits: &[u8]) -> i64 {
-    digits.iter().fold(0, |number, digit| number * 10 + i64::from(digit - b'0'))
+    digits
+        .iter()
+        .fold(0, |number, digit| number * 10 + i64::from(digit - b'0'))
 }
 
 /// Parses a date, or a time with or without a zone.
@@ -117,7 +140,9 @@ pub(crate) fn parse(text: &str) -> Option<Value<'static>> {
     let mut text = Scanner(text.as_bytes());
     let days = text.days()?;
     if text.0.is_empty() {
-        return Some(Value::Date { days: days.try_into().ok()? });
+        return Some(Value::Date {
+            days: days.try_into().ok()?,
+        });
     }
     text.take(b"Tt ")?;
     let nanos = i128::from(days) * NANOS_PER_DAY + i128::from(text.nanos_of_day()?);
@@ -140,7 +165,8 @@ pub(crate) fn days(value: &Value<'_>) -> Option<i32> {
     }
 }
 
-/// The microseconds since 1970 of a time. The time must have a zone if `has_zone` is true, and none otherwise.
+/// The microseconds since 1970 of a time. The time must have a zone if `has_zone` is true, and none
+/// otherwise.
 pub(crate) fn micros(value: &Value<'_>, has_zone: bool) -> Option<i64> {
     let nanos = match value {
         Value::Timestamp { nanos } if has_zone => *nanos,
@@ -150,12 +176,15 @@ pub(crate) fn micros(value: &Value<'_>, has_zone: bool) -> Option<i64> {
         _ => return None,
     };
     // Dividing 128 bits is slow, and needed only centuries from now.
-    let micros =
-        i64::try_from(nanos).map_or_else(|_| (nanos / 1000).try_into().ok(), |nanos| Some(nanos / 1000))?;
+    let micros = i64::try_from(nanos).map_or_else(
+        |_| (nanos / 1000).try_into().ok(),
+        |nanos| Some(nanos / 1000),
+    )?;
     (i128::from(micros) * 1000 == nanos).then_some(micros)
 }
 
-/// Writes `before`, then `number` padded to `digits` digits. `number` must fit and must not be negative.
+/// Writes `before`, then `number` padded to `digits` digits. `number` must fit and must not be
+/// negative.
 fn write_part(before: &[u8], mut number: i64, digits: usize, out: &mut Vec<u8>) {
     out.extend(before);
     out.resize(out.len() + digits, b'0');
@@ -179,7 +208,10 @@ pub(crate) fn write_date(days: i64, out: &mut Vec<u8>) {
 pub(crate) fn write_time(nanos: i128, out: &mut Vec<u8>) {
     write_date(nanos.div_euclid(NANOS_PER_DAY) as i64, out);
     let of_day = nanos.rem_euclid(NANOS_PER_DAY) as i64;
-    let (seconds, nanos) = (of_day / NANOS_PER_SECOND as i64, of_day % NANOS_PER_SECOND as i64);
+    let (seconds, nanos) = (
+        of_day / NANOS_PER_SECOND as i64,
+        of_day % NANOS_PER_SECOND as i64,
+    );
     write_part(b"T", seconds / 3600, 2, out);
     write_part(b":", seconds / 60 % 60, 2, out);
     write_part(b":", seconds % 60, 2, out);

@@ -11,8 +11,8 @@ use arrow_schema::{DataType, Fields, TimeUnit};
 
 use crate::number::decimal_text;
 
-/// A row, or a value within one. It fits any column that holds it exactly: `Integer(2)` fits a `double` and a
-/// `decimal(3,2)`, and `Double(2.0)` a `long`.
+/// A row, or a value within one. It fits any column that holds it exactly: `Integer(2)` fits a
+/// `double` and a `decimal(3,2)`, and `Double(2.0)` a `long`.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Value<'a> {
@@ -28,7 +28,8 @@ pub enum Value<'a> {
     Double(f64),
     /// A number as JSON spells it, such as `12.50` or `1e40`. Decimals are read as this variant.
     Number(Cow<'a, str>),
-    /// A string. It may also spell a number, `NaN`, `Infinity`, `-Infinity`, or a date or time that has only one meaning.
+    /// A string. It may also spell a number, `NaN`, `Infinity`, `-Infinity`, or a date or time that
+    /// has only one meaning.
     Text(Cow<'a, str>),
     /// Bytes.
     Bytes(Cow<'a, [u8]>),
@@ -67,7 +68,11 @@ impl<'a> Value<'a> {
 
     fn from_columns(fields: &'a Fields, columns: &'a [ArrayRef], index: usize) -> Self {
         let names = fields.iter().map(|field| field.name().into());
-        Self::Struct(names.zip(columns.iter().map(|column| Self::from_array(column, index))).collect())
+        Self::Struct(
+            names
+                .zip(columns.iter().map(|column| Self::from_array(column, index)))
+                .collect(),
+        )
     }
 
     /// A value of an array of any type. Panics unless the array has that index.
@@ -78,7 +83,8 @@ impl<'a> Value<'a> {
         if array.is_null(index) {
             return Self::Null;
         }
-        let unsupported = || Self::Unsupported(format!("a value of the type {}", array.data_type()).into());
+        let unsupported =
+            || Self::Unsupported(format!("a value of the type {}", array.data_type()).into());
         match array.data_type() {
             DataType::Null => Self::Null,
             DataType::Boolean => Self::Boolean(array.as_boolean().value(index)),
@@ -93,36 +99,60 @@ impl<'a> Value<'a> {
             DataType::Float16 => Self::Float(at::<Float16Type>(array, index).into()),
             DataType::Float32 => Self::Float(at::<Float32Type>(array, index)),
             DataType::Float64 => Self::Double(at::<Float64Type>(array, index)),
-            DataType::Decimal32(_, scale) => Self::decimal(at::<Decimal32Type>(array, index), *scale),
-            DataType::Decimal64(_, scale) => Self::decimal(at::<Decimal64Type>(array, index), *scale),
-            DataType::Decimal128(_, scale) => Self::decimal(at::<Decimal128Type>(array, index), *scale),
-            DataType::Decimal256(_, scale) => Self::decimal(at::<Decimal256Type>(array, index), *scale),
+            DataType::Decimal32(_, scale) => {
+                Self::decimal(at::<Decimal32Type>(array, index), *scale)
+            }
+            DataType::Decimal64(_, scale) => {
+                Self::decimal(at::<Decimal64Type>(array, index), *scale)
+            }
+            DataType::Decimal128(_, scale) => {
+                Self::decimal(at::<Decimal128Type>(array, index), *scale)
+            }
+            DataType::Decimal256(_, scale) => {
+                Self::decimal(at::<Decimal256Type>(array, index), *scale)
+            }
             DataType::Utf8 => Self::Text(array.as_string::<i32>().value(index).into()),
             DataType::LargeUtf8 => Self::Text(array.as_string::<i64>().value(index).into()),
             DataType::Utf8View => Self::Text(array.as_string_view().value(index).into()),
             DataType::Binary => Self::Bytes(array.as_binary::<i32>().value(index).into()),
             DataType::LargeBinary => Self::Bytes(array.as_binary::<i64>().value(index).into()),
             DataType::BinaryView => Self::Bytes(array.as_binary_view().value(index).into()),
-            DataType::FixedSizeBinary(_) => Self::Bytes(array.as_fixed_size_binary().value(index).into()),
-            DataType::Date32 => Self::Date { days: at::<Date32Type>(array, index) },
-            DataType::Date64 => {
-                Self::TimestampNtz { nanos: i128::from(at::<Date64Type>(array, index)) * 1_000_000 }
+            DataType::FixedSizeBinary(_) => {
+                Self::Bytes(array.as_fixed_size_binary().value(index).into())
             }
+            DataType::Date32 => Self::Date {
+                days: at::<Date32Type>(array, index),
+            },
+            DataType::Date64 => Self::TimestampNtz {
+                nanos: i128::from(at::<Date64Type>(array, index)) * 1_000_000,
+            },
             DataType::Timestamp(unit, zone) => {
                 let (count, unit_nanos) = match unit {
                     TimeUnit::Second => (at::<TimestampSecondType>(array, index), 1_000_000_000),
-                    TimeUnit::Millisecond => (at::<TimestampMillisecondType>(array, index), 1_000_000),
+                    TimeUnit::Millisecond => {
+                        (at::<TimestampMillisecondType>(array, index), 1_000_000)
+                    }
                     TimeUnit::Microsecond => (at::<TimestampMicrosecondType>(array, index), 1000),
                     TimeUnit::Nanosecond => (at::<TimestampNanosecondType>(array, index), 1),
                 };
                 let nanos = i128::from(count) * unit_nanos;
-                if zone.is_some() { Self::Timestamp { nanos } } else { Self::TimestampNtz { nanos } }
+                if zone.is_some() {
+                    Self::Timestamp { nanos }
+                } else {
+                    Self::TimestampNtz { nanos }
+                }
             }
-            DataType::Struct(fields) => Self::from_columns(fields, array.as_struct().columns(), index),
+            DataType::Struct(fields) => {
+                Self::from_columns(fields, array.as_struct().columns(), index)
+            }
             DataType::Map(..) => {
                 let map = array.as_map();
-                let entry =
-                    |index| (Self::from_array(map.keys(), index), Self::from_array(map.values(), index));
+                let entry = |index| {
+                    (
+                        Self::from_array(map.keys(), index),
+                        Self::from_array(map.values(), index),
+                    )
+                };
                 Self::Map(span(map.offsets(), index).map(entry).collect())
             }
             DataType::Dictionary(..) => downcast_dictionary_array! {
@@ -134,7 +164,11 @@ impl<'a> Value<'a> {
                 _ => unsupported(),
             },
             _ => Lists::new(array).map_or_else(unsupported, |lists| {
-                Self::List((lists.range)(index).map(|index| Self::from_array(lists.items, index)).collect())
+                Self::List(
+                    (lists.range)(index)
+                        .map(|index| Self::from_array(lists.items, index))
+                        .collect(),
+                )
             }),
         }
     }
@@ -149,9 +183,9 @@ impl<'a> Value<'a> {
             _ if test(self) => Some(self),
             Self::List(items) => items.iter().find_map(|item| item.find(test)),
             Self::Struct(fields) => fields.iter().find_map(|(_, value)| value.find(test)),
-            Self::Map(entries) => {
-                entries.iter().find_map(|(key, value)| key.find(test).or_else(|| value.find(test)))
-            }
+            Self::Map(entries) => entries
+                .iter()
+                .find_map(|(key, value)| key.find(test).or_else(|| value.find(test))),
             _ => None,
         }
     }
@@ -173,7 +207,14 @@ impl<'a> Value<'a> {
 
 pub(crate) fn uuid_text(uuid: u128) -> String {
     let hex = format!("{uuid:032x}");
-    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+    [
+        &hex[..8],
+        &hex[8..12],
+        &hex[12..16],
+        &hex[16..20],
+        &hex[20..],
+    ]
+    .join("-")
 }
 
 /// The items of the list or the bytes of the string at `index`.
@@ -192,8 +233,14 @@ pub(crate) struct Lists<'a> {
 impl<'a> Lists<'a> {
     /// A map counts as a list of its entries.
     pub(crate) fn new(array: &'a dyn Array) -> Option<Self> {
-        fn lists<'a>(items: &'a dyn Array, range: impl Fn(usize) -> Range<usize> + 'a) -> Lists<'a> {
-            Lists { items, range: Box::new(range) }
+        fn lists<'a>(
+            items: &'a dyn Array,
+            range: impl Fn(usize) -> Range<usize> + 'a,
+        ) -> Lists<'a> {
+            Lists {
+                items,
+                range: Box::new(range),
+            }
         }
         fn sized<O: ArrowNativeType>(start: O, size: O) -> Range<usize> {
             start.as_usize()..start.as_usize() + size.as_usize()
@@ -209,15 +256,21 @@ impl<'a> Lists<'a> {
             }
             DataType::ListView(_) => {
                 let array = array.as_list_view::<i32>();
-                lists(array.values(), |index| sized(array.value_offset(index), array.value_size(index)))
+                lists(array.values(), |index| {
+                    sized(array.value_offset(index), array.value_size(index))
+                })
             }
             DataType::LargeListView(_) => {
                 let array = array.as_list_view::<i64>();
-                lists(array.values(), |index| sized(array.value_offset(index), array.value_size(index)))
+                lists(array.values(), |index| {
+                    sized(array.value_offset(index), array.value_size(index))
+                })
             }
             DataType::FixedSizeList(_, size) => {
                 let size = size.as_usize();
-                lists(array.as_fixed_size_list().values(), move |index| index * size..(index + 1) * size)
+                lists(array.as_fixed_size_list().values(), move |index| {
+                    index * size..(index + 1) * size
+                })
             }
             DataType::Map(..) => {
                 let array = array.as_map();

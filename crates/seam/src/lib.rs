@@ -1,7 +1,8 @@
-//! The one place where a simulated world replaces the real one. It is internal to s3mq, and any release may change it.
+//! The one place where a simulated world replaces the real one. It is internal to s3mq, and any
+//! release may change it.
 //!
-//! Only the test kit installs a [`World`], and only on its own thread. Everywhere else [`world`] returns `None`, and the
-//! functions of this crate use the machine.
+//! Only the test kit installs a [`World`], and only on its own thread. Everywhere else [`world`]
+//! returns `None`, and the functions of this crate use the machine.
 
 pub mod random;
 
@@ -46,8 +47,8 @@ pub trait World: Sync {
     /// Returns the address of a new server, and the connections that clients open to it.
     fn listen(&self) -> (SocketAddr, mpsc::UnboundedReceiver<DuplexStream>);
 
-    /// Returns an `HttpClient` of `object_store`, which is too large a dependency for the other users of this crate.
-    /// The timeout limits the wait for each piece of an answer.
+    /// Returns an `HttpClient` of `object_store`, which is too large a dependency for the other
+    /// users of this crate. The timeout limits the wait for each piece of an answer.
     fn http_client(&self, timeout: Duration) -> Box<dyn Any>;
 
     /// Starts this program as a simulated process, with further environment variables.
@@ -123,10 +124,14 @@ pub fn process() -> Option<Arc<dyn Process>> {
 
 /// The value of an environment variable of the running process.
 pub fn variable(name: &str) -> Option<String> {
-    process().map_or_else(|| std::env::var(name).ok(), |process| process.variable(name))
+    process().map_or_else(
+        || std::env::var(name).ok(),
+        |process| process.variable(name),
+    )
 }
 
-/// Wraps the future of a new task that prints, so that a simulation knows which process the output is from.
+/// Wraps the future of a new task that prints, so that a simulation knows which process the output
+/// is from.
 pub fn in_this_process(task: impl Future<Output = ()> + Send + 'static) -> BoxFuture<'static, ()> {
     match process() {
         Some(process) => process.adopt(Box::pin(task)),
@@ -134,21 +139,32 @@ pub fn in_this_process(task: impl Future<Output = ()> + Send + 'static) -> BoxFu
     }
 }
 
-/// Like tokio's `spawn_blocking`. In a simulation, the work takes turns with the tasks instead of racing with them.
-pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-    let Some(world) = world() else { return tokio::task::spawn_blocking(work) };
+/// Like tokio's `spawn_blocking`. In a simulation, the work takes turns with the tasks instead of
+/// racing with them.
+pub fn spawn_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> JoinHandle<T> {
+    let Some(world) = world() else {
+        return tokio::task::spawn_blocking(work);
+    };
     let (done, result) = oneshot::channel();
-    spawn_simulated(world.unblock(Box::new(move || drop(done.send(work())))), result)
+    spawn_simulated(
+        world.unblock(Box::new(move || drop(done.send(work())))),
+        result,
+    )
 }
 
-/// A function of its own, so that tokio's task is compiled for each type of result and not for each closure.
+/// A function of its own, so that tokio's task is compiled for each type of result and not for each
+/// closure.
 fn spawn_simulated<T: Send + 'static>(
     work: BoxFuture<'static, ()>,
     result: oneshot::Receiver<T>,
 ) -> JoinHandle<T> {
     tokio::spawn(async move {
         work.await;
-        result.await.unwrap_or_else(|_| unreachable!("work that returns has sent its result"))
+        result
+            .await
+            .unwrap_or_else(|_| unreachable!("work that returns has sent its result"))
     })
 }
 

@@ -16,7 +16,11 @@ pub fn fraction() -> f64 {
 
 /// A random UUID.
 pub fn id() -> Uuid {
-    // Real ids come from the operating system, since a forked process would repeat its parent's `number`s.
-    let Some(world) = world() else { return Uuid::new_v4() };
-    Builder::from_random_bytes(Uuid::from_u64_pair(world.random(), world.random()).into_bytes()).into_uuid()
+    // Real ids come from the operating system, since a forked process would repeat its parent's
+    // `number`s.
+    let Some(world) = world() else {
+        return Uuid::new_v4();
+    };
+    Builder::from_random_bytes(Uuid::from_u64_pair(world.random(), world.random()).into_bytes())
+        .into_uuid()
 }

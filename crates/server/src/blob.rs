@@ -16,14 +16,16 @@ use super::files::ObjectFile;
 pub(super) struct Object {
     pub(super) info: ObjectInfo,
     pub(super) blob: Blob,
-    /// The reservation for the object's index entry; `None` for an object that existed when the server started.
+    /// The reservation for the object's index entry; `None` for an object that existed when the
+    /// server started.
     pub(super) _held: Option<Reservation>,
 }
 
 /// Everything about an object except its key and its bytes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct ObjectInfo {
-    /// The ETag is opaque and unique for each write. An MD5 would take more processor time than all the rest of a large PUT.
+    /// The ETag is opaque and unique for each write. An MD5 would take more processor time than all
+    /// the rest of a large PUT.
     pub(super) etag: String,
     pub(super) size: u64,
     pub(super) modified: SystemTime,
@@ -31,7 +33,8 @@ pub(super) struct ObjectInfo {
 }
 
 pub(super) fn now() -> SystemTime {
-    SystemTime::UNIX_EPOCH + Duration::from_micros(u64::try_from(s3mq_clock::wall_us()).unwrap_or_default())
+    SystemTime::UNIX_EPOCH
+        + Duration::from_micros(u64::try_from(s3mq_clock::wall_us()).unwrap_or_default())
 }
 
 /// The headers that a client sends with an object and gets back when it reads it.
@@ -56,7 +59,11 @@ impl Attributes {
             &self.content_type,
         ];
         let headers = headers.into_iter().flatten().map(String::len);
-        let metadata = self.metadata.iter().flatten().map(|(name, value)| name.len() + value.len());
+        let metadata = self
+            .metadata
+            .iter()
+            .flatten()
+            .map(|(name, value)| name.len() + value.len());
         ENTRY_BYTES + (key.len() + headers.chain(metadata).sum::<usize>()) as u64
     }
 }
@@ -68,7 +75,8 @@ pub(super) enum Blob {
 }
 
 impl Blob {
-    /// The bytes in `range`, which must lie within the object. Fails with `NotFound` if the file was removed.
+    /// The bytes in `range`, which must lie within the object. Fails with `NotFound` if the file
+    /// was removed.
     pub(super) async fn read(&self, range: Range<u64>) -> io::Result<StreamingBlob> {
         match self {
             Self::Memory(piece) => {

@@ -1,6 +1,7 @@
-//! The memory that a server holds for its clients, and its limit. It counts bodies being received, parts of unfinished
-//! uploads, objects in memory, and for each object or upload its key, its headers and a flat [`ENTRY_BYTES`]. Each of these
-//! is kept together with its reservation, a [`Reservation`].
+//! The memory that a server holds for its clients, and its limit. It counts bodies being received,
+//! parts of unfinished uploads, objects in memory, and for each object or upload its key, its
+//! headers and a flat [`ENTRY_BYTES`]. Each of these is kept together with its reservation, a
+//! [`Reservation`].
 
 use std::io;
 use std::sync::Arc;
@@ -19,12 +20,19 @@ pub(super) struct Budget {
 
 impl Budget {
     pub(super) fn new(max_bytes: u64) -> Arc<Self> {
-        Arc::new(Self { max_bytes, held: AtomicU64::new(0) })
+        Arc::new(Self {
+            max_bytes,
+            held: AtomicU64::new(0),
+        })
     }
 
-    /// Reserves bytes. Fails with [`io::ErrorKind::StorageFull`], as a full disk does, if there are not enough left.
+    /// Reserves bytes. Fails with [`io::ErrorKind::StorageFull`], as a full disk does, if there are
+    /// not enough left.
     pub(super) fn take(self: &Arc<Self>, bytes: u64) -> io::Result<Reservation> {
-        let mut held = Reservation { budget: self.clone(), bytes: 0 };
+        let mut held = Reservation {
+            budget: self.clone(),
+            bytes: 0,
+        };
         held.grow(bytes)?;
         Ok(held)
     }
@@ -42,7 +50,12 @@ impl Reservation {
     pub(super) fn grow(&mut self, bytes: u64) -> io::Result<()> {
         let max_bytes = self.budget.max_bytes;
         let room = |held: u64| held.checked_add(bytes).filter(|held| *held <= max_bytes);
-        if self.budget.held.fetch_update(Relaxed, Relaxed, room).is_err() {
+        if self
+            .budget
+            .held
+            .fetch_update(Relaxed, Relaxed, room)
+            .is_err()
+        {
             let problem = format!(
                 "it may hold {} MiB in memory, and this request would exceed that (--data-dir keeps objects in \
                  files, and --max-memory-mib of `s3mq serve` raises the limit)",
@@ -74,9 +87,13 @@ impl Chunk {
         if pieces.len() == 1 {
             return Ok(pieces.remove(0));
         }
-        let held = Arc::new(budget.take(pieces.iter().map(|piece| piece.bytes.len() as u64).sum())?);
+        let held =
+            Arc::new(budget.take(pieces.iter().map(|piece| piece.bytes.len() as u64).sum())?);
         let pieces: Vec<&[u8]> = pieces.iter().map(|piece| &*piece.bytes).collect();
-        Ok(Self { bytes: Bytes::from(pieces.concat()), _held: held })
+        Ok(Self {
+            bytes: Bytes::from(pieces.concat()),
+            _held: held,
+        })
     }
 }
 
@@ -88,7 +105,10 @@ mod tests {
     fn released_bytes_can_be_reserved_again() {
         let budget = Budget::new(100);
         let mut first = budget.take(60).unwrap();
-        assert_eq!(budget.take(41).unwrap_err().kind(), io::ErrorKind::StorageFull);
+        assert_eq!(
+            budget.take(41).unwrap_err().kind(),
+            io::ErrorKind::StorageFull
+        );
         let second = budget.take(30).unwrap();
         assert!(first.grow(11).is_err() && first.grow(u64::MAX).is_err());
         first.grow(10).unwrap();

@@ -1,5 +1,5 @@
-//! Accepts connections, serves HTTP/1.1 on each, and closes all of them in time when the server stops. A failed accept
-//! never ends the server. The connection of an idle client is closed.
+//! Accepts connections, serves HTTP/1.1 on each, and closes all of them in time when the server
+//! stops. A failed accept never ends the server. The connection of an idle client is closed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,13 +34,15 @@ const NAME: &str = concat!("s3mq/", env!("CARGO_PKG_VERSION"));
 /// How long requests in flight may take once the server is to stop.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// The pause after a failed accept. The usual cause, no free file descriptors, doesn't go away at once.
+/// The pause after a failed accept. The usual cause, no free file descriptors, doesn't go away at
+/// once.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The least time between two warnings about failed accepts.
 const SAY_AGAIN: Duration = Duration::from_secs(60);
 
-/// Maximum size of a request's line and headers. S3 allows keys of 1 KiB and 2 KiB of an object's own headers.
+/// Maximum size of a request's line and headers. S3 allows keys of 1 KiB and 2 KiB of an object's
+/// own headers.
 const MAX_HEADER_BYTES: usize = 64 << 10;
 
 /// Maximum size of a key, as in S3.
@@ -66,8 +68,8 @@ pub(super) struct Work {
     pub(super) idle_timeout: Duration,
 }
 
-/// Serves until the sender of `stopped` is dropped or used. No connection outlives the returned future, not even if it is
-/// dropped before it completes.
+/// Serves until the sender of `stopped` is dropped or used. No connection outlives the returned
+/// future, not even if it is dropped before it completes.
 pub(super) async fn serve(mut listener: Listener, work: Work, mut stopped: oneshot::Receiver<()>) {
     let injected: Arc<str> = work.injected().into();
     let work = Arc::new(work);
@@ -101,8 +103,14 @@ pub(super) async fn serve(mut listener: Listener, work: Work, mut stopped: onesh
         }
     }
     drop(listener);
-    if tokio::time::timeout(GRACE, graceful.shutdown()).await.is_err() {
-        tracing::debug!("ending {} connections that are still busy", connections.len());
+    if tokio::time::timeout(GRACE, graceful.shutdown())
+        .await
+        .is_err()
+    {
+        tracing::debug!(
+            "ending {} connections that are still busy",
+            connections.len()
+        );
     }
     connections.shutdown().await;
 }
@@ -118,20 +126,29 @@ fn connect(
         .max_header_size(MAX_HEADER_BYTES)
         .timer(TokioTimer::new())
         .header_read_timeout(work.idle_timeout)
-        .serve_connection(TokioIo::new(socket), Served { work, injected, link })
+        .serve_connection(
+            TokioIo::new(socket),
+            Served {
+                work,
+                injected,
+                link,
+            },
+        )
 }
 
-/// Appends the injected model and faults to the `Server` header, which names this server or the store behind a proxy, as in
-/// `s3mq/0.1.0 (modelled: s3-express)`.
+/// Appends the injected model and faults to the `Server` header, which names this server or the
+/// store behind a proxy, as in `s3mq/0.1.0 (modelled: s3-express)`.
 fn name(headers: &mut HeaderMap, injected: &str) {
-    let server = headers.get(SERVER).map_or(NAME.as_bytes(), HeaderValue::as_bytes);
+    let server = headers
+        .get(SERVER)
+        .map_or(NAME.as_bytes(), HeaderValue::as_bytes);
     if let Ok(name) = HeaderValue::try_from([server, injected.as_bytes()].concat()) {
         headers.insert(SERVER, name);
     }
 }
 
-/// Sets an answer's `Date` by the clock that dates objects, unless the store behind a proxy has set it. Clients compare the
-/// two dates, and hyper's own date ignores a simulated clock.
+/// Sets an answer's `Date` by the clock that dates objects, unless the store behind a proxy has set
+/// it. Clients compare the two dates, and hyper's own date ignores a simulated clock.
 fn date(headers: &mut HeaderMap) {
     if let Ok(now) = HeaderValue::try_from(httpdate::fmt_http_date(crate::blob::now())) {
         headers.entry(DATE).or_insert(now);
@@ -152,12 +169,18 @@ impl Service<Request<Incoming>> for Served {
     type Future = BoxFuture<'static, Result<HttpResponse, HttpError>>;
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
-        let Self { work, injected, link } = self.clone();
+        let Self {
+            work,
+            injected,
+            link,
+        } = self.clone();
         Box::pin(async move {
             let request = request.map(|body| idle_timeout::limited(body, work.idle_timeout));
             let mut response = match (&work.faults, link) {
                 (Some(faults), Some(link)) => {
-                    faults.intercept(request, link, |request| work.answer(request)).await?
+                    faults
+                        .intercept(request, link, |request| work.answer(request))
+                        .await?
                 }
                 _ => work.answer(request).await?,
             };
@@ -173,22 +196,39 @@ fn key_bytes(request: &Request<Body>) -> usize {
     percent_decode_str(below_the_bucket.unwrap_or_default()).count()
 }
 
-/// Refuses a key that is too long, as S3 does. The `s3s` crate would log an error of its own and leave the body unread.
+/// Refuses a key that is too long, as S3 does. The `s3s` crate would log an error of its own and
+/// leave the body unread.
 async fn refuse_key(request: Request<Body>, bytes: usize) -> HttpResponse {
     let method = request.method().clone();
-    tracing::warn!("refused a {method} of a key of {bytes} bytes; a key has at most {MAX_KEY_BYTES}");
+    tracing::warn!(
+        "refused a {method} of a key of {bytes} bytes; a key has at most {MAX_KEY_BYTES}"
+    );
     let (status, code) = (StatusCode::BAD_REQUEST, "KeyTooLongError".to_owned());
-    let too_long = Refusal { status, code, message: "A key has at most 1024 bytes." };
-    refuse(StreamingBlob::from(request.into_body()), too_long).await.answer(&method)
+    let too_long = Refusal {
+        status,
+        code,
+        message: "A key has at most 1024 bytes.",
+    };
+    refuse(StreamingBlob::from(request.into_body()), too_long)
+        .await
+        .answer(&method)
 }
 
 impl Work {
-    /// The injected model and faults, as a suffix of the server's name; empty if nothing is injected.
+    /// The injected model and faults, as a suffix of the server's name; empty if nothing is
+    /// injected.
     fn injected(&self) -> String {
-        let model = self.model.as_ref().map(|model| format!("modelled: {}", model.name()));
+        let model = self
+            .model
+            .as_ref()
+            .map(|model| format!("modelled: {}", model.name()));
         let faults = self.faults.as_ref().map(|_| "faults injected".to_owned());
         let notes: Vec<_> = model.into_iter().chain(faults).collect();
-        if notes.is_empty() { String::new() } else { format!(" ({})", notes.join("; ")) }
+        if notes.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", notes.join("; "))
+        }
     }
 
     async fn answer(&self, request: Request<Body>) -> Result<HttpResponse, HttpError> {

@@ -21,17 +21,23 @@ impl Credentials {
     /// Generates a random pair with the thread's cryptographic generator.
     pub fn random() -> Self {
         let draw = |length| Alphanumeric.sample_string(&mut rand::rng(), length);
-        Self { access_key: draw(16), secret_key: draw(40) }
+        Self {
+            access_key: draw(16),
+            secret_key: draw(40),
+        }
     }
 }
 
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Credentials").field("access_key", &self.access_key).finish_non_exhaustive()
+        f.debug_struct("Credentials")
+            .field("access_key", &self.access_key)
+            .finish_non_exhaustive()
     }
 }
 
-/// Looks up the secret key for `s3s`, whose own `SimpleAuth` doesn't answer an unknown access key as S3 does.
+/// Looks up the secret key for `s3s`, whose own `SimpleAuth` doesn't answer an unknown access key
+/// as S3 does.
 pub(super) struct KnownKeys(pub(super) Credentials, pub(super) Sessions);
 
 #[async_trait::async_trait]
@@ -42,7 +48,10 @@ impl S3Auth for KnownKeys {
         } else if let Some(secret_key) = self.1.secret_key(access_key) {
             Ok(secret_key.into())
         } else {
-            Err(s3_error!(InvalidAccessKeyId, "The access key is not this server's."))
+            Err(s3_error!(
+                InvalidAccessKeyId,
+                "The access key is not this server's."
+            ))
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Imitates the directory buckets of S3 Express One Zone, for buckets that are named like one: sessions, and the limits of
-//! listings.
+//! Imitates the directory buckets of S3 Express One Zone, for buckets that are named like one:
+//! sessions, and the limits of listings.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,18 +17,28 @@ use super::credentials::Credentials;
 
 const SESSION_LIFETIME: Duration = Duration::from_secs(300);
 /// The operations that are signed with the server's own keys.
-const WITHOUT_SESSION: [&str; 5] =
-    ["CreateSession", "CreateBucket", "DeleteBucket", "HeadBucket", "CopyObject"];
+const WITHOUT_SESSION: [&str; 5] = [
+    "CreateSession",
+    "CreateBucket",
+    "DeleteBucket",
+    "HeadBucket",
+    "CopyObject",
+];
 
 /// Whether the name has the form `BASE--ZONE--x-s3`.
 pub(super) fn is_directory(bucket: &str) -> bool {
-    bucket.strip_suffix("--x-s3").is_some_and(|rest| rest.contains("--"))
+    bucket
+        .strip_suffix("--x-s3")
+        .is_some_and(|rest| rest.contains("--"))
 }
 
 /// Refuses what a directory bucket can't list.
 pub(super) fn check_listing(input: &ListObjectsV2Input) -> S3Result<()> {
     if input.start_after.is_some() {
-        return Err(s3_error!(NotImplemented, "A directory bucket has no start-after."));
+        return Err(s3_error!(
+            NotImplemented,
+            "A directory bucket has no start-after."
+        ));
     }
     let [prefix, delimiter] =
         [&input.prefix, &input.delimiter].map(|text| text.as_deref().unwrap_or_default());
@@ -57,7 +67,10 @@ pub(super) struct SessionCheck(pub(super) Sessions, pub(super) String);
 
 impl Sessions {
     pub(super) fn create(&self, bucket: String) -> SessionCredentials {
-        let Credentials { access_key, secret_key } = Credentials::random();
+        let Credentials {
+            access_key,
+            secret_key,
+        } = Credentials::random();
         let (token, begins) = (random::id().to_string(), Instant::now());
         let credentials = SessionCredentials {
             access_key_id: access_key.clone(),
@@ -67,12 +80,23 @@ impl Sessions {
         };
         let mut sessions = self.0.lock();
         sessions.retain(|_, session| session.ends > begins);
-        sessions.insert(access_key, Session { bucket, secret_key, token, ends: begins + SESSION_LIFETIME });
+        sessions.insert(
+            access_key,
+            Session {
+                bucket,
+                secret_key,
+                token,
+                ends: begins + SESSION_LIFETIME,
+            },
+        );
         credentials
     }
 
     pub(super) fn secret_key(&self, access_key: &str) -> Option<String> {
-        self.0.lock().get(access_key).map(|session| session.secret_key.clone())
+        self.0
+            .lock()
+            .get(access_key)
+            .map(|session| session.secret_key.clone())
     }
 }
 
@@ -80,15 +104,20 @@ impl Sessions {
 impl S3Access for SessionCheck {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
         let Self(Sessions(sessions), own_key) = self;
-        let signer = request.credentials().ok_or_else(|| s3_error!(AccessDenied, "Signature is required"))?;
+        let signer = request
+            .credentials()
+            .ok_or_else(|| s3_error!(AccessDenied, "Signature is required"))?;
         let bucket = request.s3_path().get_bucket_name().unwrap_or_default();
-        let needs_session = is_directory(bucket) && !WITHOUT_SESSION.contains(&request.s3_op().name());
+        let needs_session =
+            is_directory(bucket) && !WITHOUT_SESSION.contains(&request.s3_op().name());
         if !needs_session && signer.access_key == *own_key {
             return Ok(());
         }
         let token = request.headers().get("x-amz-s3session-token");
         let fits = |session: &&Session| {
-            needs_session && session.bucket == bucket && token.is_some_and(|token| *token == session.token)
+            needs_session
+                && session.bucket == bucket
+                && token.is_some_and(|token| *token == session.token)
         };
         match sessions.lock().get(&signer.access_key).filter(fits) {
             Some(session) if session.ends > Instant::now() => Ok(()),

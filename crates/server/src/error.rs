@@ -18,13 +18,17 @@ pub enum ServerError {
     #[error("cannot use data directory {0}: {1}; make it writable or choose another --data-dir")]
     DataDir(PathBuf, #[source] io::Error),
     /// Another server has the data directory open.
-    #[error("data directory {0} is used by another server; stop that one or choose another --data-dir")]
+    #[error(
+        "data directory {0} is used by another server; stop that one or choose another --data-dir"
+    )]
     DataDirInUse(PathBuf),
     /// The directory has files that no server wrote.
     #[error("{0} holds files that no s3mq server wrote; choose an empty or a new --data-dir")]
     NotADataDir(PathBuf),
     /// A bucket name that S3 does not allow.
-    #[error("'{0}' is not a valid bucket name; use 3 to 63 lower-case letters, digits, dots and dashes")]
+    #[error(
+        "'{0}' is not a valid bucket name; use 3 to 63 lower-case letters, digits, dots and dashes"
+    )]
     InvalidBucket(String),
     /// A bucket could not be created: its name and the reason.
     #[error("cannot create bucket '{0}': {1}; check the data directory")]

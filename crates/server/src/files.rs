@@ -6,10 +6,10 @@
 //! buckets/{bucket}/{sequence}  one write: a line of JSON (key, ETag, size, ...), then the bytes
 //! ```
 //!
-//! A file is moved into its bucket after its conditions were checked, so that every file in a bucket is whole. Nothing is
-//! fsynced. No key becomes part of a path: `../x`, or `a` beside `a/b`, are keys like any other. A server that is killed
-//! between publishing a file and removing the previous one leaves two files of one key. The one with the higher number is
-//! the later.
+//! A file is moved into its bucket after its conditions were checked, so that every file in a
+//! bucket is whole. Nothing is fsynced. No key becomes part of a path: `../x`, or `a` beside `a/b`,
+//! are keys like any other. A server that is killed between publishing a file and removing the
+//! previous one leaves two files of one key. The one with the higher number is the later.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -36,8 +36,8 @@ use super::store::{Objects, Recovered};
 /// How much of a file is read at once. Larger objects are streamed in chunks of this size.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-/// Maximum length of a file's first line. No server writes a longer one: keys have at most 1 KiB, and the headers come in
-/// one request.
+/// Maximum length of a file's first line. No server writes a longer one: keys have at most 1 KiB,
+/// and the headers come in one request.
 const MAX_HEADER_BYTES: u64 = 1 << 20;
 
 const FORMAT: u32 = 1;
@@ -66,7 +66,11 @@ impl Files {
             let path = path.to_owned();
             move |source| ServerError::DataDir(path, source)
         };
-        let (tmp, buckets, lock_file) = (root.join("tmp"), root.join("buckets"), root.join("s3mq.lock"));
+        let (tmp, buckets, lock_file) = (
+            root.join("tmp"),
+            root.join("buckets"),
+            root.join("s3mq.lock"),
+        );
         fs::create_dir_all(&root).map_err(failed(&root))?;
         let is_empty = fs::read_dir(&root).map_err(failed(&root))?.next().is_none();
         if !is_empty && !lock_file.exists() {
@@ -80,11 +84,21 @@ impl Files {
         })?;
         fs::create_dir_all(&tmp).map_err(failed(&tmp))?;
         for unpublished in fs::read_dir(&tmp).map_err(failed(&tmp))? {
-            unpublished.and_then(|file| fs::remove_file(file.path())).map_err(failed(&tmp))?;
+            unpublished
+                .and_then(|file| fs::remove_file(file.path()))
+                .map_err(failed(&tmp))?;
         }
         fs::create_dir_all(&buckets).map_err(failed(&buckets))?;
         let found = find(&buckets).map_err(failed(&buckets))?;
-        Ok((Self { tmp, buckets, staged: AtomicU64::new(0), _lock: lock }, found))
+        Ok((
+            Self {
+                tmp,
+                buckets,
+                staged: AtomicU64::new(0),
+                _lock: lock,
+            },
+            found,
+        ))
     }
 
     pub(super) fn create_bucket(&self, bucket: &str) -> io::Result<()> {
@@ -103,12 +117,22 @@ impl Files {
         info: &ObjectInfo,
         pieces: Vec<Chunk>,
     ) -> io::Result<StagedFile> {
-        let mut header = serde_json::to_vec(&Header { s3mq: FORMAT, key, info: info.clone() })?;
+        let mut header = serde_json::to_vec(&Header {
+            s3mq: FORMAT,
+            key,
+            info: info.clone(),
+        })?;
         header.push(b'\n');
-        let path = self.tmp.join(self.staged.fetch_add(1, Ordering::Relaxed).to_string());
+        let path = self
+            .tmp
+            .join(self.staged.fetch_add(1, Ordering::Relaxed).to_string());
         let mut file = File::create_new(&path)?;
         // From here on, an error removes the file.
-        let staged = StagedFile { path, bucket: self.buckets.join(bucket), offset: header.len() as u64 };
+        let staged = StagedFile {
+            path,
+            bucket: self.buckets.join(bucket),
+            offset: header.len() as u64,
+        };
         file.write_all(&header)?;
         for piece in pieces {
             file.write_all(&piece.bytes)?;
@@ -125,17 +149,22 @@ pub(super) struct StagedFile {
 }
 
 impl StagedFile {
-    /// Moves the file into its bucket. If a key has two files, the one with the higher `sequence` is the later.
+    /// Moves the file into its bucket. If a key has two files, the one with the higher `sequence`
+    /// is the later.
     pub(super) fn publish(self, sequence: u64) -> io::Result<ObjectFile> {
         let path = self.bucket.join(format!("{sequence:016x}"));
         fs::rename(&self.path, &path)?;
-        Ok(ObjectFile { path, offset: self.offset })
+        Ok(ObjectFile {
+            path,
+            offset: self.offset,
+        })
     }
 }
 
 impl Drop for StagedFile {
     fn drop(&mut self) {
-        // A published file has been renamed, so there is nothing to remove. If removing fails, the next start does it.
+        // A published file has been renamed, so there is nothing to remove. If removing fails, the
+        // next start does it.
         let _ = fs::remove_file(&self.path);
     }
 }
@@ -148,7 +177,10 @@ pub(super) struct ObjectFile {
 
 impl ObjectFile {
     pub(super) async fn read(&self, range: Range<u64>) -> io::Result<StreamingBlob> {
-        let (path, range) = (self.path.clone(), self.offset + range.start..self.offset + range.end);
+        let (path, range) = (
+            self.path.clone(),
+            self.offset + range.start..self.offset + range.end,
+        );
         let whole = range.end - range.start <= CHUNK_BYTES;
         let rest = (range.start + CHUNK_BYTES).min(range.end)..range.end;
         let (file, first) = blocking(move || {
@@ -178,8 +210,12 @@ impl ObjectFile {
     }
 }
 
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
-    s3mq_seam::spawn_blocking(work).await.map_err(io::Error::other)?
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    s3mq_seam::spawn_blocking(work)
+        .await
+        .map_err(io::Error::other)?
 }
 
 /// Reads the first chunk of a range.
@@ -225,23 +261,41 @@ fn find_objects(bucket: &Path) -> io::Result<(Objects, u64)> {
             Entry::Occupied(_) => object.blob.remove()?,
         }
     }
-    let objects = latest.into_iter().map(|(key, (_, object))| (key, Arc::new(object))).collect();
+    let objects = latest
+        .into_iter()
+        .map(|(key, (_, object))| (key, Arc::new(object)))
+        .collect();
     Ok((objects, last_sequence))
 }
 
 /// The object in a file, with its sequence number and key; `None` if the file isn't a whole object.
 fn read_object(path: &Path) -> io::Result<Option<(u64, String, Object)>> {
     let name = path.file_name().and_then(|name| name.to_str());
-    let Some(Ok(sequence)) = name.map(|name| u64::from_str_radix(name, 16)) else { return Ok(None) };
+    let Some(Ok(sequence)) = name.map(|name| u64::from_str_radix(name, 16)) else {
+        return Ok(None);
+    };
     let file = File::open(path)?;
     let length = file.metadata()?.len();
     let mut line = Vec::new();
     BufReader::new(file.take(MAX_HEADER_BYTES)).read_until(b'\n', &mut line)?;
-    let Ok(header) = serde_json::from_slice::<Header<String>>(&line) else { return Ok(None) };
+    let Ok(header) = serde_json::from_slice::<Header<String>>(&line) else {
+        return Ok(None);
+    };
     let offset = line.len() as u64;
     if header.s3mq != FORMAT || length != offset + header.info.size {
         return Ok(None);
     }
-    let blob = Blob::File(ObjectFile { path: path.to_owned(), offset });
-    Ok(Some((sequence, header.key, Object { info: header.info, blob, _held: None })))
+    let blob = Blob::File(ObjectFile {
+        path: path.to_owned(),
+        offset,
+    });
+    Ok(Some((
+        sequence,
+        header.key,
+        Object {
+            info: header.info,
+            blob,
+            _held: None,
+        },
+    )))
 }

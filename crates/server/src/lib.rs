@@ -1,5 +1,6 @@
-//! An embedded S3 server on a loopback port: enough of S3 to carry a Delta Lake table. The `s3s` crate does the protocol.
-//! `README.md` of this crate says what it guarantees and what it leaves out.
+//! An embedded S3 server on a loopback port: enough of S3 to carry a Delta Lake table. The `s3s`
+//! crate does the protocol. `README.md` of this crate says what it guarantees and what it leaves
+//! out.
 
 mod blob;
 mod budget;
@@ -59,8 +60,8 @@ pub struct Config {
     pub data_dir: Option<PathBuf>,
     /// Buckets that exist once the server has started.
     pub buckets: Vec<String>,
-    /// The store that a proxy forwards to; `None` for a server with objects of its own. A proxy has no objects, buckets or
-    /// credentials of its own, and should have no `model`.
+    /// The store that a proxy forwards to; `None` for a server with objects of its own. A proxy has
+    /// no objects, buckets or credentials of its own, and should have no `model`.
     pub upstream: Option<Upstream>,
     /// The only key pair that the server accepts; `None` generates a random one.
     pub credentials: Option<Credentials>,
@@ -75,20 +76,21 @@ pub struct Config {
 /// Limits for clients, so that none can fill the memory or hold a connection for ever.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Maximum size of an object, and of all parts of an upload together, in bytes. A larger body is refused, and never
-    /// buffered beyond this size.
+    /// Maximum size of an object, and of all parts of an upload together, in bytes. A larger body
+    /// is refused, and never buffered beyond this size.
     pub max_object_bytes: u64,
-    /// Maximum of all memory that is held for clients, in bytes: objects without a [`Config::data_dir`], bodies being
-    /// received, unfinished uploads, and the index. A write beyond it is answered 400 `InsufficientStorage`.
+    /// Maximum of all memory that is held for clients, in bytes: objects without a
+    /// [`Config::data_dir`], bodies being received, unfinished uploads, and the index. A write
+    /// beyond it is answered 400 `InsufficientStorage`.
     pub max_memory_bytes: u64,
-    /// How long a client may send nothing, or take nothing of an answer, within a request and between two requests. Then
-    /// its connection is closed.
+    /// How long a client may send nothing, or take nothing of an answer, within a request and
+    /// between two requests. Then its connection is closed.
     pub idle_timeout: Duration,
 }
 
 impl Default for Limits {
-    /// Objects of up to 1 GiB, three quarters of the memory that the process may have, and an idle timeout of two minutes,
-    /// which is longer than clients keep unused connections.
+    /// Objects of up to 1 GiB, three quarters of the memory that the process may have, and an idle
+    /// timeout of two minutes, which is longer than clients keep unused connections.
     fn default() -> Self {
         let memory = s3mq_limits::memory_bytes().unwrap_or(u64::MAX);
         Self {
@@ -100,7 +102,8 @@ impl Default for Limits {
 }
 
 impl Config {
-    /// A server on a free loopback port, in memory, with one bucket and random credentials, without a model and faults.
+    /// A server on a free loopback port, in memory, with one bucket and random credentials, without
+    /// a model and faults.
     pub fn in_memory(bucket: &str) -> Self {
         Self {
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
@@ -116,7 +119,11 @@ impl Config {
 
     /// A proxy on a free loopback port, without faults.
     pub fn proxy(upstream: Upstream) -> Self {
-        Self { upstream: Some(upstream), buckets: Vec::new(), ..Self::in_memory("") }
+        Self {
+            upstream: Some(upstream),
+            buckets: Vec::new(),
+            ..Self::in_memory("")
+        }
     }
 }
 
@@ -132,7 +139,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a server, which accepts connections when this returns. A proxy sends no requests of its own to its store.
+    /// Starts a server, which accepts connections when this returns. A proxy sends no requests of
+    /// its own to its store.
     pub async fn start(config: Config) -> Result<Self, ServerError> {
         let forward = config.upstream.clone().map(|upstream| -> Forward {
             let forwarder = Arc::new(Forwarder::new(upstream, config.limits.idle_timeout));
@@ -144,10 +152,18 @@ impl Server {
         Self::start_in_front_of(config, forward).await
     }
 
-    /// Like `start`, but `forward` replaces the upstream. The test kit puts faults and models before its own store with it.
+    /// Like `start`, but `forward` replaces the upstream. The test kit puts faults and models
+    /// before its own store with it.
     #[doc(hidden)]
-    pub async fn start_in_front_of(config: Config, forward: Option<Forward>) -> Result<Self, ServerError> {
-        if let Some(name) = config.buckets.iter().find(|name| !s3s::path::check_bucket_name(name)) {
+    pub async fn start_in_front_of(
+        config: Config,
+        forward: Option<Forward>,
+    ) -> Result<Self, ServerError> {
+        if let Some(name) = config
+            .buckets
+            .iter()
+            .find(|name| !s3s::path::check_bucket_name(name))
+        {
             return Err(ServerError::InvalidBucket(name.clone()));
         }
         let (listener, address) = Listener::bind(config.listen).await?;
@@ -161,16 +177,31 @@ impl Server {
                 // Opening a data directory reads the header of every object in it.
                 let opened = spawn_blocking(move || open(data_dir, &buckets, budget)).await;
                 let store = opened.map_err(|error| ServerError::Start(error.to_string()))??;
-                Worker::Own(service::build(store, credentials.clone(), limits.max_object_bytes))
+                Worker::Own(service::build(
+                    store,
+                    credentials.clone(),
+                    limits.max_object_bytes,
+                ))
             }
         };
         let faults = config.faults.map(Plan::new).map(Arc::new);
         let model = config.model.map(LatencyModel::new).map(Arc::new);
         let (stop, stopped) = oneshot::channel();
-        let work =
-            Work { worker, model: model.clone(), faults: faults.clone(), idle_timeout: limits.idle_timeout };
+        let work = Work {
+            worker,
+            model: model.clone(),
+            faults: faults.clone(),
+            idle_timeout: limits.idle_timeout,
+        };
         let accepting = tokio::spawn(connections::serve(listener, work, stopped));
-        Ok(Self { address, credentials, faults, model, stop, accepting })
+        Ok(Self {
+            address,
+            credentials,
+            faults,
+            model,
+            stop,
+            accepting,
+        })
     }
 
     /// The URL for a client on this host.
@@ -184,19 +215,25 @@ impl Server {
         format!("http://{}", SocketAddr::new(ip, self.address.port()))
     }
 
-    /// The key pair that the server accepts. It has no meaning for a proxy: the store behind it has its own.
+    /// The key pair that the server accepts. It has no meaning for a proxy: the store behind it has
+    /// its own.
     pub fn credentials(&self) -> &Credentials {
         &self.credentials
     }
 
     /// How often each fault rule matched and fired so far, in the order of the file.
     pub fn fault_counts(&self) -> Vec<FaultCount> {
-        self.faults.as_ref().map(|faults| faults.counts()).unwrap_or_default()
+        self.faults
+            .as_ref()
+            .map(|faults| faults.counts())
+            .unwrap_or_default()
     }
 
     /// How often a request has found its key locked; 0 unless the model locks keys.
     pub fn lock_collisions(&self) -> u64 {
-        self.model.as_deref().map_or(0, LatencyModel::lock_collisions)
+        self.model
+            .as_deref()
+            .map_or(0, LatencyModel::lock_collisions)
     }
 
     /// Stops accepting connections, gives requests in flight a second to finish, and ends.
@@ -208,7 +245,11 @@ impl Server {
     }
 }
 
-fn open(data_dir: Option<PathBuf>, buckets: &[String], budget: Arc<Budget>) -> Result<Store, ServerError> {
+fn open(
+    data_dir: Option<PathBuf>,
+    buckets: &[String],
+    budget: Arc<Budget>,
+) -> Result<Store, ServerError> {
     let (files, found) = data_dir.map(Files::open).transpose()?.unzip();
     let store = Store::new(files, found.unwrap_or_default(), budget);
     for name in buckets {

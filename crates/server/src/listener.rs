@@ -35,15 +35,16 @@ impl Listener {
         match self {
             Self::Tcp(listener) => {
                 let (stream, _) = listener.accept().await?;
-                // With Nagle's algorithm a small answer waits some 40 ms for the client's delayed acknowledgement.
+                // With Nagle's algorithm a small answer waits some 40 ms for the client's delayed
+                // acknowledgement.
                 if let Err(error) = stream.set_nodelay(true) {
                     tracing::warn!("cannot set TCP_NODELAY, small requests will be slow: {error}");
                 }
                 Ok(Box::new(stream))
             }
-            Self::Simulated(connections) => {
-                Ok(Box::new(connections.recv().await.ok_or(io::ErrorKind::NetworkDown)?))
-            }
+            Self::Simulated(connections) => Ok(Box::new(
+                connections.recv().await.ok_or(io::ErrorKind::NetworkDown)?,
+            )),
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Pages of a sorted listing. What a page costs depends on its own entries and not on the size of the bucket: one search
-//! skips all keys that the delimiter folds into a common prefix.
+//! Pages of a sorted listing. What a page costs depends on its own entries and not on the size of
+//! the bucket: one search skips all keys that the delimiter folds into a common prefix.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -16,7 +16,12 @@ use super::store::Objects;
 const MAX_KEYS: usize = 1000;
 
 /// The characters that S3 escapes with `encoding-type=url`.
-const SHOWN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'*');
+const SHOWN: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'/')
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'*');
 
 #[derive(Debug)]
 pub(super) struct Query<'a> {
@@ -43,18 +48,30 @@ pub(super) struct Page {
 }
 
 pub(super) fn page(all: &Objects, query: &Query<'_>) -> Page {
-    let mut page = Page { objects: Vec::new(), prefixes: Vec::new(), next: None };
-    let Some(mut from) = begin(query) else { return page };
+    let mut page = Page {
+        objects: Vec::new(),
+        prefixes: Vec::new(),
+        next: None,
+    };
+    let Some(mut from) = begin(query) else {
+        return page;
+    };
     let mut last = None;
     loop {
         let mut group_end = None;
-        for (key, object) in all.range::<str, _>((from.as_ref().map(String::as_str), Bound::Unbounded)) {
-            let Some(rest) = key.strip_prefix(query.prefix) else { return page };
+        for (key, object) in
+            all.range::<str, _>((from.as_ref().map(String::as_str), Bound::Unbounded))
+        {
+            let Some(rest) = key.strip_prefix(query.prefix) else {
+                return page;
+            };
             if page.objects.len() + page.prefixes.len() == query.max_keys {
                 page.next = last;
                 return page;
             }
-            let group = query.delimiter.and_then(|delimiter| Some(rest.find(delimiter)? + delimiter.len()));
+            let group = query
+                .delimiter
+                .and_then(|delimiter| Some(rest.find(delimiter)? + delimiter.len()));
             if let Some(length) = group {
                 let prefix = &key[..query.prefix.len() + length];
                 page.prefixes.push(prefix.to_owned());
@@ -82,8 +99,8 @@ fn begin(query: &Query<'_>) -> Option<Bound<String>> {
     })
 }
 
-/// The least string above all strings with this prefix: the prefix with its last character replaced by the next one. `None`
-/// if there is no such string.
+/// The least string above all strings with this prefix: the prefix with its last character replaced
+/// by the next one. `None` if there is no such string.
 fn prefix_successor(prefix: &str) -> Option<String> {
     let mut prefix_successor = prefix.to_owned();
     while let Some(last) = prefix_successor.pop() {
@@ -107,7 +124,10 @@ impl Position {
 
     pub(super) fn from_token(token: &str) -> Option<Self> {
         let (kind, position) = token.split_at_checked(1)?;
-        let position = percent_decode_str(position).decode_utf8().ok()?.into_owned();
+        let position = percent_decode_str(position)
+            .decode_utf8()
+            .ok()?
+            .into_owned();
         match kind {
             "s" => Some(Self::Start),
             "k" => Some(Self::Key(position)),
@@ -125,9 +145,14 @@ impl Position {
     }
 }
 
-/// A name as it appears in a listing. Clients ask for URL encoding because XML can't hold every key.
+/// A name as it appears in a listing. Clients ask for URL encoding because XML can't hold every
+/// key.
 pub(super) fn encode_name(name: String, url: bool) -> String {
-    if url { utf8_percent_encode(&name, SHOWN).to_string() } else { name }
+    if url {
+        utf8_percent_encode(&name, SHOWN).to_string()
+    } else {
+        name
+    }
 }
 
 /// The maximum number of entries of a page, from the request's `max-keys`.
@@ -140,19 +165,28 @@ pub(super) fn max_keys(asked: Option<i32>) -> S3Result<usize> {
 }
 
 pub(super) fn is_url(encoding: &Option<EncodingType>) -> bool {
-    encoding.as_ref().is_some_and(|encoding| encoding.as_str() == EncodingType::URL)
+    encoding
+        .as_ref()
+        .is_some_and(|encoding| encoding.as_str() == EncodingType::URL)
 }
 
 /// The entries of a page as S3 types.
 pub(super) fn rows(page: Page, url: bool) -> (Vec<Object>, Vec<CommonPrefix>) {
-    let prefix = |prefix| CommonPrefix { prefix: Some(encode_name(prefix, url)) };
+    let prefix = |prefix| CommonPrefix {
+        prefix: Some(encode_name(prefix, url)),
+    };
     let object = |(key, object): (String, Arc<blob::Object>)| Object {
         key: Some(encode_name(key, url)),
         e_tag: Some(etag(&object.info)),
         size: Some(object.info.size as i64),
         last_modified: Some(Timestamp::from(object.info.modified)),
-        storage_class: Some(ObjectStorageClass::from_static(ObjectStorageClass::STANDARD)),
+        storage_class: Some(ObjectStorageClass::from_static(
+            ObjectStorageClass::STANDARD,
+        )),
         ..Object::default()
     };
-    (page.objects.into_iter().map(object).collect(), page.prefixes.into_iter().map(prefix).collect())
+    (
+        page.objects.into_iter().map(object).collect(),
+        page.prefixes.into_iter().map(prefix).collect(),
+    )
 }

@@ -1,5 +1,5 @@
-//! Multipart uploads. Parts stay in memory until their upload is completed or aborted, else until the server ends. All
-//! parts of an upload together may be at most as large as one object.
+//! Multipart uploads. Parts stay in memory until their upload is completed or aborted, else until
+//! the server ends. All parts of an upload together may be at most as large as one object.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -85,7 +85,10 @@ pub(super) fn select_parts(
     asked: &[CompletedPart],
 ) -> S3Result<Vec<Chunk>> {
     if asked.is_empty() {
-        return Err(s3_error!(MalformedXML, "An object needs at least one part."));
+        return Err(s3_error!(
+            MalformedXML,
+            "An object needs at least one part."
+        ));
     }
     if !asked.is_sorted_by(|one, next| one.part_number < next.part_number) {
         return Err(s3_error!(InvalidPartOrder));
@@ -93,13 +96,21 @@ pub(super) fn select_parts(
     let mut pieces: Vec<Chunk> = Vec::with_capacity(asked.len());
     for part in asked {
         let found = part.part_number.and_then(|number| uploaded.get(&number));
-        let is_same =
-            |found: &&Arc<UploadedPart>| part.e_tag.as_ref().is_none_or(|tag| tag.value() == found.etag);
-        let Some(found) = found.filter(is_same) else { return Err(s3_error!(InvalidPart)) };
+        let is_same = |found: &&Arc<UploadedPart>| {
+            part.e_tag
+                .as_ref()
+                .is_none_or(|tag| tag.value() == found.etag)
+        };
+        let Some(found) = found.filter(is_same) else {
+            return Err(s3_error!(InvalidPart));
+        };
         pieces.push(found.piece.clone());
     }
     let but_last = &pieces[..pieces.len() - 1];
-    if but_last.iter().any(|piece| piece.bytes.len() < MIN_PART_BYTES) {
+    if but_last
+        .iter()
+        .any(|piece| piece.bytes.len() < MIN_PART_BYTES)
+    {
         return Err(s3_error!(
             EntityTooSmall,
             "Every part but the last has at least {MIN_PART_BYTES} bytes."

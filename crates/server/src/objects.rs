@@ -35,7 +35,8 @@ impl Service {
             match object.blob.read(span.clone()).await {
                 Ok(body) => return Ok((object, span, body)),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                    // The object was replaced or removed between look-up and opening: use the current one.
+                    // The object was replaced or removed between look-up and opening: use the
+                    // current one.
                     let now = self.store.object(bucket, key)?;
                     if Arc::ptr_eq(&now, &object) {
                         return Err(unreadable(error));
@@ -58,7 +59,8 @@ pub(super) struct ReadConditions {
 }
 
 impl ReadConditions {
-    /// Checks the conditions in the order of RFC 9110, in which an ETag takes precedence over a time.
+    /// Checks the conditions in the order of RFC 9110, in which an ETag takes precedence over a
+    /// time.
     pub(super) fn check(&self, info: &ObjectInfo) -> S3Result<()> {
         let modified = Timestamp::from(whole_seconds(info.modified));
         let is_expected = match (&self.if_match, &self.if_unmodified_since) {
@@ -76,7 +78,9 @@ impl ReadConditions {
         };
         if is_known {
             let mut error = s3_error!(NotModified);
-            let tag = etag(info).to_http_header().map_err(S3Error::internal_error)?;
+            let tag = etag(info)
+                .to_http_header()
+                .map_err(S3Error::internal_error)?;
             error.set_headers(HeaderMap::from_iter([(ETAG, tag)]));
             return Err(error);
         }
@@ -90,7 +94,9 @@ pub(super) fn etag(info: &ObjectInfo) -> ETag {
 
 /// A time in whole seconds, as in HTTP dates.
 fn whole_seconds(time: SystemTime) -> SystemTime {
-    let since_epoch = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let since_epoch = time
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
     SystemTime::UNIX_EPOCH + Duration::from_secs(since_epoch.as_secs())
 }
 
@@ -110,9 +116,16 @@ pub(super) fn only_version(version: Option<&str>) -> S3Result<()> {
     }
 }
 
-pub(super) fn condition(headers: &HeaderMap, name: http::HeaderName) -> S3Result<Option<ETagCondition>> {
+pub(super) fn condition(
+    headers: &HeaderMap,
+    name: http::HeaderName,
+) -> S3Result<Option<ETagCondition>> {
     let parse = |value: &http::HeaderValue| ETagCondition::parse_http_header(value.as_bytes());
-    headers.get(name).map(parse).transpose().map_err(|error| s3_error!(error, InvalidArgument))
+    headers
+        .get(name)
+        .map(parse)
+        .transpose()
+        .map_err(|error| s3_error!(error, InvalidArgument))
 }
 
 pub(super) fn unreadable(error: impl std::fmt::Display) -> S3Error {
@@ -120,8 +133,8 @@ pub(super) fn unreadable(error: impl std::fmt::Display) -> S3Error {
     s3_error!(InternalError, "The object cannot be read: {error}")
 }
 
-/// Receives a body of at most `max_bytes` into a buffer of exactly its size. The bytes are copied: what arrives is a slice
-/// of the connection's read buffer and would keep all of that alive.
+/// Receives a body of at most `max_bytes` into a buffer of exactly its size. The bytes are copied:
+/// what arrives is a slice of the connection's read buffer and would keep all of that alive.
 pub(super) async fn receive(
     body: Option<StreamingBlob>,
     length: Option<i64>,
@@ -129,7 +142,12 @@ pub(super) async fn receive(
     budget: &Arc<Budget>,
 ) -> S3Result<Chunk> {
     let mut held = budget.take(0).map_err(failed)?;
-    let Some(mut body) = body else { return Ok(Chunk { bytes: Bytes::new(), _held: Arc::new(held) }) };
+    let Some(mut body) = body else {
+        return Ok(Chunk {
+            bytes: Bytes::new(),
+            _held: Arc::new(held),
+        });
+    };
     let expected = length.and_then(|length| u64::try_from(length).ok());
     if expected.is_some_and(|length| length > max_bytes) {
         return Err(refuse(body, too_large()).await);
@@ -138,10 +156,11 @@ pub(super) async fn receive(
     if let Err(error) = held.grow(expected.unwrap_or_default()) {
         return Err(refuse(body, failed(error)).await);
     }
-    let mut bytes = Vec::with_capacity(expected.unwrap_or_default().min(MAX_RESERVED_BYTES) as usize);
+    let mut bytes =
+        Vec::with_capacity(expected.unwrap_or_default().min(MAX_RESERVED_BYTES) as usize);
     while let Some(frame) = body.next().await {
-        let frame =
-            frame.map_err(|error| s3_error!(IncompleteBody, "The body did not come whole: {error}"))?;
+        let frame = frame
+            .map_err(|error| s3_error!(IncompleteBody, "The body did not come whole: {error}"))?;
         let size = (bytes.len() + frame.len()) as u64;
         if size > max_bytes {
             return Err(refuse(body, too_large()).await);
@@ -158,11 +177,14 @@ pub(super) async fn receive(
     }
     // Only a body of unknown length, or of more than MAX_RESERVED_BYTES, has unused capacity.
     bytes.shrink_to_fit();
-    Ok(Chunk { bytes: Bytes::from(bytes), _held: Arc::new(held) })
+    Ok(Chunk {
+        bytes: Bytes::from(bytes),
+        _held: Arc::new(held),
+    })
 }
 
-/// How much of a refused body is still read and discarded. A client that goes on sending to a closed connection may never
-/// read why it was refused.
+/// How much of a refused body is still read and discarded. A client that goes on sending to a
+/// closed connection may never read why it was refused.
 const MAX_DROPPED_BYTES: u64 = 64 << 20;
 /// A refused body is no longer read after a pause of this length.
 const NO_MORE_COMES: Duration = Duration::from_millis(250);

@@ -1,5 +1,6 @@
-//! A proxy that puts faults in front of another store. Requests are streamed to the store unchanged, with the `Host` header
-//! that the client signed; only hop-by-hop headers are removed. A request is given up if the store stays idle for too long.
+//! A proxy that puts faults in front of another store. Requests are streamed to the store
+//! unchanged, with the `Host` header that the client signed; only hop-by-hop headers are removed. A
+//! request is given up if the store stays idle for too long.
 
 use std::error::Error;
 use std::iter::successors;
@@ -44,10 +45,15 @@ impl FromStr for Upstream {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let url = Url::parse(text).map_err(|_| UpstreamError)?;
-        let is_plain = url.scheme() == "http" && url[Position::BeforePath..].trim_matches('/').is_empty();
+        let is_plain =
+            url.scheme() == "http" && url[Position::BeforePath..].trim_matches('/').is_empty();
         let has_user = url.authority().contains('@');
         let authority = url.authority().parse().map_err(|_| UpstreamError)?;
-        if is_plain && !has_user { Ok(Self(authority)) } else { Err(UpstreamError) }
+        if is_plain && !has_user {
+            Ok(Self(authority))
+        } else {
+            Err(UpstreamError)
+        }
     }
 }
 
@@ -60,7 +66,8 @@ impl std::fmt::Display for Upstream {
 /// The timeout for connecting to the upstream.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Hop-by-hop headers (RFC 9110, 7.6.1). The `http` crate has no constants for `Keep-Alive` and `Proxy-Connection`.
+/// Hop-by-hop headers (RFC 9110, 7.6.1). The `http` crate has no constants for `Keep-Alive` and
+/// `Proxy-Connection`.
 const HOP_BY_HOP: [HeaderName; 9] = [
     CONNECTION,
     HeaderName::from_static("keep-alive"),
@@ -73,13 +80,20 @@ const HOP_BY_HOP: [HeaderName; 9] = [
     UPGRADE,
 ];
 
-/// Status, code and message that the client gets if the store doesn't answer, and the reason for the log.
+/// Status, code and message that the client gets if the store doesn't answer, and the reason for
+/// the log.
 type NoAnswer = ((StatusCode, &'static str, &'static str), String);
 
-const FAILED: (StatusCode, &str, &str) =
-    (StatusCode::BAD_GATEWAY, "BadGateway", "The store behind this proxy gave no answer.");
-const IDLE: (StatusCode, &str, &str) =
-    (StatusCode::GATEWAY_TIMEOUT, "GatewayTimeout", "The store behind this proxy gave no answer in time.");
+const FAILED: (StatusCode, &str, &str) = (
+    StatusCode::BAD_GATEWAY,
+    "BadGateway",
+    "The store behind this proxy gave no answer.",
+);
+const IDLE: (StatusCode, &str, &str) = (
+    StatusCode::GATEWAY_TIMEOUT,
+    "GatewayTimeout",
+    "The store behind this proxy gave no answer in time.",
+);
 
 /// Forwards requests to the upstream.
 pub(super) struct Forwarder {
@@ -94,7 +108,11 @@ impl Forwarder {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
         connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        Self { upstream, client: Client::builder(TokioExecutor::new()).build(connector), idle_timeout }
+        Self {
+            upstream,
+            client: Client::builder(TokioExecutor::new()).build(connector),
+            idle_timeout,
+        }
     }
 
     /// The upstream's answer; 502 if it gave none, 504 if it gave none in time.
@@ -122,7 +140,12 @@ impl Forwarder {
             }
             Err(((status, code, message), problem)) => {
                 tracing::warn!("no answer from {} to a {method}: {problem}", self.upstream);
-                Refusal { status, code: code.to_owned(), message }.answer(&method)
+                Refusal {
+                    status,
+                    code: code.to_owned(),
+                    message,
+                }
+                .answer(&method)
             }
         }
     }
@@ -148,7 +171,10 @@ impl Forwarder {
                 // More of the request body was sent meanwhile.
                 Err(_) if *moved.lock() + self.idle_timeout > end => {}
                 Err(_) => {
-                    return Err((IDLE, format!("nothing moved for {} s", self.idle_timeout.as_secs_f64())));
+                    return Err((
+                        IDLE,
+                        format!("nothing moved for {} s", self.idle_timeout.as_secs_f64()),
+                    ));
                 }
             }
         }
@@ -172,7 +198,10 @@ fn remove_hop_by_hop(headers: &mut HeaderMap) {
 /// An error with its sources, since hyper's own message says little.
 fn chain(error: &dyn Error) -> String {
     let errors = successors(Some(error), |error| (*error).source());
-    errors.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+    errors
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(": ")
 }
 
 #[cfg(test)]
@@ -181,8 +210,12 @@ mod tests {
 
     #[test]
     fn an_upstream_is_a_plain_http_address() {
-        for right in ["http://127.0.0.1:9000", "http://localhost:9000/", "http://[::1]:9000", "http://store"]
-        {
+        for right in [
+            "http://127.0.0.1:9000",
+            "http://localhost:9000/",
+            "http://[::1]:9000",
+            "http://store",
+        ] {
             let upstream: Upstream = right.parse().unwrap();
             assert_eq!(upstream.to_string(), right.trim_end_matches('/'));
         }

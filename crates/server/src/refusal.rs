@@ -18,12 +18,18 @@ impl Refusal {
     /// The HTTP answer, without a body if HTTP allows none.
     pub(super) fn answer(&self, method: &Method) -> HttpResponse {
         let bodiless = *method == Method::HEAD
-            || [StatusCode::NO_CONTENT, StatusCode::RESET_CONTENT, StatusCode::NOT_MODIFIED]
-                .contains(&self.status);
+            || [
+                StatusCode::NO_CONTENT,
+                StatusCode::RESET_CONTENT,
+                StatusCode::NOT_MODIFIED,
+            ]
+            .contains(&self.status);
         let mut answer = HttpResponse::new(Body::empty());
         *answer.status_mut() = self.status;
         if !bodiless {
-            answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
+            answer
+                .headers_mut()
+                .insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
             *answer.body_mut() = Body::from(format!(
                 "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<Error><Code>{}</Code><Message>{}</Message></Error>",
                 self.code, self.message

@@ -19,10 +19,13 @@ use super::directory::{self, SessionCheck, Sessions, is_directory};
 use super::faults::{IgnoreCondition, RacyCondition};
 use super::listing::{Page, Position, Query, encode_name, is_url, max_keys, page, rows};
 use super::multipart::{MAX_PARTS, Upload, UploadedPart, Uploads, select_parts};
-use super::objects::{ReadConditions, condition, etag, only_version, receive, too_large, unreadable};
+use super::objects::{
+    ReadConditions, condition, etag, only_version, receive, too_large, unreadable,
+};
 use super::store::{Conditions, Store, failed, precondition_failed};
 
-/// The attributes of an object in the input of a PUT, a copy or a multipart upload, which share no type.
+/// The attributes of an object in the input of a PUT, a copy or a multipart upload, which share no
+/// type.
 macro_rules! attributes {
     ($input:ident) => {
         Attributes {
@@ -42,7 +45,8 @@ const REGION: &str = "us-east-1";
 /// The content type of an object that was written without one, as in S3.
 const UNTYPED: &str = "binary/octet-stream";
 
-/// Maximum size of an XML body: enough for 10,000 parts, or for 1,000 keys of 1 KiB with every character escaped.
+/// Maximum size of an XML body: enough for 10,000 parts, or for 1,000 keys of 1 KiB with every
+/// character escaped.
 const MAX_XML_BYTES: usize = 8 << 20;
 
 /// Maximum size of an HTML form's fields, which are read before the form is refused.
@@ -59,7 +63,8 @@ pub(super) struct Service {
 pub(super) fn build(store: Store, credentials: Credentials, max_object_bytes: u64) -> S3Service {
     let mut config = S3Config::default();
     config.xml_max_body_size = MAX_XML_BYTES;
-    // Uploads by HTML forms are not implemented. `s3s` would read the whole file before it looks for a signature.
+    // Uploads by HTML forms are not implemented. `s3s` would read the whole file before it looks
+    // for a signature.
     config.post_object_max_file_size = 0;
     config.form_max_fields_size = MAX_FORM_BYTES;
     let sessions = Sessions::default();
@@ -70,7 +75,10 @@ pub(super) fn build(store: Store, credentials: Credentials, max_object_bytes: u6
         max_object_bytes,
     };
     let mut builder = S3ServiceBuilder::new(service);
-    builder.set_access(SessionCheck(sessions.clone(), credentials.access_key.clone()));
+    builder.set_access(SessionCheck(
+        sessions.clone(),
+        credentials.access_key.clone(),
+    ));
     builder.set_auth(KnownKeys(credentials, sessions));
     builder.set_route(crate::model::Listen);
     builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
@@ -83,7 +91,11 @@ impl Service {
         &self,
         work: impl FnOnce(&Store) -> S3Result<T> + Send + 'static,
     ) -> S3Result<T> {
-        if self.store.blocks() { self.write_blocking(work).await } else { work(&self.store) }
+        if self.store.blocks() {
+            self.write_blocking(work).await
+        } else {
+            work(&self.store)
+        }
     }
 
     /// A page of a bucket's listing.
@@ -98,7 +110,9 @@ impl Service {
         let query = Query {
             prefix: prefix.as_deref().unwrap_or_default(),
             // An empty delimiter means none.
-            delimiter: delimiter.as_deref().filter(|delimiter| !delimiter.is_empty()),
+            delimiter: delimiter
+                .as_deref()
+                .filter(|delimiter| !delimiter.is_empty()),
             after,
             max_keys,
         };
@@ -111,12 +125,14 @@ impl Service {
         work: impl FnOnce(&Store) -> S3Result<T> + Send + 'static,
     ) -> S3Result<T> {
         let store = self.store.clone();
-        s3mq_seam::spawn_blocking(move || work(&store)).await.map_err(S3Error::internal_error)?
+        s3mq_seam::spawn_blocking(move || work(&store))
+            .await
+            .map_err(S3Error::internal_error)?
     }
 }
 
-/// Whether a fault rule says to ignore the request's conditions. They are signed, so they can't be removed before the
-/// signature is checked.
+/// Whether a fault rule says to ignore the request's conditions. They are signed, so they can't be
+/// removed before the signature is checked.
 fn ignores_conditions<T>(request: &S3Request<T>) -> bool {
     request.extensions.get::<IgnoreCondition>().is_some()
 }
@@ -131,7 +147,10 @@ impl S3 for Service {
             creation_date: Some(Timestamp::from(created)),
             ..Bucket::default()
         };
-        let owner = Owner { id: Some("s3mq".to_owned()), ..Owner::default() };
+        let owner = Owner {
+            id: Some("s3mq".to_owned()),
+            ..Owner::default()
+        };
         let output = ListBucketsOutput {
             buckets: Some(self.store.bucket_names().into_iter().map(bucket).collect()),
             owner: Some(owner),
@@ -143,26 +162,43 @@ impl S3 for Service {
     async fn head_bucket(&self, request: S3Request<HeadBucketInput>) -> Answer<HeadBucketOutput> {
         self.store.bucket(&request.input.bucket)?;
         let bucket_region = Some(REGION.to_owned());
-        Ok(S3Response::new(HeadBucketOutput { bucket_region, ..HeadBucketOutput::default() }))
+        Ok(S3Response::new(HeadBucketOutput {
+            bucket_region,
+            ..HeadBucketOutput::default()
+        }))
     }
 
-    async fn create_bucket(&self, request: S3Request<CreateBucketInput>) -> Answer<CreateBucketOutput> {
+    async fn create_bucket(
+        &self,
+        request: S3Request<CreateBucketInput>,
+    ) -> Answer<CreateBucketOutput> {
         let bucket = request.input.bucket;
         let location = Some(format!("/{bucket}"));
-        self.write(move |store| store.create_bucket(&bucket)).await?;
+        self.write(move |store| store.create_bucket(&bucket))
+            .await?;
         Ok(S3Response::new(CreateBucketOutput { location }))
     }
 
-    async fn delete_bucket(&self, request: S3Request<DeleteBucketInput>) -> Answer<DeleteBucketOutput> {
-        self.write(move |store| store.delete_bucket(&request.input.bucket)).await?;
+    async fn delete_bucket(
+        &self,
+        request: S3Request<DeleteBucketInput>,
+    ) -> Answer<DeleteBucketOutput> {
+        self.write(move |store| store.delete_bucket(&request.input.bucket))
+            .await?;
         Ok(S3Response::new(DeleteBucketOutput::default()))
     }
 
-    async fn create_session(&self, request: S3Request<CreateSessionInput>) -> Answer<CreateSessionOutput> {
+    async fn create_session(
+        &self,
+        request: S3Request<CreateSessionInput>,
+    ) -> Answer<CreateSessionOutput> {
         let bucket = request.input.bucket;
         self.store.bucket(&bucket)?;
         if !is_directory(&bucket) {
-            return Err(s3_error!(NotImplemented, "Only directory buckets have sessions."));
+            return Err(s3_error!(
+                NotImplemented,
+                "Only directory buckets have sessions."
+            ));
         }
         Ok(S3Response::new(CreateSessionOutput {
             credentials: self.sessions.create(bucket),
@@ -170,17 +206,29 @@ impl S3 for Service {
         }))
     }
 
-    async fn list_objects_v2(&self, request: S3Request<ListObjectsV2Input>) -> Answer<ListObjectsV2Output> {
+    async fn list_objects_v2(
+        &self,
+        request: S3Request<ListObjectsV2Input>,
+    ) -> Answer<ListObjectsV2Output> {
         let input = request.input;
         let after = match (&input.continuation_token, &input.start_after) {
             (Some(token), _) => Position::from_token(token).ok_or_else(|| {
-                s3_error!(InvalidArgument, "The continuation token is not one of this server's.")
+                s3_error!(
+                    InvalidArgument,
+                    "The continuation token is not one of this server's."
+                )
             })?,
             (None, Some(key)) => Position::Key(key.clone()),
             (None, None) => Position::Start,
         };
         let max_keys = max_keys(input.max_keys)?;
-        let mut page = self.page(&input.bucket, &input.prefix, &input.delimiter, after, max_keys)?;
+        let mut page = self.page(
+            &input.bucket,
+            &input.prefix,
+            &input.delimiter,
+            after,
+            max_keys,
+        )?;
         if is_directory(&input.bucket) {
             directory::check_listing(&input)?;
             // AWS promises no order.
@@ -207,20 +255,35 @@ impl S3 for Service {
         }))
     }
 
-    async fn list_objects(&self, request: S3Request<ListObjectsInput>) -> Answer<ListObjectsOutput> {
+    async fn list_objects(
+        &self,
+        request: S3Request<ListObjectsInput>,
+    ) -> Answer<ListObjectsOutput> {
         let input = request.input;
-        // A marker may be a common prefix from `NextMarker`. The keys below it are not listed again.
+        // A marker may be a common prefix from `NextMarker`. The keys below it are not listed
+        // again.
         let after = match (&input.marker, &input.delimiter) {
-            (Some(marker), Some(delimiter)) if !delimiter.is_empty() && marker.ends_with(delimiter) => {
+            (Some(marker), Some(delimiter))
+                if !delimiter.is_empty() && marker.ends_with(delimiter) =>
+            {
                 Position::Prefix(marker.clone())
             }
             (Some(marker), _) => Position::Key(marker.clone()),
             (None, _) => Position::Start,
         };
         let max_keys = max_keys(input.max_keys)?;
-        let mut page = self.page(&input.bucket, &input.prefix, &input.delimiter, after, max_keys)?;
+        let mut page = self.page(
+            &input.bucket,
+            &input.prefix,
+            &input.delimiter,
+            after,
+            max_keys,
+        )?;
         let url = is_url(&input.encoding_type);
-        let next = page.next.take().map(|position| encode_name(position.name(), url));
+        let next = page
+            .next
+            .take()
+            .map(|position| encode_name(position.name(), url));
         let (contents, common_prefixes) = rows(page, url);
         Ok(S3Response::new(ListObjectsOutput {
             name: Some(input.bucket),
@@ -241,29 +304,51 @@ impl S3 for Service {
         if ignores_conditions(&request) {
             (request.input.if_match, request.input.if_none_match) = (None, None);
         }
-        let (input, race) = (request.input, request.extensions.get::<RacyCondition>().copied());
+        let (input, race) = (
+            request.input,
+            request.extensions.get::<RacyCondition>().copied(),
+        );
         if input.write_offset_bytes.is_some() || input.sse_customer_key.is_some() {
-            return Err(s3_error!(NotImplemented, "Appending and encryption are not implemented."));
+            return Err(s3_error!(
+                NotImplemented,
+                "Appending and encryption are not implemented."
+            ));
         }
         let attributes = attributes!(input);
-        let body =
-            receive(input.body, input.content_length, self.max_object_bytes, &self.store.budget).await?;
+        let body = receive(
+            input.body,
+            input.content_length,
+            self.max_object_bytes,
+            &self.store.budget,
+        )
+        .await?;
         let is_conditional = input.if_match.is_some() || input.if_none_match.is_some();
-        let mut conditions = Conditions { if_match: input.if_match, if_none_match: input.if_none_match };
+        let mut conditions = Conditions {
+            if_match: input.if_match,
+            if_none_match: input.if_none_match,
+        };
         let (bucket, key) = (input.bucket, input.key);
         if let Some(RacyCondition(gap)) = race.filter(|_| is_conditional) {
-            std::mem::take(&mut conditions).check(self.store.bucket(&bucket)?.object(&key).as_deref())?;
+            std::mem::take(&mut conditions)
+                .check(self.store.bucket(&bucket)?.object(&key).as_deref())?;
             tokio::time::sleep(gap).await;
         }
-        let info =
-            self.write(move |store| store.put(&bucket, &key, &conditions, attributes, vec![body])).await?;
-        Ok(S3Response::new(PutObjectOutput { e_tag: Some(etag(&info)), ..PutObjectOutput::default() }))
+        let info = self
+            .write(move |store| store.put(&bucket, &key, &conditions, attributes, vec![body]))
+            .await?;
+        Ok(S3Response::new(PutObjectOutput {
+            e_tag: Some(etag(&info)),
+            ..PutObjectOutput::default()
+        }))
     }
 
     async fn get_object(&self, request: S3Request<GetObjectInput>) -> Answer<GetObjectOutput> {
         let input = request.input;
         if input.part_number.is_some() {
-            return Err(s3_error!(NotImplemented, "Reading single parts is not implemented."));
+            return Err(s3_error!(
+                NotImplemented,
+                "Reading single parts is not implemented."
+            ));
         }
         only_version(input.version_id.as_deref())?;
         let conditions = ReadConditions {
@@ -272,11 +357,14 @@ impl S3 for Service {
             if_modified_since: input.if_modified_since,
             if_unmodified_since: input.if_unmodified_since,
         };
-        let (object, span, body) = self.read(&input.bucket, &input.key, input.range, &conditions).await?;
+        let (object, span, body) = self
+            .read(&input.bucket, &input.key, input.range, &conditions)
+            .await?;
         let info = &object.info;
         let attributes = info.attributes.clone();
-        let content_range =
-            input.range.map(|_| format!("bytes {}-{}/{}", span.start, span.end - 1, info.size));
+        let content_range = input
+            .range
+            .map(|_| format!("bytes {}-{}/{}", span.start, span.end - 1, info.size));
         Ok(S3Response::new(GetObjectOutput {
             accept_ranges: Some("bytes".to_owned()),
             body: Some(body),
@@ -286,7 +374,11 @@ impl S3 for Service {
             content_language: attributes.content_language,
             content_length: Some((span.end - span.start) as i64),
             content_range,
-            content_type: Some(attributes.content_type.unwrap_or_else(|| UNTYPED.to_owned())),
+            content_type: Some(
+                attributes
+                    .content_type
+                    .unwrap_or_else(|| UNTYPED.to_owned()),
+            ),
             e_tag: Some(etag(info)),
             last_modified: Some(Timestamp::from(info.modified)),
             metadata: attributes.metadata,
@@ -314,7 +406,11 @@ impl S3 for Service {
             content_encoding: attributes.content_encoding,
             content_language: attributes.content_language,
             content_length: Some(info.size as i64),
-            content_type: Some(attributes.content_type.unwrap_or_else(|| UNTYPED.to_owned())),
+            content_type: Some(
+                attributes
+                    .content_type
+                    .unwrap_or_else(|| UNTYPED.to_owned()),
+            ),
             e_tag: Some(etag(info)),
             last_modified: Some(Timestamp::from(info.modified)),
             metadata: attributes.metadata,
@@ -322,14 +418,25 @@ impl S3 for Service {
         }))
     }
 
-    async fn copy_object(&self, mut request: S3Request<CopyObjectInput>) -> Answer<CopyObjectOutput> {
+    async fn copy_object(
+        &self,
+        mut request: S3Request<CopyObjectInput>,
+    ) -> Answer<CopyObjectOutput> {
         if ignores_conditions(&request) {
             request.headers.remove(IF_MATCH);
             request.headers.remove(IF_NONE_MATCH);
         }
         let S3Request { input, headers, .. } = request;
-        let CopySource::Bucket { bucket: from_bucket, key: from_key, version_id } = &input.copy_source else {
-            return Err(s3_error!(NotImplemented, "Access points are not implemented."));
+        let CopySource::Bucket {
+            bucket: from_bucket,
+            key: from_key,
+            version_id,
+        } = &input.copy_source
+        else {
+            return Err(s3_error!(
+                NotImplemented,
+                "Access points are not implemented."
+            ));
         };
         only_version(version_id.as_deref())?;
         let source_conditions = ReadConditions {
@@ -338,7 +445,9 @@ impl S3 for Service {
             if_modified_since: input.copy_source_if_modified_since,
             if_unmodified_since: input.copy_source_if_unmodified_since,
         };
-        let source = self.read(from_bucket, from_key, None, &source_conditions).await;
+        let source = self
+            .read(from_bucket, from_key, None, &source_conditions)
+            .await;
         let (object, _, body) = source.map_err(|error| match error.code() {
             // A copy answers 412 if a GET would answer 304.
             S3ErrorCode::NotModified => precondition_failed(),
@@ -346,18 +455,29 @@ impl S3 for Service {
         })?;
         let held = Arc::new(self.store.budget.take(object.info.size).map_err(failed)?);
         let chunks: Vec<Bytes> = body.try_collect().await.map_err(unreadable)?;
-        let pieces = chunks.into_iter().map(|bytes| Chunk { bytes, _held: held.clone() }).collect();
+        let pieces = chunks
+            .into_iter()
+            .map(|bytes| Chunk {
+                bytes,
+                _held: held.clone(),
+            })
+            .collect();
         let attributes = match input.metadata_directive {
-            Some(directive) if directive.as_str() == MetadataDirective::REPLACE => attributes!(input),
+            Some(directive) if directive.as_str() == MetadataDirective::REPLACE => {
+                attributes!(input)
+            }
             _ => object.info.attributes.clone(),
         };
-        // `s3s` doesn't parse these two headers of a copy. Ignoring them would overwrite an object that must be kept.
+        // `s3s` doesn't parse these two headers of a copy. Ignoring them would overwrite an object
+        // that must be kept.
         let conditions = Conditions {
             if_match: condition(&headers, IF_MATCH)?,
             if_none_match: condition(&headers, IF_NONE_MATCH)?,
         };
         let (bucket, key) = (input.bucket, input.key);
-        let info = self.write(move |store| store.put(&bucket, &key, &conditions, attributes, pieces)).await?;
+        let info = self
+            .write(move |store| store.put(&bucket, &key, &conditions, attributes, pieces))
+            .await?;
         let result = CopyObjectResult {
             e_tag: Some(etag(&info)),
             last_modified: Some(Timestamp::from(info.modified)),
@@ -369,28 +489,50 @@ impl S3 for Service {
         }))
     }
 
-    async fn delete_object(&self, mut request: S3Request<DeleteObjectInput>) -> Answer<DeleteObjectOutput> {
+    async fn delete_object(
+        &self,
+        mut request: S3Request<DeleteObjectInput>,
+    ) -> Answer<DeleteObjectOutput> {
         if ignores_conditions(&request) {
             request.input.if_match = None;
         }
         let input = request.input;
         only_version(input.version_id.as_deref())?;
         if input.if_match_last_modified_time.is_some() || input.if_match_size.is_some() {
-            return Err(s3_error!(NotImplemented, "Of a DELETE's conditions, only If-Match is implemented."));
+            return Err(s3_error!(
+                NotImplemented,
+                "Of a DELETE's conditions, only If-Match is implemented."
+            ));
         }
-        let conditions = Conditions { if_match: input.if_match, if_none_match: None };
-        self.write(move |store| store.delete(&input.bucket, &input.key, &conditions)).await?;
+        let conditions = Conditions {
+            if_match: input.if_match,
+            if_none_match: None,
+        };
+        self.write(move |store| store.delete(&input.bucket, &input.key, &conditions))
+            .await?;
         Ok(S3Response::new(DeleteObjectOutput::default()))
     }
 
-    async fn delete_objects(&self, request: S3Request<DeleteObjectsInput>) -> Answer<DeleteObjectsOutput> {
+    async fn delete_objects(
+        &self,
+        request: S3Request<DeleteObjectsInput>,
+    ) -> Answer<DeleteObjectsOutput> {
         let input = request.input;
         let objects = input.delete.objects;
         if objects.len() > 1000 {
-            return Err(s3_error!(MalformedXML, "At most 1000 keys can be deleted at once."));
+            return Err(s3_error!(
+                MalformedXML,
+                "At most 1000 keys can be deleted at once."
+            ));
         }
-        if objects.iter().any(|object| object.last_modified_time.is_some() || object.size.is_some()) {
-            return Err(s3_error!(NotImplemented, "Of a DELETE's conditions, only ETag is implemented."));
+        if objects
+            .iter()
+            .any(|object| object.last_modified_time.is_some() || object.size.is_some())
+        {
+            return Err(s3_error!(
+                NotImplemented,
+                "Of a DELETE's conditions, only ETag is implemented."
+            ));
         }
         for object in &objects {
             only_version(object.version_id.as_deref())?;
@@ -399,8 +541,14 @@ impl S3 for Service {
         let delete_each = move |store: &Store| {
             let delete = |object: ObjectIdentifier| {
                 let if_match = object.e_tag.map(ETagCondition::ETag);
-                let conditions = Conditions { if_match, if_none_match: None };
-                (store.delete(&input.bucket, &object.key, &conditions), object.key)
+                let conditions = Conditions {
+                    if_match,
+                    if_none_match: None,
+                };
+                (
+                    store.delete(&input.bucket, &object.key, &conditions),
+                    object.key,
+                )
             };
             Ok(objects.into_iter().map(delete).collect::<Vec<_>>())
         };
@@ -409,7 +557,10 @@ impl S3 for Service {
         for (result, key) in self.write(delete_each).await? {
             match result {
                 Ok(()) if quiet => {}
-                Ok(()) => deleted.push(DeletedObject { key: Some(key), ..DeletedObject::default() }),
+                Ok(()) => deleted.push(DeletedObject {
+                    key: Some(key),
+                    ..DeletedObject::default()
+                }),
                 Err(error) => errors.push(Error {
                     code: Some(error.code().as_str().to_owned()),
                     key: Some(key),
@@ -419,7 +570,11 @@ impl S3 for Service {
             }
         }
         let (deleted, errors) = (Some(deleted), Some(errors));
-        Ok(S3Response::new(DeleteObjectsOutput { deleted, errors, ..DeleteObjectsOutput::default() }))
+        Ok(S3Response::new(DeleteObjectsOutput {
+            deleted,
+            errors,
+            ..DeleteObjectsOutput::default()
+        }))
     }
 
     async fn create_multipart_upload(
@@ -433,8 +588,18 @@ impl S3 for Service {
         self.store.bucket(&input.bucket)?;
         let attributes = attributes!(input);
         let (bucket, key) = (input.bucket.clone(), input.key.clone());
-        let held = self.store.budget.take(attributes.entry_bytes(&key)).map_err(failed)?;
-        let upload = Upload { bucket, key, attributes, parts: BTreeMap::new(), _held: held };
+        let held = self
+            .store
+            .budget
+            .take(attributes.entry_bytes(&key))
+            .map_err(failed)?;
+        let upload = Upload {
+            bucket,
+            key,
+            attributes,
+            parts: BTreeMap::new(),
+            _held: held,
+        };
         let id = random::id().simple().to_string();
         self.uploads.0.lock().insert(id.clone(), upload);
         Ok(S3Response::new(CreateMultipartUploadOutput {
@@ -447,16 +612,30 @@ impl S3 for Service {
 
     async fn upload_part(&self, request: S3Request<UploadPartInput>) -> Answer<UploadPartOutput> {
         let input = request.input;
-        let (id, bucket, key, number) = (&input.upload_id, &input.bucket, &input.key, input.part_number);
+        let (id, bucket, key, number) = (
+            &input.upload_id,
+            &input.bucket,
+            &input.key,
+            input.part_number,
+        );
         if !(1..=MAX_PARTS).contains(&number) {
-            return Err(s3_error!(InvalidArgument, "A part's number is 1 to {MAX_PARTS}."));
+            return Err(s3_error!(
+                InvalidArgument,
+                "A part's number is 1 to {MAX_PARTS}."
+            ));
         }
         // Checks the upload first, so that no body is received for an unknown one.
-        let others = self.uploads.with(id, bucket, key, |upload| upload.bytes_without(number))?;
+        let others = self
+            .uploads
+            .with(id, bucket, key, |upload| upload.bytes_without(number))?;
         let left = self.max_object_bytes.saturating_sub(others);
         let piece = receive(input.body, input.content_length, left, &self.store.budget).await?;
         let tag = random::id().simple().to_string();
-        let part = Arc::new(UploadedPart { etag: tag.clone(), modified: now(), piece });
+        let part = Arc::new(UploadedPart {
+            etag: tag.clone(),
+            modified: now(),
+            piece,
+        });
         self.uploads.with(id, bucket, key, |upload| {
             // Other parts may have arrived meanwhile.
             if upload.bytes_without(number) + part.size() > self.max_object_bytes {
@@ -474,12 +653,20 @@ impl S3 for Service {
     async fn list_parts(&self, request: S3Request<ListPartsInput>) -> Answer<ListPartsOutput> {
         let input = request.input;
         let after = input.part_number_marker.unwrap_or(0);
-        let count = input.max_parts.and_then(|count| usize::try_from(count).ok()).unwrap_or(1000).min(1000);
+        let count = input
+            .max_parts
+            .and_then(|count| usize::try_from(count).ok())
+            .unwrap_or(1000)
+            .min(1000);
         let mut parts: Vec<Part> =
-            self.uploads.with(&input.upload_id, &input.bucket, &input.key, |upload| {
-                let later = upload.parts.iter().filter(|(number, _)| **number > after);
-                later.take(count + 1).map(|(number, part)| part.describe(*number)).collect()
-            })?;
+            self.uploads
+                .with(&input.upload_id, &input.bucket, &input.key, |upload| {
+                    let later = upload.parts.iter().filter(|(number, _)| **number > after);
+                    later
+                        .take(count + 1)
+                        .map(|(number, part)| part.describe(*number))
+                        .collect()
+                })?;
         let is_truncated = parts.len() > count;
         parts.truncate(count);
         Ok(S3Response::new(ListPartsOutput {
@@ -503,13 +690,24 @@ impl S3 for Service {
             (request.input.if_match, request.input.if_none_match) = (None, None);
         }
         let input = request.input;
-        let asked = input.multipart_upload.and_then(|upload| upload.parts).unwrap_or_default();
-        // The upload stays until its object is written, so that a client can retry after a failed condition.
+        let asked = input
+            .multipart_upload
+            .and_then(|upload| upload.parts)
+            .unwrap_or_default();
+        // The upload stays until its object is written, so that a client can retry after a failed
+        // condition.
         let (attributes, pieces) =
-            self.uploads.with(&input.upload_id, &input.bucket, &input.key, |upload| {
-                Ok::<_, s3s::S3Error>((upload.attributes.clone(), select_parts(&upload.parts, &asked)?))
-            })??;
-        let conditions = Conditions { if_match: input.if_match, if_none_match: input.if_none_match };
+            self.uploads
+                .with(&input.upload_id, &input.bucket, &input.key, |upload| {
+                    Ok::<_, s3s::S3Error>((
+                        upload.attributes.clone(),
+                        select_parts(&upload.parts, &asked)?,
+                    ))
+                })??;
+        let conditions = Conditions {
+            if_match: input.if_match,
+            if_none_match: input.if_none_match,
+        };
         let (bucket, key) = (input.bucket.clone(), input.key.clone());
         // Joining the parts takes long in memory, too.
         let info = self
@@ -530,7 +728,8 @@ impl S3 for Service {
         request: S3Request<AbortMultipartUploadInput>,
     ) -> Answer<AbortMultipartUploadOutput> {
         let input = request.input;
-        self.uploads.with(&input.upload_id, &input.bucket, &input.key, |_| ())?;
+        self.uploads
+            .with(&input.upload_id, &input.bucket, &input.key, |_| ())?;
         self.uploads.0.lock().remove(&input.upload_id);
         Ok(S3Response::new(AbortMultipartUploadOutput::default()))
     }

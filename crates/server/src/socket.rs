@@ -1,4 +1,5 @@
-//! The socket of a connection. It fails if the client stops reading an answer, and a fault can reset it.
+//! The socket of a connection. It fails if the client stops reading an answer, and a fault can
+//! reset it.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -22,17 +23,32 @@ pub(super) struct Socket {
 }
 
 impl Socket {
-    pub(super) fn new(stream: Box<dyn Stream>, idle_timeout: Duration, link: Option<Arc<Link>>) -> Self {
-        Self { stream, idle_timeout, idle: None, link }
+    pub(super) fn new(
+        stream: Box<dyn Stream>,
+        idle_timeout: Duration,
+        link: Option<Arc<Link>>,
+    ) -> Self {
+        Self {
+            stream,
+            idle_timeout,
+            idle: None,
+            link,
+        }
     }
 
     /// The result of a polled write, or `TimedOut` if it has been pending for the idle timeout.
-    fn in_time(&mut self, cx: &mut Context<'_>, polled: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+    fn in_time(
+        &mut self,
+        cx: &mut Context<'_>,
+        polled: Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
         if polled.is_ready() {
             self.idle = None;
             return polled;
         }
-        let idle = self.idle.get_or_insert_with(|| Box::pin(sleep(self.idle_timeout)));
+        let idle = self
+            .idle
+            .get_or_insert_with(|| Box::pin(sleep(self.idle_timeout)));
         ready!(idle.as_mut().poll(cx));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
@@ -59,7 +75,11 @@ impl AsyncRead for Socket {
 }
 
 impl AsyncWrite for Socket {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_write(cx, bytes);
         self.in_time(cx, polled)
     }

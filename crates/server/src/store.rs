@@ -1,8 +1,9 @@
 //! The index of all objects, and the only place that decides whether a write happens.
 //!
-//! A writer first stages its bytes and then takes the lock of its key. Under the lock it checks the conditions, publishes
-//! the bytes and changes the index, so that a condition can't become untrue between check and write. Readers never take
-//! this lock. The locks are striped: several keys share one.
+//! A writer first stages its bytes and then takes the lock of its key. Under the lock it checks the
+//! conditions, publishes the bytes and changes the index, so that a condition can't become untrue
+//! between check and write. Readers never take this lock. The locks are striped: several keys share
+//! one.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -84,7 +85,11 @@ impl Store {
 
     /// The buckets' names and when they were created, sorted by name.
     pub(super) fn bucket_names(&self) -> Vec<(String, SystemTime)> {
-        self.buckets.read().iter().map(|(name, bucket)| (name.clone(), bucket.created)).collect()
+        self.buckets
+            .read()
+            .iter()
+            .map(|(name, bucket)| (name.clone(), bucket.created))
+            .collect()
     }
 
     pub(super) fn bucket(&self, name: &str) -> S3Result<Arc<Bucket>> {
@@ -103,18 +108,25 @@ impl Store {
     pub(super) fn create_bucket(&self, name: &str) -> S3Result<()> {
         let mut buckets = self.buckets.write();
         if buckets.contains_key(name) {
-            return Err(s3_error!(BucketAlreadyOwnedByYou, "The bucket exists already and is yours."));
+            return Err(s3_error!(
+                BucketAlreadyOwnedByYou,
+                "The bucket exists already and is yours."
+            ));
         }
         if let Some(files) = &self.files {
             files.create_bucket(name).map_err(failed)?;
         }
-        let bucket = Bucket { created: now(), objects: RwLock::default() };
+        let bucket = Bucket {
+            created: now(),
+            objects: RwLock::default(),
+        };
         buckets.insert(name.to_owned(), Arc::new(bucket));
         Ok(())
     }
 
     pub(super) fn delete_bucket(&self, name: &str) -> S3Result<()> {
-        // While all stripes are locked, nobody writes into the bucket. This can't deadlock, since a writer locks only one.
+        // While all stripes are locked, nobody writes into the bucket. This can't deadlock, since a
+        // writer locks only one.
         let _no_writers: Vec<MutexGuard<'_, ()>> = self.stripes.iter().map(Mutex::lock).collect();
         if !self.bucket(name)?.objects.read().is_empty() {
             return Err(s3_error!(BucketNotEmpty, "The bucket is not empty."));
@@ -135,7 +147,8 @@ impl Store {
         attributes: Attributes,
         pieces: Vec<Chunk>,
     ) -> S3Result<ObjectInfo> {
-        // Checked early to save writing bytes in vain. The check that counts is the one under the lock.
+        // Checked early to save writing bytes in vain. The check that counts is the one under the
+        // lock.
         conditions.check(self.bucket(bucket)?.object(key).as_deref())?;
         let info = ObjectInfo {
             etag: random::id().simple().to_string(),
@@ -143,7 +156,11 @@ impl Store {
             modified: now(),
             attributes,
         };
-        let held = Some(self.budget.take(info.attributes.entry_bytes(key)).map_err(failed)?);
+        let held = Some(
+            self.budget
+                .take(info.attributes.entry_bytes(key))
+                .map_err(failed)?,
+        );
         let staged = match &self.files {
             None => Staged::Memory(Chunk::join(pieces, &self.budget).map_err(failed)?),
             Some(files) => Staged::File(files.stage(bucket, key, &info, pieces).map_err(failed)?),
@@ -157,7 +174,11 @@ impl Store {
             Staged::Memory(piece) => Blob::Memory(piece),
             Staged::File(file) => Blob::File(file.publish(sequence).map_err(failed)?),
         };
-        let object = Arc::new(Object { info: info.clone(), blob, _held: held });
+        let object = Arc::new(Object {
+            info: info.clone(),
+            blob,
+            _held: held,
+        });
         let replaced = home.objects.write().insert(key.to_owned(), object);
         if let Some(Err(error)) = replaced.map(|old| old.blob.remove()) {
             // The write has succeeded. The next start removes the file that is left over.
@@ -171,8 +192,11 @@ impl Store {
         let _sole_writer = self.lock(bucket, key);
         let home = self.bucket(bucket)?;
         conditions.check(home.object(key).as_deref())?;
-        // Remove the object from the index first: a reader that finds the file gone looks the key up again.
-        let Some(object) = home.objects.write().remove(key) else { return Ok(()) };
+        // Remove the object from the index first: a reader that finds the file gone looks the key
+        // up again.
+        let Some(object) = home.objects.write().remove(key) else {
+            return Ok(());
+        };
         if let Err(error) = object.blob.remove() {
             home.objects.write().insert(key.to_owned(), object);
             return Err(failed(error));
@@ -202,13 +226,16 @@ impl Conditions {
             }
         }
         match (&self.if_none_match, current) {
-            (Some(unwanted), Some(current)) if matches(unwanted, &current.info) => Err(precondition_failed()),
+            (Some(unwanted), Some(current)) if matches(unwanted, &current.info) => {
+                Err(precondition_failed())
+            }
             _ => Ok(()),
         }
     }
 }
 
-/// Whether an object meets an ETag condition. A weak ETag never matches, since this server has none.
+/// Whether an object meets an ETag condition. A weak ETag never matches, since this server has
+/// none.
 pub(super) fn matches(condition: &ETagCondition, info: &ObjectInfo) -> bool {
     match condition {
         ETagCondition::Any => true,
@@ -222,13 +249,19 @@ fn no_such_key() -> S3Error {
 }
 
 pub(super) fn precondition_failed() -> S3Error {
-    s3_error!(PreconditionFailed, "A condition of the request does not hold.")
+    s3_error!(
+        PreconditionFailed,
+        "A condition of the request does not hold."
+    )
 }
 
 /// The S3 error for a disk that failed, or for memory or a disk that is full.
 pub(super) fn failed(error: io::Error) -> S3Error {
     tracing::warn!("refused a request: {error}");
-    if !matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
+    if !matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    ) {
         return s3_error!(InternalError, "The server's disk failed: {error}");
     }
     let mut full = S3Error::new(S3ErrorCode::Custom("InsufficientStorage".into()));

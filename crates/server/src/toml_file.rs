@@ -2,7 +2,8 @@
 
 use serde::de::DeserializeOwned;
 
-/// Parses the text of a file. Text that is nested too deeply is refused too: the `toml` crate limits recursion.
+/// Parses the text of a file. Text that is nested too deeply is refused too: the `toml` crate
+/// limits recursion.
 ///
 /// # Errors
 /// Says on one line what is wrong and at which line of the file.
@@ -10,18 +11,33 @@ pub fn read_toml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     toml::from_str(text).map_err(|mut error| {
         // Without the text, the error names the key instead of quoting the line.
         error.set_input(None);
-        at_line(&one_line(&error), text, error.span().map_or(0, |span| span.start))
+        at_line(
+            &one_line(&error),
+            text,
+            error.span().map_or(0, |span| span.start),
+        )
     })
 }
 
 /// Adds to a problem the line of `text` that has the byte at `offset`.
 pub(super) fn at_line(problem: &str, text: &str, offset: usize) -> String {
-    format!("{problem} at line {}", text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1)
+    format!(
+        "{problem} at line {}",
+        text.bytes()
+            .take(offset)
+            .filter(|byte| *byte == b'\n')
+            .count()
+            + 1
+    )
 }
 
 /// An error's message without line breaks and control characters, which a key may contain.
 pub(super) fn one_line(error: &toml::de::Error) -> String {
-    let said = error.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
+    let said = error
+        .to_string()
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
     said.replace(char::is_control, "?")
 }
 
@@ -37,11 +53,21 @@ mod tests {
         let value: Value = read_toml("a.b = [{ c = 0.5 }]\n[d.e]\nf = 'x'\n").unwrap();
         assert_eq!(value["a"]["b"][0]["c"], 0.5);
         assert_eq!(value["d"]["e"]["f"], "x");
-        for text in ["a = 1\nb", "a = 1\nb = ", "a = 1\na = 2", "a = 1\n[b\n", "b = 1\na = \"\n\""] {
+        for text in [
+            "a = 1\nb",
+            "a = 1\nb = ",
+            "a = 1\na = 2",
+            "a = 1\n[b\n",
+            "b = 1\na = \"\n\"",
+        ] {
             let error = read_toml::<Value>(text).unwrap_err();
-            assert!(error.contains(" at line ") && !error.contains('\n'), "{error}");
+            assert!(
+                error.contains(" at line ") && !error.contains('\n'),
+                "{error}"
+            );
         }
-        let error = read_toml::<BTreeMap<String, BTreeMap<String, u8>>>("\n[a]\nb = 'x'\n").unwrap_err();
+        let error =
+            read_toml::<BTreeMap<String, BTreeMap<String, u8>>>("\n[a]\nb = 'x'\n").unwrap_err();
         assert!(error.ends_with(" in `a.b` at line 3"), "{error}");
     }
 

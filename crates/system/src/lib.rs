@@ -1,13 +1,17 @@
 //! What differs between operating systems.
 //!
-//! `linux` and `portable` have the same functions. The second needs only POSIX and sysinfo, and serves macOS; on Linux the
-//! tests run against both. What the system doesn't report is `None`.
+//! `linux` and `portable` have the same functions. The second needs only POSIX and sysinfo, and
+//! serves macOS; on Linux the tests run against both. What the system doesn't report is `None`.
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod linux;
 #[cfg_attr(
     target_os = "linux",
-    allow(dead_code, unreachable_pub, reason = "compiled everywhere, to be tested")
+    allow(
+        dead_code,
+        unreachable_pub,
+        reason = "compiled everywhere, to be tested"
+    )
 )]
 mod portable;
 mod stdio;
@@ -35,8 +39,11 @@ pub fn host_name() -> Option<String> {
 pub fn os() -> Option<String> {
     // Results are compared by this text, so it must stay the same as in earlier results.
     let release = std::fs::read_to_string("/etc/os-release").unwrap_or_default();
-    let name = release.lines().find_map(|line| line.strip_prefix("PRETTY_NAME="));
-    name.map(|name| name.trim_matches('"').to_owned()).or_else(System::long_os_version)
+    let name = release
+        .lines()
+        .find_map(|line| line.strip_prefix("PRETTY_NAME="));
+    name.map(|name| name.trim_matches('"').to_owned())
+        .or_else(System::long_os_version)
 }
 
 /// The release of the kernel.
@@ -63,10 +70,14 @@ impl CpuMeter {
         Self(system)
     }
 
-    /// The number of processors, and the share of their time since the start in which they were busy.
+    /// The number of processors, and the share of their time since the start in which they were
+    /// busy.
     pub fn stop(mut self) -> (usize, f64) {
         self.0.refresh_cpu_usage();
-        (self.0.cpus().len(), f64::from(self.0.global_cpu_usage()) / 100.0)
+        (
+            self.0.cpus().len(),
+            f64::from(self.0.global_cpu_usage()) / 100.0,
+        )
     }
 }
 
@@ -77,19 +88,22 @@ pub fn memory_bytes() -> Option<u64> {
     Some(system.total_memory()).filter(|&bytes| bytes > 0)
 }
 
-/// Raises the soft limit of open files as far as possible. Each connection needs a file, and shells set a low soft limit.
+/// Raises the soft limit of open files as far as possible. Each connection needs a file, and shells
+/// set a low soft limit.
 pub fn raise_file_limit() {
     /// macOS reports no hard limit, yet may refuse more than this.
     const OPEN_MAX: u64 = 10_240;
     let limit = getrlimit(Resource::Nofile);
     let raise_to = |current| setrlimit(Resource::Nofile, Rlimit { current, ..limit });
-    let _ = raise_to(limit.maximum).or_else(|_| raise_to(limit.current.map(|files| files.max(OPEN_MAX))));
+    let _ = raise_to(limit.maximum)
+        .or_else(|_| raise_to(limit.current.map(|files| files.max(OPEN_MAX))));
 }
 
 /// Whether SIGHUP is ignored, as under `nohup`: watching for the signal would undo that.
 #[allow(unsafe_code, reason = "rustix has no sigaction")]
 pub fn hangup_is_ignored() -> bool {
-    // SAFETY: zeroes are a valid `sigaction`, and without a new action the call only fills in the current one.
+    // SAFETY: zeroes are a valid `sigaction`, and without a new action the call only fills in the
+    // current one.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         libc::sigaction(libc::SIGHUP, std::ptr::null(), &mut action) == 0
@@ -97,23 +111,27 @@ pub fn hangup_is_ignored() -> bool {
     }
 }
 
-/// Makes the allocator reuse freed memory of any size. By default, glibc returns allocations of more than 32 MB to the
-/// system each time. When data files were that large, a consumer spent half of its time mapping such pages again. Single
-/// messages and the buffers of the embedded store may still be that large.
-#[allow(unsafe_code, reason = "sets two numbers of the allocator; an unknown one is refused")]
+/// Makes the allocator reuse freed memory of any size. By default, glibc returns allocations of
+/// more than 32 MB to the system each time. When data files were that large, a consumer spent half
+/// of its time mapping such pages again. Single messages and the buffers of the embedded store may
+/// still be that large.
+#[allow(
+    unsafe_code,
+    reason = "sets two numbers of the allocator; an unknown one is refused"
+)]
 pub fn reuse_memory() {
     #[cfg(target_env = "gnu")]
     unsafe {
-        // Older versions of glibc refuse this threshold. Setting any other option would then make them map smaller
-        // allocations again each time, too.
+        // Older versions of glibc refuse this threshold. Setting any other option would then make
+        // them map smaller allocations again each time, too.
         if libc::mallopt(libc::M_MMAP_THRESHOLD, 1 << 30) == 1 {
             libc::mallopt(libc::M_TRIM_THRESHOLD, 256 << 20);
         }
     }
 }
 
-/// Makes all threads allocate from one heap; call it before any thread is started. With a heap for each thread, glibc keeps
-/// the peak of each, so memory grows with the number of processors.
+/// Makes all threads allocate from one heap; call it before any thread is started. With a heap for
+/// each thread, glibc keeps the peak of each, so memory grows with the number of processors.
 #[allow(unsafe_code, reason = "sets a number of the allocator")]
 pub fn share_one_heap() {
     #[cfg(target_env = "gnu")]

@@ -18,13 +18,14 @@ pub fn boot_id() -> String {
         .map_or_else(|_| portable::boot_id(), |id| id.trim().to_owned())
 }
 
-/// The executable of this process, even if another build has replaced the file since: results of two builds must not be
-/// mixed.
+/// The executable of this process, even if another build has replaced the file since: results of
+/// two builds must not be mixed.
 pub fn this_program() -> io::Result<PathBuf> {
     Ok("/proc/self/exe".into())
 }
 
-/// Names this process in lists of processes, where one started from [`this_program`] would be called `exe`.
+/// Names this process in lists of processes, where one started from [`this_program`] would be
+/// called `exe`.
 pub fn name_process(name: &str) {
     let _ = fs::write("/proc/self/comm", name);
 }
@@ -34,8 +35,8 @@ pub fn rss_bytes() -> Option<u64> {
     status_bytes("VmRSS:")
 }
 
-/// Peak resident memory of this process. sysinfo reports no peak, and the peak of `getrusage` survives `exec`: a role would
-/// report the memory of the bench that started it.
+/// Peak resident memory of this process. sysinfo reports no peak, and the peak of `getrusage`
+/// survives `exec`: a role would report the memory of the bench that started it.
 pub fn peak_rss_bytes() -> Option<u64> {
     status_bytes("VmHWM:")
 }
@@ -51,8 +52,8 @@ pub fn set_thread_nice(nice: i32) -> io::Result<()> {
     Ok(setpriority_process(None, nice)?)
 }
 
-/// Has the kernel send SIGCONT when the parent ends. The signal also comes if only the parent's *thread* that started this
-/// process ends, but it does nothing to a running process.
+/// Has the kernel send SIGCONT when the parent ends. The signal also comes if only the parent's
+/// *thread* that started this process ends, but it does nothing to a running process.
 pub fn continue_when_parent_ends() -> io::Result<()> {
     Ok(set_parent_process_death_signal(Some(Signal::CONT))?)
 }

@@ -11,23 +11,33 @@ use sysinfo::{ProcessRefreshKind, ProcessesToUpdate, System};
 /// A monotonic clock. On macOS it goes on while the machine is suspended.
 pub const BOOT_CLOCK: ClockId = ClockId::Monotonic;
 
-/// Tells this boot of this host from any other. A step of the wall clock may look like another boot.
+/// Tells this boot of this host from any other. A step of the wall clock may look like another
+/// boot.
 pub fn boot_id() -> String {
-    format!("{}@{}", crate::host_name().unwrap_or_default(), System::boot_time())
+    format!(
+        "{}@{}",
+        crate::host_name().unwrap_or_default(),
+        System::boot_time()
+    )
 }
 
-/// The file that this process was started from. Fails if another build has replaced it since the first call: results of two
-/// builds must not be mixed.
+/// The file that this process was started from. Fails if another build has replaced it since the
+/// first call: results of two builds must not be mixed.
 pub fn this_program() -> io::Result<PathBuf> {
     static MODIFIED: OnceLock<SystemTime> = OnceLock::new();
     unchanged(std::env::current_exe()?, &MODIFIED)
 }
 
-pub(crate) fn unchanged(program: PathBuf, first_modified: &OnceLock<SystemTime>) -> io::Result<PathBuf> {
+pub(crate) fn unchanged(
+    program: PathBuf,
+    first_modified: &OnceLock<SystemTime>,
+) -> io::Result<PathBuf> {
     match program.metadata().and_then(|file| file.modified()) {
         Ok(modified) if modified == *first_modified.get_or_init(|| modified) => Ok(program),
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Err(io::Error::other("the s3mq binary was replaced while it ran; run the command again")),
+        _ => Err(io::Error::other(
+            "the s3mq binary was replaced while it ran; run the command again",
+        )),
     }
 }
 
@@ -45,7 +55,11 @@ pub fn rss_bytes() -> Option<u64> {
 /// Peak resident memory of this process.
 #[allow(unsafe_code, reason = "neither rustix nor sysinfo has getrusage")]
 pub fn peak_rss_bytes() -> Option<u64> {
-    const UNIT_BYTES: u64 = if cfg!(target_vendor = "apple") { 1 } else { 1024 };
+    const UNIT_BYTES: u64 = if cfg!(target_vendor = "apple") {
+        1
+    } else {
+        1024
+    };
     // SAFETY: zeroes are a valid `rusage`, and the call only fills it in.
     let usage = unsafe {
         let mut usage: libc::rusage = std::mem::zeroed();
@@ -64,10 +78,13 @@ pub fn continue_when_parent_ends() -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// A path by which an open file can be opened again, with other rights. On macOS, `/dev/fd` gives only the same rights.
+/// A path by which an open file can be opened again, with other rights. On macOS, `/dev/fd` gives
+/// only the same rights.
 pub fn path_of(file: &std::fs::File) -> io::Result<PathBuf> {
     #[cfg(target_vendor = "apple")]
-    let path = rustix::fs::getpath(file)?.into_string().map_err(io::Error::other)?;
+    let path = rustix::fs::getpath(file)?
+        .into_string()
+        .map_err(io::Error::other)?;
     #[cfg(not(target_vendor = "apple"))]
     let path = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(file));
     Ok(path.into())

@@ -8,11 +8,14 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 /// Whether the descriptors 0 and 1 were closed when the process started.
 static WAS_CLOSED: [AtomicBool; 2] = [const { AtomicBool::new(false) }; 2];
 
-/// Runs before `main`: Rust's runtime opens /dev/null in place of a closed descriptor, and nothing tells that from a
-/// /dev/null that was given on purpose.
+/// Runs before `main`: Rust's runtime opens /dev/null in place of a closed descriptor, and nothing
+/// tells that from a /dev/null that was given on purpose.
 #[used]
 #[allow(unsafe_code, reason = "the function needs nothing of Rust's runtime")]
-#[cfg_attr(target_vendor = "apple", unsafe(link_section = "__DATA,__mod_init_func"))]
+#[cfg_attr(
+    target_vendor = "apple",
+    unsafe(link_section = "__DATA,__mod_init_func")
+)]
 #[cfg_attr(not(target_vendor = "apple"), unsafe(link_section = ".init_array"))]
 static NOTE_CLOSED: extern "C" fn() = note_closed;
 
@@ -24,8 +27,8 @@ extern "C" fn note_closed() {
     }
 }
 
-/// Standard input or output without a buffer. Reads and writes block, even if another process that shares it has made it
-/// non-blocking.
+/// Standard input or output without a buffer. Reads and writes block, even if another process that
+/// shares it has made it non-blocking.
 #[derive(Debug)]
 pub struct Stream(File);
 
@@ -42,14 +45,19 @@ impl Stream {
 
     fn of(fd: BorrowedFd<'_>, was_closed: &AtomicBool) -> io::Result<Self> {
         if was_closed.load(Relaxed) {
-            return Err(io::Error::other("it is closed; redirect it to a file, a pipe or /dev/null"));
+            return Err(io::Error::other(
+                "it is closed; redirect it to a file, a pipe or /dev/null",
+            ));
         }
         Ok(Self(fd.try_clone_to_owned()?.into()))
     }
 
     /// The file, if it is a regular one.
     pub fn regular_file(&self) -> Option<&File> {
-        self.0.metadata().is_ok_and(|metadata| metadata.is_file()).then_some(&self.0)
+        self.0
+            .metadata()
+            .is_ok_and(|metadata| metadata.is_file())
+            .then_some(&self.0)
     }
 
     #[allow(unsafe_code, reason = "rustix is built without poll")]
@@ -62,9 +70,13 @@ impl Stream {
             match transfer(&self.0) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    let mut wanted = libc::pollfd { fd: self.0.as_raw_fd(), events, revents: 0 };
-                    // SAFETY: `wanted` is one valid entry. The result can be ignored, since the next transfer reports any
-                    // error.
+                    let mut wanted = libc::pollfd {
+                        fd: self.0.as_raw_fd(),
+                        events,
+                        revents: 0,
+                    };
+                    // SAFETY: `wanted` is one valid entry. The result can be ignored, since the
+                    // next transfer reports any error.
                     unsafe { libc::poll(&mut wanted, 1, -1) };
                 }
                 done => return done,

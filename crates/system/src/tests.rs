@@ -13,29 +13,44 @@ fn memory_that_is_written_to_is_counted_in_bytes() {
     let resident = [rss_bytes(), portable::rss_bytes()];
     drop(held);
     for bytes in resident.into_iter().chain([peak_rss_bytes()]) {
-        assert!((BYTES * 9 / 10..BYTES * 3 / 2).contains(&bytes.unwrap()), "{bytes:?}");
+        assert!(
+            (BYTES * 9 / 10..BYTES * 3 / 2).contains(&bytes.unwrap()),
+            "{bytes:?}"
+        );
     }
     // On Linux this may be the peak of the parent.
-    assert!((BYTES * 9 / 10..memory_bytes().unwrap()).contains(&portable::peak_rss_bytes().unwrap()));
+    assert!(
+        (BYTES * 9 / 10..memory_bytes().unwrap()).contains(&portable::peak_rss_bytes().unwrap())
+    );
 }
 
 #[test]
 fn this_program_can_be_started() {
     for program in [this_program(), portable::this_program()] {
-        let tests = Command::new(program.unwrap()).arg("--list").output().unwrap();
-        assert!(String::from_utf8_lossy(&tests.stdout).contains("this_program_can_be_started"), "{tests:?}");
+        let tests = Command::new(program.unwrap())
+            .arg("--list")
+            .output()
+            .unwrap();
+        assert!(
+            String::from_utf8_lossy(&tests.stdout).contains("this_program_can_be_started"),
+            "{tests:?}"
+        );
     }
 }
 
 #[test]
 fn a_program_with_another_date_counts_as_replaced() {
-    let error = portable::unchanged(this_program().unwrap(), &std::time::UNIX_EPOCH.into()).unwrap_err();
+    let error =
+        portable::unchanged(this_program().unwrap(), &std::time::UNIX_EPOCH.into()).unwrap_err();
     assert!(error.to_string().contains("replaced"), "{error}");
 }
 
 #[test]
 fn the_boot_stays_the_same_while_its_clock_goes_on() {
-    for (clock, id) in [(BOOT_CLOCK, boot_id as fn() -> String), (portable::BOOT_CLOCK, portable::boot_id)] {
+    for (clock, id) in [
+        (BOOT_CLOCK, boot_id as fn() -> String),
+        (portable::BOOT_CLOCK, portable::boot_id),
+    ] {
         let before = (clock_gettime(clock), id());
         std::thread::sleep(Duration::from_millis(20));
         assert!(clock_gettime(clock) > before.0);
@@ -60,7 +75,8 @@ fn the_kernel_is_that_of_uname() {
 fn a_nice_thread_leaves_the_others_as_they_are() {
     let before = getpriority_process(None).unwrap();
     for set in [set_thread_nice, portable::set_thread_nice] {
-        let thread = std::thread::spawn(move || (set(19).is_ok(), getpriority_process(None).unwrap()));
+        let thread =
+            std::thread::spawn(move || (set(19).is_ok(), getpriority_process(None).unwrap()));
         let (is_set, nice) = thread.join().unwrap();
         assert_eq!(nice, if is_set { 19 } else { before });
         assert_eq!(getpriority_process(None).unwrap(), before);
@@ -78,5 +94,7 @@ fn an_ignored_hangup_is_noticed() {
 }
 
 fn uname(flag: &str) -> String {
-    String::from_utf8_lossy(&Command::new("uname").arg(flag).output().unwrap().stdout).trim().to_owned()
+    String::from_utf8_lossy(&Command::new("uname").arg(flag).output().unwrap().stdout)
+        .trim()
+        .to_owned()
 }

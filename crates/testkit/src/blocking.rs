@@ -1,7 +1,9 @@
-//! Runs blocking work, such as delta-rs's kernel or a pacer, as a coroutine on the simulation's thread.
+//! Runs blocking work, such as delta-rs's kernel or a pacer, as a coroutine on the simulation's
+//! thread.
 //!
-//! A real thread would race with the tasks, and tokio's paused clock stands still while a blocking task lives. A
-//! coroutine takes turns like any task, so it can wait for a slow request or a full channel.
+//! A real thread would race with the tasks, and tokio's paused clock stands still while a blocking
+//! task lives. A coroutine takes turns like any task, so it can wait for a slow request or a full
+//! channel.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -25,26 +27,40 @@ thread_local! {
 
 /// Starts the work as a task. If the world ends first, the coroutine's stack is unwound.
 pub(crate) fn unblock(work: Box<dyn FnOnce() + Send>) -> impl Future<Output = ()> + Send {
-    let mut coroutine = Coroutine::with_stack(DefaultStack::new(STACK_BYTES).unwrap(), |yielder, waker| {
-        let _leave = Leave;
-        RUNNING.set(Some((NonNull::from(yielder), waker)));
-        work();
-    });
-    let task =
-        tokio::task::spawn_local(poll_fn(move |context| match coroutine.resume(context.waker().clone()) {
+    let mut coroutine =
+        Coroutine::with_stack(DefaultStack::new(STACK_BYTES).unwrap(), |yielder, waker| {
+            let _leave = Leave;
+            RUNNING.set(Some((NonNull::from(yielder), waker)));
+            work();
+        });
+    let task = tokio::task::spawn_local(poll_fn(move |context| {
+        match coroutine.resume(context.waker().clone()) {
             CoroutineResult::Yield(()) => Poll::Pending,
             CoroutineResult::Return(()) => Poll::Ready(()),
-        }));
-    async { task.await.unwrap_or_else(|error| resume_unwind(error.into_panic())) }
+        }
+    }));
+    async {
+        task.await
+            .unwrap_or_else(|error| resume_unwind(error.into_panic()))
+    }
 }
 
 pub(crate) fn block_on(mut future: Pin<&mut dyn Future<Output = ()>>) {
-    let (yielder, mut waker) =
-        RUNNING.take().expect("only the work of `s3mq_seam::spawn_blocking` may block");
-    while future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
-        // SAFETY: `RUNNING` is set only while its coroutine runs. It was taken above before this suspension, and `Leave`
-        // clears it when the work returns or panics. So the yielder is that of the current stack, which is alive.
-        #[allow(unsafe_code, reason = "the kernel can't pass the yielder down to where it blocks")]
+    let (yielder, mut waker) = RUNNING
+        .take()
+        .expect("only the work of `s3mq_seam::spawn_blocking` may block");
+    while future
+        .as_mut()
+        .poll(&mut Context::from_waker(&waker))
+        .is_pending()
+    {
+        // SAFETY: `RUNNING` is set only while its coroutine runs. It was taken above before this
+        // suspension, and `Leave` clears it when the work returns or panics. So the yielder is that
+        // of the current stack, which is alive.
+        #[allow(
+            unsafe_code,
+            reason = "the kernel can't pass the yielder down to where it blocks"
+        )]
         let yielder = unsafe { yielder.as_ref() };
         waker = yielder.suspend(());
     }

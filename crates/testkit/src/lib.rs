@@ -1,7 +1,9 @@
-//! The simulated world of s3mq's tests: a paused clock, seeded randomness, and an S3 without sockets.
+//! The simulated world of s3mq's tests: a paused clock, seeded randomness, and an S3 without
+//! sockets.
 //!
-//! `#[s3mq_testkit::test]` and [`run`] run a test on one thread. Computing takes no time there, and the clock jumps to
-//! the next timer as soon as all tasks wait. So a busy machine changes no result.
+//! `#[s3mq_testkit::test]` and [`run`] run a test on one thread. Computing takes no time there, and
+//! the clock jumps to the next timer as soon as all tasks wait. So a busy machine changes no
+//! result.
 //!
 //! | to test with | use |
 //! |---|---|
@@ -9,10 +11,15 @@
 //! | objects that the test changes, and clients that freeze | [`bucket`], alone or behind an [`S3`] |
 //! | whole commands and their children | [`process`] |
 //!
-//! The product reaches this world through `s3mq_seam`. A socket, a signal handler or a real child process of tokio
-//! panics here. An unbiased `select!` and the order of a `HashMap` don't follow the seed.
+//! The product reaches this world through `s3mq_seam`. A socket, a signal handler or a real child
+//! process of tokio panics here. An unbiased `select!` and the order of a `HashMap` don't follow
+//! the seed.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, reason = "a panic is how a test fails")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    reason = "a panic is how a test fails"
+)]
 
 mod blocking;
 pub mod bucket;
@@ -30,10 +37,16 @@ pub use s3::{ACCESS_KEY, BUCKET, S3, SECRET_KEY};
 pub use s3mq_testkit_macros::test;
 pub use world::{elapsed, run, run_seeded, suspend};
 
-/// The seeds that `S3MQ_SIMULATION_SEEDS=FIRST..END` names, or else the default. The name of a test that draws its
-/// cases from them begins with `seeds_`, so that one filter selects all such tests.
+/// The seeds that `S3MQ_SIMULATION_SEEDS=FIRST..END` names, or else the default. The name of a test
+/// that draws its cases from them begins with `seeds_`, so that one filter selects all such tests.
 pub fn seeds(default: Range<u64>) -> Range<u64> {
-    let Ok(seeds) = std::env::var("S3MQ_SIMULATION_SEEDS") else { return default };
-    let parsed = seeds.split_once("..").and_then(|(first, end)| Some(first.parse().ok()?..end.parse().ok()?));
-    parsed.filter(|seeds| !seeds.is_empty()).expect("set S3MQ_SIMULATION_SEEDS to FIRST..END, such as 7..8")
+    let Ok(seeds) = std::env::var("S3MQ_SIMULATION_SEEDS") else {
+        return default;
+    };
+    let parsed = seeds
+        .split_once("..")
+        .and_then(|(first, end)| Some(first.parse().ok()?..end.parse().ok()?));
+    parsed
+        .filter(|seeds| !seeds.is_empty())
+        .expect("set S3MQ_SIMULATION_SEEDS to FIRST..END, such as 7..8")
 }

@@ -1,4 +1,5 @@
-//! A network without sockets. A port stands for a server, and a connection is a pipe in memory that carries HTTP/1.1.
+//! A network without sockets. A port stands for a server, and a connection is a pipe in memory that
+//! carries HTTP/1.1.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -14,8 +15,8 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use object_store::client::{
-    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody,
-    HttpService,
+    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse,
+    HttpResponseBody, HttpService,
 };
 use tokio::io::{DuplexStream, duplex};
 use tokio::sync::mpsc;
@@ -63,14 +64,25 @@ pub(crate) fn serve(service: Arc<dyn HttpService>) -> SocketAddr {
 pub fn listen() -> (SocketAddr, mpsc::UnboundedReceiver<DuplexStream>) {
     let (connect, accept) = mpsc::unbounded_channel();
     let address = serve(Arc::new(Listener));
-    state().network.listeners.borrow_mut().insert(address, connect);
+    state()
+        .network
+        .listeners
+        .borrow_mut()
+        .insert(address, connect);
     (address, accept)
 }
 
 /// Opens a connection; `None` if nobody listens at the address.
 pub fn connect(address: SocketAddr) -> Option<DuplexStream> {
     let (ours, theirs) = duplex(BUFFER_BYTES);
-    state().network.listeners.borrow().get(&address)?.send(theirs).ok().map(|()| ours)
+    state()
+        .network
+        .listeners
+        .borrow()
+        .get(&address)?
+        .send(theirs)
+        .ok()
+        .map(|()| ours)
 }
 
 /// An HTTP client of this network. The timeout limits the wait for each piece of an answer.
@@ -85,26 +97,49 @@ struct Client(Duration);
 impl HttpService for Client {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let limit = self.0;
-        let timed_out = |_| HttpError::new(HttpErrorKind::Timeout, io::Error::from(ErrorKind::TimedOut));
-        let (head, body) = timeout(limit, send(request)).await.map_err(timed_out)??.into_parts();
+        let timed_out =
+            |_| HttpError::new(HttpErrorKind::Timeout, io::Error::from(ErrorKind::TimedOut));
+        let (head, body) = timeout(limit, send(request))
+            .await
+            .map_err(timed_out)??
+            .into_parts();
         let frames = stream::try_unfold(body, move |mut body| async move {
-            let frame = timeout(limit, body.frame()).await.map_err(timed_out)?.transpose()?;
+            let frame = timeout(limit, body.frame())
+                .await
+                .map_err(timed_out)?
+                .transpose()?;
             Ok(frame.map(|frame| (frame, body)))
         });
-        Ok(HttpResponse::from_parts(head, HttpResponseBody::new(StreamBody::new(frames))))
+        Ok(HttpResponse::from_parts(
+            head,
+            HttpResponseBody::new(StreamBody::new(frames)),
+        ))
     }
 }
 
 async fn send(request: HttpRequest) -> Result<HttpResponse, HttpError> {
-    let index = request.uri().port_u16().and_then(|port| port.checked_sub(FIRST_PORT));
-    let server = index.and_then(|index| state().network.servers.borrow().get(usize::from(index)).cloned());
+    let index = request
+        .uri()
+        .port_u16()
+        .and_then(|port| port.checked_sub(FIRST_PORT));
+    let server = index.and_then(|index| {
+        state()
+            .network
+            .servers
+            .borrow()
+            .get(usize::from(index))
+            .cloned()
+    });
     let round_trip = state().network.round_trip.get();
     sleep(round_trip).await;
     server.ok_or_else(refused)?.call(request).await
 }
 
 fn refused() -> HttpError {
-    HttpError::new(HttpErrorKind::Connect, io::Error::from(ErrorKind::ConnectionRefused))
+    HttpError::new(
+        HttpErrorKind::Connect,
+        io::Error::from(ErrorKind::ConnectionRefused),
+    )
 }
 
 /// The extension by which the queue watches the body of a request.
@@ -119,13 +154,20 @@ impl HttpService for Listener {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let broken = |error| HttpError::new(HttpErrorKind::Interrupted, error);
         let uri = request.uri().clone();
-        let stream = connect((Ipv4Addr::LOCALHOST, uri.port_u16().unwrap()).into()).ok_or_else(refused)?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
+        let stream =
+            connect((Ipv4Addr::LOCALHOST, uri.port_u16().unwrap()).into()).ok_or_else(refused)?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
+            .await
+            .map_err(broken)?;
         tokio::spawn(connection);
-        request.headers_mut().insert(HOST, uri.authority().unwrap().as_str().parse().unwrap());
+        request
+            .headers_mut()
+            .insert(HOST, uri.authority().unwrap().as_str().parse().unwrap());
         *request.uri_mut() = uri.path_and_query().unwrap().clone().into();
-        let watch =
-            request.extensions_mut().remove::<WatchBody>().unwrap_or_else(|| Arc::new(HttpResponseBody::new));
+        let watch = request
+            .extensions_mut()
+            .remove::<WatchBody>()
+            .unwrap_or_else(|| Arc::new(HttpResponseBody::new));
         let request = request.map(&*watch);
         let answer = sender.send_request(request).await.map_err(broken)?;
         Ok(answer.map(|body| HttpResponseBody::new(body.map_err(broken))))

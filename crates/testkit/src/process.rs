@@ -1,8 +1,9 @@
-//! Simulated processes. Each is a task with its own arguments, variables, standard streams and SIGTERM.
+//! Simulated processes. Each is a task with its own arguments, variables, standard streams and
+//! SIGTERM.
 //!
-//! The processes of a world share the working directory and all statics. Tokio doesn't say who spawned a task, so the
-//! output of a process's other tasks goes to the oldest running process, unless they use `s3mq_seam::in_this_process`.
-//! A kill drops only the main task.
+//! The processes of a world share the working directory and all statics. Tokio doesn't say who
+//! spawned a task, so the output of a process's other tasks goes to the oldest running process,
+//! unless they use `s3mq_seam::in_this_process`. A kill drops only the main task.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -44,10 +45,18 @@ pub fn set_program(program: Program) {
     state().processes.program.set(Some(program));
 }
 
-/// Starts a process. It has these variables, and those of earlier processes that don't begin with `S3MQ_`.
+/// Starts a process. It has these variables, and those of earlier processes that don't begin with
+/// `S3MQ_`.
 pub fn start(arguments: &[String], environment: &[(String, String)]) -> Started {
-    let Processes { program, started, inherited } = &state().processes;
-    let (program, mut inherited) = (program.get().expect("call `set_program` first"), inherited.borrow_mut());
+    let Processes {
+        program,
+        started,
+        inherited,
+    } = &state().processes;
+    let (program, mut inherited) = (
+        program.get().expect("call `set_program` first"),
+        inherited.borrow_mut(),
+    );
     inherited.retain(|name, _| !name.starts_with("S3MQ_"));
     inherited.extend(environment.iter().cloned());
     let ((to_stdin, stdin), (stdout, from_stdout), (stderr, from_stderr)) =
@@ -69,10 +78,18 @@ pub fn start(arguments: &[String], environment: &[(String, String)]) -> Started 
     let abort = task.abort_handle();
     let status = task.map(|ended| match ended {
         Ok(code) => ExitStatus::from_raw(i32::from(code) << 8),
-        Err(error) => ExitStatus::from_raw(if error.is_panic() { PANICKED << 8 } else { SIGKILL }),
+        Err(error) => ExitStatus::from_raw(if error.is_panic() {
+            PANICKED << 8
+        } else {
+            SIGKILL
+        }),
     });
     Started {
-        child: Box::new(Outside { terminated, abort, status: status.boxed().shared() }),
+        child: Box::new(Outside {
+            terminated,
+            abort,
+            status: status.boxed().shared(),
+        }),
         stdin: Some(Box::new(to_stdin)),
         stdout: Some(Box::new(from_stdout)),
         stderr: Some(Box::new(from_stderr)),
@@ -80,14 +97,22 @@ pub fn start(arguments: &[String], environment: &[(String, String)]) -> Started 
 }
 
 pub(crate) fn current() -> Option<Arc<dyn Process>> {
-    let oldest =
-        || state().processes.started.borrow().iter().find(|one| one.stdout.strong_count() > 0).cloned();
+    let oldest = || {
+        state()
+            .processes
+            .started
+            .borrow()
+            .iter()
+            .find(|one| one.stdout.strong_count() > 0)
+            .cloned()
+    };
     Some(CURRENT.try_with(Arc::clone).ok().or_else(oldest)?)
 }
 
 /// A pipe whose writer never waits.
 fn pipe() -> (mpsc::UnboundedSender<String>, DuplexStream) {
-    let ((send, mut texts), (mut writer, reader)) = (mpsc::unbounded_channel::<String>(), duplex(usize::MAX));
+    let ((send, mut texts), (mut writer, reader)) =
+        (mpsc::unbounded_channel::<String>(), duplex(usize::MAX));
     tokio::spawn(async move {
         while let Some(text) = texts.recv().await {
             let _ = writer.write_all(text.as_bytes()).await;

@@ -33,36 +33,64 @@ fn client(server: &Server) -> AmazonS3 {
         .with_bucket_name(BUCKET)
         .with_access_key_id(ACCESS_KEY)
         .with_secret_access_key(SECRET_KEY)
-        .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
+        .with_retry(RetryConfig {
+            max_retries: 0,
+            ..RetryConfig::default()
+        })
         .with_http_connector(Connector)
         .build()
         .unwrap()
 }
 
 async fn put(server: &Server, bytes: usize) -> bool {
-    client(server).put(&"key".into(), vec![0; bytes].into()).await.is_ok()
+    client(server)
+        .put(&"key".into(), vec![0; bytes].into())
+        .await
+        .is_ok()
 }
 
 #[test]
 fn a_seed_decides_the_ids_the_faults_and_the_times() {
     let [first, again, other] = [1, 1, 2].map(|seed| {
         run_seeded(seed, async {
-            let server =
-                S3::default().model("s3-standard").rule("probability = 0.5\naction = 'reset'").start().await;
-            (join_all([1; 40].map(|bytes| put(&server, bytes))).await, elapsed(), random::id())
+            let server = S3::default()
+                .model("s3-standard")
+                .rule("probability = 0.5\naction = 'reset'")
+                .start()
+                .await;
+            (
+                join_all([1; 40].map(|bytes| put(&server, bytes))).await,
+                elapsed(),
+                random::id(),
+            )
         })
     });
     assert_eq!(first, again);
-    assert!(first.0 != other.0 && first.1 != other.1 && first.2 != other.2, "{first:?} {other:?}");
+    assert!(
+        first.0 != other.0 && first.1 != other.1 && first.2 != other.2,
+        "{first:?} {other:?}"
+    );
 }
 
 #[test]
 fn transfers_share_the_line_in_each_direction() {
     run(async {
         let server = S3::default().line(100_000).start().await;
-        assert_eq!(join_all([100_000; 4].map(|bytes| put(&server, bytes))).await, [true; 4]);
+        assert_eq!(
+            join_all([100_000; 4].map(|bytes| put(&server, bytes))).await,
+            [true; 4]
+        );
         assert_eq!(elapsed().as_millis() / 100, 40);
-        let get = async { client(&server).get(&"key".into()).await.unwrap().bytes().await.unwrap().len() };
+        let get = async {
+            client(&server)
+                .get(&"key".into())
+                .await
+                .unwrap()
+                .bytes()
+                .await
+                .unwrap()
+                .len()
+        };
         assert_eq!(tokio::join!(get, put(&server, 100_000)), (100_000, true));
         assert_eq!(elapsed().as_millis() / 100, 50);
     });
@@ -92,7 +120,9 @@ fn faults_apply_in_front_of_a_bucket() {
 fn answers_are_dated_by_the_clock_of_the_objects() {
     run(async {
         let server = S3::default().start().await;
-        let request = http::Request::get(server.endpoint()).body(String::new().into()).unwrap();
+        let request = http::Request::get(server.endpoint())
+            .body(String::new().into())
+            .unwrap();
         let answer = network::client(TIMEOUT).execute(request).await.unwrap();
         assert_eq!(answer.headers()["date"], "Fri, 01 Jan 2100 00:00:00 GMT");
     });
@@ -108,7 +138,10 @@ fn blocking_work_waits_in_simulated_time() {
                 elapsed().as_secs()
             })
         });
-        assert_eq!(Vec::from_iter(join_all(work).await.into_iter().flatten()), [3_603, 3_602]);
+        assert_eq!(
+            Vec::from_iter(join_all(work).await.into_iter().flatten()),
+            [3_603, 3_602]
+        );
     });
 }
 

@@ -39,10 +39,13 @@ thread_local! {
 }
 
 pub(crate) fn state() -> Rc<State> {
-    STATE.with_borrow(Clone::clone).expect("call this within `s3mq_testkit::run`")
+    STATE
+        .with_borrow(Clone::clone)
+        .expect("call this within `s3mq_testkit::run`")
 }
 
-/// Lets the machine sleep: the wall clock and the boot-time clock go on, but the monotonic clock and timers don't.
+/// Lets the machine sleep: the wall clock and the boot-time clock go on, but the monotonic clock
+/// and timers don't.
 pub fn suspend(time: Duration) {
     state().suspended.update(|before| before + time);
 }
@@ -78,7 +81,9 @@ fn run_boxed(seed: u64, test: Pin<Box<dyn Future<Output = ()> + '_>>) {
             processes: Processes::default(),
         })));
         s3mq_seam::install(Some(&Simulated));
-        timeout(DEADLOCK, test).await.expect("the test waits for something that never happens");
+        timeout(DEADLOCK, test)
+            .await
+            .expect("the test waits for something that never happens");
     });
 }
 

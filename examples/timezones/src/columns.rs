@@ -10,13 +10,18 @@ use crate::tables::START_ANEW;
 /// The names and types of a table's columns.
 pub(crate) type Columns = &'static [(&'static str, DataType)];
 
-/// A source's [`LocalEvent`](crate::event::LocalEvent). Its date is text, since a timestamp would lose the offset.
+/// A source's [`LocalEvent`](crate::event::LocalEvent). Its date is text, since a timestamp would
+/// lose the offset.
 pub(crate) const OF_SOURCE: Columns = &[("date", Utf8), ("message", Utf8)];
 /// An [`Event`](crate::event::Event).
 pub(crate) const OF_UTC: Columns = &[("timestamp", Int64), ("message", Utf8)];
 /// A source's event that can't be converted.
-pub(crate) const OF_REJECTED: Columns =
-    &[("source", Utf8), ("date", Utf8), ("message", Utf8), ("reason", Utf8)];
+pub(crate) const OF_REJECTED: Columns = &[
+    ("source", Utf8),
+    ("date", Utf8),
+    ("message", Utf8),
+    ("reason", Utf8),
+];
 
 /// A column of type `string`.
 pub(crate) fn strings(batch: &ReceivedBatch, name: &str) -> Result<StringArray, AnyError> {
@@ -28,12 +33,20 @@ pub(crate) fn longs(batch: &ReceivedBatch, name: &str) -> Result<Int64Array, Any
     column(batch, name, "long")
 }
 
-fn column<T: Array + Clone + 'static>(batch: &ReceivedBatch, name: &str, kind: &str) -> Result<T, AnyError> {
+fn column<T: Array + Clone + 'static>(
+    batch: &ReceivedBatch,
+    name: &str,
+    kind: &str,
+) -> Result<T, AnyError> {
     let rows = batch.part(0..batch.len()).record_batch().ok_or_else(|| {
         format!(
             "a table has bytes instead of rows, like those of this example's earlier versions; {START_ANEW}"
         )
     })?;
-    let column = rows.column_by_name(name).and_then(|column| column.as_any().downcast_ref().cloned());
-    column.ok_or_else(|| format!("a table has no column `{name}` of type {kind}; {START_ANEW}").into())
+    let column = rows
+        .column_by_name(name)
+        .and_then(|column| column.as_any().downcast_ref().cloned());
+    column.ok_or_else(|| {
+        format!("a table has no column `{name}` of type {kind}; {START_ANEW}").into()
+    })
 }

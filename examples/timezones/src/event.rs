@@ -50,13 +50,14 @@ pub(crate) struct Event {
 }
 
 impl Event {
-    /// Rejects an event from the future. One clock that is a year ahead would make all other events late. `sent_ms` is when
-    /// it was committed, if the table says so.
+    /// Rejects an event from the future. One clock that is a year ahead would make all other events
+    /// late. `sent_ms` is when it was committed, if the table says so.
     pub(crate) fn not_after(self, sent_ms: Option<i64>) -> Result<Self, String> {
         match sent_ms {
-            Some(sent_ms) if self.timestamp > sent_ms + MAX_CLOCK_ERROR_MS => {
-                Err(format!("it is dated {} s after it was committed", (self.timestamp - sent_ms) / 1_000))
-            }
+            Some(sent_ms) if self.timestamp > sent_ms + MAX_CLOCK_ERROR_MS => Err(format!(
+                "it is dated {} s after it was committed",
+                (self.timestamp - sent_ms) / 1_000
+            )),
             _ => Ok(self),
         }
     }
@@ -64,8 +65,9 @@ impl Event {
 
 /// Converts an event to UTC, or says why that is impossible.
 ///
-/// The offset has to be the one that the time zone has at that moment. So it tells the two hours apart that have the same
-/// local time in autumn. Times that are skipped in spring are rejected, and so are offsets of other zones.
+/// The offset has to be the one that the time zone has at that moment. So it tells the two hours
+/// apart that have the same local time in autumn. Times that are skipped in spring are rejected,
+/// and so are offsets of other zones.
 pub(crate) fn to_utc(date: Option<&str>, message: Option<&str>, zone: Tz) -> Result<Event, String> {
     let (date, message) = date.zip(message).ok_or("its date or its message is null")?;
     let date = DateTime::parse_from_rfc3339(date)
@@ -75,12 +77,19 @@ pub(crate) fn to_utc(date: Option<&str>, message: Option<&str>, zone: Tz) -> Res
         let problem = match zone.offset_from_local_datetime(&local).latest() {
             None => format!("{local} is left out in {zone}, where clocks are put forward"),
             Some(offset) => {
-                format!("{zone} has the offset {} at {local}, not {}", offset.fix(), date.offset())
+                format!(
+                    "{zone} has the offset {} at {local}, not {}",
+                    offset.fix(),
+                    date.offset()
+                )
             }
         };
         return Err(problem);
     }
-    Ok(Event { timestamp: date.timestamp_millis(), message: message.to_owned() })
+    Ok(Event {
+        timestamp: date.timestamp_millis(),
+        message: message.to_owned(),
+    })
 }
 
 #[cfg(test)]
@@ -92,43 +101,106 @@ mod tests {
     }
 
     fn ms(utc: &str) -> i64 {
-        DateTime::parse_from_rfc3339(utc).unwrap().timestamp_millis()
+        DateTime::parse_from_rfc3339(utc)
+            .unwrap()
+            .timestamp_millis()
     }
 
     #[test]
     fn local_times_become_utc() {
-        assert_eq!(utc("2026-07-01T12:00:00.250-04:00", Source::NewYork), Ok(ms("2026-07-01T16:00:00.250Z")));
-        assert_eq!(utc("2026-01-01T12:00:00+01:00", Source::Paris), Ok(ms("2026-01-01T11:00:00Z")));
+        assert_eq!(
+            utc("2026-07-01T12:00:00.250-04:00", Source::NewYork),
+            Ok(ms("2026-07-01T16:00:00.250Z"))
+        );
+        assert_eq!(
+            utc("2026-01-01T12:00:00+01:00", Source::Paris),
+            Ok(ms("2026-01-01T11:00:00Z"))
+        );
     }
 
     #[test]
     fn the_offset_says_which_of_two_hours_is_meant() {
-        assert_eq!(utc("2026-11-01T01:30:00-04:00", Source::NewYork), Ok(ms("2026-11-01T05:30:00Z")));
-        assert_eq!(utc("2026-11-01T01:30:00-05:00", Source::NewYork), Ok(ms("2026-11-01T06:30:00Z")));
-        assert_eq!(utc("2026-10-25T02:30:00+02:00", Source::Paris), Ok(ms("2026-10-25T00:30:00Z")));
-        assert_eq!(utc("2026-10-25T02:30:00+01:00", Source::Paris), Ok(ms("2026-10-25T01:30:00Z")));
+        assert_eq!(
+            utc("2026-11-01T01:30:00-04:00", Source::NewYork),
+            Ok(ms("2026-11-01T05:30:00Z"))
+        );
+        assert_eq!(
+            utc("2026-11-01T01:30:00-05:00", Source::NewYork),
+            Ok(ms("2026-11-01T06:30:00Z"))
+        );
+        assert_eq!(
+            utc("2026-10-25T02:30:00+02:00", Source::Paris),
+            Ok(ms("2026-10-25T00:30:00Z"))
+        );
+        assert_eq!(
+            utc("2026-10-25T02:30:00+01:00", Source::Paris),
+            Ok(ms("2026-10-25T01:30:00Z"))
+        );
     }
 
     #[test]
     fn what_cannot_be_converted_is_refused_with_the_reason() {
         for (date, source, reason) in [
-            ("2026-03-08T02:30:00-05:00", Source::NewYork, "left out in America/New_York"),
-            ("2026-03-08T02:30:00-04:00", Source::NewYork, "left out in America/New_York"),
-            ("2026-03-29T02:00:00+01:00", Source::Paris, "left out in Europe/Paris"),
-            ("2026-07-01T12:00:00-05:00", Source::NewYork, "has the offset -04:00"),
-            ("2026-07-01T12:00:00Z", Source::Paris, "has the offset +02:00"),
-            ("2026-07-01T12:00:00", Source::Paris, "no date with an offset"),
-            ("2026-02-30T12:00:00+01:00", Source::Paris, "no date with an offset"),
+            (
+                "2026-03-08T02:30:00-05:00",
+                Source::NewYork,
+                "left out in America/New_York",
+            ),
+            (
+                "2026-03-08T02:30:00-04:00",
+                Source::NewYork,
+                "left out in America/New_York",
+            ),
+            (
+                "2026-03-29T02:00:00+01:00",
+                Source::Paris,
+                "left out in Europe/Paris",
+            ),
+            (
+                "2026-07-01T12:00:00-05:00",
+                Source::NewYork,
+                "has the offset -04:00",
+            ),
+            (
+                "2026-07-01T12:00:00Z",
+                Source::Paris,
+                "has the offset +02:00",
+            ),
+            (
+                "2026-07-01T12:00:00",
+                Source::Paris,
+                "no date with an offset",
+            ),
+            (
+                "2026-02-30T12:00:00+01:00",
+                Source::Paris,
+                "no date with an offset",
+            ),
             ("yesterday", Source::Paris, "no date with an offset"),
         ] {
             let refused = utc(date, source).unwrap_err();
             assert!(refused.contains(reason), "{date}: {refused}");
         }
-        let event = Event { timestamp: 100_000, message: "one".into() };
+        let event = Event {
+            timestamp: 100_000,
+            message: "one".into(),
+        };
         assert_eq!(event.clone().not_after(Some(50_000)), Ok(event.clone()));
-        assert!(event.not_after(Some(30_000)).unwrap_err().contains("70 s after"));
-        for (date, message) in [(None, Some("one")), (Some("2026-01-01T12:00:00+01:00"), None)] {
-            assert!(to_utc(date, message, Source::Paris.time_zone()).unwrap_err().contains("null"));
+        assert!(
+            event
+                .not_after(Some(30_000))
+                .unwrap_err()
+                .contains("70 s after")
+        );
+        for (date, message) in [
+            (None, Some("one")),
+            (Some("2026-01-01T12:00:00+01:00"), None),
+        ] {
+            assert!(
+                to_utc(date, message, Source::Paris.time_zone())
+                    .unwrap_err()
+                    .contains("null")
+            );
         }
     }
 }

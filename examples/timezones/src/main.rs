@@ -1,5 +1,6 @@
-//! Two time zones, one stream: events with the local times of New York and Paris become one Delta table in UTC. Each event
-//! gets there exactly once, even if processes are killed. See `examples/timezones/README.md`.
+//! Two time zones, one stream: events with the local times of New York and Paris become one Delta
+//! table in UTC. Each event gets there exactly once, even if processes are killed. See
+//! `examples/timezones/README.md`.
 
 mod check;
 mod columns;
@@ -24,10 +25,12 @@ use event::Source;
 /// The error of any part.
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Bring events with the local times of New York and Paris together in one Delta table, in UTC, and write them to a file.
+/// Bring events with the local times of New York and Paris together in one Delta table, in UTC, and
+/// write them to a file.
 ///
-/// The tables are on a server of its own, in memory, or on the store that MINIO_S3_ENDPOINT, MINIO_S3_BUCKET,
-/// MINIO_S3_ACCESS_KEY and MINIO_S3_SECRET_ACCESS_KEY name, or AWS_S3_BUCKET. If the tables exist, it continues them.
+/// The tables are on a server of its own, in memory, or on the store that MINIO_S3_ENDPOINT,
+/// MINIO_S3_BUCKET, MINIO_S3_ACCESS_KEY and MINIO_S3_SECRET_ACCESS_KEY name, or AWS_S3_BUCKET. If
+/// the tables exist, it continues them.
 #[derive(Clone, Debug, Parser)]
 struct Args {
     /// How long to send events; 0 is until Ctrl-C
@@ -58,8 +61,8 @@ struct Args {
     #[arg(long, value_name = "MS", default_value_t = 50)]
     allowed_lateness: u32,
 
-    /// How long a time zone may have no events before the other one continues alone, in milliseconds; at least three commit
-    /// intervals
+    /// How long a time zone may have no events before the other one continues alone, in
+    /// milliseconds; at least three commit intervals
     #[arg(long, value_name = "MS", default_value_t = 2_000)]
     idle_timeout_ms: u64,
 
@@ -71,8 +74,8 @@ struct Args {
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=10))]
     pipelines: u8,
 
-    /// Run only this part. It finishes its work and ends when it reads a line, and stops at once when its standard input is
-    /// closed
+    /// Run only this part. It finishes its work and ends when it reads a line, and stops at once
+    /// when its standard input is closed
     #[arg(long, value_enum)]
     part: Option<Part>,
 
@@ -115,7 +118,9 @@ async fn main() {
 
 /// Returns the exit code.
 async fn run(args: Args) -> Result<i32, AnyError> {
-    let Some(part) = args.part else { return supervisor::run(&args).await };
+    let Some(part) = args.part else {
+        return supervisor::run(&args).await;
+    };
     let stop = when_told_to_end();
     match part {
         Part::Store => supervisor::serve(&args, stop).await?,
@@ -127,7 +132,8 @@ async fn run(args: Args) -> Result<i32, AnyError> {
     Ok(0)
 }
 
-/// Cancelled when a line is read. Stops the process at once when its standard input is closed: the supervisor was killed.
+/// Cancelled when a line is read. Stops the process at once when its standard input is closed: the
+/// supervisor was killed.
 fn when_told_to_end() -> CancellationToken {
     let stop = CancellationToken::new();
     let told = stop.clone();

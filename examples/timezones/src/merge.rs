@@ -1,9 +1,11 @@
-//! Merges the events of two inputs in the order of their times. Nothing here uses a store or a clock.
+//! Merges the events of two inputs in the order of their times. Nothing here uses a store or a
+//! clock.
 //!
-//! The watermark is the time of the newest event of the input that is behind, minus the allowed lateness. Events up to the
-//! watermark are emitted. The state is small: how far each input was read, where the oldest event begins that still waits,
-//! and the time up to which events were emitted. Of what was read, exactly those up to that time were emitted. So a restart
-//! can read the inputs again from there and skip them.
+//! The watermark is the time of the newest event of the input that is behind, minus the allowed
+//! lateness. Events up to the watermark are emitted. The state is small: how far each input was
+//! read, where the oldest event begins that still waits, and the time up to which events were
+//! emitted. Of what was read, exactly those up to that time were emitted. So a restart can read the
+//! inputs again from there and skip them.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -20,7 +22,8 @@ pub(crate) struct Offset {
 /// What has to be saved to continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Checkpoint {
-    /// All events that were read and are no later than this time have been emitted. In Unix milliseconds.
+    /// All events that were read and are no later than this time have been emitted. In Unix
+    /// milliseconds.
     pub(crate) emitted_until_ms: i64,
     pub(crate) inputs: [InputCheckpoint; 2],
 }
@@ -36,7 +39,10 @@ pub(crate) struct InputCheckpoint {
 
 impl Default for Checkpoint {
     fn default() -> Self {
-        Self { emitted_until_ms: i64::MIN, inputs: [InputCheckpoint::default(); 2] }
+        Self {
+            emitted_until_ms: i64::MIN,
+            inputs: [InputCheckpoint::default(); 2],
+        }
     }
 }
 
@@ -53,7 +59,10 @@ pub(crate) struct Waiting {
 
 impl From<Waiting> for Event {
     fn from(waiting: Waiting) -> Self {
-        Self { timestamp: waiting.time_ms, message: waiting.message }
+        Self {
+            timestamp: waiting.time_ms,
+            message: waiting.message,
+        }
     }
 }
 
@@ -77,15 +86,18 @@ struct Input {
     is_idle: bool,
 }
 
-/// How many events may wait, besides the events within the allowed lateness. Beyond this limit, only the input that is
-/// behind is read.
+/// How many events may wait, besides the events within the allowed lateness. Beyond this limit,
+/// only the input that is behind is read.
 const MAX_WAITING: usize = 500_000;
 
 impl Merge {
     pub(crate) fn new(restored: Checkpoint, allowed_lateness_ms: u32) -> Self {
         let input = |checkpoint: InputCheckpoint| Input {
             // All before that version was emitted.
-            read_until: Offset { version: checkpoint.replay_from, message: 0 },
+            read_until: Offset {
+                version: checkpoint.replay_from,
+                message: 0,
+            },
             newest_ms: None,
             is_idle: false,
         };
@@ -102,19 +114,41 @@ impl Merge {
     /// The offset of the next message of an input, which is in this version.
     pub(crate) fn next_offset(&self, input: usize, version: u64) -> Offset {
         let read_until = self.inputs[input].read_until;
-        if read_until.version == version { read_until } else { Offset { version, message: 0 } }
+        if read_until.version == version {
+            read_until
+        } else {
+            Offset {
+                version,
+                message: 0,
+            }
+        }
     }
 
     /// Takes the next message of an input; `event` is `None` if it was rejected.
     pub(crate) fn take(&mut self, input: usize, offset: Offset, event: Option<Event>, now_us: i64) {
         let of = &mut self.inputs[input];
-        of.read_until = Offset { message: offset.message + 1, ..offset };
+        of.read_until = Offset {
+            message: offset.message + 1,
+            ..offset
+        };
         of.is_idle = false;
-        let Some(Event { timestamp: time_ms, message }) = event else { return };
+        let Some(Event {
+            timestamp: time_ms,
+            message,
+        }) = event
+        else {
+            return;
+        };
         of.newest_ms = of.newest_ms.max(Some(time_ms));
         let restored = &self.restored;
         if offset >= restored.inputs[input].read_until || time_ms > restored.emitted_until_ms {
-            self.waiting.push(Reverse(Waiting { time_ms, input, offset, message, received_us: now_us }));
+            self.waiting.push(Reverse(Waiting {
+                time_ms,
+                input,
+                offset,
+                message,
+                received_us: now_us,
+            }));
         }
     }
 
@@ -126,7 +160,9 @@ impl Merge {
     /// Whether to read an input now.
     pub(crate) fn should_read(&self, input: usize) -> bool {
         let (own, other) = (self.inputs[input], self.inputs[1 - input]);
-        let limit_ms = other.newest_ms.map(|newest_ms| newest_ms + self.allowed_lateness_ms);
+        let limit_ms = other
+            .newest_ms
+            .map(|newest_ms| newest_ms + self.allowed_lateness_ms);
         !self.is_full() || other.is_idle || own.newest_ms <= limit_ms || self.is_replaying(input)
     }
 
@@ -140,16 +176,21 @@ impl Merge {
         self.inputs[input].is_idle = true;
     }
 
-    /// The events up to the watermark, about `max_events` at most. None while an input is read again: what was emitted is
-    /// only known for all that the checkpoint covers.
+    /// The events up to the watermark, about `max_events` at most. None while an input is read
+    /// again: what was emitted is only known for all that the checkpoint covers.
     pub(crate) fn emit(&mut self, max_events: usize) -> Vec<Waiting> {
         if self.is_replaying(0) || self.is_replaying(1) {
             return Vec::new();
         }
-        let newest = self.inputs.iter().filter(|input| !input.is_idle).map(|input| input.newest_ms);
+        let newest = self
+            .inputs
+            .iter()
+            .filter(|input| !input.is_idle)
+            .map(|input| input.newest_ms);
         // `None` if an input has had no event yet. With both inputs idle, everything is emitted.
-        let watermark_ms =
-            newest.min().map_or(Some(i64::MAX), |oldest| Some(oldest? - self.allowed_lateness_ms));
+        let watermark_ms = newest.min().map_or(Some(i64::MAX), |oldest| {
+            Some(oldest? - self.allowed_lateness_ms)
+        });
         let (mut emitted, before_ms) = (Vec::new(), self.emitted_until_ms);
         while let Some(Reverse(next)) = self.waiting.peek()
             && (Some(next.time_ms) <= watermark_ms || next.time_ms <= before_ms)
@@ -165,14 +206,18 @@ impl Merge {
 
     /// The checkpoint after the events that were emitted last.
     pub(crate) fn checkpoint(&self) -> Checkpoint {
-        let mut inputs = self
-            .inputs
-            .map(|Input { read_until, .. }| InputCheckpoint { replay_from: read_until.version, read_until });
+        let mut inputs = self.inputs.map(|Input { read_until, .. }| InputCheckpoint {
+            replay_from: read_until.version,
+            read_until,
+        });
         for Reverse(waiting) in &self.waiting {
             let replay_from = &mut inputs[waiting.input].replay_from;
             *replay_from = waiting.offset.version.min(*replay_from);
         }
-        Checkpoint { emitted_until_ms: self.emitted_until_ms, inputs }
+        Checkpoint {
+            emitted_until_ms: self.emitted_until_ms,
+            inputs,
+        }
     }
 }
 
@@ -191,11 +236,14 @@ mod tests {
     type Emitted = (i64, usize, Offset);
 
     fn event(timestamp: i64) -> Event {
-        Event { timestamp, message: String::new() }
+        Event {
+            timestamp,
+            message: String::new(),
+        }
     }
 
-    /// Reads both inputs from a checkpoint on, step by step, and emits events, until it is killed. Gives the checkpoint of the
-    /// last commit.
+    /// Reads both inputs from a checkpoint on, step by step, and emits events, until it is killed.
+    /// Gives the checkpoint of the last commit.
     fn run(
         inputs: &[Versions; 2],
         from: Checkpoint,
@@ -215,7 +263,11 @@ mod tests {
                 .for_each(|input| merge.set_idle(input));
             let events = merge.emit(max_events);
             if !events.is_empty() {
-                emitted.extend(events.iter().map(|event| (event.time_ms, event.input, event.offset)));
+                emitted.extend(
+                    events
+                        .iter()
+                        .map(|event| (event.time_ms, event.input, event.offset)),
+                );
                 saved = merge.checkpoint();
             }
         }
@@ -227,7 +279,10 @@ mod tests {
         let message = prop_oneof![9 => (0i64..8).prop_map(Some), 1 => Just(None)];
         vec(vec(message, 0..6), 0..12).prop_map(|mut versions| {
             for (version, messages) in versions.iter_mut().enumerate() {
-                messages.iter_mut().flatten().for_each(|time| *time += 3 * version as i64);
+                messages
+                    .iter_mut()
+                    .flatten()
+                    .for_each(|time| *time += 3 * version as i64);
             }
             versions
         })
@@ -238,7 +293,10 @@ mod tests {
         for (input, versions) in inputs.iter().enumerate() {
             for (version, messages) in versions.iter().enumerate() {
                 for (message, time) in messages.iter().enumerate() {
-                    let offset = Offset { version: version as u64, message: message as u64 };
+                    let offset = Offset {
+                        version: version as u64,
+                        message: message as u64,
+                    };
                     all.extend(time.map(|time| (time, input, offset)));
                 }
             }
@@ -268,12 +326,42 @@ mod tests {
     fn a_full_merge_goes_on_with_the_input_that_is_waited_for() {
         let mut merge = Merge::new(Checkpoint::default(), LATENESS_MS);
         for message in 0..MAX_WAITING as u64 {
-            merge.take(0, Offset { version: 1, message }, Some(event(100)), 0);
+            merge.take(
+                0,
+                Offset {
+                    version: 1,
+                    message,
+                },
+                Some(event(100)),
+                0,
+            );
         }
-        assert_eq!((merge.is_full(), merge.should_read(0), merge.should_read(1)), (true, false, true));
-        merge.take(1, Offset { version: 1, message: 0 }, Some(event(98)), 0);
-        assert!(merge.should_read(0), "events within the allowed lateness are needed to go on");
-        merge.take(0, Offset { version: 2, message: 0 }, Some(event(200)), 0);
+        assert_eq!(
+            (merge.is_full(), merge.should_read(0), merge.should_read(1)),
+            (true, false, true)
+        );
+        merge.take(
+            1,
+            Offset {
+                version: 1,
+                message: 0,
+            },
+            Some(event(98)),
+            0,
+        );
+        assert!(
+            merge.should_read(0),
+            "events within the allowed lateness are needed to go on"
+        );
+        merge.take(
+            0,
+            Offset {
+                version: 2,
+                message: 0,
+            },
+            Some(event(200)),
+            0,
+        );
         assert_eq!((merge.should_read(0), merge.should_read(1)), (false, true));
         merge.set_idle(1);
         assert!(merge.should_read(0));
@@ -289,14 +377,25 @@ mod tests {
             merge.emit(100).iter().map(|event| event.time_ms).collect()
         }
         let mut merge = Merge::new(Checkpoint::default(), LATENESS_MS);
-        [10, 7, 12].into_iter().for_each(|time| take(&mut merge, 0, time));
-        assert!(times(&mut merge).is_empty(), "the other input may have older ones");
-        [8, 16].into_iter().for_each(|time| take(&mut merge, 1, time));
+        [10, 7, 12]
+            .into_iter()
+            .for_each(|time| take(&mut merge, 0, time));
+        assert!(
+            times(&mut merge).is_empty(),
+            "the other input may have older ones"
+        );
+        [8, 16]
+            .into_iter()
+            .for_each(|time| take(&mut merge, 1, time));
         assert_eq!(times(&mut merge), [7]);
         take(&mut merge, 0, 17);
         assert_eq!(times(&mut merge), [8, 10]);
         take(&mut merge, 0, 9);
-        assert_eq!((times(&mut merge), merge.late), (vec![9], 1), "it comes too late, and all the same");
+        assert_eq!(
+            (times(&mut merge), merge.late),
+            (vec![9], 1),
+            "it comes too late, and all the same"
+        );
         merge.set_idle(1);
         assert_eq!(times(&mut merge), [12]);
         merge.set_idle(0);

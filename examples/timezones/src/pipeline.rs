@@ -24,7 +24,8 @@ const CHECKPOINT: [&str; 7] = [
     "timezones/paris/version",
     "timezones/paris/message",
 ];
-/// The transaction identifiers of the table of rejected events: how far the messages of each source were checked.
+/// The transaction identifiers of the table of rejected events: how far the messages of each source
+/// were checked.
 const CHECKED_UNTIL: [&str; 4] = [
     "timezones/new-york/version",
     "timezones/new-york/message",
@@ -40,8 +41,8 @@ const LEASE: Duration = Duration::from_secs(3);
 /// Runs until it is told to stop and has emitted all events that the tables have.
 pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyError> {
     let tables = Tables::connect(args, &Variables::new()).await?;
-    // The lease only saves work: without it, two pipelines would refuse each other's commits, and still emit each event
-    // once.
+    // The lease only saves work: without it, two pipelines would refuse each other's commits, and
+    // still emit each event once.
     let lease = lease(&tables, args).await?;
     let ended = tokio::select! {
         ended = async { Pipeline::open(&tables, args).await?.run(args, stop).await } => ended,
@@ -53,7 +54,8 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
 
 /// Waits until no other pipeline runs.
 async fn lease(tables: &Tables, args: &Args) -> Result<Lease, LeaseError> {
-    // The lease is kept outside the tables' directories, since `s3mq clean` would leave it behind there.
+    // The lease is kept outside the tables' directories, since `s3mq clean` would leave it behind
+    // there.
     let key = args.lake_path.join("pipeline.json");
     let holder = format!("process {}", std::process::id());
     loop {
@@ -93,15 +95,31 @@ impl Pipeline {
         let mut output = TransactionalTable::open(&tables.table(UTC)?, OF_UTC, CHECKPOINT).await?;
         let mut rejected =
             TransactionalTable::open(&tables.table(REJECTED)?, OF_REJECTED, CHECKED_UNTIL).await?;
-        let sources = [tables.of_source(Source::ALL[0])?, tables.of_source(Source::ALL[1])?];
-        let saved = [output.read_from(&sources).await?, rejected.read_from(&sources).await?];
+        let sources = [
+            tables.of_source(Source::ALL[0])?,
+            tables.of_source(Source::ALL[1])?,
+        ];
+        let saved = [
+            output.read_from(&sources).await?,
+            rejected.read_from(&sources).await?,
+        ];
         let checkpoint = output.txns.map(checkpoint_of);
         let input = async |number: usize| {
-            let start = checkpoint
-                .map_or(Start::Earliest, |checkpoint| Start::Version(checkpoint.inputs[number].replay_from));
-            let consumer =
-                resume(args, &sources[number], start, saved[0][number].or(saved[1][number])).await?;
-            Ok::<_, AnyError>(Input { consumer, last_received: Instant::now(), is_asked: false })
+            let start = checkpoint.map_or(Start::Earliest, |checkpoint| {
+                Start::Version(checkpoint.inputs[number].replay_from)
+            });
+            let consumer = resume(
+                args,
+                &sources[number],
+                start,
+                saved[0][number].or(saved[1][number]),
+            )
+            .await?;
+            Ok::<_, AnyError>(Input {
+                consumer,
+                last_received: Instant::now(),
+                is_asked: false,
+            })
         };
         let [version, message, others @ ..] = rejected.txns.unwrap_or_default();
         Ok(Self {
@@ -123,7 +141,8 @@ impl Pipeline {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let (mut is_stopping, mut answers) = (false, [0; 2]);
         while answers.into_iter().any(|count| count < LAST_ANSWER) {
-            let reads = [0, 1].map(|input| answers[input] < LAST_ANSWER && self.merge.should_read(input));
+            let reads =
+                [0, 1].map(|input| answers[input] < LAST_ANSWER && self.merge.should_read(input));
             let [first, second] = &mut self.inputs;
             let (input, received) = tokio::select! {
                 received = first.consumer.next_or_nothing(), if reads[0] => (0, received?),
@@ -163,20 +182,34 @@ impl Pipeline {
         }
         while self.commit().await? {}
         if self.merge.late > 0 {
-            eprintln!("{} events came too late to be put in order", self.merge.late);
+            eprintln!(
+                "{} events came too late to be put in order",
+                self.merge.late
+            );
         }
         self.reading.print()?;
         self.merging.print()
     }
 
     fn take(&mut self, input: usize, batch: &ReceivedBatch) -> Result<(), AnyError> {
-        (self.inputs[input].last_received, self.inputs[input].is_asked) = (Instant::now(), false);
+        (
+            self.inputs[input].last_received,
+            self.inputs[input].is_asked,
+        ) = (Instant::now(), false);
         let (source, now_us) = (Source::ALL[input], now_us());
-        // The time comes from the log, so that a message gets the same verdict when it is read again.
-        let sent_ms = batch.stamps.as_ref().map(|stamps| stamps.commit_sent_us / 1_000);
-        for (date, message) in strings(batch, "date")?.iter().zip(&strings(batch, "message")?) {
+        // The time comes from the log, so that a message gets the same verdict when it is read
+        // again.
+        let sent_ms = batch
+            .stamps
+            .as_ref()
+            .map(|stamps| stamps.commit_sent_us / 1_000);
+        for (date, message) in strings(batch, "date")?
+            .iter()
+            .zip(&strings(batch, "message")?)
+        {
             let offset = self.merge.next_offset(input, batch.version);
-            let event = to_utc(date, message, source.time_zone()).and_then(|event| event.not_after(sent_ms));
+            let event = to_utc(date, message, source.time_zone())
+                .and_then(|event| event.not_after(sent_ms));
             match &event {
                 Ok(event) => self.reading.record(event.timestamp * 1_000, now_us),
                 Err(reason) if offset >= self.checked_until[input] => {
@@ -197,7 +230,8 @@ impl Pipeline {
             return Ok(false);
         }
         let checkpoint = self.merge.checkpoint();
-        // Rejected events come first: if the pipeline crashes between the two commits, none is left out.
+        // Rejected events come first: if the pipeline crashes between the two commits, none is left
+        // out.
         if !self.to_reject.is_empty() {
             for (checked_until, input) in self.checked_until.iter_mut().zip(checkpoint.inputs) {
                 // After a restart, messages are read again that were checked before.
@@ -216,7 +250,9 @@ impl Pipeline {
             self.merging.record(waiting.received_us, now_us);
             batch.try_push(&serde_json::to_vec(&Event::from(waiting))?)?;
         }
-        self.output.append(batch, txns_of_checkpoint(checkpoint)).await?;
+        self.output
+            .append(batch, txns_of_checkpoint(checkpoint))
+            .await?;
         Ok(count >= MAX_EVENTS)
     }
 }
@@ -226,7 +262,10 @@ fn txns_of(offset: Offset) -> [i64; 2] {
 }
 
 fn offset_of([version, message]: [i64; 2]) -> Offset {
-    Offset { version: version as u64, message: message as u64 }
+    Offset {
+        version: version as u64,
+        message: message as u64,
+    }
 }
 
 fn txns_of_checkpoint(checkpoint: Checkpoint) -> [i64; 7] {
@@ -234,7 +273,15 @@ fn txns_of_checkpoint(checkpoint: Checkpoint) -> [i64; 7] {
         let [version, message] = txns_of(input.read_until);
         [input.replay_from as i64, version, message]
     });
-    [checkpoint.emitted_until_ms, first[0], first[1], first[2], second[0], second[1], second[2]]
+    [
+        checkpoint.emitted_until_ms,
+        first[0],
+        first[1],
+        first[2],
+        second[0],
+        second[1],
+        second[2],
+    ]
 }
 
 fn checkpoint_of(txns: [i64; 7]) -> Checkpoint {
@@ -242,5 +289,8 @@ fn checkpoint_of(txns: [i64; 7]) -> Checkpoint {
         replay_from: txns[first] as u64,
         read_until: offset_of([txns[first + 1], txns[first + 2]]),
     };
-    Checkpoint { emitted_until_ms: txns[0], inputs: [input(1), input(4)] }
+    Checkpoint {
+        emitted_until_ms: txns[0],
+        inputs: [input(1), input(4)],
+    }
 }

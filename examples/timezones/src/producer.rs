@@ -21,10 +21,16 @@ const REJECTED_ONE_IN: u32 = 1_000;
 /// Events in one commit, at most. After an outage, many are due.
 const MAX_EVENTS: usize = 200_000;
 
-/// Sends events until it is told to stop. The table has the number of events and the time of the next one, so a restart
-/// continues without a gap.
-pub(crate) async fn run(args: &Args, source: Source, stop: CancellationToken) -> Result<(), AnyError> {
-    let table = Tables::connect(args, &Variables::new()).await?.of_source(source)?;
+/// Sends events until it is told to stop. The table has the number of events and the time of the
+/// next one, so a restart continues without a gap.
+pub(crate) async fn run(
+    args: &Args,
+    source: Source,
+    stop: CancellationToken,
+) -> Result<(), AnyError> {
+    let table = Tables::connect(args, &Variables::new())
+        .await?
+        .of_source(source)?;
     let mut output = TransactionalTable::open(&table, OF_SOURCE, PRODUCER_TXNS).await?;
     let [mut events, next_due_ns] = output.txns.unwrap_or_default();
     // Don't catch up on the time between two runs.
@@ -55,13 +61,19 @@ pub(crate) async fn run(args: &Args, source: Source, stop: CancellationToken) ->
 
 /// The event with this number, which is due at this time. The same on every call.
 fn draw(source: Source, seed: u64, number: i64, due_ms: i64) -> LocalEvent {
-    let mut random = StdRng::seed_from_u64(seed.rotate_left(40) ^ (source as u64) << 39 ^ number as u64);
+    let mut random =
+        StdRng::seed_from_u64(seed.rotate_left(40) ^ (source as u64) << 39 ^ number as u64);
     let happened = DateTime::from_timestamp_millis(due_ms - random.random_range(0..=MAX_DELAY_MS));
-    let local = happened.unwrap_or_default().with_timezone(&source.time_zone());
+    let local = happened
+        .unwrap_or_default()
+        .with_timezone(&source.time_zone());
     let mut date = local.to_rfc3339_opts(SecondsFormat::Millis, false);
     if random.random_ratio(1, REJECTED_ONE_IN) {
         // An offset that neither zone has.
         date.replace_range(date.len() - 6.., "+05:45");
     }
-    LocalEvent { date, message: format!("{} {number}", source.name()) }
+    LocalEvent {
+        date,
+        message: format!("{} {number}", source.name()),
+    }
 }

@@ -23,7 +23,9 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
         .map_err(|error| format!("{} can't be written: {error}", args.output.display()))?;
     // Says which table the versions in the file are of.
     let beside = args.output.with_added_extension("table");
-    let saved = std::fs::read_to_string(&beside).ok().and_then(|number| number.parse().ok());
+    let saved = std::fs::read_to_string(&beside)
+        .ok()
+        .and_then(|number| number.parse().ok());
     let mut saved = saved.filter(|_| start != Start::Earliest);
     let mut consumer = resume(args, &table, start, saved).await?;
     let mut writing = Stage::new("pipeline to file", args)?;
@@ -44,7 +46,8 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
                     std::fs::write(&beside, saved.insert(number).to_string())?;
                 }
                 let now_us = now_us();
-                let (timestamps, messages) = (longs(&batch, "timestamp")?, strings(&batch, "message")?);
+                let (timestamps, messages) =
+                    (longs(&batch, "timestamp")?, strings(&batch, "message")?);
                 for (timestamp, message) in timestamps.values().iter().zip(&messages) {
                     file.serialize((timestamp, message, batch.version, 1))?;
                     whole.record(timestamp * 1_000, now_us);
@@ -64,8 +67,8 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
     whole.print()
 }
 
-/// Checks that the file can be written, and empties it if its events aren't those of the table. As long as the returned
-/// file is open, no other run writes to it.
+/// Checks that the file can be written, and empties it if its events aren't those of the table. As
+/// long as the returned file is open, no other run writes to it.
 pub(crate) async fn prepare(table: &Lake, path: &Path) -> Result<File, AnyError> {
     let cannot = |problem: &str| format!("{} can't be written: {problem}", path.display());
     let file = open(path).map_err(|error| cannot(&error.to_string()))?;
@@ -81,7 +84,10 @@ pub(crate) async fn prepare(table: &Lake, path: &Path) -> Result<File, AnyError>
         TryLockError::Error(error) => cannot(&error.to_string()),
     })?;
     let mut rows = ReaderBuilder::new().has_headers(false).from_reader(&file);
-    let first = rows.deserialize::<(i64, String, u64, i64)>().next().and_then(Result::ok);
+    let first = rows
+        .deserialize::<(i64, String, u64, i64)>()
+        .next()
+        .and_then(Result::ok);
     let mut consumer = Consumer::open(table, ConsumerOptions::default()).await?;
     if consumer.missing_history().is_some() {
         // The log was cleaned, and its first events may be gone.
@@ -92,7 +98,10 @@ pub(crate) async fn prepare(table: &Lake, path: &Path) -> Result<File, AnyError>
     while let Some(received) = consumer.next_or_nothing().await? {
         if let Received::Batch(batch) = received {
             let (timestamps, messages) = (longs(&batch, "timestamp")?, strings(&batch, "message")?);
-            in_table = Some(Event { timestamp: timestamps.value(0), message: messages.value(0).to_owned() });
+            in_table = Some(Event {
+                timestamp: timestamps.value(0),
+                message: messages.value(0).to_owned(),
+            });
             break;
         }
     }
@@ -104,10 +113,16 @@ pub(crate) async fn prepare(table: &Lake, path: &Path) -> Result<File, AnyError>
 }
 
 fn open(path: &Path) -> io::Result<File> {
-    OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)
+    OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(path)
 }
 
-/// Opens the file to continue it. Cuts off the last version, which may be incomplete, and returns its number.
+/// Opens the file to continue it. Cuts off the last version, which may be incomplete, and returns
+/// its number.
 fn go_on(path: &Path) -> io::Result<(Writer<BufWriter<File>>, Start)> {
     let mut file = open(path)?;
     let (length, version) = whole_versions(&file)?;
@@ -119,12 +134,18 @@ fn go_on(path: &Path) -> io::Result<(Writer<BufWriter<File>>, Start)> {
         file.flush()?;
     }
     let start = version.map_or(Start::Earliest, Start::Version);
-    Ok((WriterBuilder::new().has_headers(false).from_writer(file), start))
+    Ok((
+        WriterBuilder::new().has_headers(false).from_writer(file),
+        start,
+    ))
 }
 
 /// Where the events of the last version begin, and its number.
 fn whole_versions(file: impl Read) -> io::Result<(u64, Option<u64>)> {
-    let mut rows = ReaderBuilder::new().has_headers(false).flexible(true).from_reader(file);
+    let mut rows = ReaderBuilder::new()
+        .has_headers(false)
+        .flexible(true)
+        .from_reader(file);
     let (mut row, mut last) = (csv::StringRecord::new(), (0, None));
     // A crash may have cut off the last row anywhere. A row is complete if another one follows.
     let mut before: Option<(u64, Option<u64>)> = None;
@@ -149,19 +170,33 @@ mod tests {
     fn kept(rows: &str) -> (String, Option<u64>) {
         let whole = format!("{HEADER}{rows}");
         let (length, version) = whole_versions(whole.as_bytes()).unwrap();
-        (whole[..length as usize].trim_start_matches(HEADER).to_owned(), version)
+        (
+            whole[..length as usize]
+                .trim_start_matches(HEADER)
+                .to_owned(),
+            version,
+        )
     }
 
     #[test]
     fn the_last_version_is_written_again() {
-        assert_eq!(kept("1,a,4,1\n2,b,4,1\n3,c,7,1\n4,d,7,1\n"), ("1,a,4,1\n2,b,4,1\n".to_owned(), Some(7)));
+        assert_eq!(
+            kept("1,a,4,1\n2,b,4,1\n3,c,7,1\n4,d,7,1\n"),
+            ("1,a,4,1\n2,b,4,1\n".to_owned(), Some(7))
+        );
     }
 
     #[test]
     fn a_row_that_was_cut_off_says_nothing() {
         // The version was 71.
-        assert_eq!(kept("1,a,4,1\n2,b,12,1\n3,c,7"), ("1,a,4,1\n".to_owned(), Some(12)));
-        assert_eq!(kept("1,a,4,1\n2,b,12,1\n3,\"c\n"), ("1,a,4,1\n".to_owned(), Some(12)));
+        assert_eq!(
+            kept("1,a,4,1\n2,b,12,1\n3,c,7"),
+            ("1,a,4,1\n".to_owned(), Some(12))
+        );
+        assert_eq!(
+            kept("1,a,4,1\n2,b,12,1\n3,\"c\n"),
+            ("1,a,4,1\n".to_owned(), Some(12))
+        );
         assert_eq!(whole_versions("timest".as_bytes()).unwrap(), (0, None));
         assert_eq!(whole_versions("".as_bytes()).unwrap(), (0, None));
     }

@@ -29,10 +29,15 @@ pub(crate) struct Summary {
 
 impl Stage {
     pub(crate) fn new(name: &'static str, args: &Args) -> Result<Self, AnyError> {
-        Ok(Self { name, since_us: args.started_ms * 1_000, latencies_us: Histogram::new(3)? })
+        Ok(Self {
+            name,
+            since_us: args.started_ms * 1_000,
+            latencies_us: Histogram::new(3)?,
+        })
     }
 
-    /// Records an event by two Unix times in microseconds. The clock may have been set back between them.
+    /// Records an event by two Unix times in microseconds. The clock may have been set back between
+    /// them.
     pub(crate) fn record(&mut self, from_us: i64, until_us: i64) {
         if from_us < self.since_us {
             return;
@@ -46,7 +51,11 @@ impl Stage {
             return Ok(());
         }
         let ms = |quantile| self.latencies_us.value_at_quantile(quantile) as f64 / 1e3;
-        let summary = Summary { stage: self.name.to_owned(), p50_ms: ms(0.5), p99_ms: ms(0.99) };
+        let summary = Summary {
+            stage: self.name.to_owned(),
+            p50_ms: ms(0.5),
+            p99_ms: ms(0.99),
+        };
         println!("{}", serde_json::to_string(&summary)?);
         Ok(())
     }

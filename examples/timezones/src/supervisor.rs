@@ -20,7 +20,8 @@ use crate::tables::{Tables, UTC, Variables};
 use crate::{check, reader};
 
 const BUCKET: &str = "timezones";
-/// A part that fails this often in a row, each time within `SOON` of its start or after it was told to end, is not restarted.
+/// A part that fails this often in a row, each time within `SOON` of its start or after it was told
+/// to end, is not restarted.
 const MAX_FAILURES: u32 = 5;
 const SOON: Duration = Duration::from_secs(2);
 /// After this time, the supervisor prints which parts haven't ended yet.
@@ -41,8 +42,13 @@ impl Signals {
 
 /// Runs everything. Returns 0 if each event came through once, else 3.
 pub(crate) async fn run(args: &Args) -> Result<i32, AnyError> {
-    let mut signals = Signals([signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?]);
-    let is_named = ["MINIO_S3_ENDPOINT", "AWS_S3_BUCKET"].iter().any(|name| std::env::var_os(name).is_some());
+    let mut signals = Signals([
+        signal(SignalKind::interrupt())?,
+        signal(SignalKind::terminate())?,
+    ]);
+    let is_named = ["MINIO_S3_ENDPOINT", "AWS_S3_BUCKET"]
+        .iter()
+        .any(|name| std::env::var_os(name).is_some());
     let (mut variables, mut store) = (Variables::new(), None);
     if !is_named || args.data_dir.is_some() {
         variables = of_own_store()?;
@@ -58,11 +64,22 @@ pub(crate) async fn run(args: &Args) -> Result<i32, AnyError> {
             prepared = prepare => prepared?,
             () = signals.next() => return Err("interrupted before it began".into()),
         };
-        eprintln!("events go to {}; Ctrl-C ends that in order", args.output.display());
+        eprintln!(
+            "events go to {}; Ctrl-C ends that in order",
+            args.output.display()
+        );
         let mut producers = Group::start(&[Part::NewYork, Part::Paris], &variables, true);
-        let mut pipelines = Group::start(&vec![Part::Pipeline; args.pipelines.into()], &variables, true);
+        let mut pipelines = Group::start(
+            &vec![Part::Pipeline; args.pipelines.into()],
+            &variables,
+            true,
+        );
         let mut reader = Group::start(&[Part::Reader], &variables, true);
-        let seconds = if args.seconds == 0 { u64::MAX } else { args.seconds };
+        let seconds = if args.seconds == 0 {
+            u64::MAX
+        } else {
+            args.seconds
+        };
         tokio::select! {
             () = sleep(Duration::from_secs(seconds)) => {}
             () = signals.next() => {}
@@ -93,7 +110,8 @@ pub(crate) async fn run(args: &Args) -> Result<i32, AnyError> {
     Ok(if is_whole { 0 } else { 3 })
 }
 
-/// Parts that are kept running until they are told to end. Dropping the group kills their processes.
+/// Parts that are kept running until they are told to end. Dropping the group kills their
+/// processes.
 struct Group {
     parts: Vec<Part>,
     stop: CancellationToken,
@@ -103,10 +121,21 @@ struct Group {
 impl Group {
     fn start(parts: &[Part], variables: &Variables, can_restart: bool) -> Self {
         let (stop, started_ms) = (CancellationToken::new(), now_us() / 1_000);
-        let keep =
-            |part: &Part| keep_running(*part, variables.clone(), started_ms, stop.clone(), can_restart);
+        let keep = |part: &Part| {
+            keep_running(
+                *part,
+                variables.clone(),
+                started_ms,
+                stop.clone(),
+                can_restart,
+            )
+        };
         let running = parts.iter().map(keep).collect();
-        Self { parts: parts.to_vec(), stop, running }
+        Self {
+            parts: parts.to_vec(),
+            stop,
+            running,
+        }
     }
 
     /// Waits until a part can't be restarted.
@@ -143,13 +172,19 @@ async fn keep_running(
     stop: CancellationToken,
     can_restart: bool,
 ) -> Result<Vec<Summary>, AnyError> {
-    let name = part.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
+    let name = part
+        .to_possible_value()
+        .map(|value| value.get_name().to_owned())
+        .unwrap_or_default();
     let (mut is_first, mut failures) = (true, 0);
     loop {
         let started = Instant::now();
         let mut process = Command::new(std::env::current_exe()?)
             .args(std::env::args_os().skip(1))
-            .args([format!("--part={name}"), format!("--started-ms={started_ms}")])
+            .args([
+                format!("--part={name}"),
+                format!("--started-ms={started_ms}"),
+            ])
             .envs(variables.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -171,7 +206,10 @@ async fn keep_running(
         };
         if output.status.success() {
             let said = String::from_utf8(output.stdout)?;
-            return Ok(said.lines().map(serde_json::from_str).collect::<Result<_, _>>()?);
+            return Ok(said
+                .lines()
+                .map(serde_json::from_str)
+                .collect::<Result<_, _>>()?);
         }
         let problem = format!("{name} has ended ({})", output.status);
         // Being killed doesn't count as a failure.
@@ -188,10 +226,14 @@ async fn keep_running(
     }
 }
 
-/// The variables that name a server of its own, on a free port. A restarted server uses the same one.
+/// The variables that name a server of its own, on a free port. A restarted server uses the same
+/// one.
 fn of_own_store() -> Result<Variables, AnyError> {
     let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
-    let Credentials { access_key, secret_key } = Credentials::random();
+    let Credentials {
+        access_key,
+        secret_key,
+    } = Credentials::random();
     Ok(vec![
         ("MINIO_S3_ENDPOINT", format!("http://{address}")),
         ("MINIO_S3_BUCKET", BUCKET.to_owned()),
@@ -224,7 +266,9 @@ pub(crate) async fn serve(args: &Args, stop: CancellationToken) -> Result<(), An
         secret_key: variable("MINIO_S3_SECRET_ACCESS_KEY")?,
     };
     let config = Config {
-        listen: variable("MINIO_S3_ENDPOINT")?.trim_start_matches("http://").parse()?,
+        listen: variable("MINIO_S3_ENDPOINT")?
+            .trim_start_matches("http://")
+            .parse()?,
         data_dir: args.data_dir.clone(),
         credentials: Some(credentials),
         ..Config::in_memory(&variable("MINIO_S3_BUCKET")?)

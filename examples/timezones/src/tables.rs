@@ -5,8 +5,8 @@ use std::time::Duration;
 use s3mq_queue::arrow_schema::{self, Field};
 use s3mq_queue::storage::{Backend, Config, Overrides, Prefix, Store};
 use s3mq_queue::{
-    Batch, Consumer, ConsumerOptions, Lake, Poll, ProducerOptions, QueueError, Schema, Start, Transaction,
-    TransactionalProducer,
+    Batch, Consumer, ConsumerOptions, Lake, Poll, ProducerOptions, QueueError, Schema, Start,
+    Transaction, TransactionalProducer,
 };
 
 use super::{AnyError, Args};
@@ -18,10 +18,12 @@ pub(crate) const UTC: &str = "utc";
 /// Events that can't be converted.
 pub(crate) const REJECTED: &str = "rejected";
 
-/// The transaction identifiers of a source's table: the number of its events, and when the next one is due.
+/// The transaction identifiers of a source's table: the number of its events, and when the next one
+/// is due.
 pub(crate) const PRODUCER_TXNS: [&str; 2] = ["timezones/events", "timezones/next-due-ns"];
 
-/// What to do about tables that can't be continued. With new tables, the old output would be emptied.
+/// What to do about tables that can't be continued. With new tables, the old output would be
+/// emptied.
 pub(crate) const START_ANEW: &str = "give a new --lake-path and --output";
 
 /// Variables that name the store. They override those of the environment.
@@ -39,21 +41,31 @@ impl Tables {
     pub(crate) async fn connect(args: &Args, variables: &Variables) -> Result<Self, AnyError> {
         let variable = |name: &str| {
             let given = variables.iter().find(|(given, _)| *given == name);
-            given.map(|(_, value)| value.clone()).or_else(|| std::env::var(name).ok())
+            given
+                .map(|(_, value)| value.clone())
+                .or_else(|| std::env::var(name).ok())
         };
         let backend = match (variable("MINIO_S3_ENDPOINT"), variable("AWS_S3_BUCKET")) {
             (Some(_), _) => Backend::Minio,
             (None, Some(_)) => Backend::S3,
             (None, None) => {
-                return Err("a part alone needs a store: set MINIO_S3_ENDPOINT or AWS_S3_BUCKET".into());
+                return Err(
+                    "a part alone needs a store: set MINIO_S3_ENDPOINT or AWS_S3_BUCKET".into(),
+                );
             }
         };
-        let store = Store::connect(Config::resolve(backend, &Overrides::default(), variable)?).await?;
-        Ok(Self { store, path: args.lake_path.clone() })
+        let store =
+            Store::connect(Config::resolve(backend, &Overrides::default(), variable)?).await?;
+        Ok(Self {
+            store,
+            path: args.lake_path.clone(),
+        })
     }
 
     pub(crate) fn table(&self, name: &str) -> Result<Lake, QueueError> {
-        Ok(Lake::new(&self.store, self.path.child(name))?.with_rows().bound())
+        Ok(Lake::new(&self.store, self.path.child(name))?
+            .with_rows()
+            .bound())
     }
 
     pub(crate) fn of_source(&self, source: Source) -> Result<Lake, QueueError> {
@@ -63,17 +75,32 @@ impl Tables {
 
 /// How to follow a table that gets a commit in each interval.
 fn following(args: &Args, start: Start) -> ConsumerOptions {
-    let poll = Poll::Adaptive { expected: Duration::from_millis(args.commit_interval_ms) };
-    ConsumerOptions { start, poll, ..ConsumerOptions::default() }
+    let poll = Poll::Adaptive {
+        expected: Duration::from_millis(args.commit_interval_ms),
+    };
+    ConsumerOptions {
+        start,
+        poll,
+        ..ConsumerOptions::default()
+    }
 }
 
-/// A table's id as a transaction identifier can hold it: its first 15 digits. `None` before the table was opened.
+/// A table's id as a transaction identifier can hold it: its first 15 digits. `None` before the
+/// table was opened.
 pub(crate) fn number_of(table: &Lake) -> Option<i64> {
-    let digits = table.table_id()?.chars().filter_map(|digit| digit.to_digit(16));
-    Some(digits.take(15).fold(0, |number, digit| number * 16 + i64::from(digit)))
+    let digits = table
+        .table_id()?
+        .chars()
+        .filter_map(|digit| digit.to_digit(16));
+    Some(
+        digits
+            .take(15)
+            .fold(0, |number, digit| number * 16 + i64::from(digit)),
+    )
 }
 
-/// Follows a table from a saved position. Fails if that is beyond the log, or was saved with another table's number.
+/// Follows a table from a saved position. Fails if that is beyond the log, or was saved with
+/// another table's number.
 pub(crate) async fn resume(
     args: &Args,
     table: &Lake,
@@ -83,9 +110,11 @@ pub(crate) async fn resume(
     let consumer = Consumer::open(table, following(args, start)).await?;
     if consumer.snapshot().is_some() {
         // Positions are saved as versions, which can't point into a snapshot.
-        return Err(
-            format!("the history of {} was vacuumed; give a new --lake-path", table.describe()).into()
-        );
+        return Err(format!(
+            "the history of {} was vacuumed; give a new --lake-path",
+            table.describe()
+        )
+        .into());
     }
     let is_beyond = consumer.first_version() > consumer.latest().map_or(0, |latest| latest + 1);
     if is_beyond || (saved.is_some() && saved != number_of(table)) {
@@ -116,10 +145,18 @@ impl<const N: usize> TransactionalTable<N> {
         columns: Columns,
         names: [&'static str; N],
     ) -> Result<Self, AnyError> {
-        let fields = Vec::from_iter(columns.iter().map(|(name, kind)| Field::new(*name, kind.clone(), true)));
+        let fields = Vec::from_iter(
+            columns
+                .iter()
+                .map(|(name, kind)| Field::new(*name, kind.clone(), true)),
+        );
         let schema = Schema::from_arrow(&arrow_schema::Schema::new(fields))?;
-        let opening =
-            TransactionalProducer::open_with_schema(table, ProducerOptions::default(), &schema, None);
+        let opening = TransactionalProducer::open_with_schema(
+            table,
+            ProducerOptions::default(),
+            &schema,
+            None,
+        );
         let mut producer = match opening.await {
             Err(error @ QueueError::Unsupported { .. }) => {
                 return Err(format!("{error}; {START_ANEW}").into());
@@ -128,8 +165,17 @@ impl<const N: usize> TransactionalTable<N> {
         };
         let last = producer.last_txns(names).await?;
         // Each commit sets all of them.
-        let txns = last.iter().all(Option::is_some).then(|| last.map(Option::unwrap_or_default));
-        Ok(Self { producer, schema, names, txns, sources: Vec::new() })
+        let txns = last
+            .iter()
+            .all(Option::is_some)
+            .then(|| last.map(Option::unwrap_or_default));
+        Ok(Self {
+            producer,
+            schema,
+            names,
+            txns,
+            sources: Vec::new(),
+        })
     }
 
     /// An empty batch for the table's rows.
@@ -138,7 +184,10 @@ impl<const N: usize> TransactionalTable<N> {
     }
 
     /// Has each commit name these tables. Returns those that the last commit named.
-    pub(crate) async fn read_from(&mut self, sources: &[Lake; 2]) -> Result<[Option<i64>; 2], QueueError> {
+    pub(crate) async fn read_from(
+        &mut self,
+        sources: &[Lake; 2],
+    ) -> Result<[Option<i64>; 2], QueueError> {
         self.sources = sources.to_vec();
         self.producer.last_txns(SOURCE_TABLES).await
     }
@@ -153,7 +202,11 @@ impl<const N: usize> TransactionalTable<N> {
         let mut transactions = Vec::from(transactions);
         for (app_id, source) in SOURCE_TABLES.into_iter().zip(&self.sources) {
             let [expected] = self.producer.last_txns([app_id]).await?;
-            transactions.extend(number_of(source).map(|next| Transaction { app_id, expected, next }));
+            transactions.extend(number_of(source).map(|next| Transaction {
+                app_id,
+                expected,
+                next,
+            }));
         }
         self.producer.append(batch, &transactions).await?;
         self.txns = Some(txns);
@@ -173,12 +226,22 @@ mod tests {
     use clap::Parser;
 
     async fn serve() -> (s3mq_server::Server, Args, Tables) {
-        let server = s3mq_server::Server::start(s3mq_server::Config::in_memory("s3mq")).await.unwrap();
+        let server = s3mq_server::Server::start(s3mq_server::Config::in_memory("s3mq"))
+            .await
+            .unwrap();
         let keys = server.credentials();
-        let config =
-            Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
+        let config = Config::of_server(
+            &server.endpoint(),
+            "s3mq",
+            &keys.access_key,
+            &keys.secret_key,
+        )
+        .unwrap();
         let args = Args::parse_from(["timezones"]);
-        let tables = Tables { store: Store::connect(config).await.unwrap(), path: args.lake_path.clone() };
+        let tables = Tables {
+            store: Store::connect(config).await.unwrap(),
+            path: args.lake_path.clone(),
+        };
         (server, args, tables)
     }
 
@@ -186,19 +249,30 @@ mod tests {
     async fn a_table_of_bytes_is_refused_with_what_to_do_and_its_output_stays() {
         let (_server, _, tables) = serve().await;
         let table = tables.table(UTC).unwrap();
-        let mut producer = s3mq_queue::Producer::open(&table, ProducerOptions::default()).await.unwrap();
+        let mut producer = s3mq_queue::Producer::open(&table, ProducerOptions::default())
+            .await
+            .unwrap();
         let mut batch = Batch::default();
         batch.push(br#"{"timestamp":1,"message":"paris 0"}"#);
         producer.append(batch).await.unwrap();
         producer.finish().await.unwrap();
-        let (output, events) =
-            (tempfile::NamedTempFile::new().unwrap(), "timestamp,message,time,diff\n1,paris 0,1,1\n");
+        let (output, events) = (
+            tempfile::NamedTempFile::new().unwrap(),
+            "timestamp,message,time,diff\n1,paris 0,1,1\n",
+        );
         std::fs::write(&output, events).unwrap();
 
-        let read = crate::reader::prepare(&table, output.path()).await.unwrap_err();
-        let written = TransactionalTable::open(&table, OF_UTC, ["position"]).await.unwrap_err();
+        let read = crate::reader::prepare(&table, output.path())
+            .await
+            .unwrap_err();
+        let written = TransactionalTable::open(&table, OF_UTC, ["position"])
+            .await
+            .unwrap_err();
         for error in [read, written].map(|error| error.to_string()) {
-            assert!(error.contains("bytes") && error.ends_with(START_ANEW), "{error}");
+            assert!(
+                error.contains("bytes") && error.ends_with(START_ANEW),
+                "{error}"
+            );
         }
         assert_eq!(std::fs::read_to_string(&output).unwrap(), events);
     }
@@ -207,10 +281,15 @@ mod tests {
     async fn positions_without_a_table_are_adopted_and_those_of_another_table_refused() {
         let (_server, args, tables) = serve().await;
         let open = async |name| {
-            TransactionalTable::open(&tables.table(name).unwrap(), OF_UTC, ["position"]).await.unwrap()
+            TransactionalTable::open(&tables.table(name).unwrap(), OF_UTC, ["position"])
+                .await
+                .unwrap()
         };
         let go_on = async |version| {
-            let (mut output, sources) = (open(UTC).await, ["a", "b"].map(|name| tables.table(name).unwrap()));
+            let (mut output, sources) = (
+                open(UTC).await,
+                ["a", "b"].map(|name| tables.table(name).unwrap()),
+            );
             let [saved, _] = output.read_from(&sources).await?;
             resume(&args, &sources[0], Start::Version(version), saved).await?;
             Ok::<_, AnyError>(output.append(Batch::default(), [1]).await?)
@@ -220,8 +299,16 @@ mod tests {
         assert!(go_on(2).await.is_err(), "beyond the log");
         go_on(1).await.unwrap();
         go_on(1).await.unwrap();
-        s3mq_queue::empty_directory(&tables.table("a").unwrap()).await.unwrap();
+        s3mq_queue::empty_directory(&tables.table("a").unwrap())
+            .await
+            .unwrap();
         open("a").await;
-        assert!(go_on(1).await.unwrap_err().to_string().contains("isn't the table that was read"));
+        assert!(
+            go_on(1)
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("isn't the table that was read")
+        );
     }
 }

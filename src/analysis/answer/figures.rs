@@ -23,17 +23,29 @@ pub(crate) struct KeyFigure {
 
 impl KeyFigure {
     pub(super) fn new(name: impl Into<String>, value: String, note: String) -> Self {
-        Self { name: name.into(), value, note, bars: None, side: None }
+        Self {
+            name: name.into(),
+            value,
+            note,
+            bars: None,
+            side: None,
+        }
     }
 
-    /// The p99, or the maximum if there are too few messages. `None` for a collapsed rate, which lacks its slow messages.
+    /// The p99, or the maximum if there are too few messages. `None` for a collapsed rate, which
+    /// lacks its slow messages.
     fn latency(step: &StepReport, context: &RunContext) -> Option<Self> {
-        let summary =
-            step.consumer.latency.as_ref().filter(|_| step.verdict.outcome != Outcome::Collapsed)?;
+        let summary = step
+            .consumer
+            .latency
+            .as_ref()
+            .filter(|_| step.verdict.outcome != Outcome::Collapsed)?;
         let [p50, p99, max] =
             [summary.p50_us, summary.p99_us, summary.max_us].map(|us| latency(us as f64 / 1e6));
-        let margin =
-            step.uncertainty_seconds().map(|seconds| format!(" ± {}", latency(seconds))).unwrap_or_default();
+        let margin = step
+            .uncertainty_seconds()
+            .map(|seconds| format!(" ± {}", latency(seconds)))
+            .unwrap_or_default();
         let margin = match step.consumer.negative_latencies {
             0 => margin,
             // The fastest messages seemed to come before they were due, and are in no percentile.
@@ -43,11 +55,16 @@ impl KeyFigure {
             let note = format!("of {} measured, too few for a p99", grouped(summary.count));
             return Some(Self::new("highest latency", max + &margin, note));
         }
-        let floor =
-            context.floor_seconds(step, 99.0).map(|floor| format!("floor about {}; ", latency(floor)));
-        let sure = Self::confidence(step, 99.0).map(|sure| sure + "; ").unwrap_or_default();
+        let floor = context
+            .floor_seconds(step, 99.0)
+            .map(|floor| format!("floor about {}; ", latency(floor)));
+        let sure = Self::confidence(step, 99.0)
+            .map(|sure| sure + "; ")
+            .unwrap_or_default();
         let median = step.bounds(50.0).filter(|bounds| bounds.low_us > 0);
-        let median = median.map(|bounds| format!(", {}", interval(bounds))).unwrap_or_default();
+        let median = median
+            .map(|bounds| format!(", {}", interval(bounds)))
+            .unwrap_or_default();
         let note = format!("{sure}{}median {p50}{median}", floor.unwrap_or_default());
         Some(Self::new("p99 latency", p99 + &margin, note))
     }
@@ -59,16 +76,26 @@ impl KeyFigure {
     }
 
     /// The percentiles of the objective other than p99.
-    fn objective_percentiles(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Self> {
-        context.percentiles(step).into_iter().filter(|&percentile| percentile != 99.0).filter_map(
-            |percentile| {
+    fn objective_percentiles(
+        step: &StepReport,
+        context: &RunContext,
+    ) -> impl Iterator<Item = Self> {
+        context
+            .percentiles(step)
+            .into_iter()
+            .filter(|&percentile| percentile != 99.0)
+            .filter_map(|percentile| {
                 let value = latency(Figure::Percentile(percentile).value(step).ok()?);
-                Some(Self::new(format!("p{percentile} latency"), value, Self::confidence(step, percentile)?))
-            },
-        )
+                Some(Self::new(
+                    format!("p{percentile} latency"),
+                    value,
+                    Self::confidence(step, percentile)?,
+                ))
+            })
     }
 
-    /// How many times as fast as the producers a consumer read after its pause; `None` if no consumer paused.
+    /// How many times as fast as the producers a consumer read after its pause; `None` if no
+    /// consumer paused.
     fn catch_up(step: &StepReport) -> Option<Self> {
         let (catch_up, pause) = (CatchUp::new(step)?, step.consumer.pause?);
         let pause = format!("a pause of {:.0} s", pause.seconds);
@@ -82,68 +109,129 @@ impl KeyFigure {
     /// The requests at the rate that ran, and what the store holds.
     fn footprint(step: &StepReport, context: &RunContext) -> [Self; 2] {
         let Footprint { load, stored } = Footprint::new(step, &context.deployment);
-        let kinds = format!("{:.1} PUT, {:.1} GET, {:.1} LIST", load.puts, load.gets, load.lists);
-        let (when, average) = (Stored::when(context.retention_seconds), context.on_average(step));
-        let copies = if context.store.kind.is_own() { "; parity or replicas come on top" } else { "" };
-        let checkpoints = context.deployment.checkpoints(&Traffic::billed(step, &context.deployment)).size();
+        let kinds = format!(
+            "{:.1} PUT, {:.1} GET, {:.1} LIST",
+            load.puts, load.gets, load.lists
+        );
+        let (when, average) = (
+            Stored::when(context.retention_seconds),
+            context.on_average(step),
+        );
+        let copies = if context.store.kind.is_own() {
+            "; parity or replicas come on top"
+        } else {
+            ""
+        };
+        let checkpoints = context
+            .deployment
+            .checkpoints(&Traffic::billed(step, &context.deployment))
+            .size();
         let objects = format!(
             "{} objects, {when}{average}; includes {checkpoints} of checkpoints{copies}",
             stored.count()
         );
         [
-            Self::new("requests a second", format!("{:.1}", load.requests()), kinds),
+            Self::new(
+                "requests a second",
+                format!("{:.1}", load.requests()),
+                kinds,
+            ),
             Self::new("stored", stored.size(), objects),
         ]
     }
 
     /// What a store costs, beside the price of a broker if there is one.
     fn store_cost(step: &StepReport, context: &RunContext, broker_usd: Option<f64>) -> Self {
-        let name = if context.is_billed { "cost a month" } else { "would cost a month" };
+        let name = if context.is_billed {
+            "cost a month"
+        } else {
+            "would cost a month"
+        };
         let mut note = format!("on {}{}", context.prices, context.on_average(step));
         if !step.has_steady_state() {
             note += ", with the run's start and end";
         }
         if step.cost.requests_usd_per_month > 0.0 {
-            let storage = step.bill.map_or(step.cost.storage_usd_per_month, |bill| bill.parts.storage);
+            let storage = step
+                .bill
+                .map_or(step.cost.storage_usd_per_month, |bill| bill.parts.storage);
             let requests = step.total_usd() - storage - step.cost.machines_usd_per_month;
             note += &format!("; {} for requests", dollars(requests));
-            if context.retention_seconds.is_some() && step.retention.is_empty() && step.bill.is_none() {
+            if context.retention_seconds.is_some()
+                && step.retention.is_empty()
+                && step.bill.is_none()
+            {
                 note += ", not counting the requests of retention";
             }
             if context.bill_lacks_polls(step) {
                 note += ", plus the polling that a cloud store needs";
             }
-            note.extend(step.bill.map(|bill| format!("; minimum cost {}", dollars(bill.floor.total()))));
+            note.extend(
+                step.bill
+                    .map(|bill| format!("; minimum cost {}", dollars(bill.floor.total()))),
+            );
         }
-        note.extend(context.other_region.iter().map(|region| format!("; {region} has prices of its own")));
+        note.extend(
+            context
+                .other_region
+                .iter()
+                .map(|region| format!("; {region} has prices of its own")),
+        );
         note.extend(broker_usd.map(|usd| format!("; the broker costs {}", dollars(usd))));
         let bars = broker_usd.map(|usd| [(context.label(step), step.total_usd()), ("broker", usd)]);
-        Self { bars, ..Self::new(name, marked_cost(step), note) }
+        Self {
+            bars,
+            ..Self::new(name, marked_cost(step), note)
+        }
     }
 
     /// What the topic would cost on Kafka; `None` if a price was given, or nobody asked.
     fn estimate(name: &str, step: &StepReport, context: &RunContext) -> Option<Self> {
         let cost = context.requested_estimate(step)?;
         let value = format!("{} + machines", dollars(cost.usd_per_month()));
-        Some(Self::new(name, value, cost.parts() + &context.on_average(step)))
+        Some(Self::new(
+            name,
+            value,
+            cost.parts() + &context.on_average(step),
+        ))
     }
 
-    /// The figures of a rate. A rate that isn't sustained has no steady state, and so no footprint or cost. `beside_kafka`
-    /// says that Kafka was measured too, and shows its cost among its own figures.
+    /// The figures of a rate. A rate that isn't sustained has no steady state, and so no footprint
+    /// or cost. `beside_kafka` says that Kafka was measured too, and shows its cost among its own
+    /// figures.
     pub(super) fn all(step: &StepReport, context: &RunContext, beside_kafka: bool) -> Vec<Self> {
         let mut figures = Vec::from_iter(Self::latency(step, context));
         figures.extend(Self::objective_percentiles(step, context).chain(Self::catch_up(step)));
         if step.verdict.outcome != Outcome::Sustained {
-            let note = format!("of {}; {} lost", grouped(step.to_receive()), grouped(step.consumer.lost()));
-            figures.push(Self::new("messages received", grouped(step.consumer.received), note));
+            let note = format!(
+                "of {}; {} lost",
+                grouped(step.to_receive()),
+                grouped(step.consumer.lost())
+            );
+            figures.push(Self::new(
+                "messages received",
+                grouped(step.consumer.received),
+                note,
+            ));
         } else if step.has_store() {
             figures.extend(Self::footprint(step, context));
-            figures.push(Self::store_cost(step, context, context.broker_usd.filter(|_| !beside_kafka)));
-            figures.extend(Self::estimate("on Kafka, estimated", step, context).filter(|_| !beside_kafka));
+            figures.push(Self::store_cost(
+                step,
+                context,
+                context.broker_usd.filter(|_| !beside_kafka),
+            ));
+            figures.extend(
+                Self::estimate("on Kafka, estimated", step, context).filter(|_| !beside_kafka),
+            );
         } else {
-            let (usd, how) =
-                context.broker_usd.map_or(("unknown".to_owned(), "give"), |usd| (dollars(usd), "from"));
-            let given = Self::new("cost a month", usd, format!("{how} --broker-cost-per-month"));
+            let (usd, how) = context
+                .broker_usd
+                .map_or(("unknown".to_owned(), "give"), |usd| (dollars(usd), "from"));
+            let given = Self::new(
+                "cost a month",
+                usd,
+                format!("{how} --broker-cost-per-month"),
+            );
             figures.push(Self::estimate("cost a month, estimated", step, context).unwrap_or(given));
         }
         figures
@@ -152,11 +240,17 @@ impl KeyFigure {
     /// The figures of several sides, each prefixed with the name of its side.
     pub(super) fn by_side(sides: &[(&Side, &StepReport)], beside_kafka: bool) -> Vec<Self> {
         let figures = sides.iter().enumerate().flat_map(|(index, (side, step))| {
-            Self::all(step, side.context, beside_kafka).into_iter().map(move |figure| Self {
-                name: format!("{}: {}", side.name.as_deref().unwrap_or_default(), figure.name),
-                side: Some(index),
-                ..figure
-            })
+            Self::all(step, side.context, beside_kafka)
+                .into_iter()
+                .map(move |figure| Self {
+                    name: format!(
+                        "{}: {}",
+                        side.name.as_deref().unwrap_or_default(),
+                        figure.name
+                    ),
+                    side: Some(index),
+                    ..figure
+                })
         });
         figures.collect()
     }

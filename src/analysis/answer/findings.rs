@@ -1,5 +1,5 @@
-//! What an answer says besides its verdict. The short answer shows at most the first finding of each sort, and the report
-//! shows the rest.
+//! What an answer says besides its verdict. The short answer shows at most the first finding of
+//! each sort, and the report shows the rest.
 
 use std::fmt::{self, Display};
 
@@ -16,7 +16,8 @@ const MAX_REMARKS: usize = 3;
 /// The findings by sort. Each text is a clause, and each list has its most important finding first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Findings {
-    /// What was sent, and why the figures don't describe a real, healthy store. Every condition is shown.
+    /// What was sent, and why the figures don't describe a real, healthy store. Every condition is
+    /// shown.
     pub(super) conditions: List<String>,
     pub(super) caveats: List<Caveat>,
     pub(super) costs: Option<Costs>,
@@ -65,12 +66,19 @@ impl Findings {
             further.extend(sort);
         }
         further.extend(self.details.sentences());
-        let paragraphs = [self.conditions.sentences(), caveats].into_iter().filter(|all| !all.is_empty());
-        Sentences { caveats: paragraphs.map(|all| all.join(" ")).collect(), remarks, further }
+        let paragraphs = [self.conditions.sentences(), caveats]
+            .into_iter()
+            .filter(|all| !all.is_empty());
+        Sentences {
+            caveats: paragraphs.map(|all| all.join(" ")).collect(),
+            remarks,
+            further,
+        }
     }
 }
 
-/// Findings, each with the sides or rates that it is about. A finding without subjects is about the whole answer.
+/// Findings, each with the sides or rates that it is about. A finding without subjects is about the
+/// whole answer.
 #[derive(Clone, Debug)]
 pub(super) struct List<T>(Vec<(Vec<String>, T)>);
 
@@ -90,8 +98,14 @@ impl<T: Display + PartialEq> List<T> {
     }
 
     /// Adds findings about a subject. A finding that several subjects share is kept once.
-    pub(super) fn about(&mut self, subject: &Option<String>, findings: impl IntoIterator<Item: Into<T>>) {
-        findings.into_iter().for_each(|finding| self.merge(subject.as_slice(), finding.into()));
+    pub(super) fn about(
+        &mut self,
+        subject: &Option<String>,
+        findings: impl IntoIterator<Item: Into<T>>,
+    ) {
+        findings
+            .into_iter()
+            .for_each(|finding| self.merge(subject.as_slice(), finding.into()));
     }
 
     fn merge(&mut self, subjects: &[String], finding: T) {
@@ -102,7 +116,11 @@ impl<T: Display + PartialEq> List<T> {
                 earlier.extend_from_slice(subjects);
                 // "MinIO" covers "MinIO at 1,000/s".
                 let covered = Vec::from_iter(earlier.iter().map(|side| format!("{side} at ")));
-                earlier.retain(|subject| !covered.iter().any(|start| subject.starts_with(start.as_str())));
+                earlier.retain(|subject| {
+                    !covered
+                        .iter()
+                        .any(|start| subject.starts_with(start.as_str()))
+                });
             }
         }
     }
@@ -135,7 +153,9 @@ impl Caveat {
             Self::Loss(what) => what,
             Self::BusyMachine { .. } => "other programs overloaded this machine",
             Self::Machine(_) => "this machine may be the limit",
-            Self::Kafka { may_decide: true, .. } => "the cluster may not be the limit",
+            Self::Kafka {
+                may_decide: true, ..
+            } => "the cluster may not be the limit",
             Self::Kafka { .. } => "not all of the latency is the cluster's",
             Self::AtLeast(_) => "the capacity may be higher",
             Self::Doubt(_) => "the run is too short",
@@ -149,9 +169,19 @@ impl Display for Caveat {
         f.write_str(self.gist())?;
         match self {
             Self::Loss(_) | Self::Machine(None) => Ok(()),
-            Self::BusyMachine { percent, has_server } => {
-                let server = if *has_server { " (with any local server)" } else { "" };
-                write!(f, "{server}, taking {percent:.0} % of its CPU; repeat the run")
+            Self::BusyMachine {
+                percent,
+                has_server,
+            } => {
+                let server = if *has_server {
+                    " (with any local server)"
+                } else {
+                    ""
+                };
+                write!(
+                    f,
+                    "{server}, taking {percent:.0} % of its CPU; repeat the run"
+                )
             }
             Self::Machine(Some(why)) | Self::Kafka { limits: why, .. } => write!(f, ": {why}"),
             Self::AtLeast(why) => write!(f, ": {why}"),
@@ -166,13 +196,21 @@ impl List<Caveat> {
     fn briefly(&self) -> Vec<String> {
         let mut leading = Vec::from_iter(&self.0);
         leading.sort_by_key(|(_, caveat)| Rank::from(caveat));
-        // Keep only the first caveat of each kind, which concerns the verdict's rate. Limits are kept for every side.
+        // Keep only the first caveat of each kind, which concerns the verdict's rate. Limits are
+        // kept for every side.
         let is_limit = |caveat: &Caveat| matches!(caveat, Caveat::Machine(_) | Caveat::AtLeast(_));
         leading.dedup_by(|a, b| Rank::from(&a.1) == Rank::from(&b.1) && !is_limit(&a.1));
         let mut brief = List::<String>::default();
         for (index, (subjects, caveat)) in leading.iter().enumerate() {
             let is_explained = index == 0 && leading.len() <= 2;
-            brief.merge(subjects, if is_explained { caveat.to_string() } else { caveat.gist().to_owned() });
+            brief.merge(
+                subjects,
+                if is_explained {
+                    caveat.to_string()
+                } else {
+                    caveat.gist().to_owned()
+                },
+            );
         }
         brief.sentences()
     }
@@ -195,12 +233,33 @@ mod tests {
     fn each_sort_has_one_place_and_the_report_has_the_rest() {
         let mut found = Findings::default();
         found.hints.add("try again");
-        found.reasons.about(&Some("a".to_owned()), ["too slow", "too dear"]);
+        found
+            .reasons
+            .about(&Some("a".to_owned()), ["too slow", "too dear"]);
         found.reasons.about(&Some("b".to_owned()), ["too slow"]);
-        found.caveats.about(&None, [Caveat::Unconfirmed, Caveat::Machine(Some("it slept".to_owned()))]);
-        let Sentences { caveats, remarks, further } = found.sentences();
-        assert_eq!(caveats, ["This machine may be the limit: it slept. The capacity is unconfirmed."]);
+        found.caveats.about(
+            &None,
+            [
+                Caveat::Unconfirmed,
+                Caveat::Machine(Some("it slept".to_owned())),
+            ],
+        );
+        let Sentences {
+            caveats,
+            remarks,
+            further,
+        } = found.sentences();
+        assert_eq!(
+            caveats,
+            ["This machine may be the limit: it slept. The capacity is unconfirmed."]
+        );
         assert_eq!(remarks, ["a and b: too slow.", "Try again."]);
-        assert_eq!(further, ["The capacity is unconfirmed: only short runs have tested it.", "a: too dear."]);
+        assert_eq!(
+            further,
+            [
+                "The capacity is unconfirmed: only short runs have tested it.",
+                "a: too dear."
+            ]
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! The answer that results give: a verdict, one table and findings. The terminal, Markdown and HTML show the same one.
+//! The answer that results give: a verdict, one table and findings. The terminal, Markdown and HTML
+//! show the same one.
 
 mod figures;
 mod findings;
@@ -76,7 +77,10 @@ impl Answer {
 
     /// Whether the first remark says what Kafka's estimate assumes, if the table has one.
     pub(crate) fn explains_estimate(&self) -> bool {
-        self.findings.costs.as_ref().map_or(self.findings.assumptions.is_some(), Costs::is_against_estimate)
+        self.findings.costs.as_ref().map_or(
+            self.findings.assumptions.is_some(),
+            Costs::is_against_estimate,
+        )
     }
 
     pub(crate) fn is_good(&self) -> bool {
@@ -87,14 +91,20 @@ impl Answer {
         self.findings.sentences()
     }
 
-    /// Adds what holds for all `sides` together: their workload and table, whether all messages came, and whether they ended early.
+    /// Adds what holds for all `sides` together: their workload and table, whether all messages
+    /// came, and whether they ended early.
     pub(super) fn completed(mut self, sides: &[Side], heading: &str, is_partial: bool) -> Self {
         let workloads = Vec::from_iter(sides.iter().map(|side| &side.context.workload));
-        self.findings.conditions.add_first(Workload::in_words(&workloads));
+        self.findings
+            .conditions
+            .add_first(Workload::in_words(&workloads));
         if self.table.rows.is_empty() {
             self.table = Table::from_sides(heading, sides);
         }
-        if sides.iter().any(|side| side.met()[0].is_some_and(|step| side.context.bill_lacks_polls(step))) {
+        if sides
+            .iter()
+            .any(|side| side.met()[0].is_some_and(|step| side.context.bill_lacks_polls(step)))
+        {
             // A comparison of costs already mentions the polls.
             match self.findings.costs {
                 Some(_) => self.findings.details.add(NO_POLLS),
@@ -105,7 +115,8 @@ impl Answer {
             self.headline += " Nothing was lost.";
         }
         if is_partial {
-            self.headline.insert_str(0, "Partial, since the run ended early. ");
+            self.headline
+                .insert_str(0, "Partial, since the run ended early. ");
             self.decision = self.decision.min(Some(Decision::Undecided));
         }
         self
@@ -122,8 +133,12 @@ fn headline(decision: Option<Decision>, verdict: &str) -> String {
 /// A clause as a sentence. Names such as `p99`, `s3mq` and the figure of a limit keep their case.
 fn sentence(clause: &str) -> String {
     let mut words = clause.split(' ');
-    let is_name = words.next().is_some_and(|word| word.contains(|c: char| c.is_ascii_digit()))
-        || words.next().is_some_and(|word| word.starts_with(['<', '>', '=']));
+    let is_name = words
+        .next()
+        .is_some_and(|word| word.contains(|c: char| c.is_ascii_digit()))
+        || words
+            .next()
+            .is_some_and(|word| word.starts_with(['<', '>', '=']));
     let mut chars = clause.chars();
     match chars.next().filter(|_| !is_name) {
         Some(first) => format!("{}{}.", first.to_uppercase(), chars.as_str()),
@@ -135,9 +150,19 @@ fn sentence(clause: &str) -> String {
 #[cfg(test)]
 impl std::fmt::Display for Answer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Sentences { caveats, remarks, further } = self.sentences();
+        let Sentences {
+            caveats,
+            remarks,
+            further,
+        } = self.sentences();
         let figures = self.figures.iter().map(ToString::to_string).collect();
-        let lines = [vec![self.headline.clone()], figures, caveats, remarks, further];
+        let lines = [
+            vec![self.headline.clone()],
+            figures,
+            caveats,
+            remarks,
+            further,
+        ];
         write!(f, "{}\n{}", lines.concat().join("\n"), self.measured)
     }
 }

@@ -18,7 +18,8 @@ pub(super) struct Costs {
     is_billed: bool,
     usd: f64,
     mark: &'static str,
-    /// The name of a broker whose price was given; `None` for Kafka's estimate, which lacks the machines.
+    /// The name of a broker whose price was given; `None` for Kafka's estimate, which lacks the
+    /// machines.
     broker: Option<&'static str>,
     /// The assumptions that decide which side is cheaper.
     assumptions: String,
@@ -31,20 +32,28 @@ pub(super) struct Costs {
 }
 
 impl Costs {
-    /// The tuple describes the broker: its name, and the run and the settings that its price follows from.
+    /// The tuple describes the broker: its name, and the run and the settings that its price
+    /// follows from.
     pub(super) fn new(
         step: &StepReport,
         context: &RunContext,
         (name, of_broker, asked): (&'static str, &StepReport, &RunContext),
     ) -> Option<Self> {
         let is_steady = of_broker.verdict.outcome == Outcome::Sustained;
-        let estimate =
-            asked.requested_estimate(of_broker).filter(|_| is_steady).map(|cost| cost.usd_per_month());
+        let estimate = asked
+            .requested_estimate(of_broker)
+            .filter(|_| is_steady)
+            .map(|cost| cost.usd_per_month());
         let is_embedded = context.store.kind == StoreKind::Embedded;
         let is_billed = context.is_billed && !is_embedded;
         let broker_usd = rounded_usd(asked.broker_usd.or(estimate)?);
         (step.has_store() && context.is_met(step)).then_some(Self {
-            store: if is_billed { context.name(step) } else { context.price_list() }.to_owned(),
+            store: if is_billed {
+                context.name(step)
+            } else {
+                context.price_list()
+            }
+            .to_owned(),
             is_billed,
             usd: rounded_usd(step.total_usd()),
             mark: cost_mark(step),
@@ -55,9 +64,9 @@ impl Costs {
                     step.producer.file_bytes,
                     context.retention_seconds,
                 ),
-                None => {
-                    asked.topic.main_assumptions(of_broker.producer.committed, of_broker.producer.file_bytes)
-                }
+                None => asked
+                    .topic
+                    .main_assumptions(of_broker.producer.committed, of_broker.producer.file_bytes),
             },
             broker_usd,
             is_embedded,
@@ -75,8 +84,8 @@ impl Costs {
         self.usd > self.broker_usd || self.is_close
     }
 
-    /// Whether the store certainly costs more: the broker's price was given, the store is real, and the run was long
-    /// enough.
+    /// Whether the store certainly costs more: the broker's price was given, the store is real, and
+    /// the run was long enough.
     pub(super) fn surely_costs_more(&self) -> bool {
         self.costs_more() && self.broker.is_some() && !self.is_embedded && self.mark.is_empty()
     }
@@ -84,56 +93,102 @@ impl Costs {
 
 impl fmt::Display for Costs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { store, usd, broker_usd, .. } = self;
-        let [own, by] = [*usd, (usd - broker_usd).abs()].map(|usd| format!("{}{}", self.mark, dollars(usd)));
+        let Self {
+            store,
+            usd,
+            broker_usd,
+            ..
+        } = self;
+        let [own, by] =
+            [*usd, (usd - broker_usd).abs()].map(|usd| format!("{}{}", self.mark, dollars(usd)));
         let other = dollars(*broker_usd);
-        let costs = if self.is_billed { "costs" } else { "would cost" };
+        let costs = if self.is_billed {
+            "costs"
+        } else {
+            "would cost"
+        };
         let test = format!("at {store} prices this would cost {own} a month");
         match (self.broker, self.is_embedded, self.costs_more()) {
             (Some(broker), true, _) => write!(f, "{test}; {broker} costs {other}"),
             (None, true, _) => write!(f, "{test}; Kafka an estimated {other} + machines"),
             (Some(broker), ..) if self.is_close => {
-                write!(f, "{own} a month is too rough to compare with {broker}'s {other}")
+                write!(
+                    f,
+                    "{own} a month is too rough to compare with {broker}'s {other}"
+                )
             }
             (None, ..) if self.is_close => {
-                write!(f, "{own} a month is too rough to compare with Kafka's estimated {other} + machines")
+                write!(
+                    f,
+                    "{own} a month is too rough to compare with Kafka's estimated {other} + machines"
+                )
             }
-            (Some(broker), ..) if usd == broker_usd => write!(f, "{store} {costs} the same as {broker}"),
+            (Some(broker), ..) if usd == broker_usd => {
+                write!(f, "{store} {costs} the same as {broker}")
+            }
             (Some(broker), _, true) => write!(f, "{store} {costs} {by} a month more than {broker}"),
-            (Some(broker), _, false) => write!(f, "{store} {costs} {by} a month less than {broker}"),
+            (Some(broker), _, false) => {
+                write!(f, "{store} {costs} {by} a month less than {broker}")
+            }
             (None, _, true) => {
-                write!(f, "Kafka costs less if this topic's share of its machines is under {by} a month")
+                write!(
+                    f,
+                    "Kafka costs less if this topic's share of its machines is under {by} a month"
+                )
             }
             (None, _, false) => {
-                write!(f, "{store} {costs} {by} a month less than Kafka's estimate without machines")
+                write!(
+                    f,
+                    "{store} {costs} {by} a month less than Kafka's estimate without machines"
+                )
             }
         }?;
-        let polls = if self.lacks_polls { ". The store's bill leaves out polling" } else { "" };
+        let polls = if self.lacks_polls {
+            ". The store's bill leaves out polling"
+        } else {
+            ""
+        };
         write!(f, " ({}){polls}", self.assumptions)
     }
 }
 
 impl Findings {
     /// Adds why the bytes and the cost of a sustained rate may not be what its reader expects.
-    pub(super) fn explain_cost(&mut self, subject: &Option<String>, step: &StepReport, context: &RunContext) {
+    pub(super) fn explain_cost(
+        &mut self,
+        subject: &Option<String>,
+        step: &StepReport,
+        context: &RunContext,
+    ) {
         if step.verdict.outcome != Outcome::Sustained {
             return;
         }
         let deployment = &context.deployment;
         let repeated_rows = deployment.paced_like(step).repeated_rows(step.rate);
-        self.hints.about(subject, repeated_rows.or(context.compression_warning.clone()));
-        if let Some(usd) = deployment.kms_usd(&Traffic::billed(step, deployment), step.bill.is_some()) {
+        self.hints.about(
+            subject,
+            repeated_rows.or(context.compression_warning.clone()),
+        );
+        if let Some(usd) =
+            deployment.kms_usd(&Traffic::billed(step, deployment), step.bill.is_some())
+        {
             let advice = "With aws:kms, AWS_SSE_BUCKET_KEY_ENABLED=true saves most of them; \
                           aws:kms:dsse can't have a bucket key";
-            self.hints
-                .about(subject, [format!("of the cost, {} is for calls to KMS. {advice}", dollars(usd))]);
+            self.hints.about(
+                subject,
+                [format!(
+                    "of the cost, {} is for calls to KMS. {advice}",
+                    dollars(usd)
+                )],
+            );
         }
         self.details.about(subject, on_the_average(step, context));
         if context.requested_estimate(step).is_some() {
             self.details.add(context.topic.assumptions());
             if !step.has_store() {
-                let assumed =
-                    context.topic.main_assumptions(step.producer.committed, step.producer.file_bytes);
+                let assumed = context
+                    .topic
+                    .main_assumptions(step.producer.committed, step.producer.file_bytes);
                 self.assumptions = Some(format!("Kafka's estimate: {assumed}"));
             }
         }
@@ -143,7 +198,8 @@ impl Findings {
 /// Why the cost of a rate isn't exactly that of `--average-rate`.
 fn on_the_average(step: &StepReport, context: &RunContext) -> Option<String> {
     let average = context.deployment.average_rate?;
-    // Irregular commits take more polls and conflicts. Without an interval, smaller files are committed more often.
+    // Irregular commits take more polls and conflicts. Without an interval, smaller files are
+    // committed more often.
     let files = |rate| context.deployment.steady_files_and_commits(rate)[0];
     let has_other_pace = context.interval_ms.is_none() || files(average) < 0.9 * files(step.rate);
     let rate = average.grouped();
@@ -185,9 +241,16 @@ mod tests {
         let mut unasked = info_of("--retention 7d");
         unasked.kafka_prices.retention_days = Some(7.0);
         let unasked = answer(&unasked, &costing(9_000.0));
-        assert!(!unasked.to_string().contains("Kafka") && unasked.is_good(), "{unasked}");
+        assert!(
+            !unasked.to_string().contains("Kafka") && unasked.is_good(),
+            "{unasked}"
+        );
         for (flags, usd, words) in [
-            ("", 1.0, "(EC2, 3 zones, 3 replicas, uncompressed, kept for a month)"),
+            (
+                "",
+                1.0,
+                "(EC2, 3 zones, 3 replicas, uncompressed, kept for a month)",
+            ),
             (
                 "--retention 6h --data-compression zstd --message-size 4232",
                 9_000.0,
@@ -201,7 +264,8 @@ mod tests {
 
     #[test]
     fn the_cheaper_side_is_named_with_the_difference() {
-        // Without a price, 1 MiB/s to one group for a day make $171.09 of traffic and $20.25 of disks.
+        // Without a price, 1 MiB/s to one group for a day make $171.09 of traffic and $20.25 of
+        // disks.
         for (usd, broker_usd_per_month, costs_more, words) in [
             (
                 1_022.0,
@@ -215,36 +279,73 @@ mod tests {
                 false,
                 "MinIO costs $500 a month less than the broker (uncompressed, kept for 1 d).",
             ),
-            (600.001, Some(600.0), false, "MinIO costs the same as the broker (uncompressed, kept for 1 d)."),
-            (100.0, None, false, "MinIO costs $91 a month less than Kafka's estimate"),
-            (200.0, None, true, "share of its machines is under $9 a month"),
+            (
+                600.001,
+                Some(600.0),
+                false,
+                "MinIO costs the same as the broker (uncompressed, kept for 1 d).",
+            ),
+            (
+                100.0,
+                None,
+                false,
+                "MinIO costs $91 a month less than Kafka's estimate",
+            ),
+            (
+                200.0,
+                None,
+                true,
+                "share of its machines is under $9 a month",
+            ),
         ] {
-            let answer =
-                answer(&RunInfo { broker_usd_per_month, ..profiled("--retention 1d") }, &costing(usd));
-            assert!(answer.to_string().contains(words) && answer.costs_more() == costs_more, "{answer}");
-            assert_eq!(answer.to_string().contains("assumes 3 zones"), broker_usd_per_month.is_none());
+            let answer = answer(
+                &RunInfo {
+                    broker_usd_per_month,
+                    ..profiled("--retention 1d")
+                },
+                &costing(usd),
+            );
+            assert!(
+                answer.to_string().contains(words) && answer.costs_more() == costs_more,
+                "{answer}"
+            );
+            assert_eq!(
+                answer.to_string().contains("assumes 3 zones"),
+                broker_usd_per_month.is_none()
+            );
         }
     }
 
     #[test]
     fn a_test_server_is_never_cheaper_than_kafka() {
         for broker_usd_per_month in [None, Some(600.0)] {
-            let mut info = RunInfo { broker_usd_per_month, ..profiled("--retention 1d") };
+            let mut info = RunInfo {
+                broker_usd_per_month,
+                ..profiled("--retention 1d")
+            };
             info.store_traits.kind = StoreKind::Embedded;
             let said = answer(&info, &costing(100.0)).to_string();
-            assert!(said.contains("would cost $100 a month;") && !said.contains("less"), "{said}");
+            assert!(
+                said.contains("would cost $100 a month;") && !said.contains("less"),
+                "{said}"
+            );
         }
     }
 
     #[test]
     fn kafka_is_estimated_from_the_compressed_bytes_at_the_average() {
         let usd = |info: &RunInfo, step: &StepReport| {
-            RunContext::new(info).kafka_estimate(step).map(|cost| cost.usd_per_month().round())
+            RunContext::new(info)
+                .kafka_estimate(step)
+                .map(|cost| cost.usd_per_month().round())
         };
         let (mut info, mut step) = (info_of("--retention 1d"), costing(0.0));
         assert_eq!(usd(&info, &step), Some(191.0));
         // Nearly all keys have nine digits.
-        assert_eq!(usd(&info_of("--retention 1d --keys 999999999"), &step), Some(193.0));
+        assert_eq!(
+            usd(&info_of("--retention 1d --keys 999999999"), &step),
+            Some(193.0)
+        );
         step.producer.file_bytes = step.producer.data_bytes / 2;
         assert_eq!(usd(&info, &step), Some(96.0));
         info.average_rate = "512".parse().ok();
@@ -262,14 +363,21 @@ mod tests {
 
     #[test]
     fn requests_at_the_average_are_rough_without_a_commit_interval() {
-        for (interval, average, is_rough) in
-            [("auto", "512", true), ("auto", "1024", false), ("100", "512", false)]
-        {
+        for (interval, average, is_rough) in [
+            ("auto", "512", true),
+            ("auto", "1024", false),
+            ("100", "512", false),
+        ] {
             let info = RunInfo {
                 average_rate: average.parse().ok(),
                 ..info_of(&format!("--autocommit-duration-ms {interval}"))
             };
-            assert_eq!(answer(&info, &costing(1.0)).to_string().contains("a rough estimate"), is_rough);
+            assert_eq!(
+                answer(&info, &costing(1.0))
+                    .to_string()
+                    .contains("a rough estimate"),
+                is_rough
+            );
         }
     }
 
@@ -278,19 +386,32 @@ mod tests {
         let mut step = costing(0.0);
         step.cost.requests_usd_per_month = 79.0;
         let said = answer(&profiled("--retention 1d"), &step).to_string();
-        assert!(said.contains("$79 for requests, not counting the requests of retention)"), "{said}");
+        assert!(
+            said.contains("$79 for requests, not counting the requests of retention)"),
+            "{said}"
+        );
         assert!(said.contains("for 1 d"), "{said}");
     }
 
     #[test]
     fn the_cost_of_notified_consumers_says_that_it_lacks_polls() {
-        let info = RunInfo { priced_store: Some(StoreKind::R2), ..profiled("--retention 1d") };
+        let info = RunInfo {
+            priced_store: Some(StoreKind::R2),
+            ..profiled("--retention 1d")
+        };
         for notified in [0, 9] {
             let mut step = costing(0.0);
             step.cost.requests_usd_per_month = 79.0;
-            step.consumer.discovery = Some(Discovery { notified, ..Discovery::default() });
+            step.consumer.discovery = Some(Discovery {
+                notified,
+                ..Discovery::default()
+            });
             let said = answer(&info, &step).to_string();
-            for words in ["cloud stores need polling", "leaves out polling", "plus the polling"] {
+            for words in [
+                "cloud stores need polling",
+                "leaves out polling",
+                "plus the polling",
+            ] {
                 assert_eq!(said.contains(words), notified > 0, "{words}: {said}");
             }
         }
@@ -298,7 +419,14 @@ mod tests {
 
     #[test]
     fn a_bucket_key_is_advised_only_for_the_encryption_that_can_have_one() {
-        let said = answer(&RunInfo { kms_per_million: Some(3.0), ..info_of("") }, &costing(1.0)).to_string();
+        let said = answer(
+            &RunInfo {
+                kms_per_million: Some(3.0),
+                ..info_of("")
+            },
+            &costing(1.0),
+        )
+        .to_string();
         assert!(
             said.contains("With aws:kms, AWS_SSE_BUCKET") && said.contains("aws:kms:dsse can't"),
             "{said}"
@@ -308,8 +436,15 @@ mod tests {
     #[test]
     fn the_answer_warns_of_compressible_padding() {
         for (payload, is_warned) in [("text", true), ("random", false)] {
-            let info = info_of(&format!("--message-size 1000 --data-compression zstd --payload {payload}"));
-            assert_eq!(answer(&info, &costing(1.0)).to_string().contains("come out too low"), is_warned);
+            let info = info_of(&format!(
+                "--message-size 1000 --data-compression zstd --payload {payload}"
+            ));
+            assert_eq!(
+                answer(&info, &costing(1.0))
+                    .to_string()
+                    .contains("come out too low"),
+                is_warned
+            );
         }
     }
 }

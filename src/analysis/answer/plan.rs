@@ -25,14 +25,20 @@ enum Reach {
 }
 
 impl Plan {
-    /// What the highest rate would cost, and what can be said of an objective before anything is measured.
+    /// What the highest rate would cost, and what can be said of an objective before anything is
+    /// measured.
     pub(crate) fn answer(&self, objective: &[Assertion]) -> Option<Answer> {
         let (highest, commit_seconds) = (self.rates.last()?, self.commit_seconds);
         let mut reaches = Vec::new();
         for one in objective.iter().filter(|&one| *one != Assertion::SUSTAINED) {
-            let plans = self.rates.iter().filter(|plan| one.applies_to(Some(plan.rate)));
+            let plans = self
+                .rates
+                .iter()
+                .filter(|plan| one.applies_to(Some(plan.rate)));
             reaches.extend(
-                plans.map(|plan| (self.reach(one, plan), one, plan.rate)).min_by_key(|found| found.0),
+                plans
+                    .map(|plan| (self.reach(one, plan), one, plan.rate))
+                    .min_by_key(|found| found.0),
             );
         }
         reaches.sort_by_key(|found| found.0);
@@ -74,20 +80,30 @@ impl Plan {
         answer.table = Table::new(self.rates.iter().map(row).collect());
         let found = &mut answer.findings;
         found.conditions.add(Workload::in_words(&[&self.workload]));
-        found.conditions.add("this is a calculation; `s3mq bench` measures it");
+        found
+            .conditions
+            .add("this is a calculation; `s3mq bench` measures it");
         let (topic, messages, bytes) = (&self.kafka, highest.messages, highest.file_bytes);
         found.assumptions = Some(match self.broker_usd {
             Some(_) => {
-                format!("messages are {}", topic.storage_assumptions(messages, bytes, self.retention_seconds))
+                format!(
+                    "messages are {}",
+                    topic.storage_assumptions(messages, bytes, self.retention_seconds)
+                )
             }
-            None => format!("Kafka's estimate: {}", topic.main_assumptions(messages, bytes)),
+            None => format!(
+                "Kafka's estimate: {}",
+                topic.main_assumptions(messages, bytes)
+            ),
         });
         found.saving = highest.saving;
         for (reach, limit, rate) in reaches {
-            let is_of_rate =
-                self.rates.len() > 1 && matches!(reach, Reach::TooExpensive | Reach::DependsOnPolls);
+            let is_of_rate = self.rates.len() > 1
+                && matches!(reach, Reach::TooExpensive | Reach::DependsOnPolls);
             let subject = is_of_rate.then(|| format!("From {}/s on", rate.grouped()));
-            found.reasons.about(&subject, [format!("{limit:#} {reach}")]);
+            found
+                .reasons
+                .about(&subject, [format!("{limit:#} {reach}")]);
         }
         Some(answer)
     }
@@ -97,7 +113,9 @@ impl Plan {
             (Some(limit), [low, _]) if low > limit => Reach::TooExpensive,
             (Some(limit), [_, high]) if high > limit => Reach::DependsOnPolls,
             (Some(_), _) => Reach::Within,
-            _ if limit.is_below_commit_wait(Duration::from_secs_f64(self.commit_seconds)) => Reach::TooSlow,
+            _ if limit.is_below_commit_wait(Duration::from_secs_f64(self.commit_seconds)) => {
+                Reach::TooSlow
+            }
             _ => Reach::Unknown,
         }
     }

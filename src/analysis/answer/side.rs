@@ -23,10 +23,18 @@ impl<'a> Side<'a> {
         self.steps.iter().copied().find(|step| step.rate == rate)
     }
 
-    /// The highest rate up to which all are sustained and meet the objective, and the first that doesn't.
+    /// The highest rate up to which all are sustained and meet the objective, and the first that
+    /// doesn't.
     pub(super) fn met(&self) -> [Option<&'a StepReport>; 2] {
-        let passed = self.steps.iter().take_while(|step| self.context.is_met(step)).count();
-        [self.steps[..passed].last().copied(), self.steps.get(passed).copied()]
+        let passed = self
+            .steps
+            .iter()
+            .take_while(|step| self.context.is_met(step))
+            .count();
+        [
+            self.steps[..passed].last().copied(),
+            self.steps.get(passed).copied(),
+        ]
     }
 
     /// The rate that this side's verdict is about.
@@ -38,7 +46,9 @@ impl<'a> Side<'a> {
     pub(super) fn decision(&self, step: &StepReport) -> Decision {
         let mut lower = self.steps.iter().filter(|lower| lower.rate < step.rate);
         match self.context.decision(step) {
-            Decision::Met if lower.any(|lower| self.context.decision(lower) == Decision::Undecided) => {
+            Decision::Met
+                if lower.any(|lower| self.context.decision(lower) == Decision::Undecided) =>
+            {
                 Decision::Undecided
             }
             _ if self.is_inconclusive(step) => Decision::Undecided,
@@ -48,20 +58,30 @@ impl<'a> Side<'a> {
 
     /// Whether a rate fell behind, and s3mq, its machine or a quota may be why.
     pub(super) fn is_inconclusive(&self, step: &StepReport) -> bool {
-        matches!(step.verdict.outcome, Outcome::Degrading | Outcome::Collapsed)
-            && self.context.is_held_back(step)
+        matches!(
+            step.verdict.outcome,
+            Outcome::Degrading | Outcome::Collapsed
+        ) && self.context.is_held_back(step)
     }
 
     /// Whether every committed message came, once and in order.
     pub(super) fn is_whole(&self) -> bool {
         self.steps.iter().all(|step| {
-            matches!(step.verdict.outcome, Outcome::Sustained | Outcome::Degrading)
-                && step.consumer.ended.has_all()
+            matches!(
+                step.verdict.outcome,
+                Outcome::Sustained | Outcome::Degrading
+            ) && step.consumer.ended.has_all()
         })
     }
 
-    /// Adds what is found at the rate that an answer shows, and at the one that `failed`, which may be the same.
-    pub(super) fn find(&self, found: &mut Findings, shown: &StepReport, failed: Option<&StepReport>) {
+    /// Adds what is found at the rate that an answer shows, and at the one that `failed`, which may
+    /// be the same.
+    pub(super) fn find(
+        &self,
+        found: &mut Findings,
+        shown: &StepReport,
+        failed: Option<&StepReport>,
+    ) {
         let context = self.context;
         let subject = |step: &StepReport| match (&self.name, step.rate == shown.rate) {
             (name, true) => name.clone(),
@@ -74,7 +94,12 @@ impl<'a> Side<'a> {
         };
         // An undecided objective goes before a percentile that is only rough.
         let mut steps = self.steps.clone();
-        steps.sort_by_key(|step| (context.decision(step) != Decision::Undecided, step.rate != shown.rate));
+        steps.sort_by_key(|step| {
+            (
+                context.decision(step) != Decision::Undecided,
+                step.rate != shown.rate,
+            )
+        });
         for step in steps {
             found.add_doubt(&subject(step), step, context, is_deciding(step));
         }
@@ -86,45 +111,69 @@ impl<'a> Side<'a> {
         if let Some(step) =
             failed.filter(|step| failed_too.is_some() || step.verdict.outcome != Outcome::Sustained)
         {
-            found.reasons.about(&subject(step), [failure_reason(step, context)]);
+            found
+                .reasons
+                .about(&subject(step), [failure_reason(step, context)]);
         }
-        let higher = self
-            .steps
-            .iter()
-            .find(|step| failed.is_some_and(|failed| step.rate > failed.rate) && context.is_met(step));
+        let higher = self.steps.iter().find(|step| {
+            failed.is_some_and(|failed| step.rate > failed.rate) && context.is_met(step)
+        });
         found.hints.about(
             &self.name,
             higher.map(|step| format!("a higher rate, {}/s, passes", step.rate.grouped())),
         );
         found.conditions.about(&self.name, store(context));
-        found.conditions.about(&self.name, early_commit(shown, context));
+        found
+            .conditions
+            .about(&self.name, early_commit(shown, context));
         found.explain_cost(&self.name, shown, context);
     }
 
-    /// Adds where the latency of a rate comes from. The finding is left to the report if the objective is met, or if an
-    /// overloaded machine may have caused the delay.
-    pub(super) fn blame(&self, found: &mut Findings, step: &StepReport, failed: Option<&StepReport>) {
+    /// Adds where the latency of a rate comes from. The finding is left to the report if the
+    /// objective is met, or if an overloaded machine may have caused the delay.
+    pub(super) fn blame(
+        &self,
+        found: &mut Findings,
+        step: &StepReport,
+        failed: Option<&StepReport>,
+    ) {
         let context = self.context;
         let is_met = context.is_met(step) && !context.limits(step).is_empty();
         // A shorter interval costs more, and adds to the load of a store that is behind already.
         // Once the objective is met, the only advice is to save money.
         let may_shorten = !is_met
-            && std::iter::once(step)
-                .chain(failed)
-                .all(|step| step.verdict.outcome == Outcome::Sustained && !context.is_too_expensive(step));
-        let is_overloaded = step.machine_load.is_some_and(|load| load.is_overloaded_by_others());
-        if is_met { &mut found.details } else { &mut found.delays }.about(&self.name, distance(step));
-        for blame in blame(step, context.interval_ms.unwrap_or(0) as f64 * 1e3, may_shorten) {
+            && std::iter::once(step).chain(failed).all(|step| {
+                step.verdict.outcome == Outcome::Sustained && !context.is_too_expensive(step)
+            });
+        let is_overloaded = step
+            .machine_load
+            .is_some_and(|load| load.is_overloaded_by_others());
+        if is_met {
+            &mut found.details
+        } else {
+            &mut found.delays
+        }
+        .about(&self.name, distance(step));
+        for blame in blame(
+            step,
+            context.interval_ms.unwrap_or(0) as f64 * 1e3,
+            may_shorten,
+        ) {
             // The commit interval takes its time on any machine.
             let is_minor = is_met || (is_overloaded && !matches!(blame, Blame::Interval(_)));
-            let list = if is_minor { &mut found.details } else { &mut found.delays };
+            let list = if is_minor {
+                &mut found.details
+            } else {
+                &mut found.delays
+            };
             list.about(&self.name, [blame.to_string()]);
         }
     }
 }
 
 impl Findings {
-    /// Adds what a run is too short for. That is left to the report if a longer run wouldn't change the answer.
+    /// Adds what a run is too short for. That is left to the report if a longer run wouldn't change
+    /// the answer.
     pub(super) fn add_doubt(
         &mut self,
         subject: &Option<String>,
@@ -136,7 +185,9 @@ impl Findings {
         let is_relied_on = step.tentative || context.is_met(step) || has_rough_cost(step);
         match context.decision(step) == Decision::Undecided || (is_deciding && is_relied_on) {
             true => self.caveats.about(subject, doubt),
-            false => self.details.about(subject, doubt.as_ref().map(Caveat::to_string)),
+            false => self
+                .details
+                .about(subject, doubt.as_ref().map(Caveat::to_string)),
         }
     }
 }
@@ -146,19 +197,25 @@ pub(super) fn store(context: &RunContext) -> impl Iterator<Item = &'static str> 
     let store = context.store;
     let server = match store.is_modelled {
         true => Some("this is a simulation with modelled times"),
-        false => (store.kind == StoreKind::Embedded).then_some("this is a test server, not S3 or MinIO"),
+        false => {
+            (store.kind == StoreKind::Embedded).then_some("this is a test server, not S3 or MinIO")
+        }
     };
-    server.into_iter().chain(store.has_faults.then_some("faults were injected"))
+    server
+        .into_iter()
+        .chain(store.has_faults.then_some("faults were injected"))
 }
 
-/// A producer commits when it ends, so no message of a run shorter than the interval waits for all of it.
+/// A producer commits when it ends, so no message of a run shorter than the interval waits for all
+/// of it.
 fn early_commit(step: &StepReport, context: &RunContext) -> Option<&'static str> {
     let is_shorter = step.producer.sending_seconds < context.interval_ms? as f64 / 1e3;
     (is_shorter && step.has_store() && step.producer.files > 0)
         .then_some("a run shorter than its commit interval understates latency")
 }
 
-/// Says so if the idle store answered far slower than S3 does within its region, which is about 30 ms.
+/// Says so if the idle store answered far slower than S3 does within its region, which is about
+/// 30 ms.
 fn distance(step: &StepReport) -> Option<String> {
     const FAR_SECONDS: f64 = 0.07;
     let seconds = step.round_trips_us? as f64 / 4e6;
@@ -174,18 +231,33 @@ fn distance(step: &StepReport) -> Option<String> {
 fn limits(step: &StepReport, context: &RunContext) -> impl Iterator<Item = Caveat> {
     // A busy machine can't be the reason for a high bill.
     let is_too_expensive = context.is_too_expensive(step);
-    let load = step.machine_load.filter(|load| load.is_overloaded_by_others() && !is_too_expensive);
+    let load = step
+        .machine_load
+        .filter(|load| load.is_overloaded_by_others() && !is_too_expensive);
     let has_server = !step.has_store() || context.store.is_on_loopback;
-    let busy = load.map(|load| Caveat::BusyMachine { percent: 100.0 * load.others_share, has_server });
-    let sign =
-        machine_limits(&step.producers, &step.consumers, step.bench_pause_seconds, step.verdict.outcome)
-            .pop()
-            .or(step.client_limit.map(|limit| limit.to_string()));
+    let busy = load.map(|load| Caveat::BusyMachine {
+        percent: 100.0 * load.others_share,
+        has_server,
+    });
+    let sign = machine_limits(
+        &step.producers,
+        &step.consumers,
+        step.bench_pause_seconds,
+        step.verdict.outcome,
+    )
+    .pop()
+    .or(step.client_limit.map(|limit| limit.to_string()));
     // A slow Kafka client also sets `harness_bound`, but gets a caveat of its own.
-    let is_bound = step.verdict.harness_bound && (sign.is_some() || step.kafka_limits.held_back_ms == 0);
+    let is_bound =
+        step.verdict.harness_bound && (sign.is_some() || step.kafka_limits.held_back_ms == 0);
     let may_decide = context.is_kafka_limited(step);
-    let kafka = step.kafka_limits.in_words().map(|limits| Caveat::Kafka { limits, may_decide });
-    [busy, is_bound.then_some(Caveat::Machine(sign)), kafka].into_iter().flatten()
+    let kafka = step
+        .kafka_limits
+        .in_words()
+        .map(|limits| Caveat::Kafka { limits, may_decide });
+    [busy, is_bound.then_some(Caveat::Machine(sign)), kafka]
+        .into_iter()
+        .flatten()
 }
 
 /// Why a rate fails.
@@ -194,9 +266,17 @@ fn failure_reason(step: &StepReport, context: &RunContext) -> String {
         Outcome::Sustained => unmet(&context.objective, step).unwrap_or_default(),
         Outcome::Collapsed if step.bandwidth_limit.is_none() && step.lost_leases.is_empty() => {
             let missing = step.to_receive().saturating_sub(step.consumer.received);
-            format!("{} messages did not arrive within --drain-timeout-seconds", grouped(missing))
+            format!(
+                "{} messages did not arrive within --drain-timeout-seconds",
+                grouped(missing)
+            )
         }
-        _ => step.verdict.reasons.first().cloned().unwrap_or_else(|| "no reason is known".to_owned()),
+        _ => step
+            .verdict
+            .reasons
+            .first()
+            .cloned()
+            .unwrap_or_else(|| "no reason is known".to_owned()),
     }
 }
 
@@ -209,13 +289,21 @@ pub(super) fn measured(runs: &[(&StepReport, &RunContext)]) -> String {
         }
     }
     let seconds = || runs.iter().map(|(step, _)| step.producer.sending_seconds);
-    let [shortest, longest] = [seconds().reduce(f64::min), seconds().reduce(f64::max)].map(|seconds| {
-        match seconds.unwrap_or(0.0) {
-            seconds @ ..0.95 => format!("{seconds:.1}"),
-            seconds => grouped(seconds.round() as u64),
-        }
-    });
-    let length = if shortest == longest { longest } else { format!("{shortest} to {longest}") };
+    let [shortest, longest] =
+        [seconds().reduce(f64::min), seconds().reduce(f64::max)].map(|seconds| {
+            match seconds.unwrap_or(0.0) {
+                seconds @ ..0.95 => format!("{seconds:.1}"),
+                seconds => grouped(seconds.round() as u64),
+            }
+        });
+    let length = if shortest == longest {
+        longest
+    } else {
+        format!("{shortest} to {longest}")
+    };
     let runs = if runs.len() == 1 { "a run" } else { "runs" };
-    format!("Measured on {}, in {runs} of {length} s.", places.join(" and on "))
+    format!(
+        "Measured on {}, in {runs} of {length} s.",
+        places.join(" and on ")
+    )
 }

@@ -20,50 +20,83 @@ impl Table {
     /// Builds a table from rows that name their columns. A column without values is left out.
     pub(super) fn new(rows: Vec<Vec<(String, String)>>) -> Self {
         let is_used = |column: usize| rows.iter().any(|row| !row[column].1.is_empty());
-        let columns = Vec::from_iter((0..rows.first().map_or(0, Vec::len)).filter(|&column| is_used(column)));
+        let columns =
+            Vec::from_iter((0..rows.first().map_or(0, Vec::len)).filter(|&column| is_used(column)));
         Self {
-            head: columns.iter().map(|&column| rows[0][column].0.clone()).collect(),
+            head: columns
+                .iter()
+                .map(|&column| rows[0][column].0.clone())
+                .collect(),
             rows: rows
                 .iter()
-                .map(|row| columns.iter().map(|&column| row[column].1.clone()).collect())
+                .map(|row| {
+                    columns
+                        .iter()
+                        .map(|&column| row[column].1.clone())
+                        .collect()
+                })
                 .collect(),
         }
     }
 
     pub(crate) fn hide_estimates(&mut self) {
-        for cell in self.rows.iter_mut().flatten().filter(|cell| cell.ends_with(ESTIMATE)) {
+        for cell in self
+            .rows
+            .iter_mut()
+            .flatten()
+            .filter(|cell| cell.ends_with(ESTIMATE))
+        {
             "see the report".clone_into(cell);
         }
     }
 
     /// Builds a row for each rate of each side. `heading` heads the column with the sides' names.
     pub(super) fn from_sides(heading: &str, sides: &[Side]) -> Self {
-        let mut steps =
-            Vec::from_iter(sides.iter().flat_map(|side| side.steps.iter().map(move |&step| (side, step))));
+        let mut steps = Vec::from_iter(
+            sides
+                .iter()
+                .flat_map(|side| side.steps.iter().map(move |&step| (side, step))),
+        );
         steps.sort_by_key(|(_, step)| step.rate);
         let has_rates = steps.iter().any(|(_, step)| step.rate != steps[0].1.rate);
-        let limited = Vec::from_iter(steps.iter().flat_map(|(side, step)| side.context.percentiles(step)));
+        let limited = Vec::from_iter(
+            steps
+                .iter()
+                .flat_map(|(side, step)| side.context.percentiles(step)),
+        );
         let deciding = limited.iter().copied().reduce(f64::max).unwrap_or(99.0);
         let mut percentiles = [50.0, 99.0, deciding].to_vec();
         percentiles.sort_by(f64::total_cmp);
         percentiles.dedup();
         let row = |&(side, step): &(&Side, &StepReport)| {
-            let cell = |name: &str, text: Option<String>| (name.to_owned(), text.unwrap_or_default());
+            let cell =
+                |name: &str, text: Option<String>| (name.to_owned(), text.unwrap_or_default());
             let mut row = vec![
                 cell(heading, side.name.clone()),
                 cell("rate/s", has_rates.then(|| step.rate.grouped())),
             ];
             for &percentile in &percentiles {
-                row.push(cell(&format!("p{percentile}"), Some(percentile_cell(step, percentile))));
+                row.push(cell(
+                    &format!("p{percentile}"),
+                    Some(percentile_cell(step, percentile)),
+                ));
                 if percentile == deciding {
-                    let ends =
-                        step.bounds(percentile).and_then(|bounds| Some((bounds.low_us, bounds.high_us?)));
+                    let ends = step
+                        .bounds(percentile)
+                        .and_then(|bounds| Some((bounds.low_us, bounds.high_us?)));
                     row.push(cell("95 % sure", ends.map(|(low, high)| range(low, high))));
                 }
             }
             row.extend([
-                cell("clocks", step.uncertainty_seconds().map(|seconds| format!("± {}", latency(seconds)))),
-                cell("catching up", CatchUp::new(step).map(|catch_up| catch_up.to_string())),
+                cell(
+                    "clocks",
+                    step.uncertainty_seconds()
+                        .map(|seconds| format!("± {}", latency(seconds))),
+                ),
+                cell(
+                    "catching up",
+                    CatchUp::new(step).map(|catch_up| catch_up.to_string()),
+                ),
                 cell("verdict", Some(verdict_cell(step, side.context))),
                 cell("a month", cost_cell(step, side.context)),
             ]);
@@ -73,19 +106,31 @@ impl Table {
     }
 }
 
-/// A percentile, marked `~` if the run is too short for it. A collapsed rate lacks its slow messages, so it gets a dash.
+/// A percentile, marked `~` if the run is too short for it. A collapsed rate lacks its slow
+/// messages, so it gets a dash.
 fn percentile_cell(step: &StepReport, percentile: f64) -> String {
-    let Some(summary) = step.consumer.latency.as_ref().filter(|_| step.verdict.outcome != Outcome::Collapsed)
+    let Some(summary) = step
+        .consumer
+        .latency
+        .as_ref()
+        .filter(|_| step.verdict.outcome != Outcome::Collapsed)
     else {
         return "-".to_owned();
     };
-    let usual =
-        [(50, summary.p50_us), (99, summary.p99_us)].into_iter().find(|&(p, _)| f64::from(p) == percentile);
+    let usual = [(50, summary.p50_us), (99, summary.p99_us)]
+        .into_iter()
+        .find(|&(p, _)| f64::from(p) == percentile);
     let has_few = usual.is_some_and(|(p, _)| summary.unsupported_percentiles.contains(&p));
-    let is_rough = has_few || step.bounds(percentile).is_some_and(|bounds| bounds.high_us.is_none());
-    let seconds = usual.map(|(_, us)| us as f64 / 1e6).or(Figure::Percentile(percentile).value(step).ok());
-    seconds
-        .map_or("-".to_owned(), |seconds| format!("{}{}", if is_rough { "~" } else { "" }, latency(seconds)))
+    let is_rough = has_few
+        || step
+            .bounds(percentile)
+            .is_some_and(|bounds| bounds.high_us.is_none());
+    let seconds = usual
+        .map(|(_, us)| us as f64 / 1e6)
+        .or(Figure::Percentile(percentile).value(step).ok());
+    seconds.map_or("-".to_owned(), |seconds| {
+        format!("{}{}", if is_rough { "~" } else { "" }, latency(seconds))
+    })
 }
 
 fn verdict_cell(step: &StepReport, context: &RunContext) -> String {
@@ -108,11 +153,17 @@ fn cost_cell(step: &StepReport, context: &RunContext) -> Option<String> {
         return None;
     }
     if !step.has_store() {
-        let estimate = context.kafka_estimate(step).map(|cost| cost.usd_per_month());
+        let estimate = context
+            .kafka_estimate(step)
+            .map(|cost| cost.usd_per_month());
         return estimate
             .map(|usd| format!("{} {ESTIMATE}", dollars(usd)))
             .or(context.broker_usd.map(dollars));
     }
     let usd = marked_cost(step);
-    Some(if context.is_billed { usd } else { format!("{usd} at {} prices", context.price_list()) })
+    Some(if context.is_billed {
+        usd
+    } else {
+        format!("{usd} at {} prices", context.price_list())
+    })
 }

@@ -1,4 +1,5 @@
-//! The limits of `--fail-on`. A new run that becomes slower, lossy or incomplete never turns a failure into a pass.
+//! The limits of `--fail-on`. A new run that becomes slower, lossy or incomplete never turns a
+//! failure into a pass.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,7 +14,8 @@ use crate::model::result::Outcome;
 impl Comparison {
     /// A sentence that says that the limits hold; `None` if there are no limits, or a limit fails.
     pub(crate) fn pass(&self) -> Option<String> {
-        let limits = Vec::from_iter(self.limits.iter().map(|limit| format!("'{limit}'"))).join(" or ");
+        let limits =
+            Vec::from_iter(self.limits.iter().map(|limit| format!("'{limit}'"))).join(" or ");
         (!limits.is_empty() && self.failures.is_empty())
             .then(|| format!("The comparison passes: no rate significantly exceeds {limits}."))
     }
@@ -27,26 +29,36 @@ impl Comparison {
         self.failures.clone_from(&self.losses);
         if after.unfinished > 0 {
             let all = after.len() + after.unfinished;
-            self.failures.push(format!("only {} of {all} new runs have results", after.len()));
+            self.failures.push(format!(
+                "only {} of {all} new runs have results",
+                after.len()
+            ));
         }
         let (mut tested, mut p_values) = (Vec::new(), Vec::new());
         for rate in before.rates() {
             let sides = [before, after].map(|set| set.at_rate(rate));
             if let missing @ 1.. = after.len() - sides[1].len() {
-                self.failures
-                    .push(format!("rate {rate} was not run in {missing} of {} new runs", after.len()));
+                self.failures.push(format!(
+                    "rate {rate} was not run in {missing} of {} new runs",
+                    after.len()
+                ));
                 continue;
             }
-            // Chance can do this only at the store's limit, so the number of other rates doesn't matter.
-            let [was, is] = sides.each_ref().map(|runs| runs.iter().copied().filter(is_sustained).count());
+            // Chance can do this only at the store's limit, so the number of other rates doesn't
+            // matter.
+            let [was, is] = sides
+                .each_ref()
+                .map(|runs| runs.iter().copied().filter(is_sustained).count());
             if is == 0 && 4 * was > 3 * sides[0].len() {
-                self.failures.push(format!("rate {rate} is no longer sustained in any run"));
+                self.failures
+                    .push(format!("rate {rate} is no longer sustained in any run"));
             }
             if limits.iter().any(|limit| limit.figure == Figure::Achieved)
                 && !sides[1].iter().all(is_sustained)
             {
-                self.notes
-                    .push(format!("rate {rate} is not sustained in every new run, and {SENT_NOT_CARRIED}"));
+                self.notes.push(format!(
+                    "rate {rate} is not sustained in every new run, and {SENT_NOT_CARRIED}"
+                ));
             }
             for limit in limits {
                 match limit.test(&sides) {
@@ -54,15 +66,21 @@ impl Comparison {
                         tested.push((rate, limit, excess));
                         p_values.push(p);
                     }
-                    Err(why) => self.failures.push(format!("rate {rate}: '{limit}' can't be checked: {why}")),
+                    Err(why) => self
+                        .failures
+                        .push(format!("rate {rate}: '{limit}' can't be checked: {why}")),
                 }
             }
         }
-        for ((rate, limit, excess), _) in tested.into_iter().zip(holm(&p_values)).filter(|(_, p)| *p < LEVEL)
+        for ((rate, limit, excess), _) in tested
+            .into_iter()
+            .zip(holm(&p_values))
+            .filter(|(_, p)| *p < LEVEL)
         {
             let why = match excess {
                 Excess::Measured(ratio) => {
-                    // Mark the row too, since one very slow run can hide the difference from the table's own test.
+                    // Mark the row too, since one very slow run can hide the difference from the
+                    // table's own test.
                     let rows = self
                         .rows
                         .iter_mut()
@@ -75,7 +93,8 @@ impl Comparison {
                     "new runs don't sustain the rate, so their cost says too little".to_owned()
                 }
             };
-            self.failures.push(format!("rate {rate}: '{limit}' fails: {why}"));
+            self.failures
+                .push(format!("rate {rate}: '{limit}' fails: {why}"));
         }
     }
 }
@@ -108,15 +127,28 @@ impl FromStr for Limit {
             .ok_or("must be a figure and by how much it may be worse, such as p99>10%")?;
         let figure: Figure = figure.trim().parse()?;
         if figure.unit() == Unit::Messages {
-            return Err(format!("{figure} has no ratio to compare; limit it with --assert"));
+            return Err(format!(
+                "{figure} has no ratio to compare; limit it with --assert"
+            ));
         }
-        let percent = limit.trim().strip_suffix('%').and_then(|number| number.trim_end().parse::<f64>().ok());
-        let most = if figure.is_better_higher() { 100.0 } else { f64::MAX };
+        let percent = limit
+            .trim()
+            .strip_suffix('%')
+            .and_then(|number| number.trim_end().parse::<f64>().ok());
+        let most = if figure.is_better_higher() {
+            100.0
+        } else {
+            f64::MAX
+        };
         match percent {
-            Some(percent) if (0.0..most).contains(&percent) => Ok(Self { figure, share: percent / 100.0 }),
-            _ => {
-                Err(format!("`{}` is no percentage that {figure} can be worse by, such as 10%", limit.trim()))
-            }
+            Some(percent) if (0.0..most).contains(&percent) => Ok(Self {
+                figure,
+                share: percent / 100.0,
+            }),
+            _ => Err(format!(
+                "`{}` is no percentage that {figure} can be worse by, such as 10%",
+                limit.trim()
+            )),
         }
     }
 }
@@ -129,7 +161,8 @@ impl fmt::Display for Limit {
 }
 
 impl Limit {
-    /// The p-value of the hypothesis that the figure is no worse than allowed, or why it can't be tested.
+    /// The p-value of the hypothesis that the figure is no worse than allowed, or why it can't be
+    /// tested.
     fn test(&self, sides: &[Vec<&RateResult>; 2]) -> Result<(f64, Excess), String> {
         let values = values(self.figure, sides)?;
         if sides.iter().any(|runs| runs.len() < MIN_RUNS) {
@@ -138,10 +171,15 @@ impl Limit {
         let ratio = geometric_mean(&values[1]) / geometric_mean(&values[0]);
         // What the clocks could hide counts against the new runs.
         let clocks = clock_share(self.figure, sides, &values);
-        let sign = if self.figure.is_better_higher() { -1.0 } else { 1.0 };
+        let sign = if self.figure.is_better_higher() {
+            -1.0
+        } else {
+            1.0
+        };
         let allowed = (1.0 + sign * self.share - clocks).max(f64::EPSILON);
         let before = Vec::from_iter(values[0].iter().map(|value| sign * (value * allowed).ln()));
-        // A store that falls behind makes fewer commits, and so seems cheaper. Such a run ranks last.
+        // A store that falls behind makes fewer commits, and so seems cheaper. Such a run ranks
+        // last.
         let must_be_sustained = self.figure == Figure::Cost && sides[0].iter().all(is_sustained);
         let ranks_last = |run: &&RateResult| must_be_sustained && !is_sustained(run);
         let after = values[1]
@@ -155,7 +193,13 @@ impl Limit {
         } else {
             Excess::Measured(ratio)
         };
-        Ok((ranks::p_value(&before, &Vec::from_iter(after.map(|value| sign * value.ln()))), excess))
+        Ok((
+            ranks::p_value(
+                &before,
+                &Vec::from_iter(after.map(|value| sign * value.ln())),
+            ),
+            excess,
+        ))
     }
 
     /// Refuses limits if one of the named `sets` has too few runs to check them.
@@ -164,11 +208,14 @@ impl Limit {
     /// What is missing, on one line.
     pub(crate) fn check(limits: &[Self], sets: [(&str, usize); 2]) -> Result<(), String> {
         let short = sets.iter().filter(|(_, runs)| *runs < MIN_RUNS);
-        let short = Vec::from_iter(short.map(|(name, runs)| format!("{name} has {runs}"))).join(" and ");
+        let short =
+            Vec::from_iter(short.map(|(name, runs)| format!("{name} has {runs}"))).join(" and ");
         if limits.is_empty() || short.is_empty() {
             return Ok(());
         }
-        Err(format!("--fail-on needs at least {MIN_RUNS} runs a side, but {short}; use --repeat {MIN_RUNS}"))
+        Err(format!(
+            "--fail-on needs at least {MIN_RUNS} runs a side, but {short}; use --repeat {MIN_RUNS}"
+        ))
     }
 
     /// Whether the limit is for a percentile that isn't among `percentiles`.

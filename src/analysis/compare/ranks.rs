@@ -1,7 +1,8 @@
 //! Whether new runs are worse than those of a baseline, by a test that no worse new run can weaken.
 //!
-//! Welch's test doesn't suit a gate: one very slow run raises its set's variance by more than its mean, and so hides the
-//! difference. The Mann-Whitney test only counts the pairs of an old and a new run in which the new one is worse.
+//! Welch's test doesn't suit a gate: one very slow run raises its set's variance by more than its
+//! mean, and so hides the difference. The Mann-Whitney test only counts the pairs of an old and a
+//! new run in which the new one is worse.
 
 use statrs::distribution::{ContinuousCDF, Normal, StudentsT};
 use statrs::statistics::{Data, Median, Statistics};
@@ -9,22 +10,33 @@ use statrs::statistics::{Data, Median, Statistics};
 /// With more pairs of runs, the normal distribution takes the place of the exact one.
 const MAX_EXACT_PAIRS: usize = 2_500;
 
-/// The p-value of the hypothesis that the values `after` are no higher than those `before`. It never rises with a value of
-/// `after`.
+/// The p-value of the hypothesis that the values `after` are no higher than those `before`. It
+/// never rises with a value of `after`.
 pub(super) fn p_value(before: &[f64], after: &[f64]) -> f64 {
-    let no_higher = after.iter().map(|new| before.iter().filter(|old| new <= *old).count()).sum();
+    let no_higher = after
+        .iter()
+        .map(|new| before.iter().filter(|old| new <= *old).count())
+        .sum();
     let by_ranks = chance_of_at_most(no_higher, before.len(), after.len());
-    // Ranks of five runs a side give 1 / 252 at best, so a gate of 13 checks could never fail by them alone.
-    if no_higher == 0 { by_ranks.min(by_distance(before, after)) } else { by_ranks }
+    // Ranks of five runs a side give 1 / 252 at best, so a gate of 13 checks could never fail by
+    // them alone.
+    if no_higher == 0 {
+        by_ranks.min(by_distance(before, after))
+    } else {
+        by_ranks
+    }
 }
 
-/// The probability that sets of `n` and `m` runs from the same distribution have at most `pairs` pairs in a given order.
+/// The probability that sets of `n` and `m` runs from the same distribution have at most `pairs`
+/// pairs in a given order.
 fn chance_of_at_most(pairs: usize, n: usize, m: usize) -> f64 {
     if n * m > MAX_EXACT_PAIRS {
         let (all, runs) = ((n * m) as f64, (n + m) as f64);
-        return Normal::standard().cdf((pairs as f64 + 0.5 - all / 2.0) / (all * (runs + 1.0) / 12.0).sqrt());
+        return Normal::standard()
+            .cdf((pairs as f64 + 0.5 - all / 2.0) / (all * (runs + 1.0) / 12.0).sqrt());
     }
-    // The orders with k such pairs are the coefficient of q^k in the product of (1 - q^(m + i)) / (1 - q^i).
+    // The orders with k such pairs are the coefficient of q^k in the product of (1 - q^(m + i)) /
+    // (1 - q^i).
     let mut orders = vec![0_i128; n * m + 1];
     orders[0] = 1;
     for i in 1..=n {
@@ -56,19 +68,29 @@ mod tests {
         // A set bit is one of five new runs among twelve.
         let orders = (0_u32..1 << 12).filter(|order| order.count_ones() == 5);
         let pairs = |order: u32| {
-            (0..12).filter(|bit| (order >> bit) & 1 == 0).map(|bit| (order >> bit).count_ones()).sum::<u32>()
+            (0..12)
+                .filter(|bit| (order >> bit) & 1 == 0)
+                .map(|bit| (order >> bit).count_ones())
+                .sum::<u32>()
         };
         let pairs = Vec::from_iter(orders.map(pairs));
         for most in 0..=35 {
-            let share = pairs.iter().filter(|&&pairs| pairs <= most).count() as f64 / pairs.len() as f64;
-            assert_eq!([(5, 7), (7, 5)].map(|(n, m)| chance_of_at_most(most as usize, n, m)), [share; 2]);
+            let share =
+                pairs.iter().filter(|&&pairs| pairs <= most).count() as f64 / pairs.len() as f64;
+            assert_eq!(
+                [(5, 7), (7, 5)].map(|(n, m)| chance_of_at_most(most as usize, n, m)),
+                [share; 2]
+            );
         }
     }
 
     #[test]
     fn the_approximation_continues_the_exact_chances() {
         // Both are 1.645 standard deviations below their means.
-        for chance in [chance_of_at_most(1_011, 50, 50), chance_of_at_most(1_032, 50, 51)] {
+        for chance in [
+            chance_of_at_most(1_011, 50, 50),
+            chance_of_at_most(1_032, 50, 51),
+        ] {
             assert!((chance - 0.05).abs() < 0.001, "{chance}");
         }
     }

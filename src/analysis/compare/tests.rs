@@ -1,4 +1,5 @@
-//! What all gates promise, on seeded results. With `--nocapture`, the tests print the rates of error in BENCHMARKS.md.
+//! What all gates promise, on seeded results. With `--nocapture`, the tests print the rates of
+//! error in BENCHMARKS.md.
 
 use std::sync::LazyLock;
 
@@ -19,12 +20,20 @@ use crate::output::findings::render_comparison;
 static USUAL: LazyLock<RateResult> = LazyLock::new(|| {
     let mut result = costing(100.0);
     result.producer.achieved_rate = Some(1_000.0);
-    RateResult { run: info_of(""), result, missing: Default::default(), file: PathBuf::new() }
+    RateResult {
+        run: info_of(""),
+        result,
+        missing: Default::default(),
+        file: PathBuf::new(),
+    }
 });
 
 fn slow_down(step: &mut StepReport, factor: f64) {
     let longer = |us: &mut u64| *us = (*us as f64 * factor) as u64;
-    step.consumer.percentiles.iter_mut().for_each(|percentile| longer(&mut percentile.us));
+    step.consumer
+        .percentiles
+        .iter_mut()
+        .for_each(|percentile| longer(&mut percentile.us));
     let latency = step.consumer.latency.as_mut().unwrap();
     longer(&mut latency.max_us);
     latency.mean_us *= factor;
@@ -32,7 +41,8 @@ fn slow_down(step: &mut StepReport, factor: f64) {
     step.cost.machines_usd_per_month *= factor;
 }
 
-/// Runs of the rates from 1 to `rates`, each result slower than usual by what `factor` gives for its run.
+/// Runs of the rates from 1 to `rates`, each result slower than usual by what `factor` gives for
+/// its run.
 fn set(runs: usize, rates: u32, mut factor: impl FnMut(usize) -> f64) -> RunSet {
     let mut result = |run, rate| {
         let mut one = USUAL.clone();
@@ -40,14 +50,22 @@ fn set(runs: usize, rates: u32, mut factor: impl FnMut(usize) -> f64) -> RunSet 
         slow_down(&mut one.result, factor(run));
         one
     };
-    let runs = (0..runs).map(|run| (1..=rates).map(|rate| result(run, rate)).collect()).collect();
-    RunSet { runs, ..RunSet::default() }
+    let runs = (0..runs)
+        .map(|run| (1..=rates).map(|rate| result(run, rate)).collect())
+        .collect();
+    RunSet {
+        runs,
+        ..RunSet::default()
+    }
 }
 
 /// Five runs that differ by a percent.
 fn five(rates: u32, factor: f64, outcome: Outcome) -> RunSet {
     let mut set = set(5, rates, |run| factor * (1.0 + 0.01 * run as f64));
-    set.runs.iter_mut().flatten().for_each(|rate| rate.result.verdict.outcome = outcome);
+    set.runs
+        .iter_mut()
+        .flatten()
+        .for_each(|rate| rate.result.verdict.outcome = outcome);
     set
 }
 
@@ -57,26 +75,42 @@ fn compared(before: &RunSet, after: &RunSet, limit: &str) -> Comparison {
 
 /// The gate without the table, which takes far longer.
 fn fails(before: &RunSet, after: &RunSet, limit: &str) -> bool {
-    let mut comparison = Comparison { losses: after.losses(), ..Comparison::default() };
+    let mut comparison = Comparison {
+        losses: after.losses(),
+        ..Comparison::default()
+    };
     comparison.check(before, after, &[limit.parse().unwrap()]);
     !comparison.failures.is_empty()
 }
 
 #[test]
 fn a_loss_fails_and_is_named_first() {
-    let (whole, lossy) = (five(1, 1.0, Outcome::Sustained), five(1, 0.5, Outcome::Lossy));
+    let (whole, lossy) = (
+        five(1, 1.0, Outcome::Sustained),
+        five(1, 0.5, Outcome::Lossy),
+    );
     let comparison = compared(&whole, &lossy, "p99>10%");
     assert!(comparison.failures[0].starts_with("rate 1: 5 of 5 new runs lost"));
     assert!(render_comparison(&comparison).starts_with(&comparison.failures[0]));
-    assert_eq!(comparison.verdict("a", "b"), "In b, messages were lost, duplicated or reordered.");
+    assert_eq!(
+        comparison.verdict("a", "b"),
+        "In b, messages were lost, duplicated or reordered."
+    );
     assert!(fails(&lossy, &whole, "p99>900%"));
 }
 
 #[test]
 fn a_baseline_that_fell_behind_is_still_a_baseline() {
     let degrading = |factor| five(1, factor, Outcome::Degrading);
-    assert_eq!([1.0, 4.0].map(|factor| fails(&degrading(1.0), &degrading(factor), "p99>10%")), [false, true]);
-    assert!(fails(&five(1, 1.0, Outcome::Collapsed), &degrading(1.0), "p99>10%"));
+    assert_eq!(
+        [1.0, 4.0].map(|factor| fails(&degrading(1.0), &degrading(factor), "p99>10%")),
+        [false, true]
+    );
+    assert!(fails(
+        &five(1, 1.0, Outcome::Collapsed),
+        &degrading(1.0),
+        "p99>10%"
+    ));
 }
 
 #[test]
@@ -88,20 +122,28 @@ fn one_very_slow_run_hides_nothing_however_many_rates_there_are() {
             slow_down(&mut run[0].result, factor);
         }
         let comparison = compared(&before, &after, "p99>10%");
-        assert_eq!((comparison.failures.len(), comparison.is_better()), (1, Some(false)));
+        assert_eq!(
+            (comparison.failures.len(), comparison.is_better()),
+            (1, Some(false))
+        );
     }
 }
 
 #[test]
 fn a_store_that_falls_behind_passes_no_limit_of_the_cost_and_that_of_achieved_with_a_warning() {
-    let [before, mut after] = [Outcome::Sustained, Outcome::Degrading].map(|outcome| five(1, 1.0, outcome));
+    let [before, mut after] =
+        [Outcome::Sustained, Outcome::Degrading].map(|outcome| five(1, 1.0, outcome));
     assert!(fails(&before, &after, "cost>10%"));
     after.runs[0][0].result.verdict.outcome = Outcome::Sustained;
     let comparison = compared(&before, &after, "achieved>10%");
-    assert!(comparison.failures.is_empty() && comparison.notes.concat().contains("counts what was sent"));
+    assert!(
+        comparison.failures.is_empty()
+            && comparison.notes.concat().contains("counts what was sent")
+    );
 }
 
-/// Makes a rate slower, lossy or incomplete. The figures of the last two lack the late messages, and so look better.
+/// Makes a rate slower, lossy or incomplete. The figures of the last two lack the late messages,
+/// and so look better.
 fn worsen(step: &mut StepReport, random: &mut SmallRng) {
     let outcome = match random.random_range(0..12) {
         0 => Outcome::Lossy,
@@ -117,24 +159,50 @@ fn worsen(step: &mut StepReport, random: &mut SmallRng) {
         }
         _ => return slow_down(step, 1.0 + 10_f64.powf(random.random_range(-2.0..2.0))),
     };
-    let (achieved, cost) = (step.producer.achieved_rate, step.cost.machines_usd_per_month);
+    let (achieved, cost) = (
+        step.producer.achieved_rate,
+        step.cost.machines_usd_per_month,
+    );
     slow_down(step, 0.1);
-    (step.producer.achieved_rate, step.cost.machines_usd_per_month) = (achieved, cost);
+    (
+        step.producer.achieved_rate,
+        step.cost.machines_usd_per_month,
+    ) = (achieved, cost);
     step.verdict.outcome = outcome;
 }
 
 #[test]
 fn a_worse_run_never_turns_a_failure_into_a_pass() {
-    let limits = ["p50>0%", "p99>10%", "max>20%", "mean>10%", "achieved>10%", "cost>10%"];
-    let assertions =
-        ["p99<300ms", "max<300ms", "mean<300ms", "achieved>850", "cost<120", "unsent=0", "sustained"];
+    let limits = [
+        "p50>0%",
+        "p99>10%",
+        "max>20%",
+        "mean>10%",
+        "achieved>10%",
+        "cost>10%",
+    ];
+    let assertions = [
+        "p99<300ms",
+        "max<300ms",
+        "mean<300ms",
+        "achieved>850",
+        "cost<120",
+        "unsent=0",
+        "sustained",
+    ];
     let mut outcomes = [0, 0];
     for seed in 0..300 {
         let random = &mut SmallRng::seed_from_u64(seed);
         let (runs, rates) = (random.random_range(5..8), random.random_range(1..3));
-        let (slower, scatter) = (random.random_range(1.0..1.5), random.random_range(0.001..0.3));
-        let [mut before, mut after] = [1.0, slower]
-            .map(|factor| set(runs, rates, |_| factor * (1.0 + random.random_range(0.0..scatter))));
+        let (slower, scatter) = (
+            random.random_range(1.0..1.5),
+            random.random_range(0.001..0.3),
+        );
+        let [mut before, mut after] = [1.0, slower].map(|factor| {
+            set(runs, rates, |_| {
+                factor * (1.0 + random.random_range(0.0..scatter))
+            })
+        });
         before.runs[0][0].result.fleet = random.random_bool(0.3).then(|| FleetReport {
             hosts: Vec::new(),
             requests: Default::default(),
@@ -142,17 +210,26 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
         });
         let run = random.random_range(0..runs);
         let of_compare = |after: &RunSet| limits.map(|limit| fails(&before, after, limit));
-        // Check both the exit condition of a bench, and the condition that `capacity` and `tune` use.
+        // Check both the exit condition of a bench, and the condition that `capacity` and `tune`
+        // use.
         let of_objective = |step: &StepReport| {
             let objectives = assertions.map(|text| [text.parse().unwrap()]);
             objectives
                 .map(|one| {
-                    [!failed(&one, std::slice::from_ref(step)).is_empty(), unmet(&one, step).is_some()]
+                    [
+                        !failed(&one, std::slice::from_ref(step)).is_empty(),
+                        unmet(&one, step).is_some(),
+                    ]
                 })
                 .concat()
         };
-        let gates =
-            |after: &RunSet| [&of_compare(after)[..], &of_objective(&after.runs[run][0].result)].concat();
+        let gates = |after: &RunSet| {
+            [
+                &of_compare(after)[..],
+                &of_objective(&after.runs[run][0].result),
+            ]
+            .concat()
+        };
         let earlier = gates(&after);
         outcomes[usize::from(earlier[1])] += 1;
 
@@ -166,40 +243,57 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
         assert_eq!(of_compare(&incomplete), [true; 6], "seed {seed}");
 
         worsen(&mut after.runs[run][0].result, random);
-        let turned = earlier.iter().zip(gates(&after)).position(|(failed, fails)| *failed && !fails);
+        let turned = earlier
+            .iter()
+            .zip(gates(&after))
+            .position(|(failed, fails)| *failed && !fails);
         assert_eq!(turned, None, "seed {seed}");
     }
     assert!(outcomes.iter().all(|&count| count > 50), "{outcomes:?}");
 }
 
-/// Checks in how many of `seeds` comparisons of five runs a side a gate fails. Runs scatter by 5 %. With stalls, each result
-/// has a chance of a tenth to be up to ten times slower.
+/// Checks in how many of `seeds` comparisons of five runs a side a gate fails. Runs scatter by 5 %.
+/// With stalls, each result has a chance of a tenth to be up to ten times slower.
 fn check_rates_of_error(seeds: u64, all_rates: &[u32]) {
-    for (&rates, stalls) in all_rates.iter().flat_map(|rates| [(rates, 0.0), (rates, 0.1)]) {
-        let percent = [("p99>0%", 1.0), ("p99>10%", 1.0), ("p99>10%", 1.25), ("p99>10%", 1.5)].map(
-            |(limit, slower)| {
-                let is_failed = |&seed: &u64| {
-                    let mut random = SmallRng::seed_from_u64(seed);
-                    let [before, after] = [1.0, slower].map(|factor: f64| {
-                        set(5, rates, |_| {
-                            let stall =
-                                if random.random_bool(stalls) { random.random_range(1.0..10.0) } else { 1.0 };
-                            factor
-                                * stall
-                                * (0.05 * Normal::standard().inverse_cdf(random.random_range(1e-9..1.0)))
-                                    .exp()
-                        })
-                    });
-                    fails(&before, &after, limit)
-                };
-                100.0 * (0..seeds).filter(is_failed).count() as f64 / seeds as f64
-            },
-        );
+    for (&rates, stalls) in all_rates
+        .iter()
+        .flat_map(|rates| [(rates, 0.0), (rates, 0.1)])
+    {
+        let percent = [
+            ("p99>0%", 1.0),
+            ("p99>10%", 1.0),
+            ("p99>10%", 1.25),
+            ("p99>10%", 1.5),
+        ]
+        .map(|(limit, slower)| {
+            let is_failed = |&seed: &u64| {
+                let mut random = SmallRng::seed_from_u64(seed);
+                let [before, after] = [1.0, slower].map(|factor: f64| {
+                    set(5, rates, |_| {
+                        let stall = if random.random_bool(stalls) {
+                            random.random_range(1.0..10.0)
+                        } else {
+                            1.0
+                        };
+                        factor
+                            * stall
+                            * (0.05
+                                * Normal::standard().inverse_cdf(random.random_range(1e-9..1.0)))
+                            .exp()
+                    })
+                });
+                fails(&before, &after, limit)
+            };
+            100.0 * (0..seeds).filter(is_failed).count() as f64 / seeds as f64
+        });
         println!("{rates} rates, stalls {stalls}: {percent:.1?} %");
         // A sample may exceed the true rate by two standard errors.
         let most = 100.0 * (LEVEL + 2.0 * (LEVEL * (1.0 - LEVEL) / seeds as f64).sqrt());
         assert!(percent[0] <= most && percent[1] <= 1.0, "{percent:?}");
-        assert!(percent[3] >= if stalls == 0.0 { 99.0 } else { 50.0 }, "{percent:?}");
+        assert!(
+            percent[3] >= if stalls == 0.0 { 99.0 } else { 50.0 },
+            "{percent:?}"
+        );
     }
 }
 
@@ -217,23 +311,53 @@ fn the_rates_of_error_of_gates() {
 #[test]
 fn runs_are_compared_by_the_costs_that_all_of_them_have() {
     let set = |bill_usd: Option<f64>| {
-        let bill = bill_usd.map(|usd_per_month| Bill { usd_per_month, ..Bill::default() });
-        let result = StepReport { bill, ..costing(100.0) };
-        let rate = RateResult { run: info_of(""), result, missing: Default::default(), file: PathBuf::new() };
-        RunSet { runs: vec![vec![rate]], ..RunSet::default() }
+        let bill = bill_usd.map(|usd_per_month| Bill {
+            usd_per_month,
+            ..Bill::default()
+        });
+        let result = StepReport {
+            bill,
+            ..costing(100.0)
+        };
+        let rate = RateResult {
+            run: info_of(""),
+            result,
+            missing: Default::default(),
+            file: PathBuf::new(),
+        };
+        RunSet {
+            runs: vec![vec![rate]],
+            ..RunSet::default()
+        }
     };
-    for (before, costs) in [(None, ["$100.00", "$100.00"]), (Some(110.0), ["$110.00", "$120.00"])] {
+    for (before, costs) in [
+        (None, ["$100.00", "$100.00"]),
+        (Some(110.0), ["$110.00", "$120.00"]),
+    ] {
         let comparison = Comparison::new(&set(before), &set(Some(120.0)), &[]).unwrap();
-        let row = comparison.rows.iter().find(|row| row.figure == Some(Figure::Cost)).unwrap();
+        let row = comparison
+            .rows
+            .iter()
+            .find(|row| row.figure == Some(Figure::Cost))
+            .unwrap();
         assert_eq!([&row.before, &row.after], costs);
-        assert_eq!(comparison.notes.concat().contains("older results lack"), before.is_none());
+        assert_eq!(
+            comparison.notes.concat().contains("older results lack"),
+            before.is_none()
+        );
     }
 }
 
 #[test]
 fn a_rate_that_is_no_longer_sustained_fails_among_any_number_of_others() {
-    let (before, mut after) = (five(15, 1.0, Outcome::Sustained), five(15, 1.0, Outcome::Sustained));
-    after.runs.iter_mut().for_each(|run| run[14].result.verdict.outcome = Outcome::Degrading);
+    let (before, mut after) = (
+        five(15, 1.0, Outcome::Sustained),
+        five(15, 1.0, Outcome::Sustained),
+    );
+    after
+        .runs
+        .iter_mut()
+        .for_each(|run| run[14].result.verdict.outcome = Outcome::Degrading);
     assert!(fails(&before, &after, "p99>10%") && !fails(&after, &after, "p99>10%"));
 }
 

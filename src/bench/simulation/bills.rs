@@ -19,20 +19,30 @@ const GET: f64 = 1.0512;
 impl Finished {
     #[track_caller]
     fn has_about(&self, pointer: &str, expected: f64, tolerance: f64) {
-        self.has(pointer, (1.0 - tolerance) * expected..=(1.0 + tolerance) * expected);
+        self.has(
+            pointer,
+            (1.0 - tolerance) * expected..=(1.0 + tolerance) * expected,
+        );
     }
 }
 
 #[test]
 fn leases_are_billed_apart_from_data() {
     let roles = "--subscription a --subscription-type key_shared --consumers 2 --keys 100";
-    let bench = Bench::at(100, &format!("{roles} --seconds-to-stream 15 --autocommit-duration-ms 500"));
+    let bench = Bench::at(
+        100,
+        &format!("{roles} --seconds-to-stream 15 --autocommit-duration-ms 500"),
+    );
     let finished = bench.run();
     finished.has_about("/bill/parts/data", 2.0 * PUT + 4.0 * GET, 0.1);
     finished.has_about("/bill/parts/commits", 2.0 * PUT, 0.02);
     finished.has("/bill/parts/finding_commits", 3.8 * GET..=30.0 * GET);
     let [puts, gets, lists] = bench.info.run.subscription.requests_a_second(2);
-    finished.has_about("/bill/parts/subscriptions", (puts + lists) * PUT + gets * GET, 0.15);
+    finished.has_about(
+        "/bill/parts/subscriptions",
+        (puts + lists) * PUT + gets * GET,
+        0.15,
+    );
     let requests = ["data", "commits", "finding_commits", "subscriptions"];
     let requests = requests.map(|part| finished.number(&format!("/bill/parts/{part}")));
     finished.has_about("/cost/requests_usd_per_month", requests.iter().sum(), 1e-6);
@@ -52,12 +62,20 @@ fn a_gate_on_the_cost_includes_retention_although_no_round_ran() {
     finished.says("misses cost < ");
 }
 
-/// The requests a second of a bench's consumers, after they have had a message and then none for a while.
+/// The requests a second of a bench's consumers, after they have had a message and then none for a
+/// while.
 async fn idle_load(bench: &Bench) -> Load {
     let ((_server, config), run) = (bench.serve().await, &bench.info.run);
-    let connect =
-        async || Queue::at(&connect_store(config.clone()).await.unwrap(), "t".parse().unwrap()).unwrap();
-    let producer = Box::pin(connect().await.producer().keys(false).open()).await.unwrap();
+    let connect = async || {
+        Queue::at(
+            &connect_store(config.clone()).await.unwrap(),
+            "t".parse().unwrap(),
+        )
+        .unwrap()
+    };
+    let producer = Box::pin(connect().await.producer().keys(false).open())
+        .await
+        .unwrap();
     producer.send("a").await.unwrap();
     producer.flush().await.unwrap();
     let mut reading = ConsumerSettings::default();
@@ -67,19 +85,26 @@ async fn idle_load(bench: &Bench) -> Load {
     for queue in queues.clone() {
         let subscribed = subscribed.clone();
         tokio::spawn(async move {
-            let opened = queue.subscription_with(subscribed.name.clone(), subscribed.options.clone());
+            let opened =
+                queue.subscription_with(subscribed.name.clone(), subscribed.options.clone());
             let subscription = Box::pin(opened).await.unwrap();
             let handle = subscription.handle();
             let (_dispatcher, mut receivers) = subscription.dispatch(1, 10);
             while let Ok(delivery) = receivers[0].receive(1).await {
-                // An unacknowledged message would keep its key's hand-over going, and that isn't idle.
+                // An unacknowledged message would keep its key's hand-over going, and that isn't
+                // idle.
                 if let Delivery::Messages(messages) = delivery {
                     handle.ack(&messages);
                 }
             }
         });
     }
-    let sent = || queues.iter().map(|queue| Load::per_second(&queue.store().requests(), 120.0)).sum::<Load>();
+    let sent = || {
+        queues
+            .iter()
+            .map(|queue| Load::per_second(&queue.store().requests(), 120.0))
+            .sum::<Load>()
+    };
     sleep(Duration::from_secs(120)).await;
     let before = sent();
     sleep(Duration::from_secs(120)).await;
@@ -88,11 +113,18 @@ async fn idle_load(bench: &Bench) -> Load {
 
 #[track_caller]
 fn check_idling(flags: &str) {
-    let bench = Bench::at(1, &format!("--autocommit-duration-ms 500 --consumers 2 --subscription a {flags}"));
+    let bench = Bench::at(
+        1,
+        &format!("--autocommit-duration-ms 500 --consumers 2 --subscription a {flags}"),
+    );
     let sent = s3mq_testkit::run(idle_load(&bench));
     let calculated = Deployment::new(&bench.info).idle_load();
-    let ratio = bench.info.prices.usd_per_second(calculated) / bench.info.prices.usd_per_second(sent);
-    assert!((0.9..=1.1).contains(&ratio), "sent {sent:?}, calculated {calculated:?}");
+    let ratio =
+        bench.info.prices.usd_per_second(calculated) / bench.info.prices.usd_per_second(sent);
+    assert!(
+        (0.9..=1.1).contains(&ratio),
+        "sent {sent:?}, calculated {calculated:?}"
+    );
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Whether the measuring is right: time that is added to one kind of request shows in the stage that waits for it, and
-//! nowhere else.
+//! Whether the measuring is right: time that is added to one kind of request shows in the stage
+//! that waits for it, and nowhere else.
 
 use s3mq_queue::command::measure_round_trips;
 use s3mq_queue::storage::Trip;
@@ -11,10 +11,12 @@ const DELAY_MS: u32 = 60;
 /// The resolution of the simulated clock.
 const ERROR_MS: f64 = 1.0;
 
-/// The commit interval is longer than two delays, so that nothing queues up behind a delayed request. A commit
-/// and a poll of the same instant may come in either order, so the poll interval must not exceed the allowed error.
+/// The commit interval is longer than two delays, so that nothing queues up behind a delayed
+/// request. A commit and a poll of the same instant may come in either order, so the poll interval
+/// must not exceed the allowed error.
 fn bench() -> Bench {
-    let flags = "--seconds-to-stream 2 --autocommit-duration-ms 200 --poll fixed --poll-interval-ms 1";
+    let flags =
+        "--seconds-to-stream 2 --autocommit-duration-ms 200 --poll fixed --poll-interval-ms 1";
     Bench::at(100, flags).unhedged()
 }
 
@@ -22,8 +24,14 @@ fn bench() -> Bench {
 fn stages(finished: &Finished) -> Vec<(&str, f64)> {
     let consumer = &finished.result["consumer"];
     let stages = consumer["stages"].as_array().unwrap().iter().map(|stage| {
-        assert_eq!((&stage["count"], stage["negative"].as_u64()), (&consumer["latency"]["count"], Some(0)));
-        (stage["stage"].as_str().unwrap(), stage["mean_us"].as_f64().unwrap() / 1e3)
+        assert_eq!(
+            (&stage["count"], stage["negative"].as_u64()),
+            (&consumer["latency"]["count"], Some(0))
+        );
+        (
+            stage["stage"].as_str().unwrap(),
+            stage["mean_us"].as_f64().unwrap() / 1e3,
+        )
     });
     let stages: Vec<_> = stages.collect();
     let sum_us = stages.iter().map(|(_, ms)| ms * 1e3).sum::<f64>();
@@ -39,35 +47,61 @@ fn a_delay_moves_the_stage_that_waits_for_it_and_no_other() {
     for (method, key, waiting, most_ms) in [
         ("PUT", "*/part-*.parquet", "stored", delay),
         ("PUT", "*/_delta_log/*.json", "discovered", delay),
-        // A GET that comes too early is answered a delay later, and only then is the entry asked for again.
+        // A GET that comes too early is answered a delay later, and only then is the entry asked
+        // for again.
         ("GET", "*/_delta_log/*.json", "discovered", 2.0 * delay),
         ("GET", "*/part-*.parquet", "fetched", delay),
         ("LIST", "*", "none", 0.0),
     ] {
         let delayed = bench().delaying(method, key, DELAY_MS).run();
-        for ((stage, before_ms), (_, after_ms)) in stages(&baseline).into_iter().zip(stages(&delayed)) {
-            let (least_ms, most_ms) = if stage == waiting { (delay, most_ms) } else { (0.0, 0.0) };
+        for ((stage, before_ms), (_, after_ms)) in
+            stages(&baseline).into_iter().zip(stages(&delayed))
+        {
+            let (least_ms, most_ms) = if stage == waiting {
+                (delay, most_ms)
+            } else {
+                (0.0, 0.0)
+            };
             let moved_ms = after_ms - before_ms;
             let is_right = (least_ms - ERROR_MS..=most_ms + ERROR_MS).contains(&moved_ms);
-            assert!(is_right, "{method} {key}: {stage} moved by {moved_ms:.1} ms");
+            assert!(
+                is_right,
+                "{method} {key}: {stage} moved by {moved_ms:.1} ms"
+            );
         }
     }
 }
 
-/// Nagle's algorithm at the store: a small answer waits for the client's delayed acknowledgement, some 40 ms.
+/// Nagle's algorithm at the store: a small answer waits for the client's delayed acknowledgement,
+/// some 40 ms.
 #[test]
 fn delayed_small_responses_are_diagnosed() {
     // A store that is slow at everything doesn't get this diagnosis.
     for (methods, is_recognised) in [("'GET'", true), ("['GET', 'PUT']", false)] {
-        let bench = bench().rule(&format!("method = {methods}\naction = 'delay'\ndelay_ms = 41"));
+        let bench = bench().rule(&format!(
+            "method = {methods}\naction = 'delay'\ndelay_ms = 41"
+        ));
         let trips = s3mq_testkit::run(async {
             let (_server, store) = bench.serve().await;
-            let (store, prefix) =
-                (crate::transport::delta::connect_store(store).await.unwrap(), "t".parse().unwrap());
-            measure_round_trips(&[Trip::Put, Trip::Get], &store, &prefix, 5, 1024, std::future::pending())
-                .await
+            let (store, prefix) = (
+                crate::transport::delta::connect_store(store).await.unwrap(),
+                "t".parse().unwrap(),
+            );
+            measure_round_trips(
+                &[Trip::Put, Trip::Get],
+                &store,
+                &prefix,
+                5,
+                1024,
+                std::future::pending(),
+            )
+            .await
         });
         let advice = floor::advice(&trips.unwrap().unwrap());
-        assert_eq!(advice.is_some_and(|advice| advice.contains("TCP_NODELAY")), is_recognised, "{methods}");
+        assert_eq!(
+            advice.is_some_and(|advice| advice.contains("TCP_NODELAY")),
+            is_recognised,
+            "{methods}"
+        );
     }
 }

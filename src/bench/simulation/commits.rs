@@ -5,10 +5,13 @@ use super::tables::Bench;
 #[test]
 fn several_producers_of_a_table_commit_together_unless_told_otherwise() {
     // Twenty intervals, and the end of each stream.
-    for (flags, commits) in
-        [("", 20.0..=28.0), ("--group-commit=false", 80.0..=88.0), ("--tables 4", 80.0..=88.0)]
-    {
-        let flags = format!("--seconds-to-stream 2 --autocommit-duration-ms 100 --producers 4 {flags}");
+    for (flags, commits) in [
+        ("", 20.0..=28.0),
+        ("--group-commit=false", 80.0..=88.0),
+        ("--tables 4", 80.0..=88.0),
+    ] {
+        let flags =
+            format!("--seconds-to-stream 2 --autocommit-duration-ms 100 --producers 4 {flags}");
         let finished = Bench::at(200, &flags).run();
         finished.received(400);
         finished.has("/producer/commits", commits);
@@ -29,8 +32,9 @@ fn commits_follow_each_other_as_fast_as_the_store_takes_them() {
 fn a_store_that_throttles_is_named_as_one() {
     // A commit every 10 ms takes 200 PUTs a second.
     let bench = Bench::at(200, "--seconds-to-stream 2 --autocommit-duration-ms 10");
-    let finished =
-        bench.rule("method = 'PUT'\nkey = '*/200/*'\nabove = 50\naction = 'status'\nstatus = 503").run();
+    let finished = bench
+        .rule("method = 'PUT'\nkey = '*/200/*'\nabove = 50\naction = 'status'\nstatus = 503")
+        .run();
     finished.received(400);
     finished.says("rate 200: the store is throttling: it refused");
 }

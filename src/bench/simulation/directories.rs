@@ -1,4 +1,5 @@
-//! Whole commands, one after the other in one output directory: what each deletes, and which runs count afterwards.
+//! Whole commands, one after the other in one output directory: what each deletes, and which runs
+//! count afterwards.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -14,7 +15,12 @@ use crate::model::units::Seconds;
 
 fn runs(rates: &str, repeat: u16) -> Runs {
     let rates = rates.split(' ').map(|rate| rate.parse().unwrap()).collect();
-    Runs { rates, objective: Vec::new(), repeat, resumes: false }
+    Runs {
+        rates,
+        objective: Vec::new(),
+        repeat,
+        resumes: false,
+    }
 }
 
 /// Runs a command while the clock shows this `year`.
@@ -31,7 +37,10 @@ fn command_in(
         let of_roles = memory.clone();
         let mut session = Session {
             given: (config.info.run.clone(), config.info.poll.clone()),
-            sides: vec![Side { config, transport: Box::new(memory.clone()) }],
+            sides: vec![Side {
+                config,
+                transport: Box::new(memory.clone()),
+            }],
             launcher: Box::new(Fake(move |actor: Actor| actor.play(of_roles.clone()))),
             output_dir: directory.to_owned(),
             upgrade,
@@ -48,7 +57,9 @@ fn command_in(
 }
 
 fn bench_in(year: u32, directory: &Path, runs: Runs) -> Result<(), Failure> {
-    command_in(year, directory, async |session, _| runs.run(session, |_| Ok(())).await)
+    command_in(year, directory, async |session, _| {
+        runs.run(session, |_| Ok(())).await
+    })
 }
 
 #[track_caller]
@@ -59,7 +70,10 @@ fn bench(directory: &Path, rates: &str, repeat: u16) {
 /// The subdirectories whose runs count; an empty name is the directory itself.
 fn counted(directory: &Path) -> Vec<String> {
     let found = RunDirectories::find(directory).unwrap().directories;
-    found.iter().map(|path| path.strip_prefix(directory).unwrap().display().to_string()).collect()
+    found
+        .iter()
+        .map(|path| path.strip_prefix(directory).unwrap().display().to_string())
+        .collect()
 }
 
 /// The rates of the report, which must be those of the summary.
@@ -68,7 +82,15 @@ fn reported(directory: &Path) -> Vec<String> {
     let study = ResultSet::read(&[directory.to_owned()], upgrade).unwrap();
     let rates = Vec::from_iter(study.sweeps[0].steps().map(|step| step.rate.to_string()));
     let summary = fs::read_to_string(directory.join(SUMMARY)).unwrap();
-    assert_eq!(rates, Vec::from_iter(summary.lines().skip(1).map(|row| row.split(',').next().unwrap())));
+    assert_eq!(
+        rates,
+        Vec::from_iter(
+            summary
+                .lines()
+                .skip(1)
+                .map(|row| row.split(',').next().unwrap())
+        )
+    );
     rates
 }
 
@@ -96,7 +118,12 @@ fn saved_results_stay_and_are_not_counted() {
         assert_eq!(reported(&out.join(saved)).len(), 1, "{saved}");
     }
     assert_eq!(counted(out), ["1", "2"]);
-    assert!(bench_in(2030, out, runs("70", 3)).unwrap_err().message.contains("3 is a link"));
+    assert!(
+        bench_in(2030, out, runs("70", 3))
+            .unwrap_err()
+            .message
+            .contains("3 is a link")
+    );
 }
 
 #[test]
@@ -115,7 +142,10 @@ fn files_of_the_user_are_neither_deleted_nor_read_nor_replaced() {
     assert_eq!(reported(&out.join("1")), ["100"]);
     for (repeat, file) in [(1, "summary.csv"), (7, "7/100.json")] {
         let refused = bench_in(2030, out, runs("100", repeat)).unwrap_err();
-        assert!(refused.exit == Exit::Usage && refused.message.contains(file), "{refused:?}");
+        assert!(
+            refused.exit == Exit::Usage && refused.message.contains(file),
+            "{refused:?}"
+        );
     }
     assert!(files.iter().all(|file| fs::read(file).unwrap() == b"{}"));
 }
@@ -131,7 +161,11 @@ fn only_the_runs_of_the_latest_bench_count() {
     assert_eq!(counted(out), ["1", "2"]);
     assert!(!out.join("3").exists() && rates_in(out).is_empty());
     bench(&out.join("1"), "100", 1);
-    assert!(RunDirectories::find(out).unwrap_err().contains("1 is of another bench"));
+    assert!(
+        RunDirectories::find(out)
+            .unwrap_err()
+            .contains("1 is of another bench")
+    );
     bench(&out.join("2"), "100", 1);
     assert_eq!(counted(out), ["1", "2"]);
 }
@@ -139,7 +173,10 @@ fn only_the_runs_of_the_latest_bench_count() {
 #[test]
 fn the_latest_bench_counts_whatever_the_clock_did() {
     let directory = tempfile::tempdir().unwrap();
-    copy(Path::new("tests/released/4ea5684/results"), directory.path());
+    copy(
+        Path::new("tests/released/4ea5684/results"),
+        directory.path(),
+    );
     for (year, rate) in [(2001, "10"), (2040, "20"), (2040, "30"), (2030, "40")] {
         bench_in(year, directory.path(), runs(rate, 1)).unwrap();
         assert_eq!(reported(directory.path()), [rate]);
@@ -150,9 +187,15 @@ fn the_latest_bench_counts_whatever_the_clock_did() {
 fn a_resumed_sweep_is_reported_and_judged_with_all_of_its_rates() {
     let directory = tempfile::tempdir().unwrap();
     bench(directory.path(), "100 200", 1);
-    let resumed =
-        Runs { resumes: true, objective: vec!["achieved>150".parse().unwrap()], ..runs("200 300", 1) };
-    assert_eq!(bench_in(2020, directory.path(), resumed).unwrap_err().exit, Exit::AssertionFailed);
+    let resumed = Runs {
+        resumes: true,
+        objective: vec!["achieved>150".parse().unwrap()],
+        ..runs("200 300", 1)
+    };
+    assert_eq!(
+        bench_in(2020, directory.path(), resumed).unwrap_err().exit,
+        Exit::AssertionFailed
+    );
     assert_eq!(reported(directory.path()), ["100", "200", "300"]);
 }
 
@@ -163,8 +206,10 @@ fn a_tuning_replaces_an_earlier_one_and_leaves_repeated_runs() {
     bench(out, "100", 2);
     for intervals in [[10, 20], [20, 50]].map(|ms| ms.map(CommitInterval::Ms)) {
         let (rate, max) = ("100".parse().unwrap(), Seconds::whole(1));
-        command_in(2030, out, async |session, _| tune::run(session, rate, &intervals, max, |_| ()).await)
-            .unwrap();
+        command_in(2030, out, async |session, _| {
+            tune::run(session, rate, &intervals, max, |_| ()).await
+        })
+        .unwrap();
     }
     assert_eq!(counted(out), ["20ms", "50ms"]);
     assert!(!out.join("10ms").exists() && out.join("2/100.json").exists());
@@ -180,8 +225,18 @@ fn a_transport_that_had_finished_no_rate_joins_the_resumed_bench() {
             let kafka = serde_json::json!({ "librdkafka_version": "", "brokers": 1, "partitions": 1,
                 "replication_factor": 1, "settings": {}, "durability": "", "is_durable": false });
             config.info.kafka = serde_json::from_value(kafka).unwrap();
-            session.sides.push(Side { config, transport: Box::new(memory.clone()) });
-            both::sweep(session, &Runs { resumes, ..runs("100", 1) }).await
+            session.sides.push(Side {
+                config,
+                transport: Box::new(memory.clone()),
+            });
+            both::sweep(
+                session,
+                &Runs {
+                    resumes,
+                    ..runs("100", 1)
+                },
+            )
+            .await
         });
         assert_eq!(ran, Ok(()));
         assert_eq!(counted(out), ["delta", "kafka"]);
@@ -192,8 +247,17 @@ fn a_transport_that_had_finished_no_rate_joins_the_resumed_bench() {
 #[test]
 fn the_histogram_log_of_another_tool_is_not_replaced() {
     let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("100.hlog"), "#[Logged with jHiccup]\n").unwrap();
-    assert!(bench_in(2030, directory.path(), runs("100", 1)).unwrap_err().message.contains("100.hlog"));
+    fs::write(
+        directory.path().join("100.hlog"),
+        "#[Logged with jHiccup]\n",
+    )
+    .unwrap();
+    assert!(
+        bench_in(2030, directory.path(), runs("100", 1))
+            .unwrap_err()
+            .message
+            .contains("100.hlog")
+    );
 }
 
 #[test]
@@ -202,6 +266,7 @@ fn a_run_that_is_added_to_a_repeat_is_not_dropped() {
     bench(directory.path(), "100", 2);
     bench_in(2031, &directory.path().join("3"), runs("100", 1)).unwrap();
     assert!(
-        RunDirectories::find(directory.path()).is_err_and(|error| error.contains("3 is of another bench"))
+        RunDirectories::find(directory.path())
+            .is_err_and(|error| error.contains("3 is of another bench"))
     );
 }

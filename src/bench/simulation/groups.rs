@@ -20,36 +20,62 @@ fn each_subscription_gets_each_message_once() {
         let two = Bench::at(300, &format!("{TWO} --subscription-type {kind} {roles}")).run();
         two.is("sustained");
         two.received(1_800);
-        for (index, name, consumers) in [(0, "billing", [1, 2, 3, 4]), (1, "search", [5, 6, 7, 8])] {
+        for (index, name, consumers) in [(0, "billing", [1, 2, 3, 4]), (1, "search", [5, 6, 7, 8])]
+        {
             let own = &two.result["subscriptions"][index];
-            let told =
-                json!([own["name"], own["consumers"], own["received"], own["subscription"]["acknowledged"]]);
+            let told = json!([
+                own["name"],
+                own["consumers"],
+                own["received"],
+                own["subscription"]["acknowledged"]
+            ]);
             assert_eq!(told, json!([name, consumers, 900, 900]), "{kind}");
             two.says(&format!("consumers ({name})"));
         }
         two.says("consumer 5 of 8 (search)");
         two.says("2 producers, 8 consumers");
-        assert_eq!(json!([two.summary["consumers"], two.summary["subscriptions"]]), json!([2, 2]));
+        assert_eq!(
+            json!([two.summary["consumers"], two.summary["subscriptions"]]),
+            json!([2, 2])
+        );
     }
 }
 
 #[test]
 fn a_loss_in_one_subscription_is_not_masked_by_another() {
-    let memory = Memory { unlucky: Some("search"), ..Memory::default() };
+    let memory = Memory {
+        unlucky: Some("search"),
+        ..Memory::default()
+    };
     let (steps, _) = s3mq_testkit::run(sweep(TWO, memory, Actor::play));
     let step = &steps[0];
     let [billing, search] = [0, 1].map(|index| &step.subscriptions[index].summary);
     let lost = 500 - search.received;
     assert!(lost > 0 && billing.received == 500 && billing.is_whole());
-    assert_eq!((search.lost(), step.consumer.lost(), step.consumer.integrity.duplicated()), (lost, lost, 0));
+    assert_eq!(
+        (
+            search.lost(),
+            step.consumer.lost(),
+            step.consumer.integrity.duplicated()
+        ),
+        (lost, lost, 0)
+    );
 
     let failure = refuse_lossy(step).unwrap_err();
     assert_eq!(failure.exit, Exit::Lossy);
     for said in [&failure.message, &step.verdict.reasons[0]] {
-        assert!(said.ends_with("whole to the subscription `search`"), "{said}");
+        assert!(
+            said.ends_with("whole to the subscription `search`"),
+            "{said}"
+        );
     }
     let text = everything(&info_of(TWO), &steps);
-    assert!(text.contains(&format!("subscription `search`: {lost} committed messages were lost")), "{text}");
+    assert!(
+        text.contains(&format!(
+            "subscription `search`: {lost} committed messages were lost"
+        )),
+        "{text}"
+    );
 }
 
 #[test]
@@ -66,32 +92,57 @@ fn the_backlog_is_that_of_the_slowest_subscription() {
             actor.play(memory).await;
         }
     });
-    let (_, error) = s3mq_testkit::run(run_sweep(&config, &memory, &launcher, &CancellationToken::new()));
+    let (_, error) = s3mq_testkit::run(run_sweep(
+        &config,
+        &memory,
+        &launcher,
+        &CancellationToken::new(),
+    ));
     assert_eq!(error, "");
-    let mut intervals = csv::Reader::from_path(directory.path().join("1000.intervals.csv")).unwrap();
-    let backlogs: Vec<_> =
-        intervals.deserialize().map(|row: Result<Interval, _>| row.unwrap().backlog).collect();
-    assert_eq!((backlogs[2], backlogs.last()), (500, Some(&0)), "{backlogs:?}");
+    let mut intervals =
+        csv::Reader::from_path(directory.path().join("1000.intervals.csv")).unwrap();
+    let backlogs: Vec<_> = intervals
+        .deserialize()
+        .map(|row: Result<Interval, _>| row.unwrap().backlog)
+        .collect();
+    assert_eq!(
+        (backlogs[2], backlogs.last()),
+        (500, Some(&0)),
+        "{backlogs:?}"
+    );
 }
 
 #[test]
 fn no_consumer_takes_over_for_one_of_another_subscription() {
-    let (steps, error) = s3mq_testkit::run(sweep(TWO, Memory::default(), |actor, memory| async move {
-        if actor.role.kind == Kind::Producer || actor.role.number == 1 {
-            return actor.play(memory).await;
-        }
-        let files = &actor.role.paths.results;
-        for path in [&files.output_path, &files.hlog_output_path] {
-            PartialFile::create(path.as_ref().unwrap()).unwrap();
-        }
-        let summary = ConsumerSummary::default();
-        let consumed = Box::new(Consumed { summary, sample: None });
-        let cause = LeaseLossCause::Unknown;
-        let loss = LeaseLoss { at_us: 0, lease_seconds: 3.0, stood_still_seconds: 0.0, cause };
-        actor.say(Event::Ready);
-        actor.say(Event::LostLease { loss, consumed });
-        actor.say(Event::Failed { error: "no lease".to_owned(), exit_code: 1, requests: None });
-    }));
+    let (steps, error) =
+        s3mq_testkit::run(sweep(TWO, Memory::default(), |actor, memory| async move {
+            if actor.role.kind == Kind::Producer || actor.role.number == 1 {
+                return actor.play(memory).await;
+            }
+            let files = &actor.role.paths.results;
+            for path in [&files.output_path, &files.hlog_output_path] {
+                PartialFile::create(path.as_ref().unwrap()).unwrap();
+            }
+            let summary = ConsumerSummary::default();
+            let consumed = Box::new(Consumed {
+                summary,
+                sample: None,
+            });
+            let cause = LeaseLossCause::Unknown;
+            let loss = LeaseLoss {
+                at_us: 0,
+                lease_seconds: 3.0,
+                stood_still_seconds: 0.0,
+                cause,
+            };
+            actor.say(Event::Ready);
+            actor.say(Event::LostLease { loss, consumed });
+            actor.say(Event::Failed {
+                error: "no lease".to_owned(),
+                exit_code: 1,
+                requests: None,
+            });
+        }));
     assert_eq!(error, "");
     assert_eq!(steps[0].verdict.outcome, Outcome::Collapsed);
 }
@@ -102,6 +153,9 @@ fn subscriptions_share_the_table_of_dead_letters() {
     let finished = Bench::at(10, &format!("{TWO} {refusing}")).run();
     finished.received(40);
     for index in 0..2 {
-        finished.has(&format!("/subscriptions/{index}/subscription/dead_lettered"), 20.0..=20.0);
+        finished.has(
+            &format!("/subscriptions/{index}/subscription/dead_lettered"),
+            20.0..=20.0,
+        );
     }
 }

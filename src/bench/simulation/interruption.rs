@@ -6,16 +6,23 @@ use super::*;
 use crate::analysis::{RateResult, ResultSet, rates_in};
 use crate::compat::formats::upgrade;
 
-/// Runs 1,000 messages a second for a minute, of which 6 s are the warm-up, and interrupts the run after `seconds`.
+/// Runs 1,000 messages a second for a minute, of which 6 s are the warm-up, and interrupts the run
+/// after `seconds`.
 fn interrupt<Play: Future<Output = ()> + Send + 'static>(
     directory: &Path,
     flags: &str,
     seconds: f64,
     script: impl Fn(Actor, Memory) -> Play + Send + Sync,
 ) {
-    let mut info = info_of(&format!("--seconds-to-stream 60 --autocommit-duration-ms 200 {flags}"));
+    let mut info = info_of(&format!(
+        "--seconds-to-stream 60 --autocommit-duration-ms 200 {flags}"
+    ));
     info.begun = "2030-01-01T00:00:00Z".to_owned();
-    let config = Config { rates: vec!["1000".parse().unwrap()], info, ..config_of("", directory) };
+    let config = Config {
+        rates: vec!["1000".parse().unwrap()],
+        info,
+        ..config_of("", directory)
+    };
     let (memory, stop) = (Memory::default(), CancellationToken::new());
     let launcher = Fake(|actor| script(actor, memory.clone()));
     s3mq_testkit::run(async {
@@ -27,7 +34,11 @@ fn interrupt<Play: Future<Output = ()> + Send + 'static>(
         let ((steps, error), interrupted) =
             tokio::join!(run_sweep(&config, &memory, &launcher, &stop), interrupting);
         assert_eq!((steps.len(), &*error), (0, "interrupted"));
-        assert!(interrupted.elapsed() < Duration::from_secs(7), "{:?}", interrupted.elapsed());
+        assert!(
+            interrupted.elapsed() < Duration::from_secs(7),
+            "{:?}",
+            interrupted.elapsed()
+        );
     });
     assert!(memory.topics.lock().unwrap().is_empty(), "topics are left");
 }
@@ -39,12 +50,27 @@ fn the_figures_so_far_are_those_of_a_shorter_rate_and_stay_partial() {
         interrupt(directory.path(), flags, 20.1, Actor::play);
         let study = ResultSet::read(&[directory.path().to_owned()], upgrade).unwrap();
         let step = study.sweeps[0].first();
-        assert!(study.is_partial && step.verdict.outcome == Outcome::Sustained, "{:?}", step.verdict);
+        assert!(
+            study.is_partial && step.verdict.outcome == Outcome::Sustained,
+            "{:?}",
+            step.verdict
+        );
         // Producers that commit together start up to an interval later.
         let sent = step.producer.committed;
-        assert!([20_000, 20_200].contains(&sent) && step.consumer.received == copies * sent, "{sent}");
+        assert!(
+            [20_000, 20_200].contains(&sent) && step.consumer.received == copies * sent,
+            "{sent}"
+        );
         // A consumer's warm-up counts from its first message, which may be any producer's.
-        assert!(step.consumer.latency.as_ref().unwrap().count.abs_diff(copies * (sent - 6_000)) < 10);
+        assert!(
+            step.consumer
+                .latency
+                .as_ref()
+                .unwrap()
+                .count
+                .abs_diff(copies * (sent - 6_000))
+                < 10
+        );
         crate::output::page::page(&study, &study.answer().unwrap()).unwrap();
         assert!(
             rates_in(directory.path()).is_empty()
@@ -70,7 +96,12 @@ fn the_results_of_an_earlier_bench_stay_and_are_not_mixed_with_the_partial_ones(
         let directory = tempfile::tempdir().unwrap();
         let (path, memory) = (directory.path().to_owned(), Memory::default());
         let launcher = Fake(|actor: Actor| actor.play(memory.clone()));
-        s3mq_testkit::run(run_sweep(&config_of("", &path), &memory, &launcher, &CancellationToken::new()));
+        s3mq_testkit::run(run_sweep(
+            &config_of("", &path),
+            &memory,
+            &launcher,
+            &CancellationToken::new(),
+        ));
         let read = || {
             ["summary.csv", "1000.json", "1000.hlog", "1000.csv"]
                 .map(|name| fs::read(path.join(name)).unwrap())
@@ -83,7 +114,13 @@ fn the_results_of_an_earlier_bench_stay_and_are_not_mixed_with_the_partial_ones(
             ResultSet::read(&paths, upgrade).unwrap(),
             ResultSet::from_command(&path, &paths, upgrade, true).unwrap(),
         );
-        assert_eq!((stored.is_partial, stored.sweeps[0].rates.len()), (false, 2));
-        assert_eq!(own.is_partial && own.sweeps[0].rates.len() == 1, has_figures);
+        assert_eq!(
+            (stored.is_partial, stored.sweeps[0].rates.len()),
+            (false, 2)
+        );
+        assert_eq!(
+            own.is_partial && own.sweeps[0].rates.len() == 1,
+            has_figures
+        );
     }
 }

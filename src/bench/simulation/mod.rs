@@ -1,4 +1,5 @@
-//! Sweeps on a paused clock, with roles that are tasks: here over a transport in memory, in the modules over Delta tables.
+//! Sweeps on a paused clock, with roles that are tasks: here over a transport in memory, in the
+//! modules over Delta tables.
 
 mod averages;
 mod bills;
@@ -37,10 +38,15 @@ use crate::transport::memory::Memory;
 pub(crate) fn config_of(flags: &str, directory: &Path) -> Config {
     Config {
         rates: ["1000", "2000"].map(|rate| rate.parse().unwrap()).into(),
-        output: OutputArgs { output_dir: directory.to_owned(), ..defaults() },
+        output: OutputArgs {
+            output_dir: directory.to_owned(),
+            ..defaults()
+        },
         round_trips_us: None,
         payload_path: None,
-        info: info_of(&format!("--seconds-to-stream 0.5 --autocommit-duration-ms 10 {flags}")),
+        info: info_of(&format!(
+            "--seconds-to-stream 0.5 --autocommit-duration-ms 10 {flags}"
+        )),
     }
 }
 
@@ -70,7 +76,13 @@ pub(crate) async fn run_sweep(
     }
     .run()
     .await;
-    (steps, swept.err().map(|error| error.to_string()).unwrap_or_default())
+    (
+        steps,
+        swept
+            .err()
+            .map(|error| error.to_string())
+            .unwrap_or_default(),
+    )
 }
 
 /// Runs each role with `script`, and checks that nothing is left.
@@ -81,28 +93,45 @@ async fn sweep<Play: Future<Output = ()> + Send + 'static>(
 ) -> (Vec<StepReport>, String) {
     let directory = tempfile::tempdir().unwrap();
     let launcher = &Fake(|actor| script(actor, memory.clone()));
-    let (steps, error) =
-        run_sweep(&config_of(flags, directory.path()), &memory, launcher, &CancellationToken::new()).await;
+    let (steps, error) = run_sweep(
+        &config_of(flags, directory.path()),
+        &memory,
+        launcher,
+        &CancellationToken::new(),
+    )
+    .await;
     assert!(memory.topics.lock().unwrap().is_empty(), "topics are left");
     assert_eq!(Arc::strong_count(&memory.topics), 1, "roles are left");
-    assert_eq!(crate::analysis::rates_in(directory.path()).len(), steps.len());
+    assert_eq!(
+        crate::analysis::rates_in(directory.path()).len(),
+        steps.len()
+    );
     (steps, error)
 }
 
 /// Reports progress for `seconds`, or until the role is asked to end.
 async fn linger(actor: &Actor, seconds: u64, is_unanswered: bool) {
     for second in (0..seconds).take_while(|_| !actor.stop.is_cancelled()) {
-        actor.say(Event::progress(0, Duration::from_secs(if is_unanswered { second } else { 0 })));
+        actor.say(Event::progress(
+            0,
+            Duration::from_secs(if is_unanswered { second } else { 0 }),
+        ));
         sleep(Duration::from_secs(1)).await;
     }
 }
 
 #[test]
 fn each_consumer_gets_all_messages_of_its_topic() {
-    let (steps, error) =
-        s3mq_testkit::run(sweep("--producers 4 --consumers 3 --tables 2", Memory::default(), Actor::play));
+    let (steps, error) = s3mq_testkit::run(sweep(
+        "--producers 4 --consumers 3 --tables 2",
+        Memory::default(),
+        Actor::play,
+    ));
     assert_eq!(error, "");
-    let counts: Vec<_> = steps.iter().map(|step| (step.producer.committed, step.consumer.received)).collect();
+    let counts: Vec<_> = steps
+        .iter()
+        .map(|step| (step.producer.committed, step.consumer.received))
+        .collect();
     assert_eq!(counts, [(500, 1_500), (1_000, 3_000)]);
     assert!(steps.iter().all(|step| step.consumer.is_whole()));
 }
@@ -110,21 +139,42 @@ fn each_consumer_gets_all_messages_of_its_topic() {
 #[test]
 fn a_dropped_or_doubled_batch_makes_a_rate_lossy() {
     for copies in [0, 2] {
-        let memory = Memory { copies: Some(copies), ..Memory::default() };
+        let memory = Memory {
+            copies: Some(copies),
+            ..Memory::default()
+        };
         let (steps, _) = s3mq_testkit::run(sweep("", memory, Actor::play));
         let (step, consumer) = (&steps[0], &steps[0].consumer);
         assert_eq!(step.verdict.outcome, Outcome::Lossy);
-        assert_eq!(consumer.received + consumer.lost() - consumer.integrity.duplicated(), 500);
-        assert_eq!((consumer.lost() > 0, consumer.integrity.duplicated() > 0), (copies == 0, copies == 2));
+        assert_eq!(
+            consumer.received + consumer.lost() - consumer.integrity.duplicated(),
+            500
+        );
+        assert_eq!(
+            (consumer.lost() > 0, consumer.integrity.duplicated() > 0),
+            (copies == 0, copies == 2)
+        );
     }
 }
 
 #[s3mq_testkit::test]
 async fn a_silent_role_is_named_and_finished_rates_stay() {
     for (silent, is_ready, problem) in [
-        (Kind::Producer, true, "the producer has said nothing for 210 s; is it stopped (SIGSTOP) or frozen?"),
-        (Kind::Consumer, true, "the consumer has said nothing for 210 s; is it stopped (SIGSTOP) or frozen?"),
-        (Kind::Consumer, false, "the consumer was not ready within 150 s"),
+        (
+            Kind::Producer,
+            true,
+            "the producer has said nothing for 210 s; is it stopped (SIGSTOP) or frozen?",
+        ),
+        (
+            Kind::Consumer,
+            true,
+            "the consumer has said nothing for 210 s; is it stopped (SIGSTOP) or frozen?",
+        ),
+        (
+            Kind::Consumer,
+            false,
+            "the consumer was not ready within 150 s",
+        ),
     ] {
         let (steps, error) = sweep("", Memory::default(), |actor, memory| async move {
             if actor.role.rate.per_second() < 2e3 {
@@ -158,25 +208,45 @@ async fn a_producer_that_reports_may_take_an_hour() {
 
 #[s3mq_testkit::test]
 async fn a_consumer_that_misses_the_drain_deadline_collapses_its_rate_unless_the_store_was_down() {
-    for (seconds, is_unanswered, collapses) in
-        [(50, false, false), (70, false, true), (170, true, false), (190, true, true)]
-    {
-        let (steps, error) = sweep("--consumers 2", Memory::default(), |actor, mut memory| async move {
-            if actor.role.number == 2 {
-                actor.say(Event::Ready);
-                linger(&actor, seconds, is_unanswered).await;
-            }
-            if actor.stop.is_cancelled() {
-                // The consumer has received nothing.
-                memory = Memory::default();
-                memory.prepare(&actor.role.info.run, actor.role.rate).await.unwrap();
-            }
-            actor.play(memory).await;
-        })
+    for (seconds, is_unanswered, collapses) in [
+        (50, false, false),
+        (70, false, true),
+        (170, true, false),
+        (190, true, true),
+    ] {
+        let (steps, error) = sweep(
+            "--consumers 2",
+            Memory::default(),
+            |actor, mut memory| async move {
+                if actor.role.number == 2 {
+                    actor.say(Event::Ready);
+                    linger(&actor, seconds, is_unanswered).await;
+                }
+                if actor.stop.is_cancelled() {
+                    // The consumer has received nothing.
+                    memory = Memory::default();
+                    memory
+                        .prepare(&actor.role.info.run, actor.role.rate)
+                        .await
+                        .unwrap();
+                }
+                actor.play(memory).await;
+            },
+        )
         .await;
         assert_eq!((steps.len(), &*error), (2, ""));
         let verdict = &steps[0].verdict;
-        assert_eq!(verdict.outcome == Outcome::Collapsed, collapses, "{seconds} s: {verdict:?}");
-        assert_eq!(verdict.reasons.concat().contains("consumer 2 of 2 had not caught up"), collapses);
+        assert_eq!(
+            verdict.outcome == Outcome::Collapsed,
+            collapses,
+            "{seconds} s: {verdict:?}"
+        );
+        assert_eq!(
+            verdict
+                .reasons
+                .concat()
+                .contains("consumer 2 of 2 had not caught up"),
+            collapses
+        );
     }
 }

@@ -3,14 +3,17 @@
 use super::tables::Bench;
 
 fn bench(flags: &str) -> Bench {
-    let pause = "--seconds-to-stream 6 --autocommit-duration-ms 100 --warmup-seconds 0 --consumer-pause 2s";
+    let pause =
+        "--seconds-to-stream 6 --autocommit-duration-ms 100 --warmup-seconds 0 --consumer-pause 2s";
     Bench::at(100, &format!("{pause} {flags}"))
 }
 
 #[test]
 fn a_rate_is_sustained_though_a_consumer_paused_and_caught_up() {
     for consumers in [1, 2] {
-        let finished = bench(&format!("--consumers {consumers}")).delaying("GET", "*.parquet", 5).run();
+        let finished = bench(&format!("--consumers {consumers}"))
+            .delaying("GET", "*.parquet", 5)
+            .run();
         finished.is("sustained");
         finished.received(600 * consumers);
         // The messages that are due in two seconds, and the batch at which the consumer stopped.
@@ -22,10 +25,21 @@ fn a_rate_is_sustained_though_a_consumer_paused_and_caught_up() {
         finished.has("/consumer/latency/max_us", 0.0..=200_000.0);
         for part in ["during_pause", "otherwise"] {
             let effect = &finished.result["pause_effect"][part];
-            assert!(effect["commit_time"]["count"].as_u64() > Some(0), "{effect}");
-            assert_eq!(effect["other_consumers"].is_object(), consumers > 1, "{effect}");
+            assert!(
+                effect["commit_time"]["count"].as_u64() > Some(0),
+                "{effect}"
+            );
+            assert_eq!(
+                effect["other_consumers"].is_object(),
+                consumers > 1,
+                "{effect}"
+            );
         }
-        for words in ["a consumer paused for 2.0 s", "it caught up in", "p99 of the commits"] {
+        for words in [
+            "a consumer paused for 2.0 s",
+            "it caught up in",
+            "p99 of the commits",
+        ] {
             finished.says(words);
         }
     }
@@ -49,8 +63,8 @@ fn a_consumer_that_stays_behind_after_its_pause_degrades_the_rate_or_has_collaps
 
 #[test]
 fn a_consumer_that_stays_a_little_slower_after_its_pause_degrades_the_rate() {
-    let mut bench =
-        bench("").rule("method = 'GET'\nkey = '*.parquet'\nafter = 3\naction = 'delay'\ndelay_ms = 400");
+    let mut bench = bench("")
+        .rule("method = 'GET'\nkey = '*.parquet'\nafter = 3\naction = 'delay'\ndelay_ms = 400");
     bench.info.objective = vec!["max<300ms".to_owned()];
     let finished = bench.run();
     finished.is("degrading");

@@ -10,25 +10,53 @@ fn check(rate: u32, flags: &str) {
 }
 
 /// Returns the plan, and the result that agrees with it.
-pub(super) fn check_bench(bench: &Bench, records: Option<&Records>, flags: &str) -> (RatePlan, Finished) {
-    let plan = Plan::new(&bench.info, records, &[bench.rate], 1, &defaults(), true).unwrap().rates.remove(0);
+pub(super) fn check_bench(
+    bench: &Bench,
+    records: Option<&Records>,
+    flags: &str,
+) -> (RatePlan, Finished) {
+    let plan = Plan::new(&bench.info, records, &[bench.rate], 1, &defaults(), true)
+        .unwrap()
+        .rates
+        .remove(0);
     let finished = bench.run();
-    let sum = |names: &[&str]| names.iter().map(|name| finished.summary[name].as_u64().unwrap()).sum::<u64>();
+    let sum = |names: &[&str]| {
+        names
+            .iter()
+            .map(|name| finished.summary[name].as_u64().unwrap())
+            .sum::<u64>()
+    };
     for (name, planned, counted) in [
         ("PUTs", plan.puts, sum(&["data_puts", "commit_puts"]) as f64),
-        ("bytes", plan.file_bytes, finished.number("/producer/file_bytes")),
+        (
+            "bytes",
+            plan.file_bytes,
+            finished.number("/producer/file_bytes"),
+        ),
     ] {
-        assert!((planned as f64 / counted - 1.0).abs() <= 0.05, "{flags}: {counted} {name}, {plan:?}");
+        assert!(
+            (planned as f64 / counted - 1.0).abs() <= 0.05,
+            "{flags}: {counted} {name}, {plan:?}"
+        );
     }
     // The summary has only the consumers' GETs.
     let of_producers = finished.result["producer"]["requests"].as_array().unwrap();
-    let gets = of_producers.iter().filter(|row| row["purpose"].as_str().unwrap().contains("_get"));
+    let gets = of_producers
+        .iter()
+        .filter(|row| row["purpose"].as_str().unwrap().contains("_get"));
     let producer_gets: u64 = gets.map(|row| row["attempts"].as_u64().unwrap()).sum();
     for (name, [least, most], counted) in [
-        ("GETs", plan.gets, sum(&["commit_gets_hit", "commit_gets_miss", "data_gets"]) + producer_gets),
+        (
+            "GETs",
+            plan.gets,
+            sum(&["commit_gets_hit", "commit_gets_miss", "data_gets"]) + producer_gets,
+        ),
         ("LISTs", plan.lists, sum(&["lists"])),
     ] {
-        assert!((least..=most).contains(&counted), "{flags}: {counted} {name}, {plan:?}");
+        assert!(
+            (least..=most).contains(&counted),
+            "{flags}: {counted} {name}, {plan:?}"
+        );
     }
     (plan, finished)
 }
@@ -38,9 +66,18 @@ fn a_plan_says_what_a_bench_will_send() {
     check(200, "--seconds-to-stream 3 --autocommit-duration-ms 100");
     check(2_000, "--seconds-to-stream 3 --autocommit-duration-ms 100");
     check(3, "--seconds-to-stream 4 --autocommit-duration-ms 50");
-    check(1_000, "--seconds-to-stream 3 --message-size 1KiB --data-compression zstd --payload random");
-    check(1_000, "--seconds-to-stream 3 --message-size 1KiB --data-compression lz4 --compression-ratio 5");
-    check(500, "--seconds-to-stream 4 --arrival burst --autocommit-duration-ms 50");
+    check(
+        1_000,
+        "--seconds-to-stream 3 --message-size 1KiB --data-compression zstd --payload random",
+    );
+    check(
+        1_000,
+        "--seconds-to-stream 3 --message-size 1KiB --data-compression lz4 --compression-ratio 5",
+    );
+    check(
+        500,
+        "--seconds-to-stream 4 --arrival burst --autocommit-duration-ms 50",
+    );
 }
 
 #[test]
@@ -49,7 +86,9 @@ fn a_plan_knows_of_group_commits() {
     let roles = "--producers 4 --consumers 2 --tables 2 --group-commit";
     check(
         2_000,
-        &format!("{roles} --seconds-to-stream 12 --keys 100 --message-size 50 --autocommit-duration-ms 200"),
+        &format!(
+            "{roles} --seconds-to-stream 12 --keys 100 --message-size 50 --autocommit-duration-ms 200"
+        ),
     );
 }
 
@@ -64,26 +103,43 @@ fn a_plan_knows_of_full_files() {
 #[ignore = "slow"]
 fn a_plan_knows_what_each_type_of_subscription_reads() {
     for kind in ["key_shared", "shared", "failover"] {
-        let roles = format!("--subscription a,b --subscription-type {kind} --consumers 2 --keys 100");
+        let roles =
+            format!("--subscription a,b --subscription-type {kind} --consumers 2 --keys 100");
         let flags = "--seconds-to-stream 9 --autocommit-duration-ms 500 --message-size 8KiB";
         let bench = Bench::at(50, &format!("{roles} {flags}"));
-        let plan = Plan::new(&bench.info, None, &[bench.rate], 1, &defaults(), true).unwrap().rates.remove(0);
-        let (finished, [least, most], bytes) =
-            (bench.run(), plan.usd_per_month, plan.per_second[0].bytes_received);
-        let usd =
-            finished.number("/cost/requests_usd_per_month") + finished.number("/cost/storage_usd_per_month");
+        let plan = Plan::new(&bench.info, None, &[bench.rate], 1, &defaults(), true)
+            .unwrap()
+            .rates
+            .remove(0);
+        let (finished, [least, most], bytes) = (
+            bench.run(),
+            plan.usd_per_month,
+            plan.per_second[0].bytes_received,
+        );
+        let usd = finished.number("/cost/requests_usd_per_month")
+            + finished.number("/cost/storage_usd_per_month");
         // Polls may never miss, and the measured rate of files is a little uncertain.
         // A standby has no steady state, so a bench counts its start and end too.
-        assert!(0.98 * least <= usd && (usd <= most || kind == "failover"), "{kind}: ${usd}, {plan:?}");
+        assert!(
+            0.98 * least <= usd && (usd <= most || kind == "failover"),
+            "{kind}: ${usd}, {plan:?}"
+        );
         let consumers = finished.result["consumers"].as_array().unwrap().iter();
-        let read: f64 = consumers.filter_map(|one| one["steady_load"]["bytes_received"].as_f64()).sum();
+        let read: f64 = consumers
+            .filter_map(|one| one["steady_load"]["bytes_received"].as_f64())
+            .sum();
         // The plan has the data files alone.
-        assert!((0.95..1.25).contains(&(read / bytes)), "{kind}: {read} bytes a second, {plan:?}");
+        assert!(
+            (0.95..1.25).contains(&(read / bytes)),
+            "{kind}: {read} bytes a second, {plan:?}"
+        );
     }
 }
 
 #[test]
 fn the_end_of_a_stream_is_not_in_the_cost() {
     // The whole run has 17 PUTs in 8 s.
-    Bench::at(100, "--seconds-to-stream 8").run().has("/producer/steady_load/puts", 1.99..=2.01);
+    Bench::at(100, "--seconds-to-stream 8")
+        .run()
+        .has("/producer/steady_load/puts", 1.99..=2.01);
 }

@@ -20,19 +20,33 @@ impl Orders {
     /// Each record has `blanks` of white space that its row lacks.
     fn new(count: usize, blanks: usize) -> Self {
         let order = |number: usize| {
-            let amounts =
-                String::from_iter((0..8).map(|index| format!(r#","amount_{index}":{}"#, number + index)));
-            format!("{{{}\"note\":\"order {number:04}\"{amounts}}}\n", " ".repeat(blanks))
+            let amounts = String::from_iter(
+                (0..8).map(|index| format!(r#","amount_{index}":{}"#, number + index)),
+            );
+            format!(
+                "{{{}\"note\":\"order {number:04}\"{amounts}}}\n",
+                " ".repeat(blanks)
+            )
         };
         let file = NamedTempFile::new().unwrap();
         std::fs::write(&file, String::from_iter((0..count).map(order))).unwrap();
-        Self { records: Records::read(file.path(), PayloadFormat::Lines, 8 << 20).unwrap(), file }
+        Self {
+            records: Records::read(file.path(), PayloadFormat::Lines, 8 << 20).unwrap(),
+            file,
+        }
     }
 
     fn bench(&self, rate: u32, flags: &str) -> Bench {
-        let amounts = (0..8).map(|index| json!({ "name": format!("amount_{index}"), "type": "long" }));
-        let fields: Value = amounts.chain([json!({ "name": "note", "type": "string" })]).collect();
-        let table = RowTable::new(&json!({ "type": "struct", "fields": fields }).to_string(), false).unwrap();
+        let amounts =
+            (0..8).map(|index| json!({ "name": format!("amount_{index}"), "type": "long" }));
+        let fields: Value = amounts
+            .chain([json!({ "name": "note", "type": "string" })])
+            .collect();
+        let table = RowTable::new(
+            &json!({ "type": "struct", "fields": fields }).to_string(),
+            false,
+        )
+        .unwrap();
         let (Self { file, records }, mut bench) = (self, Bench::at(rate, flags));
         bench.info.payload_file = Some(PayloadFile {
             file: file.path().into(),
@@ -40,15 +54,20 @@ impl Orders {
             records: records.count(),
             mean_bytes: records.mean_bytes(),
         });
-        (bench.info.rows, bench.payload_path) =
-            (Some(table.check(records).unwrap()), Some(file.path().into()));
+        (bench.info.rows, bench.payload_path) = (
+            Some(table.check(records).unwrap()),
+            Some(file.path().into()),
+        );
         bench
     }
 }
 
 #[track_caller]
 fn is_near(calculated: f64, counted: f64, tolerance: f64) {
-    assert!((calculated / counted - 1.0).abs() <= tolerance, "calculated {calculated}, counted {counted}");
+    assert!(
+        (calculated / counted - 1.0).abs() <= tolerance,
+        "calculated {calculated}, counted {counted}"
+    );
 }
 
 #[test]
@@ -61,14 +80,24 @@ fn files_get_full_by_the_size_of_rows_and_not_of_their_json() {
 
 #[test]
 fn a_plan_knows_of_statistics() {
-    // The producers race for the first and the last versions. In a minute, the PUTs that they lose have little weight.
-    let (orders, flags) = (Orders::new(100, 0), "--producers 4 --group-commit --seconds-to-stream 60");
+    // The producers race for the first and the last versions. In a minute, the PUTs that they lose
+    // have little weight.
+    let (orders, flags) = (
+        Orders::new(100, 0),
+        "--producers 4 --group-commit --seconds-to-stream 60",
+    );
     let (plan, finished) = check_bench(&orders.bench(100, flags), Some(&orders.records), flags);
     // The leader reads the statistics of three files for each commit.
     finished.has("/loads/uploads/gets", 2.9..=3.1);
-    is_near(plan.bill[0].parts.data, finished.number("/bill/parts/data"), 0.01);
-    let sent = finished.number("/loads/uploads/bytes_sent") + finished.number("/loads/commits/bytes_sent");
-    // The rest of an entry is only estimated. Without the statistics, the plan would be a fifth short.
+    is_near(
+        plan.bill[0].parts.data,
+        finished.number("/bill/parts/data"),
+        0.01,
+    );
+    let sent =
+        finished.number("/loads/uploads/bytes_sent") + finished.number("/loads/commits/bytes_sent");
+    // The rest of an entry is only estimated. Without the statistics, the plan would be a fifth
+    // short.
     is_near(plan.per_second[0].bytes_sent, sent, 0.1);
 }
 
@@ -78,7 +107,8 @@ fn footers_do_not_shrink_at_the_average_rate() {
     let mut peak = orders.bench(100, "--seconds-to-stream 8");
     peak.info.average_rate = "5".parse().ok();
     let average = orders.bench(5, "--seconds-to-stream 8");
-    let [calculated, counted] = [peak, average].map(|bench| bench.run().number("/bill/floor/storage"));
+    let [calculated, counted] =
+        [peak, average].map(|bench| bench.run().number("/bill/floor/storage"));
     is_near(calculated, counted, 0.1);
 }
 
@@ -87,8 +117,22 @@ fn kafka_is_estimated_from_the_json() {
     let orders = Orders::new(100, 1_000);
     let mut bench = orders.bench(100, "--seconds-to-stream 2");
     bench.info.kafka_prices.replicas = 3_u16.try_into().ok();
-    let plan = Plan::new(&bench.info, Some(&orders.records), &[bench.rate], 1, &defaults(), true).unwrap();
+    let plan = Plan::new(
+        &bench.info,
+        Some(&orders.records),
+        &[bench.rate],
+        1,
+        &defaults(),
+        true,
+    )
+    .unwrap();
     let planned = json!(plan.rates[0].kafka);
-    is_near(planned["ingress_bytes_per_second"].as_f64().unwrap(), 100.0 * orders.records.mean_bytes(), 1e-9);
-    bench.run().says(&crate::analysis::dollars(plan.rates[0].kafka.usd_per_month()));
+    is_near(
+        planned["ingress_bytes_per_second"].as_f64().unwrap(),
+        100.0 * orders.records.mean_bytes(),
+        1e-9,
+    );
+    bench.run().says(&crate::analysis::dollars(
+        plan.rates[0].kafka.usd_per_month(),
+    ));
 }

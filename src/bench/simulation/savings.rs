@@ -14,25 +14,42 @@ const TOLERANCE: f64 = 0.15;
 /// A bench on a store that is about as slow as S3 Standard.
 fn bench(rate: u32, flags: &str) -> Bench {
     let bench = Bench::at(rate, &format!("--seconds-to-stream 30 {flags}"));
-    bench.delaying("PUT", "*", 50).delaying("GET", "*.parquet", 20)
+    bench
+        .delaying("PUT", "*", 50)
+        .delaying("GET", "*.parquet", 20)
 }
 
-/// Checks the saving of `before` whose options begin with `option`, and returns its change. `after` is the bench with these
-/// options.
+/// Checks the saving of `before` whose options begin with `option`, and returns its change. `after`
+/// is the bench with these options.
 #[track_caller]
-fn check(before: &Bench, records: Option<&Records>, option: &str, after: impl Fn(&str) -> Bench) -> Change {
+fn check(
+    before: &Bench,
+    records: Option<&Records>,
+    option: &str,
+    after: impl Fn(&str) -> Bench,
+) -> Change {
     let ran = before.run();
     ran.says(&ran.savings[0].to_string());
-    let saving = *ran.savings.iter().find(|saving| saving.options().starts_with(option)).unwrap();
+    let saving = *ran
+        .savings
+        .iter()
+        .find(|saving| saving.options().starts_with(option))
+        .unwrap();
     let changed = after(&saving.options()).run();
     changed.is("sustained");
     assert_ne!(changed.summary["objective"], "missed");
     let saved = ran.number("/bill/usd_per_month") - changed.number("/bill/usd_per_month");
     let plan = Plan::new(&before.info, records, &[before.rate], 1, &defaults(), true).unwrap();
     let planned = plan.rates[0].saving.unwrap();
-    for said in [saving, planned].into_iter().filter(|said| said.change == saving.change) {
+    for said in [saving, planned]
+        .into_iter()
+        .filter(|said| said.change == saving.change)
+    {
         let [least, most] = said.usd_per_month;
-        assert!(((1.0 - TOLERANCE) * least..=(1.0 + TOLERANCE) * most).contains(&saved), "${saved}: {said}");
+        assert!(
+            ((1.0 - TOLERANCE) * least..=(1.0 + TOLERANCE) * most).contains(&saved),
+            "${saved}: {said}"
+        );
     }
     saving.change
 }
@@ -43,17 +60,30 @@ fn kafkas_timing_saves_what_is_said() {
     let with = |options: &str| {
         bench(
             50,
-            &format!("--subscription a --subscription-type key_shared --consumers 2 --keys 100 {options}"),
+            &format!(
+                "--subscription a --subscription-type key_shared --consumers 2 --keys 100 {options}"
+            ),
         )
     };
     let change = check(&with(""), None, "--lease-seconds", with);
-    assert_eq!(change, Change::KafkaTiming { lease_seconds: 45, ack_interval_ms: 5_000 });
+    assert_eq!(
+        change,
+        Change::KafkaTiming {
+            lease_seconds: 45,
+            ack_interval_ms: 5_000
+        }
+    );
 }
 
 #[test]
 #[ignore = "slow"]
 fn group_commit_saves_what_is_said() {
-    let with = |options: &str| bench(60, &format!("--producers 3 --autocommit-duration-ms 500 {options}"));
+    let with = |options: &str| {
+        bench(
+            60,
+            &format!("--producers 3 --autocommit-duration-ms 500 {options}"),
+        )
+    };
     check(&with(""), None, "--group-commit", with);
 }
 
@@ -63,7 +93,10 @@ fn fewer_producers_save_what_is_said() {
     let with = |options: &str| bench(60, &format!("--autocommit-duration-ms 500 {options}"));
     // Six producers commit together by default, and three don't.
     for (before, producers) in [("--producers 6", 3), ("--producers 3", 2)] {
-        assert_eq!(check(&with(before), None, "--producers", with), Change::FewerProducers { producers });
+        assert_eq!(
+            check(&with(before), None, "--producers", with),
+            Change::FewerProducers { producers }
+        );
     }
 }
 
@@ -71,21 +104,40 @@ fn fewer_producers_save_what_is_said() {
 #[ignore = "slow"]
 fn a_longer_interval_saves_what_is_said_and_meets_the_objective() {
     let with = |options: &str| {
-        let mut bench = bench(100, &options.replace("--commit-interval", "--autocommit-duration-ms"));
+        let mut bench = bench(
+            100,
+            &options.replace("--commit-interval", "--autocommit-duration-ms"),
+        );
         bench.info.objective = vec!["p99<1.5s".to_owned()];
         bench
     };
-    let change = check(&with("--commit-interval 200ms"), None, "--commit-interval", with);
-    assert!(matches!(change, Change::LongerInterval { commit_interval_ms: 1_000..1_400 }), "{change:?}");
+    let change = check(
+        &with("--commit-interval 200ms"),
+        None,
+        "--commit-interval",
+        with,
+    );
+    assert!(
+        matches!(
+            change,
+            Change::LongerInterval {
+                commit_interval_ms: 1_000..1_400
+            }
+        ),
+        "{change:?}"
+    );
 }
 
 #[test]
 fn express_saves_what_is_said() {
     let mut before = bench(100, "--message-size 100");
-    (before.info.store_traits.kind, before.info.priced_store) = (StoreKind::Aws, Some(StoreKind::Aws));
+    (before.info.store_traits.kind, before.info.priced_store) =
+        (StoreKind::Aws, Some(StoreKind::Aws));
     let change = check(&before, None, "--prices", |options| {
         let mut after = bench(100, "--message-size 100");
-        after.info.prices = Prices::named(options.trim_start_matches("--prices ")).unwrap().unwrap();
+        after.info.prices = Prices::named(options.trim_start_matches("--prices "))
+            .unwrap()
+            .unwrap();
         after
     });
     assert_eq!(change, Change::Express);
@@ -93,9 +145,17 @@ fn express_saves_what_is_said() {
 
 #[test]
 fn compression_saves_what_is_said() {
-    let (file, format) = (tempfile::NamedTempFile::new().unwrap(), PayloadFormat::Lines);
+    let (file, format) = (
+        tempfile::NamedTempFile::new().unwrap(),
+        PayloadFormat::Lines,
+    );
     let order = |number: u64| {
-        let item = |index: u64| format!(r#"{{"sku":{},"count":1}}"#, (number * 31 + index).pow(3) % 99_991);
+        let item = |index: u64| {
+            format!(
+                r#"{{"sku":{},"count":1}}"#,
+                (number * 31 + index).pow(3) % 99_991
+            )
+        };
         format!("[{}]\n", Vec::from_iter((0..100).map(item)).join(","))
     };
     std::fs::write(&file, String::from_iter((0..1_000).map(order))).unwrap();
@@ -103,10 +163,18 @@ fn compression_saves_what_is_said() {
     let with = |options: &str| {
         let mut bench = Bench::at(200, &format!("--seconds-to-stream 8 {options}"));
         let (count, mean_bytes) = (records.count(), records.mean_bytes());
-        bench.info.payload_file =
-            Some(PayloadFile { file: file.path().into(), format, records: count, mean_bytes });
-        (bench.info.zstd_share, bench.payload_path) = (records.zstd_share(None), Some(file.path().into()));
+        bench.info.payload_file = Some(PayloadFile {
+            file: file.path().into(),
+            format,
+            records: count,
+            mean_bytes,
+        });
+        (bench.info.zstd_share, bench.payload_path) =
+            (records.zstd_share(None), Some(file.path().into()));
         bench
     };
-    assert_eq!(check(&with(""), Some(&records), "--data-compression", with), Change::Compression);
+    assert_eq!(
+        check(&with(""), Some(&records), "--data-compression", with),
+        Change::Compression
+    );
 }

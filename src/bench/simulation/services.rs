@@ -13,10 +13,14 @@ use crate::model::workload::{Arrival, MAX_BATCH_BYTES, Padding, Schedule, Share}
 use crate::roles::producer::{Settings, produce};
 use crate::transport::delta::{TableSender, connect_store};
 
-/// A store whose requests take about as long as those of S3 Standard, once everybody has opened the table.
+/// A store whose requests take about as long as those of S3 Standard, once everybody has opened the
+/// table.
 fn like_s3(flags: &str) -> Bench {
-    let delay = |method, ms| format!("method = '{method}'\nafter = 2\naction = 'delay'\ndelay_ms = {ms}");
-    Bench::at(1, flags).rule(&delay("PUT", 50)).rule(&delay("GET", 20))
+    let delay =
+        |method, ms| format!("method = '{method}'\nafter = 2\naction = 'delay'\ndelay_ms = {ms}");
+    Bench::at(1, flags)
+        .rule(&delay("PUT", 50))
+        .rule(&delay("GET", 20))
 }
 
 /// A queue with a connection of its own, which counts its requests.
@@ -28,14 +32,24 @@ async fn connect(config: &storage::Config) -> (Store, Queue) {
 
 /// Starts three producers at once. Each sends at random times, `rate` messages a second.
 async fn start_producers(queue: &Queue, rate: f64) {
-    let open = |_| Box::pin(queue.producer().commit_interval(Duration::from_millis(500)).open());
+    let open = |_| {
+        Box::pin(
+            queue
+                .producer()
+                .commit_interval(Duration::from_millis(500))
+                .open(),
+        )
+    };
     for (seed, producer) in (0..).zip(join_all((0..3).map(open)).await) {
         let (producer, mut random) = (producer.unwrap(), SmallRng::seed_from_u64(seed));
         tokio::spawn(async move {
             loop {
                 let key = random.random_range(0..1_000).to_string();
                 drop(producer.send_keyed(&key, [0; 400]).await.unwrap());
-                sleep(Duration::from_secs_f64(-(1.0 - random.random::<f64>()).ln() / rate)).await;
+                sleep(Duration::from_secs_f64(
+                    -(1.0 - random.random::<f64>()).ln() / rate,
+                ))
+                .await;
             }
         });
     }
@@ -43,8 +57,12 @@ async fn start_producers(queue: &Queue, rate: f64) {
 
 /// Starts a member of a `key_shared` subscription with Kafka's timing.
 fn start_consumer(queue: &Queue, name: &str) {
-    let builder = queue.subscription(name).subscription_type(SubscriptionType::KeyShared);
-    let builder = builder.lease(Duration::from_secs(45)).ack_interval(Duration::from_secs(5));
+    let builder = queue
+        .subscription(name)
+        .subscription_type(SubscriptionType::KeyShared);
+    let builder = builder
+        .lease(Duration::from_secs(45))
+        .ack_interval(Duration::from_secs(5));
     tokio::spawn(async move {
         let mut subscription = Box::pin(builder.open()).await.unwrap();
         loop {
@@ -100,9 +118,16 @@ fn producer_roles_that_start_together_stop_racing_too() {
         let open = |_| TableSender::open(&queue, Default::default(), settings.commit_interval);
         let senders = join_all((0..2).map(open)).await.into_iter();
         let roles = senders.map(|sender| produce(&settings, sender.unwrap(), &stop, None, drop));
-        join_all(roles).await.into_iter().map(|produced| produced.unwrap().summary.conflicts).sum()
+        join_all(roles)
+            .await
+            .into_iter()
+            .map(|produced| produced.unwrap().summary.conflicts)
+            .sum()
     });
-    assert!((1..25).contains(&conflicts), "{conflicts} lost races in 50 intervals");
+    assert!(
+        (1..25).contains(&conflicts),
+        "{conflicts} lost races in 50 intervals"
+    );
 }
 
 #[test]
@@ -118,9 +143,12 @@ fn quiet_services_cost_little_more_than_their_messages_need_and_what_a_bench_say
     bench.rate = "4.5".parse().unwrap();
     let load = s3mq_testkit::run(async {
         let (_server, config) = bench.serve().await;
-        let ((producers, written), (consumers, read)) = (connect(&config).await, connect(&config).await);
+        let ((producers, written), (consumers, read)) =
+            (connect(&config).await, connect(&config).await);
         start_producers(&written, 1.5).await;
-        ["a", "a", "b", "b"].into_iter().for_each(|name| start_consumer(&read, name));
+        ["a", "a", "b", "b"]
+            .into_iter()
+            .for_each(|name| start_consumer(&read, name));
         sleep(Duration::from_secs(30)).await;
         let stores = [producers, consumers].map(|store| (store.requests(), store));
         sleep(Duration::from_secs(SECONDS.into())).await;
@@ -133,5 +161,8 @@ fn quiet_services_cost_little_more_than_their_messages_need_and_what_a_bench_say
     let benched = bench.run().number("/cost/requests_usd_per_month");
     // The minimum cost is $86.
     assert!(services <= 160.0, "${services}: {load:?}");
-    assert!((0.9..=1.1).contains(&(benched / services)), "${benched} against ${services}");
+    assert!(
+        (0.9..=1.1).contains(&(benched / services)),
+        "${benched} against ${services}"
+    );
 }

@@ -14,10 +14,15 @@ fn the_drifting_wait_of_rare_messages_is_no_growth() {
 #[test]
 fn four_commits_show_an_overload() {
     for arrival in ["uniform", "burst"] {
-        let bench = Bench::at(100, &format!("--seconds-to-stream 4 --message-size 500 --arrival {arrival}"))
-            .unhedged();
+        let bench = Bench::at(
+            100,
+            &format!("--seconds-to-stream 4 --message-size 500 --arrival {arrival}"),
+        )
+        .unhedged();
         let finished = bench
-            .rule("method = 'PUT'\nkey = '*.parquet'\naction = 'bandwidth'\nbytes_per_second = 42500")
+            .rule(
+                "method = 'PUT'\nkey = '*.parquet'\naction = 'bandwidth'\nbytes_per_second = 42500",
+            )
             .run();
         finished.is("degrading");
         assert_eq!(finished.summary["tentative"], false, "{arrival}");
@@ -29,12 +34,18 @@ fn a_run_of_two_commits_is_tentative_and_bounds_no_tail() {
     let finished = Bench::at(2_000, "--seconds-to-stream 2").run();
     finished.is("sustained");
     assert_eq!(
-        (&finished.summary["tentative"], finished.summary["p99_high"].is_null()),
+        (
+            &finished.summary["tentative"],
+            finished.summary["p99_high"].is_null()
+        ),
         (&true.into(), true)
     );
-    for words in
-        ["Undecided: ", "to show whether the backlog grows", "try --duration 5m", "~ too few commits"]
-    {
+    for words in [
+        "Undecided: ",
+        "to show whether the backlog grows",
+        "try --duration 5m",
+        "~ too few commits",
+    ] {
         finished.says(words);
     }
 }
@@ -43,7 +54,11 @@ fn a_run_of_two_commits_is_tentative_and_bounds_no_tail() {
 fn auto_ends_all_producers_after_the_same_message_once_the_objective_is_decided() {
     // A miss needs no upper end, and so is decided at the first look.
     for (objective, flags, seconds) in [
-        ("p50<1s", "--producers 3 --consumers 2 --keys 9 --partition-by key", 10.0..15.0),
+        (
+            "p50<1s",
+            "--producers 3 --consumers 2 --keys 9 --partition-by key",
+            10.0..15.0,
+        ),
         ("p99<10ms", "", 10.0..15.0),
         ("p99<1s", "", 25.0..35.0),
     ] {
@@ -52,16 +67,33 @@ fn auto_ends_all_producers_after_the_same_message_once_the_objective_is_decided(
             "--seconds-to-stream 600 --warmup-seconds 1 --autocommit-duration-ms 100 {flags}"
         ));
         (info.until_decided, info.objective) = (true, vec![objective.to_owned()]);
-        let config = Config { rates: vec!["200".parse().unwrap()], info, ..config_of("", directory.path()) };
+        let config = Config {
+            rates: vec!["200".parse().unwrap()],
+            info,
+            ..config_of("", directory.path())
+        };
         let memory = Memory::default();
         let launcher = Fake(|actor: Actor| actor.play(memory.clone()));
-        let (steps, error) =
-            s3mq_testkit::run(run_sweep(&config, &memory, &launcher, &CancellationToken::new()));
+        let (steps, error) = s3mq_testkit::run(run_sweep(
+            &config,
+            &memory,
+            &launcher,
+            &CancellationToken::new(),
+        ));
         assert_eq!(error, "");
         let (step, sent) = (&steps[0], steps[0].producer.sending_seconds);
-        assert!(seconds.contains(&sent) && sent.fract() == 0.0, "{objective}: {sent} s");
-        assert_eq!((step.producer.committed, step.unsent), (200 * sent as u64, 0));
-        assert_eq!((step.consumer.received, step.verdict.outcome), (step.to_receive(), Outcome::Sustained));
+        assert!(
+            seconds.contains(&sent) && sent.fract() == 0.0,
+            "{objective}: {sent} s"
+        );
+        assert_eq!(
+            (step.producer.committed, step.unsent),
+            (200 * sent as u64, 0)
+        );
+        assert_eq!(
+            (step.consumer.received, step.verdict.outcome),
+            (step.to_receive(), Outcome::Sustained)
+        );
         let decided = crate::analysis::decision(&[objective.parse().unwrap()], step);
         assert_ne!(decided, crate::analysis::Decision::Undecided, "{objective}");
     }

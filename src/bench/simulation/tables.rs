@@ -1,5 +1,5 @@
-//! One rate over Delta tables on the embedded store, on a paused clock. A request takes no time, unless a
-//! fault rule delays it.
+//! One rate over Delta tables on the embedded store, on a paused clock. A request takes no time,
+//! unless a fault rule delays it.
 
 use std::sync::Mutex;
 
@@ -26,17 +26,29 @@ impl Bench {
         // Checkpoints are made by processes.
         let info = info_of(&format!("--checkpoint-interval 0 {flags}"));
         let rate = rate.to_string().parse().unwrap();
-        Self { rate, info, payload_path: None, store: S3::default(), seed: 0 }
+        Self {
+            rate,
+            info,
+            payload_path: None,
+            store: S3::default(),
+            seed: 0,
+        }
     }
 
     /// Seeds the world, and with it the random draws of the fault rules.
     pub(super) fn seeded(self, seed: usize) -> Self {
-        Self { seed: seed as u64, ..self }
+        Self {
+            seed: seed as u64,
+            ..self
+        }
     }
 
     /// Adds a fault rule. Its times count from about 50 ms before the first message is due.
     pub(super) fn rule(self, rule: &str) -> Self {
-        Self { store: self.store.rule(rule), ..self }
+        Self {
+            store: self.store.rule(rule),
+            ..self
+        }
     }
 
     /// Delays the requests that match, once the tables are open.
@@ -60,7 +72,8 @@ impl Bench {
     pub(super) fn run(&self) -> Finished {
         let (steps, error, failures) = run_seeded(self.seed, self.sweep());
         assert!(error.is_empty(), "{error}: {failures:?}");
-        let file: Value = serde_json::from_slice(&output::rate_json(&self.info, &steps[0])).unwrap();
+        let file: Value =
+            serde_json::from_slice(&output::rate_json(&self.info, &steps[0])).unwrap();
         Finished {
             result: file["result"].clone(),
             summary: output::summary_json(&self.info, &steps[0]).into(),
@@ -79,8 +92,12 @@ impl Bench {
         set_round_trip(Duration::ZERO);
         let server = self.store.start().await;
         let (keys, timeouts) = (server.credentials(), self.info.deadlines.requests);
-        let store =
-            storage::Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key);
+        let store = storage::Config::of_server(
+            &server.endpoint(),
+            "s3mq",
+            &keys.access_key,
+            &keys.secret_key,
+        );
         let store = store.unwrap().with_timeouts(
             timeouts.request_timeout_seconds.as_duration(),
             timeouts.retry_timeout_seconds.as_duration(),
@@ -91,20 +108,30 @@ impl Bench {
 
     async fn sweep(&self) -> (Vec<StepReport>, String, Vec<Failed>) {
         let (server, store) = self.serve().await;
-        let tables =
-            Tables::new(connect_store(store.clone()).await.unwrap(), "t".parse().unwrap(), Some(server));
+        let tables = Tables::new(
+            connect_store(store.clone()).await.unwrap(),
+            "t".parse().unwrap(),
+            Some(server),
+        );
         let (began, failures) = (Instant::now(), Arc::new(Mutex::new(Vec::new())));
         let launcher = Fake(|actor: Actor| {
             let (store, failures) = (store.clone(), failures.clone());
             async move {
                 let (kind, path) = (actor.role.kind, actor.role.topic.parse().unwrap());
-                let store = connect_store(store).await.unwrap().with_hedging(actor.role.info.hedging);
+                let store = connect_store(store)
+                    .await
+                    .unwrap()
+                    .with_hedging(actor.role.info.hedging);
                 let table = Table::new(&store, &path, Vec::new()).unwrap();
                 // The bench would end the other roles as soon as it noticed.
                 let _unnoticed = actor.connection();
                 if let Err(failure) = Box::pin(actor.play_on(&table)).await {
                     let seconds = began.elapsed().as_secs_f64();
-                    failures.lock().unwrap().push(Failed { kind, seconds, message: failure.message });
+                    failures.lock().unwrap().push(Failed {
+                        kind,
+                        seconds,
+                        message: failure.message,
+                    });
                     sleep(Duration::from_secs(5)).await;
                 }
             }
@@ -118,7 +145,8 @@ impl Bench {
         };
         // Some rules leave a store on which no table can be emptied.
         config.output.keep_data = true;
-        let (steps, error) = run_sweep(&config, &tables, &launcher, &CancellationToken::new()).await;
+        let (steps, error) =
+            run_sweep(&config, &tables, &launcher, &CancellationToken::new()).await;
         (steps, error, std::mem::take(&mut failures.lock().unwrap()))
     }
 }
@@ -154,24 +182,39 @@ impl Finished {
     #[track_caller]
     pub(super) fn has(&self, pointer: &str, range: std::ops::RangeInclusive<f64>) {
         let number = self.number(pointer);
-        assert!(range.contains(&number), "{pointer} is {number}, not {range:?}\n{}", self.text);
+        assert!(
+            range.contains(&number),
+            "{pointer} is {number}, not {range:?}\n{}",
+            self.text
+        );
     }
 
     #[track_caller]
     pub(super) fn says(&self, words: &str) {
-        assert!(self.text.contains(words), "`{words}` is not in\n{}", self.text);
+        assert!(
+            self.text.contains(words),
+            "`{words}` is not in\n{}",
+            self.text
+        );
     }
 
     #[track_caller]
     pub(super) fn is(&self, outcome: &str) {
-        assert_eq!(self.result["verdict"]["outcome"], outcome, "{}", self.result["verdict"]);
+        assert_eq!(
+            self.result["verdict"]["outcome"], outcome,
+            "{}",
+            self.result["verdict"]
+        );
     }
 
     /// Checks that each message came once and in order.
     #[track_caller]
     pub(super) fn received(&self, messages: u64) {
         assert_eq!(self.result["consumer"]["received"], messages);
-        for stream in self.result["consumer"]["integrity"]["streams"].as_array().unwrap() {
+        for stream in self.result["consumer"]["integrity"]["streams"]
+            .as_array()
+            .unwrap()
+        {
             for wrong in ["lost", "duplicated", "out_of_order", "beyond_end"] {
                 assert_eq!(stream[wrong], 0, "{stream}");
             }

@@ -1,5 +1,5 @@
-//! Calibrates the verdict: seeded runs of the real roles, on a store whose capacity is known. With `--nocapture`, the tests
-//! print the rows of BENCHMARKS.md.
+//! Calibrates the verdict: seeded runs of the real roles, on a store whose capacity is known. With
+//! `--nocapture`, the tests print the rows of BENCHMARKS.md.
 
 use super::tables::Bench;
 use crate::model::units::Seconds;
@@ -9,8 +9,12 @@ const RATE: u32 = 100;
 /// Each seed takes the next value of each list.
 const INTERVALS_MS: [u32; 5] = [1_000, 3_000, 2_000, 500, 200];
 const ARRIVALS: [&str; 3] = ["uniform", "poisson", "burst"];
-/// The delays that requests may meet, in milliseconds, each with its probability: a light tail and a heavy one.
-const TAILS: [&[(u32, f64)]; 2] = [&[(25, 0.3), (75, 0.02)], &[(25, 0.7), (100, 0.2), (500, 0.02)]];
+/// The delays that requests may meet, in milliseconds, each with its probability: a light tail and
+/// a heavy one.
+const TAILS: [&[(u32, f64)]; 2] = [
+    &[(25, 0.3), (75, 0.02)],
+    &[(25, 0.7), (100, 0.2), (500, 0.02)],
+];
 
 #[derive(Clone, Copy, Debug)]
 struct Case {
@@ -22,17 +26,37 @@ struct Case {
     stalls: bool,
 }
 
-const HEALTHY: Case = Case { load: None, seconds: 60, message_bytes: 1_000, stalls: false };
-const OVERLOADED: Case = Case { load: Some(1.15), ..HEALTHY };
+const HEALTHY: Case = Case {
+    load: None,
+    seconds: 60,
+    message_bytes: 1_000,
+    stalls: false,
+};
+const OVERLOADED: Case = Case {
+    load: Some(1.15),
+    ..HEALTHY
+};
 /// The growing batches fill data files, which then share the bandwidth.
-const FULL_FILES: Case = Case { message_bytes: 15_000, ..OVERLOADED };
+const FULL_FILES: Case = Case {
+    message_bytes: 15_000,
+    ..OVERLOADED
+};
 /// This case fills data files too. No line fits the lateness of these runs.
-const DOUBLED: Case = Case { load: Some(2.0), message_bytes: 8_000, ..HEALTHY };
+const DOUBLED: Case = Case {
+    load: Some(2.0),
+    message_bytes: 8_000,
+    ..HEALTHY
+};
 
 impl Case {
     /// Returns whether the rate is sustained, and whether that is tentative.
     fn run(self, seed: usize) -> (bool, bool) {
-        let Self { load, seconds, message_bytes, stalls } = self;
+        let Self {
+            load,
+            seconds,
+            message_bytes,
+            stalls,
+        } = self;
         let (interval_ms, arrival) = (INTERVALS_MS[seed % 5], ARRIVALS[seed % 3]);
         let flags = format!(
             "--seconds-to-stream {seconds} --autocommit-duration-ms {interval_ms} --arrival {arrival} --seed {seed} \
@@ -42,21 +66,24 @@ impl Case {
         // At twice the capacity, an upload takes a minute.
         bench.info.deadlines.requests.request_timeout_seconds = Seconds::whole(100);
         for (ms, probability) in TAILS[seed % 2] {
-            bench = bench
-                .rule(&format!("after = 2\nprobability = {probability}\naction = 'delay'\ndelay_ms = {ms}"));
+            bench = bench.rule(&format!(
+                "after = 2\nprobability = {probability}\naction = 'delay'\ndelay_ms = {ms}"
+            ));
         }
         let uploads = "method = 'PUT'\nkey = '*.parquet'";
         if let Some(load) = load {
             // Hedged uploads would add to the load.
             let bytes = f64::from(RATE * message_bytes) / load;
-            bench = bench
-                .unhedged()
-                .rule(&format!("{uploads}\naction = 'bandwidth'\nbytes_per_second = {bytes:.0}"));
+            bench = bench.unhedged().rule(&format!(
+                "{uploads}\naction = 'bandwidth'\nbytes_per_second = {bytes:.0}"
+            ));
         }
         if stalls {
             let after = 5 + seed % 47;
-            bench =
-                bench.rule(&format!("{uploads}\nafter = {after}\nuntil = {}\naction = 'stall'", after + 5));
+            bench = bench.rule(&format!(
+                "{uploads}\nafter = {after}\nuntil = {}\naction = 'stall'",
+                after + 5
+            ));
         }
         let finished = bench.run();
         finished.received(u64::from(RATE * seconds));
@@ -67,14 +94,16 @@ impl Case {
         (finished.summary["verdict"] == "sustained", is_tentative)
     }
 
-    /// Returns whether the verdicts of these runs are wrong once in a hundred at most. Only an overload of a minute has to be
-    /// decided.
+    /// Returns whether the verdicts of these runs are wrong once in a hundred at most. Only an
+    /// overload of a minute has to be decided.
     fn is_judged_rightly(self, runs: usize) -> bool {
         let verdicts = Vec::from_iter((0..runs).map(|seed| self.run(seed)));
         let [sustained, maybe_sustained, maybe_overloaded, overloaded] =
             [(true, false), (true, true), (false, true), (false, false)]
                 .map(|verdict| verdicts.iter().filter(|one| **one == verdict).count());
-        println!("{self:?}: | {sustained} | {maybe_sustained} | {maybe_overloaded} | {overloaded} |");
+        println!(
+            "{self:?}: | {sustained} | {maybe_sustained} | {maybe_overloaded} | {overloaded} |"
+        );
         let wrong = match self.load > Some(1.0) {
             true if self.seconds >= 60 => runs - overloaded,
             true => sustained,
@@ -92,12 +121,24 @@ fn an_overload_of_a_minute_is_decided() {
 
 #[test]
 fn a_short_overload_is_never_surely_sustained() {
-    assert!(Case { seconds: 5, ..OVERLOADED }.is_judged_rightly(3));
+    assert!(
+        Case {
+            seconds: 5,
+            ..OVERLOADED
+        }
+        .is_judged_rightly(3)
+    );
 }
 
 #[test]
 fn a_store_that_stalls_once_is_not_overloaded() {
-    assert!(Case { stalls: true, ..HEALTHY }.is_judged_rightly(2));
+    assert!(
+        Case {
+            stalls: true,
+            ..HEALTHY
+        }
+        .is_judged_rightly(2)
+    );
 }
 
 #[test]
@@ -107,14 +148,36 @@ fn the_rates_of_error_of_verdicts() {
         OVERLOADED,
         FULL_FILES,
         DOUBLED,
-        Case { seconds: 20, ..OVERLOADED },
-        Case { seconds: 5, ..OVERLOADED },
+        Case {
+            seconds: 20,
+            ..OVERLOADED
+        },
+        Case {
+            seconds: 5,
+            ..OVERLOADED
+        },
         HEALTHY,
-        Case { load: Some(0.8), ..HEALTHY },
-        Case { stalls: true, ..HEALTHY },
-        Case { seconds: 20, ..HEALTHY },
-        Case { seconds: 5, ..HEALTHY },
+        Case {
+            load: Some(0.8),
+            ..HEALTHY
+        },
+        Case {
+            stalls: true,
+            ..HEALTHY
+        },
+        Case {
+            seconds: 20,
+            ..HEALTHY
+        },
+        Case {
+            seconds: 5,
+            ..HEALTHY
+        },
     ];
-    let wrong = Vec::from_iter(cases.into_iter().filter(|case| !case.is_judged_rightly(100)));
+    let wrong = Vec::from_iter(
+        cases
+            .into_iter()
+            .filter(|case| !case.is_judged_rightly(100)),
+    );
     assert!(wrong.is_empty(), "{wrong:?}");
 }

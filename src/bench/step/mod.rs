@@ -1,5 +1,5 @@
-//! One rate: starts the consumers, the producers once the consumers are ready, and the schedule once the producers are
-//! ready. Then waits until all have ended.
+//! One rate: starts the consumers, the producers once the consumers are ready, and the schedule
+//! once the producers are ready. Then waits until all have ended.
 
 mod preload;
 mod report;
@@ -45,32 +45,48 @@ const SIGNAL_SKEW: Duration = Duration::from_secs(1);
 /// How long a consumer may take to end when it is asked to.
 const END_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// After an interruption, the schedule runs to the end of its commit interval. Longer intervals count as this long.
+/// After an interruption, the schedule runs to the end of its commit interval. Longer intervals
+/// count as this long.
 const LAST_INTERVAL: Duration = Duration::from_secs(1);
-/// The three waits after an interruption: for producers to commit what is due, for consumers to get it, and for both to
-/// end when asked to.
-const LAST_WAITS: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(2), Duration::from_secs(3)];
+/// The three waits after an interruption: for producers to commit what is due, for consumers to get
+/// it, and for both to end when asked to.
+const LAST_WAITS: [Duration; 3] = [
+    Duration::from_secs(1),
+    Duration::from_secs(2),
+    Duration::from_secs(3),
+];
 /// How long fetching the consumers' files from workers may take after an interruption.
 const COLLECT_GRACE: Duration = Duration::from_secs(10);
 
-/// How long a role may report nothing: the time until it is ready, plus the retry timeout of one request.
+/// How long a role may report nothing: the time until it is ready, plus the retry timeout of one
+/// request.
 fn idle_timeout(config: &Config) -> Duration {
-    ready_timeout(&config.info) + config.info.deadlines.requests.retry_timeout_seconds.as_duration()
+    ready_timeout(&config.info)
+        + config
+            .info
+            .deadlines
+            .requests
+            .retry_timeout_seconds
+            .as_duration()
 }
 
 fn idle_message(limit: Duration) -> String {
-    format!("has said nothing for {} s; is it stopped (SIGSTOP) or frozen?", limit.as_secs())
+    format!(
+        "has said nothing for {} s; is it stopped (SIGSTOP) or frozen?",
+        limit.as_secs()
+    )
 }
 
 impl Step<'_> {
-    /// Runs the rate, and returns its report and its timeline. After an interruption, they cover what was measured by
-    /// then. The sweep adds the fault counts to the report.
+    /// Runs the rate, and returns its report and its timeline. After an interruption, they cover
+    /// what was measured by then. The sweep adds the fault counts to the report.
     pub(super) async fn run(&mut self) -> Result<(StepReport, WholeTimeline), BenchError> {
         match self.run_to_its_end().await {
             // A signal that is sent to all processes may reach the children first.
-            Err(BenchError::Role { problem: Problem::Interrupted, .. })
-                if timeout(SIGNAL_SKEW, self.stop.cancelled()).await.is_ok() =>
-            {
+            Err(BenchError::Role {
+                problem: Problem::Interrupted,
+                ..
+            }) if timeout(SIGNAL_SKEW, self.stop.cancelled()).await.is_ok() => {
                 Err(BenchError::Interrupted)
             }
             ended => ended,
@@ -92,11 +108,23 @@ impl Step<'_> {
             false => unless_stopped(self.stop, self.launcher.end_rate()).await?,
         };
         let nobody = || self.failed("producer", "ended without a result".to_owned());
-        let (step, timeline) = self.report(state, &anchor, fleet, meter).ok_or_else(nobody)?;
-        // Consumers count the ends of streams, so the end of another program's stream makes them end early.
-        let mut ended = step.consumer.integrity.streams.iter().filter(|stream| stream.ended_with.is_some());
+        let (step, timeline) = self
+            .report(state, &anchor, fleet, meter)
+            .ok_or_else(nobody)?;
+        // Consumers count the ends of streams, so the end of another program's stream makes them
+        // end early.
+        let mut ended = step
+            .consumer
+            .integrity
+            .streams
+            .iter()
+            .filter(|stream| stream.ended_with.is_some());
         if step.has_store()
-            && ended.any(|stream| step.producers.iter().all(|ours| ours.account.by != stream.stream))
+            && ended.any(|stream| {
+                step.producers
+                    .iter()
+                    .all(|ours| ours.account.by != stream.stream)
+            })
         {
             return Err(self.failed("consumer", Problem::NotAlone));
         }
@@ -115,11 +143,14 @@ impl Step<'_> {
     ) -> Result<StepState, BenchError> {
         let run = &self.config.info.run;
         let roles = |kind, count| {
-            (1..=count).map(|number| self.role(kind, number, anchor, first_versions)).collect::<Vec<_>>()
+            (1..=count)
+                .map(|number| self.role(kind, number, anchor, first_versions))
+                .collect::<Vec<_>>()
         };
         let producers = roles(Kind::Producer, run.processes.producers);
         let consumers = roles(Kind::Consumer, run.all_consumers());
-        self.console.step_started(self.rate, self.rate.messages_in(run.seconds_to_stream));
+        self.console
+            .step_started(self.rate, self.rate.messages_in(run.seconds_to_stream));
 
         let mut state = StepState::new(run, self.rate);
         let watched = match self.start_all(&consumers, &mut state.roles) {
@@ -133,13 +164,30 @@ impl Step<'_> {
         Ok(state)
     }
 
-    fn role(&self, kind: Kind, number: u16, anchor: &Anchor, first_versions: &[Option<u64>]) -> Role {
-        let Config { info, output, payload_path, .. } = self.config;
+    fn role(
+        &self,
+        kind: Kind,
+        number: u16,
+        anchor: &Anchor,
+        first_versions: &[Option<u64>],
+    ) -> Role {
+        let Config {
+            info,
+            output,
+            payload_path,
+            ..
+        } = self.config;
         let table = usize::from(info.run.processes.table_of(number)) - 1;
-        let files = self.files.consumers.get(usize::from(number) - 1).filter(|_| kind == Kind::Consumer);
+        let files = self
+            .files
+            .consumers
+            .get(usize::from(number) - 1)
+            .filter(|_| kind == Kind::Consumer);
         let results = ConsumerFiles {
             output_path: files.map(|files| files.rows.clone()),
-            raw_output_path: files.filter(|_| output.raw_output).map(|files| files.raw.clone()),
+            raw_output_path: files
+                .filter(|_| output.raw_output)
+                .map(|files| files.raw.clone()),
             hlog_output_path: files.map(|files| files.hlog.clone()),
         };
         Role {
@@ -150,7 +198,10 @@ impl Step<'_> {
             topic: self.topics[table].clone(),
             first_version: first_versions.get(table).copied().flatten(),
             anchor: anchor.clone(),
-            paths: Paths { payload: payload_path.clone(), results },
+            paths: Paths {
+                payload: payload_path.clone(),
+                results,
+            },
         }
     }
 
@@ -169,11 +220,15 @@ impl Step<'_> {
 
     /// The error for a `problem` of the process called `name`.
     fn failed(&self, name: &str, problem: impl Into<Problem>) -> BenchError {
-        BenchError::Role { rate: self.rate, role: name.to_owned(), problem: problem.into() }
+        BenchError::Role {
+            rate: self.rate,
+            role: name.to_owned(),
+            problem: problem.into(),
+        }
     }
 
-    /// Reads the events of all processes until they have ended, and starts the producers meanwhile. Asks consumers to end
-    /// that miss the drain deadline.
+    /// Reads the events of all processes until they have ended, and starts the producers meanwhile.
+    /// Asks consumers to end that miss the drain deadline.
     async fn watch(
         &mut self,
         state: &mut StepState,
@@ -182,12 +237,14 @@ impl Step<'_> {
     ) -> Result<(), BenchError> {
         let (mut ticks, limit) = (Ticks::begin(), idle_timeout(self.config));
         let info = &self.config.info;
-        let mut stopping_rule =
-            info.until_decided.then(|| StoppingRule::new(&RunContext::new(info).objective, self.rate));
+        let mut stopping_rule = info
+            .until_decided
+            .then(|| StoppingRule::new(&RunContext::new(info).objective, self.rate));
         while !state.roles.have_ended() {
             let drain_ends = state.roles.drain_ends();
             let (index, event) = tokio::select! {
-                // Events, and ticks that extend the deadlines after a pause of the bench, go before expired deadlines.
+                // Events, and ticks that extend the deadlines after a pause of the bench, go before
+                // expired deadlines.
                 biased;
                 () = self.stop.cancelled() => {
                     state.longest_pause = ticks.longest_pause;
@@ -233,9 +290,10 @@ impl Step<'_> {
             taken.map_err(|problem| self.failed(&state.roles.0[index].name, problem))?;
             self.begin_drain(&mut state.roles);
             let interval_seconds = self.config.info.run.timeline.interval_seconds.as_f64();
-            // After the end of the schedule, the timeline's last row is stale, and the count shows the progress.
-            let is_on_schedule =
-                state.seconds(anchor) < Some(info.run.seconds_to_stream.as_f64() + interval_seconds);
+            // After the end of the schedule, the timeline's last row is stale, and the count shows
+            // the progress.
+            let is_on_schedule = state.seconds(anchor)
+                < Some(info.run.seconds_to_stream.as_f64() + interval_seconds);
             self.console.step_progress(
                 state.roles.received(),
                 state.timeline.last().filter(|_| is_on_schedule),
@@ -248,8 +306,9 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Called when all processes that were started are ready. The first time, these are the consumers, and the producers
-    /// are started. The second time, all processes are told when the schedule starts.
+    /// Called when all processes that were started are ready. The first time, these are the
+    /// consumers, and the producers are started. The second time, all processes are told when the
+    /// schedule starts.
     async fn on_all_ready(
         &self,
         state: &mut StepState,
@@ -262,16 +321,31 @@ impl Step<'_> {
         }
         let mut start_us = anchor.now_us() + self.launcher.start_lead().as_micros() as i64;
         let run = &self.config.info.run;
-        if run.group_commit.is_on() && run.commit.interval() <= run.seconds_to_stream.as_duration() {
-            // Start at a boundary of the producers' shared commit intervals, so that whole commit intervals are
-            // measured.
+        if run.group_commit.is_on() && run.commit.interval() <= run.seconds_to_stream.as_duration()
+        {
+            // Start at a boundary of the producers' shared commit intervals, so that whole commit
+            // intervals are measured.
             start_us += (-start_us).rem_euclid(run.commit.interval().as_micros() as i64);
         }
-        let first = Arrivals::new(self.rate, 1, run.arrival.arrival, run.arrival.seed, Share::WHOLE).next;
+        let first = Arrivals::new(
+            self.rate,
+            1,
+            run.arrival.arrival,
+            run.arrival.seed,
+            Share::WHOLE,
+        )
+        .next;
         for process in roles.running() {
             process
                 .worker
-                .start_at(start_us + if process.kind == Kind::Consumer { first.us } else { 0 })
+                .start_at(
+                    start_us
+                        + if process.kind == Kind::Consumer {
+                            first.us
+                        } else {
+                            0
+                        },
+                )
                 .await;
         }
         state.first_due_us = Some(start_us + first.us);
@@ -279,15 +353,17 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Once the `stopping_rule` finds the rate decided, ends the schedule with the first commit interval that all
-    /// producers can still be told of.
+    /// Once the `stopping_rule` finds the rate decided, ends the schedule with the first commit
+    /// interval that all producers can still be told of.
     async fn end_if_decided(
         &self,
         stopping_rule: &mut Option<StoppingRule>,
         state: &mut StepState,
         anchor: &Anchor,
     ) {
-        let (Some(seconds), run) = (state.seconds(anchor), &self.config.info.run) else { return };
+        let (Some(seconds), run) = (state.seconds(anchor), &self.config.info.run) else {
+            return;
+        };
         if stopping_rule
             .take_if(|stopping_rule| {
                 stopping_rule.is_decided(seconds, &state.timeline.sections, || state.trend(run))
@@ -298,22 +374,28 @@ impl Step<'_> {
         }
         let interval = run.commit.interval().as_secs_f64();
         let told = (seconds + self.launcher.start_lead().as_secs_f64()).ceil() + 1.0;
-        self.end_schedule(&mut state.roles, (told / interval).ceil() * interval).await;
+        self.end_schedule(&mut state.roles, (told / interval).ceil() * interval)
+            .await;
     }
 
     /// Tells the producers to end their schedule `seconds` after its start.
     async fn end_schedule(&self, roles: &mut Roles, seconds: f64) {
         let messages = (seconds * self.rate.per_second()).round() as u64;
-        for process in roles.running().filter(|process| process.kind == Kind::Producer) {
+        for process in roles
+            .running()
+            .filter(|process| process.kind == Kind::Producer)
+        {
             process.worker.end_after(messages).await;
         }
     }
 
-    /// Ends an interrupted rate within seconds, as if it had been that short, so that the messages under way count too.
-    /// `None` if nothing was measured yet, or a process gives no final report.
+    /// Ends an interrupted rate within seconds, as if it had been that short, so that the messages
+    /// under way count too. `None` if nothing was measured yet, or a process gives no final report.
     async fn finish_interrupted(&self, state: &mut StepState, anchor: &Anchor) -> Option<()> {
         let (run, lead) = (&self.config.info.run, self.launcher.start_lead());
-        let seconds = state.seconds(anchor).filter(|&seconds| seconds > run.warmup_seconds.unwrap_or(0.0))?;
+        let seconds = state
+            .seconds(anchor)
+            .filter(|&seconds| seconds > run.warmup_seconds.unwrap_or(0.0))?;
         state.is_interrupted = true;
         let interval = run.commit.interval().min(LAST_INTERVAL).as_secs_f64();
         let end = ((seconds + lead.as_secs_f64()) / interval).ceil() * interval;
@@ -337,21 +419,30 @@ impl Step<'_> {
         let limit = deadlines.drain_timeout_seconds.as_duration();
         let max_excluded = deadlines.requests.stall_timeout_seconds.as_duration();
         for consumer in roles.running() {
-            consumer.drain.get_or_insert_with(|| Timeout::begin(limit, max_excluded, consumer.unanswered));
+            consumer
+                .drain
+                .get_or_insert_with(|| Timeout::begin(limit, max_excluded, consumer.unanswered));
         }
     }
 
-    /// Asks the consumers to end whose drain timeout has passed. Fails if one of them has not ended some time after that.
+    /// Asks the consumers to end whose drain timeout has passed. Fails if one of them has not ended
+    /// some time after that.
     fn end_lagging_consumers(&self, roles: &mut Roles) -> Result<(), BenchError> {
         let now = Instant::now();
-        for consumer in roles.running().filter(|consumer| consumer.drain_ends().is_some_and(|end| end <= now))
+        for consumer in roles
+            .running()
+            .filter(|consumer| consumer.drain_ends().is_some_and(|end| end <= now))
         {
             if consumer.is_asked_to_end {
                 return Err(self.failed(&consumer.name, "did not end when asked to".to_owned()));
             }
             consumer.is_asked_to_end = true;
             consumer.worker.ask_to_end();
-            consumer.drain = Some(Timeout::begin(END_TIMEOUT, Duration::ZERO, consumer.unanswered));
+            consumer.drain = Some(Timeout::begin(
+                END_TIMEOUT,
+                Duration::ZERO,
+                consumer.unanswered,
+            ));
         }
         Ok(())
     }

@@ -10,14 +10,18 @@ use crate::model::role::Kind;
 use s3mq_clock::Anchor;
 
 impl Step<'_> {
-    /// Preloads the tables if that is asked for, each in a process of its own, so that the memory and connections that it
-    /// takes are free again before the measurement begins. Returns the version that the consumers of each table start at;
-    /// `None` without a preload.
+    /// Preloads the tables if that is asked for, each in a process of its own, so that the memory
+    /// and connections that it takes are free again before the measurement begins. Returns the
+    /// version that the consumers of each table start at; `None` without a preload.
     pub(super) async fn preload(&mut self) -> Result<Vec<Option<u64>>, BenchError> {
         let versions = self.config.info.run.preload_versions;
         let mut first_versions = vec![None; self.topics.len()];
         for (number, first_version) in (1..).zip(&mut first_versions).filter(|_| versions > 0) {
-            self.console.started(&format!("rate {}, preload", self.rate), versions, "versions");
+            self.console.started(
+                &format!("rate {}, preload", self.rate),
+                versions,
+                "versions",
+            );
             let mut child = self.start(&self.role(Kind::Preload, number, &Anchor::now(), &[]))?;
             let preloaded = self.listen_to_preload(&mut *child).await;
             child.end().await;
@@ -39,14 +43,21 @@ impl Step<'_> {
             };
             idle.reset();
             match event {
-                WorkerEvent::Event(Event::Failed { error, exit_code, .. }) => {
+                WorkerEvent::Event(Event::Failed {
+                    error, exit_code, ..
+                }) => {
                     break failure(&error, exit_code);
                 }
                 WorkerEvent::Event(Event::Progress { messages, .. }) => {
                     self.console.preload_progress(messages)
                 }
-                WorkerEvent::Event(Event::Preloaded { last_version, checkpoints, seconds }) => {
-                    self.console.preload_ended(last_version, checkpoints, seconds);
+                WorkerEvent::Event(Event::Preloaded {
+                    last_version,
+                    checkpoints,
+                    seconds,
+                }) => {
+                    self.console
+                        .preload_ended(last_version, checkpoints, seconds);
                     return Ok(last_version);
                 }
                 WorkerEvent::Event(_) => {}

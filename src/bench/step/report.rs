@@ -30,7 +30,14 @@ impl Step<'_> {
         let (rate, info) = (self.rate, &self.config.info);
         let (run, trend) = (&info.run, state.trend(&info.run));
         let StepState {
-            roles, timeline, marks, retention, kafka_limits, longest_pause, is_interrupted, ..
+            roles,
+            timeline,
+            marks,
+            retention,
+            kafka_limits,
+            longest_pause,
+            is_interrupted,
+            ..
         } = state;
         let (lost_leases, loads) = (roles.lost_leases(), roles.loads());
         let (bandwidth, window) = (roles.bandwidth_limit(rate), roles.window_limit());
@@ -38,11 +45,15 @@ impl Step<'_> {
         let mut producer = whole::producer(&mut producers)?;
         producer.interrupted = is_interrupted;
         let (consumer, subscriptions) = whole::consumer(&mut consumers, run, &lost_leases)?;
-        let (bench_pause_seconds, warmup_seconds) =
-            (longest_pause.as_secs_f64(), run.warmup_seconds.unwrap_or(0.0));
+        let (bench_pause_seconds, warmup_seconds) = (
+            longest_pause.as_secs_f64(),
+            run.warmup_seconds.unwrap_or(0.0),
+        );
         let interval_seconds = run.timeline.interval_seconds.as_f64();
         // Skipped checkpoints had no effect on the timeline.
-        let begun = marks.iter().filter(|mark| mark.outcome != CheckpointOutcome::Skipped);
+        let begun = marks
+            .iter()
+            .filter(|mark| mark.outcome != CheckpointOutcome::Skipped);
         let timeline = timeline.end(begun.map(|mark| anchor.since_us(mark.started_us)));
         let (verdict, tentative) = verdict(&Evidence {
             rate,
@@ -65,9 +76,9 @@ impl Step<'_> {
             consumer: grown(|row| row.consumer_rss_bytes),
         };
         let confidence_intervals = match verdict.outcome {
-            Outcome::Sustained => {
-                timeline.sections.bounds(run.percentiles.percentiles.and_usual().iter(), CONFIDENCE)
-            }
+            Outcome::Sustained => timeline
+                .sections
+                .bounds(run.percentiles.percentiles.and_usual().iter(), CONFIDENCE),
             _ => Vec::new(),
         };
         let mut step = StepReport {
@@ -86,7 +97,9 @@ impl Step<'_> {
             round_trips_us: self.config.round_trips_us,
             unsent: producer.planned.saturating_sub(producer.committed),
             first_due_us: state.first_due_us,
-            timeline_start_us: timeline.start_us.map(|start_us| anchor.origin_us() + start_us),
+            timeline_start_us: timeline
+                .start_us
+                .map(|start_us| anchor.origin_us() + start_us),
             marks,
             retention,
             faults: Vec::new(),
@@ -102,30 +115,52 @@ impl Step<'_> {
             consumers,
         };
         step.machine_load = meter.and_then(|meter| meter.stop(step.cpu_seconds()));
-        if matches!(step.verdict.outcome, Outcome::Degrading | Outcome::Collapsed) {
+        if matches!(
+            step.verdict.outcome,
+            Outcome::Degrading | Outcome::Collapsed
+        ) {
             name_limit(&mut step, bandwidth, window);
         }
-        let (cost, bill) = (steady_cost(info, &step), Deployment::new(info).measured_bill(&step));
+        let (cost, bill) = (
+            steady_cost(info, &step),
+            Deployment::new(info).measured_bill(&step),
+        );
         Some((StepReport { cost, bill, ..step }, timeline))
     }
 }
 
-/// Says what kept a rate from being sustained. Our own limits come first, since they make transfers slow too.
-fn name_limit(step: &mut StepReport, bandwidth: Option<BandwidthLimit>, window: Option<ClientLimit>) {
-    let is_busy = step.machine_load.is_some_and(|load| load.is_overloaded_by_us());
+/// Says what kept a rate from being sustained. Our own limits come first, since they make transfers
+/// slow too.
+fn name_limit(
+    step: &mut StepReport,
+    bandwidth: Option<BandwidthLimit>,
+    window: Option<ClientLimit>,
+) {
+    let is_busy = step
+        .machine_load
+        .is_some_and(|load| load.is_overloaded_by_us());
     step.client_limit = is_busy.then_some(ClientLimit::Processors).or(window);
     step.verdict.harness_bound |= step.client_limit.is_some();
     step.bandwidth_limit = bandwidth.filter(|limit| {
         step.client_limit.is_none()
-            && (limit.direction == Direction::Downloads || !are_all_puts_slow(&step.producer, &step.consumer))
+            && (limit.direction == Direction::Downloads
+                || !are_all_puts_slow(&step.producer, &step.consumer))
     });
-    step.verdict.reasons.splice(..0, step.bandwidth_limit.map(|limit| limit.to_string()));
-    step.verdict.reasons.extend(step.client_limit.map(|limit| limit.to_string()));
+    step.verdict
+        .reasons
+        .splice(..0, step.bandwidth_limit.map(|limit| limit.to_string()));
+    step.verdict
+        .reasons
+        .extend(step.client_limit.map(|limit| limit.to_string()));
 }
 
-/// Whether storing a data file took about as long as a commit. Then the store's latency is the limit, and not its bandwidth.
+/// Whether storing a data file took about as long as a commit. Then the store's latency is the
+/// limit, and not its bandwidth.
 fn are_all_puts_slow(producer: &ProducerSummary, consumer: &ConsumerSummary) -> bool {
-    let stored = consumer.stages.iter().find(|row| row.stage == Stage::Stored);
+    let stored = consumer
+        .stages
+        .iter()
+        .find(|row| row.stage == Stage::Stored);
     stored
         .zip(producer.commit_time.as_ref())
         .is_some_and(|(stored, commit)| stored.p50_us < 2 * commit.p50_us)

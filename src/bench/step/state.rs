@@ -34,8 +34,12 @@ pub(super) struct StepState {
 
 impl StepState {
     pub(super) fn new(run: &RunArgs, rate: Rate) -> Self {
-        // At a low rate, not every interval has a commit. Several consumers' copies of a message would hide that.
-        let spacing = run.commit.interval().max(Duration::from_secs_f64(rate.per_second().recip()));
+        // At a low rate, not every interval has a commit. Several consumers' copies of a message
+        // would hide that.
+        let spacing = run
+            .commit
+            .interval()
+            .max(Duration::from_secs_f64(rate.per_second().recip()));
         let timeline = Timeline::new(
             run.timeline.interval_seconds.as_duration(),
             run.percentiles.percentiles.clone(),
@@ -60,13 +64,16 @@ impl StepState {
         Some((anchor.since_us(anchor.now_us()) - self.start_us?) as f64 / 1e6)
     }
 
-    /// Reads events until the processes are `done`, for `limit` at most. `None` if one of them fails.
+    /// Reads events until the processes are `done`, for `limit` at most. `None` if one of them
+    /// fails.
     pub(super) async fn listen(&mut self, limit: Duration, done: fn(&Roles) -> bool) -> Option<()> {
         let listening = async {
             while !done(&self.roles) {
                 match self.roles.next().await {
                     (index, Ok(WorkerEvent::Event(event))) => self.event(index, event).ok()?,
-                    (index, Ok(WorkerEvent::Ended(status))) => self.roles.0[index].ended(status).ok()?,
+                    (index, Ok(WorkerEvent::Ended(status))) => {
+                        self.roles.0[index].ended(status).ok()?
+                    }
                     (_, Err(_)) => return None,
                 }
             }
@@ -76,15 +83,19 @@ impl StepState {
     }
 
     pub(super) fn trend(&self, run: &RunArgs) -> Trend {
-        // The commits of a consumer that is still behind after its pause are left out, so the rest says too little.
+        // The commits of a consumer that is still behind after its pause are left out, so the rest
+        // says too little.
         if self.timeline.is_paused_while_sending() {
             return Trend::Unknown;
         }
         let all = self.roles.lateness(run);
-        let from_seconds = self.start_us.unwrap_or(0) as f64 / 1e6 + run.warmup_seconds.unwrap_or(0.0);
+        let from_seconds =
+            self.start_us.unwrap_or(0) as f64 / 1e6 + run.warmup_seconds.unwrap_or(0.0);
         match Lateness::trend(&all, from_seconds) {
             // The commits that an interruption didn't wait for are the late ones.
-            Trend::Level if self.is_interrupted && self.roles.0.iter().any(|one| one.is_asked_to_end) => {
+            Trend::Level
+                if self.is_interrupted && self.roles.0.iter().any(|one| one.is_asked_to_end) =>
+            {
                 Trend::Unknown
             }
             trend => trend,
@@ -94,7 +105,10 @@ impl StepState {
     pub(super) fn event(&mut self, index: usize, event: Event) -> Result<(), Problem> {
         let process = &mut self.roles.0[index];
         match event {
-            Event::Progress { messages, unanswered_seconds } => {
+            Event::Progress {
+                messages,
+                unanswered_seconds,
+            } => {
                 process.messages = messages;
                 process.unanswered =
                     Duration::try_from_secs_f64(unanswered_seconds).unwrap_or(process.unanswered);
@@ -102,17 +116,21 @@ impl StepState {
             Event::Produced(account) => process.account = Some(FinalReport::Produced(account)),
             Event::Consumed(account) => process.account = Some(FinalReport::Consumed(account)),
             Event::LostLease { loss, consumed } => {
-                (process.lost_lease, process.account) = (Some(loss), Some(FinalReport::Consumed(consumed)));
+                (process.lost_lease, process.account) =
+                    (Some(loss), Some(FinalReport::Consumed(consumed)));
             }
             Event::Failed { .. } if process.lost_lease.is_some() => {}
-            Event::Failed { error, exit_code, .. } => return Err(failure(&error, exit_code)),
+            Event::Failed {
+                error, exit_code, ..
+            } => return Err(failure(&error, exit_code)),
             Event::Sent(interval) => {
                 process.interval = Some(interval.index);
                 self.timeline.sent(*interval);
             }
             Event::Received(interval) => {
                 process.interval = Some(interval.index);
-                self.timeline.received(usize::from(process.number - 1), interval);
+                self.timeline
+                    .received(usize::from(process.number - 1), interval);
             }
             Event::Limited(limits) => self.kafka_limits = self.kafka_limits.and(limits),
             Event::Loads(loads) => process.loads = Some(loads),
@@ -120,7 +138,10 @@ impl StepState {
             Event::Lateness { commits } => process.commits = commits,
             Event::Mark(mark) => self.marks.push(mark),
             Event::Maintained(round) => self.retention.push(round),
-            Event::Ready | Event::Preloaded { .. } | Event::Checkpointed { .. } | Event::Subscription(_) => {}
+            Event::Ready
+            | Event::Preloaded { .. }
+            | Event::Checkpointed { .. }
+            | Event::Subscription(_) => {}
         }
         if let Some(interval) = self.roles.reported_by_all() {
             self.timeline.close_through(interval);

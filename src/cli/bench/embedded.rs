@@ -20,12 +20,13 @@ pub(super) struct InjectedBehavior {
 }
 
 impl SetupArgs {
-    /// Reads the latency model and the faults. Refuses flags of the embedded store if another store is used.
+    /// Reads the latency model and the faults. Refuses flags of the embedded store if another store
+    /// is used.
     pub(super) fn injected(&self) -> Result<InjectedBehavior, Failure> {
         let embedded_only = |flag: &str, is_given: bool, hint: &str| match self.storage.backend() {
-            BackendArg::Minio | BackendArg::S3 if is_given => {
-                Err(Failure::usage(format!("{flag} goes with --s3-backend embedded{hint}")))
-            }
+            BackendArg::Minio | BackendArg::S3 if is_given => Err(Failure::usage(format!(
+                "{flag} goes with --s3-backend embedded{hint}"
+            ))),
             _ => Ok(()),
         };
         embedded_only("--data-dir", self.data_dir.is_some(), "")?;
@@ -38,16 +39,23 @@ impl SetupArgs {
     }
 
     /// Starts the server.
-    pub(super) async fn embedded_server(&self, injected: InjectedBehavior) -> Result<Server, Failure> {
+    pub(super) async fn embedded_server(
+        &self,
+        injected: InjectedBehavior,
+    ) -> Result<Server, Failure> {
         let InjectedBehavior { model, faults } = injected;
         let data_dir = self.data_dir.clone();
-        let config =
-            s3mq_server::Config { data_dir, model, faults, ..s3mq_server::Config::in_memory(BUCKET) };
+        let config = s3mq_server::Config {
+            data_dir,
+            model,
+            faults,
+            ..s3mq_server::Config::in_memory(BUCKET)
+        };
         Ok(Server::start(config).await?)
     }
 
-    /// The highest rate at which the embedded store can hold the messages of a run of this length in memory; `None` if the
-    /// messages aren't kept in memory.
+    /// The highest rate at which the embedded store can hold the messages of a run of this length
+    /// in memory; `None` if the messages aren't kept in memory.
     pub(in crate::cli) fn max_rate_in_memory(&self, time: Seconds) -> Option<Rate> {
         let is_held = self.is_embedded() && self.data_dir.is_none();
         let memory = s3mq_limits::memory_bytes().filter(|_| is_held)?;
@@ -57,19 +65,33 @@ impl SetupArgs {
 
     /// Refuses a bench that would fill the memory: it would measure swapping, or be killed.
     pub(super) fn refuse_too_much_memory(&self, rates: &[Rate]) -> Result<(), Failure> {
-        // The size of a preloaded version: its data file, its log entry, and its part of the checkpoints.
+        // The size of a preloaded version: its data file, its log entry, and its part of the
+        // checkpoints.
         const VERSION_BYTES: u64 = 4096;
         let (None, Some(memory)) = (&self.data_dir, s3mq_limits::memory_bytes()) else {
             return Ok(());
         };
-        let held = rates.iter().map(|rate| rate.messages_in(self.run.seconds_to_stream));
-        let messages =
-            if self.output.keep_data { held.fold(0, u64::saturating_add) } else { held.max().unwrap_or(0) };
-        let kept_rates = if self.output.keep_data { rates.len() as u64 } else { 1 };
+        let held = rates
+            .iter()
+            .map(|rate| rate.messages_in(self.run.seconds_to_stream));
+        let messages = if self.output.keep_data {
+            held.fold(0, u64::saturating_add)
+        } else {
+            held.max().unwrap_or(0)
+        };
+        let kept_rates = if self.output.keep_data {
+            rates.len() as u64
+        } else {
+            1
+        };
         let tables = kept_rates * u64::from(self.run.processes.tables);
         let needed = messages
             .saturating_mul(self.message.bytes() as u64 + OVERHEAD_BYTES)
-            .saturating_add(self.run.preload_versions.saturating_mul(tables * VERSION_BYTES));
+            .saturating_add(
+                self.run
+                    .preload_versions
+                    .saturating_mul(tables * VERSION_BYTES),
+            );
         if needed <= memory / 2 {
             return Ok(());
         }
@@ -84,10 +106,18 @@ impl SetupArgs {
     /// The storage configuration for the embedded server, with the timeouts that were given.
     pub(super) fn embedded_store(&self, server: &Server) -> Result<storage::Config, Failure> {
         let keys = server.credentials();
-        let store =
-            storage::Config::of_server(&server.endpoint(), BUCKET, &keys.access_key, &keys.secret_key)?;
+        let store = storage::Config::of_server(
+            &server.endpoint(),
+            BUCKET,
+            &keys.access_key,
+            &keys.secret_key,
+        )?;
         Ok(storage::Config {
-            region: self.storage.region.clone().unwrap_or_else(|| store.region.clone()),
+            region: self
+                .storage
+                .region
+                .clone()
+                .unwrap_or_else(|| store.region.clone()),
             ..store.with_timeouts(
                 self.storage.deadlines.request_timeout_seconds.as_duration(),
                 self.storage.deadlines.retry_timeout_seconds.as_duration(),

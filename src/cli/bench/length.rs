@@ -1,4 +1,5 @@
-//! `--duration auto`. The option's released type can only hold a time, so the word `auto` is parsed separately.
+//! `--duration auto`. The option's released type can only hold a time, so the word `auto` is parsed
+//! separately.
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
@@ -8,7 +9,8 @@ use crate::exit::Failure;
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::units::{Rate, Seconds};
 
-/// Whether rates run until they are decided. Declare this field before [`SetupArgs`], whose parser consumes the value.
+/// Whether rates run until they are decided. Declare this field before [`SetupArgs`], whose parser
+/// consumes the value.
 #[derive(Debug)]
 pub(in crate::cli) struct DurationArg {
     pub(in crate::cli) is_auto: bool,
@@ -21,7 +23,11 @@ fn is_auto(text: &str) -> bool {
 }
 
 fn parse(text: &str) -> Result<Seconds, String> {
-    if is_auto(text) { Ok(MAX_UNTIL_DECIDED) } else { text.parse() }
+    if is_auto(text) {
+        Ok(MAX_UNTIL_DECIDED)
+    } else {
+        text.parse()
+    }
 }
 
 impl DurationArg {
@@ -32,15 +38,23 @@ impl DurationArg {
         option.value_parser(parse).help(help)
     }
 
-    /// How long `rate` may run undecided: `max`, or for as long as the embedded store can hold its messages.
+    /// How long `rate` may run undecided: `max`, or for as long as the embedded store can hold its
+    /// messages.
     pub(in crate::cli) fn limit(args: &SetupArgs, rate: Rate, max: Seconds) -> Seconds {
         let fits = args.max_rate_in_memory(max).filter(|fits| *fits < rate);
-        let seconds = fits.map(|fits| (max.as_f64() * fits.per_second() / rate.per_second()).floor());
-        seconds.and_then(|seconds| Seconds::try_from(seconds).ok()).unwrap_or(max)
+        let seconds =
+            fits.map(|fits| (max.as_f64() * fits.per_second() / rate.per_second()).floor());
+        seconds
+            .and_then(|seconds| Seconds::try_from(seconds).ok())
+            .unwrap_or(max)
     }
 
     /// Validates the options, and reads the files that they name. `auto` lasts for `limit` at most.
-    pub(in crate::cli) fn read(&self, mut args: SetupArgs, limit: Seconds) -> Result<Setup, Failure> {
+    pub(in crate::cli) fn read(
+        &self,
+        mut args: SetupArgs,
+        limit: Seconds,
+    ) -> Result<Setup, Failure> {
         if self.is_auto {
             if args.run.consumer_pause.is_some() {
                 return Err(Failure::usage(
@@ -71,7 +85,8 @@ impl FromArgMatches for DurationArg {
         let mut given = matches.get_raw("seconds_to_stream").into_iter().flatten();
         Ok(Self {
             is_auto: given.any(|text| is_auto(&text.to_string_lossy())),
-            is_default: matches.value_source("seconds_to_stream") == Some(ValueSource::DefaultValue),
+            is_default: matches.value_source("seconds_to_stream")
+                == Some(ValueSource::DefaultValue),
         })
     }
 

@@ -1,4 +1,5 @@
-//! `--slo` and `--assert`, which together are the objective of every command that runs or plans rates.
+//! `--slo` and `--assert`, which together are the objective of every command that runs or plans
+//! rates.
 
 use clap::Args;
 
@@ -11,19 +12,26 @@ use crate::output::console::warn;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ObjectiveArgs {
-    /// The objective: each rate must be sustained and stay within this limit, such as p99<1s or cost<50
+    /// The objective: each rate must be sustained and stay within this limit, such as p99<1s or
+    /// cost<50
     ///
-    /// Write a figure, one of <, <=, >, >= and =, and a limit. The figures of latency are max, mean and percentiles such as
-    /// p99. The others are achieved (messages sent a second), cost (dollars a month), and lost, duplicated and unsent
-    /// (numbers of messages). The exit code is 4 if the objective is missed. May be repeated
+    /// Write a figure, one of <, <=, >, >= and =, and a limit. The figures of latency are max, mean
+    /// and percentiles such as p99. The others are achieved (messages sent a second), cost (dollars
+    /// a month), and lost, duplicated and unsent (numbers of messages). The exit code is 4 if the
+    /// objective is missed. May be repeated
     #[arg(long, value_name = "FIGURE<LIMIT", value_parser = parse_objective, help_heading = "Objective")]
     slo: Vec<Assertion>,
 
     /// Add one condition to the objective: p99<1s, sustained, or 10k:p99<250ms
     ///
-    /// Unlike --slo, a condition can be for a single rate, such as 10k above. It also doesn't make a bench require that the
-    /// rate is sustained: add `--assert sustained` for that. May be repeated
-    #[arg(long = "assert", value_name = "FIGURE<LIMIT|sustained", help_heading = "Objective")]
+    /// Unlike --slo, a condition can be for a single rate, such as 10k above. It also doesn't make
+    /// a bench require that the rate is sustained: add `--assert sustained` for that. May be
+    /// repeated
+    #[arg(
+        long = "assert",
+        value_name = "FIGURE<LIMIT|sustained",
+        help_heading = "Objective"
+    )]
     assertions: Vec<Assertion>,
 }
 
@@ -39,11 +47,14 @@ impl ObjectiveArgs {
         all
     }
 
-    /// Keeps the conditions that apply to `rate` or, with `None`, to all rates. A `--config` file that several commands
-    /// share may also have conditions for other rates.
+    /// Keeps the conditions that apply to `rate` or, with `None`, to all rates. A `--config` file
+    /// that several commands share may also have conditions for other rates.
     pub(in crate::cli) fn only_for(mut self, rate: Option<Rate>) -> Self {
         for other in self.assertions.extract_if(.., |one| !one.applies_to(rate)) {
-            warn(&format!("--assert '{}' is ignored: it is about one rate of a bench", other.to_text()));
+            warn(&format!(
+                "--assert '{}' is ignored: it is about one rate of a bench",
+                other.to_text()
+            ));
         }
         self
     }

@@ -13,20 +13,22 @@ use crate::model::units::{Rate, Seconds, number};
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct PriceArgs {
-    /// Your average rate, if the measured rate is only your peak. Storage and the monthly cost are then calculated for the
-    /// average, or for the measured rate if that is lower [default: the measured rate]
+    /// Your average rate, if the measured rate is only your peak. Storage and the monthly cost are
+    /// then calculated for the average, or for the measured rate if that is lower [default: the
+    /// measured rate]
     #[arg(long, value_name = "PER_SECOND")]
     pub(super) average_rate: Option<Rate>,
 
-    /// What the store charges: s3-standard or s3-express (us-east-1), r2, own-machines=4x0.35 (four machines at $0.35 an
-    /// hour each), or a TOML file. A file can also set the assumptions for estimating Kafka's cost (docs/cost.md) [default:
-    /// s3-standard, and s3-express for a directory bucket]
+    /// What the store charges: s3-standard or s3-express (us-east-1), r2, own-machines=4x0.35 (four
+    /// machines at $0.35 an hour each), or a TOML file. A file can also set the assumptions for
+    /// estimating Kafka's cost (docs/cost.md) [default: s3-standard, and s3-express for a directory
+    /// bucket]
     #[arg(long, value_name = "NAME|FILE")]
     prices: Option<String>,
 
-    /// What a broker such as Kafka would cost you, in US dollars a month, to compare with the store's bill [default: an
-    /// estimate of Kafka's disks and traffic between zones, shown by a plan, with a topic's profile, or if Kafka is
-    /// measured]
+    /// What a broker such as Kafka would cost you, in US dollars a month, to compare with the
+    /// store's bill [default: an estimate of Kafka's disks and traffic between zones, shown by a
+    /// plan, with a topic's profile, or if Kafka is measured]
     #[arg(long, value_name = "USD", value_parser = parse_usd)]
     pub(super) broker_cost_per_month: Option<f64>,
 }
@@ -39,15 +41,29 @@ fn parse_usd(text: &str) -> Result<f64, String> {
 }
 
 impl PriceArgs {
-    /// Reads `--prices`. Kafka's replicas and retention come from the other options unless the file sets them.
-    pub(super) fn read(&self, kafka: &KafkaArgs, retention: Option<Seconds>) -> Result<PriceFile, Failure> {
-        let mut file = self.prices.as_deref().map_or_else(|| Ok(PriceFile::default()), named)?;
+    /// Reads `--prices`. Kafka's replicas and retention come from the other options unless the file
+    /// sets them.
+    pub(super) fn read(
+        &self,
+        kafka: &KafkaArgs,
+        retention: Option<Seconds>,
+    ) -> Result<PriceFile, Failure> {
+        let mut file = self
+            .prices
+            .as_deref()
+            .map_or_else(|| Ok(PriceFile::default()), named)?;
         let factor = kafka.kafka_replication_factor.and_then(NonZeroU16::new);
-        // The recorded number tells a report that Kafka was asked about, even if the file only repeats the defaults.
-        file.kafka.replicas =
-            file.kafka.replicas.or(factor).or(file.has_kafka.then_some(KafkaPrices::REPLICAS));
-        file.kafka.retention_days =
-            file.kafka.retention_days.or(retention.map(|kept| kept.as_f64() / 86_400.0));
+        // The recorded number tells a report that Kafka was asked about, even if the file only
+        // repeats the defaults.
+        file.kafka.replicas = file
+            .kafka
+            .replicas
+            .or(factor)
+            .or(file.has_kafka.then_some(KafkaPrices::REPLICAS));
+        file.kafka.retention_days = file
+            .kafka
+            .retention_days
+            .or(retention.map(|kept| kept.as_f64() / 86_400.0));
         Ok(file)
     }
 }
@@ -56,9 +72,10 @@ fn named(name: &str) -> Result<PriceFile, Failure> {
     let wrong = |error: String| Failure::usage(format!("--prices {name}: {error}"));
     match Prices::named(name).map_err(wrong)? {
         Some(prices) => Ok(PriceFile::new(prices, Prices::store_of(name))),
-        None if !Path::new(name).exists() => {
-            Err(wrong(format!("there is no such file, and the names are {}", Prices::NAMES.join(", "))))
-        }
+        None if !Path::new(name).exists() => Err(wrong(format!(
+            "there is no such file, and the names are {}",
+            Prices::NAMES.join(", ")
+        ))),
         None => given_file::read("--prices", Path::new(name), PriceFile::parse),
     }
 }

@@ -19,8 +19,8 @@ use crate::cli::{VERSION, given_file, stored_payload};
 use crate::exit::Failure;
 use crate::input::{MAX_MESSAGE_BYTES, Rereadable};
 use crate::model::config::{
-    CompressibilityArgs, MAX_LOCAL_PROCESSES, MessageArgs, OutputArgs, PayloadFileArgs, PollArgs, PollPolicy,
-    RunArgs,
+    CompressibilityArgs, MAX_LOCAL_PROCESSES, MessageArgs, OutputArgs, PayloadFileArgs, PollArgs,
+    PollPolicy, RunArgs,
 };
 use crate::model::cost::PriceFile;
 use crate::model::fleet::FleetArgs;
@@ -39,8 +39,9 @@ pub(in crate::cli) struct SetupArgs {
     #[command(flatten)]
     pub(in crate::cli) run: RunArgs,
 
-    /// How long consumers may take to catch up after the last producer has finished. A run that takes longer gets the
-    /// verdict `collapsed`. An outage of the store doesn't count towards this time, but an outage of Kafka does
+    /// How long consumers may take to catch up after the last producer has finished. A run that
+    /// takes longer gets the verdict `collapsed`. An outage of the store doesn't count towards this
+    /// time, but an outage of Kafka does
     #[arg(long, value_name = "SECONDS", default_value = "60")]
     drain_timeout_seconds: Seconds,
 
@@ -111,7 +112,8 @@ fn parse_tag(text: &str) -> Result<(String, String), String> {
 /// The validated options. Nothing has been started yet, and no request has been sent to a store.
 pub(in crate::cli) struct Setup {
     pub(in crate::cli) args: SetupArgs,
-    /// The description of the run for the results. [`Setup::start`] adds the description of the store.
+    /// The description of the run for the results. [`Setup::start`] adds the description of the
+    /// store.
     pub(in crate::cli) info: RunInfo,
     pub(super) injected: InjectedBehavior,
     pub(super) prices: PriceFile,
@@ -131,19 +133,32 @@ impl SetupArgs {
         match &self.fleet.run {
             // The tables are in the bucket of the run.
             Some(run) => self.storage.bucket = self.storage.bucket.take().or(run.bucket.clone()),
-            None => self.run.check_processes(MAX_LOCAL_PROCESSES).map_err(Failure::usage)?,
+            None => self
+                .run
+                .check_processes(MAX_LOCAL_PROCESSES)
+                .map_err(Failure::usage)?,
         }
-        let first = if self.transport.has_delta() { TransportKind::Delta } else { TransportKind::Kafka };
+        let first = if self.transport.has_delta() {
+            TransportKind::Delta
+        } else {
+            TransportKind::Kafka
+        };
         let run = self.run.clone().validated(first).map_err(Failure::usage)?;
         let poll = self.poll.policy(&run.commit).map_err(Failure::usage)?;
         self.message.size().map_err(Failure::usage)?;
         let table = self.read_schema(first)?;
-        let OwnMessages { payload_file, rows, zstd_share } = self.read_payload_file(table.as_ref())?;
+        let OwnMessages {
+            payload_file,
+            rows,
+            zstd_share,
+        } = self.read_payload_file(table.as_ref())?;
         let compression_ratio = self.compressibility.compression_ratio;
         let generated_share =
             compression_ratio.map(|ratio| Payload::compressed_share(self.message.bytes(), ratio));
         let injected = self.injected()?;
-        let file = self.prices.read(&self.transport.kafka, self.run.retention.retention)?;
+        let file = self
+            .prices
+            .read(&self.transport.kafka, self.run.retention.retention)?;
         let (prices, priced_store) = file.for_store(StoreKind::Other).map_err(Failure::runtime)?;
         let info = RunInfo {
             version: VERSION.to_owned(),
@@ -159,7 +174,10 @@ impl SetupArgs {
             workers: self.fleet.workers,
             until_decided: false,
             store_model: injected.model.as_ref().map(described),
-            faults: injected.faults.as_ref().map(|faults| self.faults.described(faults)),
+            faults: injected
+                .faults
+                .as_ref()
+                .map(|faults| self.faults.described(faults)),
             delays: self.faults.delays.values(),
             deadlines: Deadlines {
                 requests: self.storage.deadlines,
@@ -185,34 +203,51 @@ impl SetupArgs {
             broker_usd_per_month: self.prices.broker_cost_per_month,
             machine: Machine::this(),
         };
-        Ok(Setup { args: self, info, injected, prices: file })
+        Ok(Setup {
+            args: self,
+            info,
+            injected,
+            prices: file,
+        })
     }
 
     fn read_schema(&self, first: TransportKind) -> Result<Option<RowTable>, Failure> {
-        let Some(table) = self.schema.read(&self.run.keys)? else { return Ok(None) };
+        let Some(table) = self.schema.read(&self.run.keys)? else {
+            return Ok(None);
+        };
         if self.run.preload_versions > 0 {
-            return Err(Failure::usage("--preload-versions can't write rows; leave it or --schema out"));
+            return Err(Failure::usage(
+                "--preload-versions can't write rows; leave it or --schema out",
+            ));
         }
         let subscribed = self.run.subscription.settings(Default::default());
-        let is_by_key =
-            subscribed.is_some_and(|one| one.options.subscription_type == SubscriptionType::KeyShared);
+        let is_by_key = subscribed
+            .is_some_and(|one| one.options.subscription_type == SubscriptionType::KeyShared);
         if first == TransportKind::Delta && is_by_key && table.key.is_none() {
-            return Err(Failure::usage("a key_shared subscription of rows needs keys; give --keys"));
+            return Err(Failure::usage(
+                "a key_shared subscription of rows needs keys; give --keys",
+            ));
         }
         Ok(Some(table))
     }
 
-    /// Reads the file with the user's own messages, if there is one, and sets the message size to their mean size.
+    /// Reads the file with the user's own messages, if there is one, and sets the message size to
+    /// their mean size.
     fn read_payload_file(&mut self, table: Option<&RowTable>) -> Result<OwnMessages, Failure> {
         let Some(file) = self.payload_file.payload_file.clone() else {
-            self.message.repetition_warning(None).inspect(|warning| warn(warning));
+            self.message
+                .repetition_warning(None)
+                .inspect(|warning| warn(warning));
             return Ok(OwnMessages::default());
         };
         let copy = stored_payload::copy_of(&file, &self.storage)?;
         let source = copy.map_or_else(|| Rereadable::new(&file, Records::MAX_FILE_BYTES), Ok);
-        let source = source.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
+        let source =
+            source.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
         self.payload_source = Some(Arc::new(source));
-        let Some(records) = self.records()? else { return Ok(OwnMessages::default()) };
+        let Some(records) = self.records()? else {
+            return Ok(OwnMessages::default());
+        };
         let rows = table.map(|table| table.check(&records)).transpose();
         let rows = rows.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
         if let Some(warning) = self.message.repetition_warning(Some(&records)) {
@@ -221,17 +256,33 @@ impl SetupArgs {
         let mean_bytes = records.mean_bytes();
         self.message.message_size = Some(mean_bytes.round() as usize);
         let format = self.payload_file.payload_format;
-        let payload_file = Some(PayloadFile { file, format, records: records.count(), mean_bytes });
-        Ok(OwnMessages { payload_file, rows, zstd_share: records.zstd_share(table) })
+        let payload_file = Some(PayloadFile {
+            file,
+            format,
+            records: records.count(),
+            mean_bytes,
+        });
+        Ok(OwnMessages {
+            payload_file,
+            rows,
+            zstd_share: records.zstd_share(table),
+        })
     }
 
     /// The user's own messages, if there are any.
     pub(super) fn records(&self) -> Result<Option<Records>, Failure> {
-        let (Some(file), Some(source)) = (&self.payload_file.payload_file, &self.payload_source) else {
+        let (Some(file), Some(source)) = (&self.payload_file.payload_file, &self.payload_source)
+        else {
             return Ok(None);
         };
-        let records = Records::read(source.path(), self.payload_file.payload_format, MAX_MESSAGE_BYTES);
-        records.map(Some).map_err(|error| given_file::cannot_use("--payload-file", file, &error))
+        let records = Records::read(
+            source.path(),
+            self.payload_file.payload_format,
+            MAX_MESSAGE_BYTES,
+        );
+        records
+            .map(Some)
+            .map_err(|error| given_file::cannot_use("--payload-file", file, &error))
     }
 
     /// Whether the bench uses the embedded store.
@@ -240,7 +291,8 @@ impl SetupArgs {
     }
 }
 
-/// Notes the prices for the store that `info` describes, and its region. `store` is `None` if a plan names none.
+/// Notes the prices for the store that `info` describes, and its region. `store` is `None` if a
+/// plan names none.
 pub(super) fn price(
     info: &mut RunInfo,
     prices: &PriceFile,
@@ -248,23 +300,34 @@ pub(super) fn price(
     calls_kms: bool,
 ) -> Result<(), Failure> {
     let kind = info.store_traits.kind;
-    info.region = store.filter(|_| kind.is_of_aws()).map(|store| store.region.clone());
-    (info.prices, info.priced_store) =
-        prices.for_store(store.map_or(kind, |store| traits_of(store).kind)).map_err(Failure::runtime)?;
-    info.kms_per_million = prices.kms_per_million(info.priced_store.unwrap_or(kind)).filter(|_| calls_kms);
+    info.region = store
+        .filter(|_| kind.is_of_aws())
+        .map(|store| store.region.clone());
+    (info.prices, info.priced_store) = prices
+        .for_store(store.map_or(kind, |store| traits_of(store).kind))
+        .map_err(Failure::runtime)?;
+    info.kms_per_million = prices
+        .kms_per_million(info.priced_store.unwrap_or(kind))
+        .filter(|_| calls_kms);
     Ok(())
 }
 
 /// The traits of a store that follow from its address.
 pub(super) fn traits_of(store: &storage::Config) -> StoreTraits {
     let endpoint = store.endpoint.as_ref().filter(|_| !store.is_aws());
-    StoreTraits::at(endpoint.map(|url| url.host_str().unwrap_or_default()), store.is_directory_bucket())
+    StoreTraits::at(
+        endpoint.map(|url| url.host_str().unwrap_or_default()),
+        store.is_directory_bucket(),
+    )
 }
 
 impl Setup {
     /// Warns if the highest of these rates needs more different rows than the payload file has.
     pub(super) fn warn_of_repeated_rows(&self, rates: &[Rate]) {
-        let highest = rates.iter().max().filter(|_| self.args.transport.has_delta());
+        let highest = rates
+            .iter()
+            .max()
+            .filter(|_| self.args.transport.has_delta());
         highest
             .and_then(|&rate| Deployment::new(&self.info).repeated_rows(rate))
             .inspect(|warning| warn(warning));
@@ -272,10 +335,17 @@ impl Setup {
 
     /// Prices a plan as a bench would be, as far as the options and variables name the store.
     pub(super) fn price_without_requests(&mut self) -> Result<(), Failure> {
-        let bucket = self.args.fleet.run.as_ref().and_then(|run| run.bucket.as_deref());
+        let bucket = self
+            .args
+            .fleet
+            .run
+            .as_ref()
+            .and_then(|run| run.bucket.as_deref());
         let store = self.args.storage.resolve(bucket).ok();
         self.info.store_traits = store.as_ref().map(traits_of).unwrap_or_default();
-        let calls_kms = UploadSettings::from_env().map_err(Failure::usage)?.calls_kms();
+        let calls_kms = UploadSettings::from_env()
+            .map_err(Failure::usage)?
+            .calls_kms();
         price(&mut self.info, &self.prices, store.as_ref(), calls_kms)?;
         // If no store is named, the plan assumes the store whose prices it uses.
         if store.is_none()
@@ -295,7 +365,8 @@ mod tests {
     #[test]
     fn a_load_balancer_of_aws_is_not_s3() {
         let kind = |endpoint| {
-            traits_of(&storage::Config::of_server(endpoint, "bucket", "key", "secret").unwrap()).kind
+            traits_of(&storage::Config::of_server(endpoint, "bucket", "key", "secret").unwrap())
+                .kind
         };
         assert_eq!(kind("https://s3.eu-west-1.amazonaws.com"), StoreKind::Aws);
         assert_eq!(kind("https://own.elb.amazonaws.com"), StoreKind::Other);

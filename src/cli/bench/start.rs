@@ -30,14 +30,21 @@ use s3mq_queue::storage::{self, UploadSettings};
 use s3mq_server::Server;
 
 impl Setup {
-    /// Connects the transports and the launcher. Fails if the embedded store would not have enough memory for `rates`.
+    /// Connects the transports and the launcher. Fails if the embedded store would not have enough
+    /// memory for `rates`.
     pub(in crate::cli) async fn start(self, rates: &[Rate]) -> Result<Session, Failure> {
         self.warn_of_repeated_rows(rates);
-        let Self { args, mut info, injected, prices } = self;
+        let Self {
+            args,
+            mut info,
+            injected,
+            prices,
+        } = self;
         let (cluster, remote) = (args.transport.cluster()?, args.remote_store(rates)?);
         let output_dir = &args.output.output_dir;
-        prepare_directory(output_dir)
-            .map_err(|error| Failure::usage(format!("cannot write results to --output-dir: {error}")))?;
+        prepare_directory(output_dir).map_err(|error| {
+            Failure::usage(format!("cannot write results to --output-dir: {error}"))
+        })?;
         let results_lock = lock_directory(output_dir)
             .map_err(|error| Failure::runtime(format!("cannot use --output-dir: {error}")))?;
         info.invocation = Some(next_invocation(output_dir, &info.begun));
@@ -48,7 +55,10 @@ impl Setup {
             keep_stdout_for_json();
         }
         let stop = signals::watch(false)?;
-        let payload_path = args.payload_source.as_ref().map(|source| source.path().to_owned());
+        let payload_path = args
+            .payload_source
+            .as_ref()
+            .map(|source| source.path().to_owned());
         let config = Config {
             round_trips_us: None,
             rates: Vec::new(),
@@ -57,10 +67,17 @@ impl Setup {
             info,
         };
 
-        let (mut sides, mut store) = (Vec::new(), StoreFlags { flags: Vec::new(), environment: Vec::new() });
+        let (mut sides, mut store) = (
+            Vec::new(),
+            StoreFlags {
+                flags: Vec::new(),
+                environment: Vec::new(),
+            },
+        );
         if args.transport.has_delta() {
             let (side, flags) =
-                Box::pin(args.delta(remote.clone(), injected, &prices, config.clone(), &stop)).await?;
+                Box::pin(args.delta(remote.clone(), injected, &prices, config.clone(), &stop))
+                    .await?;
             sides.push(side);
             store = flags;
         }
@@ -74,15 +91,32 @@ impl Setup {
         }
         let launcher: Box<dyn Launcher> = match args.fleet.run.as_ref().zip(remote) {
             Some((run, remote)) => {
-                let connecting = Box::pin(connect(remote, &run.prefix, args.storage.create_bucket, |_| {}));
-                let store = stop.run_until_cancelled(connecting).await.ok_or_else(interrupted)??;
+                let connecting = Box::pin(connect(
+                    remote,
+                    &run.prefix,
+                    args.storage.create_bucket,
+                    |_| {},
+                ));
+                let store = stop
+                    .run_until_cancelled(connecting)
+                    .await
+                    .ok_or_else(interrupted)??;
                 let payload = config.payload_path.as_deref();
                 let report = report_command(store.config(), &run.prefix);
-                let leader =
-                    Leader::assemble(store, &args.fleet, &config.info, payload, cluster.is_some(), &stop);
+                let leader = Leader::assemble(
+                    store,
+                    &args.fleet,
+                    &config.info,
+                    payload,
+                    cluster.is_some(),
+                    &stop,
+                );
                 Box::new(leader.await?.reported_by(report))
             }
-            None => Box::new(Local { store, verbose: args.verbose }),
+            None => Box::new(Local {
+                store,
+                verbose: args.verbose,
+            }),
         };
         Ok(Session {
             sides,
@@ -112,7 +146,10 @@ impl SetupArgs {
             self.refuse_too_much_memory(rates)?;
             return Ok(None);
         }
-        self.transport.has_delta().then(|| self.storage.resolve(None)).transpose()
+        self.transport
+            .has_delta()
+            .then(|| self.storage.resolve(None))
+            .transpose()
     }
 
     /// Starts the embedded store, or connects to the `remote` one.
@@ -125,7 +162,9 @@ impl SetupArgs {
         stop: &CancellationToken,
     ) -> Result<(Side, StoreFlags), Failure> {
         let info = &mut config.info;
-        let uploads = UploadSettings::from_env().map_err(Failure::usage)?.describe();
+        let uploads = UploadSettings::from_env()
+            .map_err(Failure::usage)?
+            .describe();
         let (store, server) = match remote {
             Some(store) => (store, None),
             None => {
@@ -135,12 +174,18 @@ impl SetupArgs {
         };
         let backend = value_name(&self.storage.backend());
         let with_injected = |place: String| {
-            let described: Vec<_> =
-                std::iter::once(place).chain(uploads.clone()).chain(info.injected()).collect();
+            let described: Vec<_> = std::iter::once(place)
+                .chain(uploads.clone())
+                .chain(info.injected())
+                .collect();
             described.join(", ")
         };
-        tell(&format!("s3mq {VERSION}, {backend} store: {}", with_injected(store.describe())));
-        // The address of the embedded store says nothing about it, so where it keeps objects is noted instead.
+        tell(&format!(
+            "s3mq {VERSION}, {backend} store: {}",
+            with_injected(store.describe())
+        ));
+        // The address of the embedded store says nothing about it, so where it keeps objects is
+        // noted instead.
         let place = match (&server, &self.data_dir) {
             (None, _) => store.describe(),
             (Some(_), None) => "in memory".to_owned(),
@@ -148,7 +193,10 @@ impl SetupArgs {
         };
         info.store = format!("{backend}, {}", with_injected(place));
         let placed = match server {
-            Some(_) => StoreTraits { kind: StoreKind::Embedded, ..StoreTraits::default() },
+            Some(_) => StoreTraits {
+                kind: StoreKind::Embedded,
+                ..StoreTraits::default()
+            },
             None => traits_of(&store),
         };
         let configured = StoreTraits {
@@ -161,8 +209,18 @@ impl SetupArgs {
 
         let address = store.clone();
         let connecting = connect(store, prefix, self.storage.create_bucket, |_| {});
-        let connected = stop.run_until_cancelled(connecting).await.ok_or_else(interrupted)?;
-        let faults = || fired(server.as_ref().map(Server::fault_counts).unwrap_or_default());
+        let connected = stop
+            .run_until_cancelled(connecting)
+            .await
+            .ok_or_else(interrupted)?;
+        let faults = || {
+            fired(
+                server
+                    .as_ref()
+                    .map(Server::fault_counts)
+                    .unwrap_or_default(),
+            )
+        };
         let store = connected
             .inspect_err(|_| say_faults("before the first rate: ", &faults()))?
             .with_hedging(info.hedging);
@@ -174,12 +232,26 @@ impl SetupArgs {
         // The connection knows the store's `Server` header once it has had an answer.
         info.store_traits = traits();
         price(info, prices, Some(&address), store.calls_kms())?;
-        Ok((Side { config, transport: Box::new(Tables::new(store, prefix.clone(), server)) }, flags))
+        Ok((
+            Side {
+                config,
+                transport: Box::new(Tables::new(store, prefix.clone(), server)),
+            },
+            flags,
+        ))
     }
 
     async fn kafka(&self, cluster: &Cluster, config: Config) -> Result<Side, Failure> {
-        let RunInfo { run, objective, broker_usd_per_month, .. } = &config.info;
-        let limits_cost = |text: &String| text.parse::<Assertion>().is_ok_and(|one| one.max_usd().is_some());
+        let RunInfo {
+            run,
+            objective,
+            broker_usd_per_month,
+            ..
+        } = &config.info;
+        let limits_cost = |text: &String| {
+            text.parse::<Assertion>()
+                .is_ok_and(|one| one.max_usd().is_some())
+        };
         if broker_usd_per_month.is_none() && objective.iter().any(limits_cost) {
             return Err(Failure::usage(
                 "the objective limits the cost, and Kafka's estimate lacks its machines; give --broker-cost-per-month",
@@ -191,19 +263,47 @@ impl SetupArgs {
             ));
         }
         tell(&format!("s3mq {VERSION}, {}", cluster.describe()));
-        // If Delta runs too, Kafka takes over its warm-up and measured time, so that both measure the same messages.
-        let RunArgs { warmup_seconds, measured_seconds, .. } = config.info.run;
-        let run = self.run.clone().validated(TransportKind::Kafka).map_err(Failure::usage)?;
-        let run = RunArgs { warmup_seconds, measured_seconds, ..run };
+        // If Delta runs too, Kafka takes over its warm-up and measured time, so that both measure
+        // the same messages.
+        let RunArgs {
+            warmup_seconds,
+            measured_seconds,
+            ..
+        } = config.info.run;
+        let run = self
+            .run
+            .clone()
+            .validated(TransportKind::Kafka)
+            .map_err(Failure::usage)?;
+        let run = RunArgs {
+            warmup_seconds,
+            measured_seconds,
+            ..run
+        };
         // Kafka gets rows as JSON.
-        let mut info = RunInfo { run, store: cluster.describe(), rows: None, ..config.info };
+        let mut info = RunInfo {
+            run,
+            store: cluster.describe(),
+            rows: None,
+            ..config.info
+        };
         (info.store_model, info.faults, info.delays) = Default::default();
         let (kafka, transport) = cluster.open(&info, config.output.keep_data).await?;
-        Ok(Side { config: Config { info: RunInfo { kafka: Some(kafka), ..info }, ..config }, transport })
+        Ok(Side {
+            config: Config {
+                info: RunInfo {
+                    kafka: Some(kafka),
+                    ..info
+                },
+                ..config
+            },
+            transport,
+        })
     }
 }
 
-/// Open files that a bench needs at least for each process: its pipes, result files and connections.
+/// Open files that a bench needs at least for each process: its pipes, result files and
+/// connections.
 const MIN_FILES_A_PROCESS: u64 = 32;
 
 fn enough_files(run: &RunArgs) -> Result<(), Failure> {

@@ -51,11 +51,17 @@ impl Bucket for Store {
     }
 
     async fn list(&self, prefix: &Path) -> Result<Vec<ObjectMeta>, Failure> {
-        self.objects().list(Some(prefix)).try_collect().await.map_err(failure)
+        self.objects()
+            .list(Some(prefix))
+            .try_collect()
+            .await
+            .map_err(failure)
     }
 
     async fn delete(&self, keys: Vec<Path>) -> Result<(), Failure> {
-        let deleted = self.objects().delete_stream(stream::iter(keys).map(Ok).boxed());
+        let deleted = self
+            .objects()
+            .delete_stream(stream::iter(keys).map(Ok).boxed());
         deleted.map_ok(drop).try_collect().await.map_err(failure)
     }
 

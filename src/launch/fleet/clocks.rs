@@ -1,8 +1,9 @@
 //! Bounds on the offsets between clocks, from causality alone.
 //!
-//! The leader counts up in one object, a beacon, while workers read it. A read was answered after the write that it saw was
-//! sent, and sent before the next write was answered, whatever the two clocks say. Each such pair bounds their offset. Delays
-//! widen the bounds, but can't make them wrong.
+//! The leader counts up in one object, a beacon, while workers read it. A read was answered after
+//! the write that it saw was sent, and sent before the next write was answered, whatever the two
+//! clocks say. Each such pair bounds their offset. Delays widen the bounds, but can't make them
+//! wrong.
 
 use std::time::Duration;
 
@@ -27,7 +28,8 @@ pub(super) fn beacons(workers: usize) -> usize {
     workers.div_ceil(8).min(16)
 }
 
-/// The mean pause between a worker's reads. All together send 2,500 a second at most, under half of what S3 allows a prefix.
+/// The mean pause between a worker's reads. All together send 2,500 a second at most, under half of
+/// what S3 allows a prefix.
 pub(super) fn read_pause(workers: usize) -> Duration {
     (Duration::from_micros(400) * workers as u32).max(Duration::from_millis(15))
 }
@@ -35,7 +37,8 @@ pub(super) fn read_pause(workers: usize) -> Duration {
 /// A request for a beacon, timed by the host that sent it.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Probe {
-    /// The request's place in the order of requests: even for a write, and one more for the reads that saw it.
+    /// The request's place in the order of requests: even for a write, and one more for the reads
+    /// that saw it.
     place: u64,
     sent_us: i64,
     answered_us: i64,
@@ -44,7 +47,11 @@ pub(super) struct Probe {
 impl Probe {
     fn answered(place: u64, sent_us: i64, clock: &Anchor) -> Self {
         // The time of the answer is rounded up.
-        Self { place, sent_us, answered_us: clock.now_us() + 1 }
+        Self {
+            place,
+            sent_us,
+            answered_us: clock.now_us() + 1,
+        }
     }
 }
 
@@ -52,14 +59,17 @@ impl Probe {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Beacon {
     id: Uuid,
-    /// Whether the beacon is read by LIST, which takes no lock. Waiting for MinIO's lock doubles the width of the
-    /// bounds.
+    /// Whether the beacon is read by LIST, which takes no lock. Waiting for MinIO's lock doubles
+    /// the width of the bounds.
     is_listed: bool,
 }
 
 impl Beacon {
     pub(super) fn new(run: &Run) -> Self {
-        Self { id: s3mq_seam::random::id(), is_listed: run.bucket.locks_keys() }
+        Self {
+            id: s3mq_seam::random::id(),
+            is_listed: run.bucket.locks_keys(),
+        }
     }
 
     fn directory(self, run: &Run) -> Key {
@@ -72,8 +82,17 @@ impl Beacon {
 
     async fn count(self, run: &Run) -> Result<Option<u64>, Failure> {
         Ok(match self.is_listed {
-            true => run.bucket.list(&self.directory(run)).await?.first().map(|object| object.size),
-            false => run.bucket.get(&self.key(run)).await?.map(|body| body.len() as u64),
+            true => run
+                .bucket
+                .list(&self.directory(run))
+                .await?
+                .first()
+                .map(|object| object.size),
+            false => run
+                .bucket
+                .get(&self.key(run))
+                .await?
+                .map(|body| body.len() as u64),
         })
     }
 }
@@ -88,14 +107,22 @@ pub(super) async fn write_during<T>(
     let key = &beacon.key(run);
     let write = |count: usize| async move {
         let (place, sent_us) = (2 * count as u64, clock.now_us());
-        let written = run.bucket.put(key, vec![0; count].into(), PutMode::Overwrite).await;
+        let written = run
+            .bucket
+            .put(key, vec![0; count].into(), PutMode::Overwrite)
+            .await;
         written.map(|()| Probe::answered(place, sent_us, clock))
     };
-    let (mut writes, began, done) = (vec![write(0).await?], Instant::now(), CancellationToken::new());
+    let (mut writes, began, done) = (
+        vec![write(0).await?],
+        Instant::now(),
+        CancellationToken::new(),
+    );
     let writing = async {
         while !done.is_cancelled() {
             writes.push(write(writes.len()).await?);
-            // Slow down once the other workers have finished reading, since the wait for a lost worker is much longer.
+            // Slow down once the other workers have finished reading, since the wait for a lost
+            // worker is much longer.
             if began.elapsed() > 2 * READING {
                 sleep(Duration::from_millis(50)).await;
             }
@@ -117,13 +144,20 @@ pub(super) async fn read(
         // The pause is random, so that some reads come just before a write and some just after.
         sleep(pause.mul_f64(0.5 + s3mq_seam::random::fraction())).await;
         let sent_us = clock.now_us();
-        // The beacon is gone if the leader has ended the run, and a cluster may not list it in the middle of a write.
-        reads.push(beacon.count(run).await?.map(|count| Probe::answered(2 * count + 1, sent_us, clock)));
+        // The beacon is gone if the leader has ended the run, and a cluster may not list it in the
+        // middle of a write.
+        reads.push(
+            beacon
+                .count(run)
+                .await?
+                .map(|count| Probe::answered(2 * count + 1, sent_us, clock)),
+        );
     }
     Ok(reads.into_iter().flatten().collect())
 }
 
-/// The most that the clock of `ours` can be ahead of that of `theirs`; `None` if none of theirs came before one of ours.
+/// The most that the clock of `ours` can be ahead of that of `theirs`; `None` if none of theirs
+/// came before one of ours.
 fn max_ahead_us(ours: &[Probe], theirs: &[Probe]) -> Option<i64> {
     let bound = |our: &Probe| {
         let before = theirs[..theirs.partition_point(|their| their.place < our.place)].last()?;
@@ -141,15 +175,23 @@ pub(super) struct ClockSync {
 }
 
 impl ClockSync {
-    /// Derives the bounds from the writes and reads of a beacon; `None` if no offset explains what was read.
+    /// Derives the bounds from the writes and reads of a beacon; `None` if no offset explains what
+    /// was read.
     pub(super) fn new(beacon: Beacon, writes: &[Probe], mut reads: Vec<Probe>) -> Option<Self> {
         if beacon.is_listed {
             // During a write, one listing may show the new size and the next one the old.
             reads.sort_by_key(|read| read.place);
         }
-        let (min_us, max_us) = (-max_ahead_us(writes, &reads)?, max_ahead_us(&reads, writes)?);
+        let (min_us, max_us) = (
+            -max_ahead_us(writes, &reads)?,
+            max_ahead_us(&reads, writes)?,
+        );
         let is_possible = min_us <= max_us && reads.is_sorted_by_key(|read| read.place);
-        is_possible.then_some(Self { bounds: Bounds { min_us, max_us }, beacon, reads })
+        is_possible.then_some(Self {
+            bounds: Bounds { min_us, max_us },
+            beacon,
+            reads,
+        })
     }
 
     /// The estimate whose worst error is smallest.
@@ -159,14 +201,20 @@ impl ClockSync {
 
     pub(super) fn slowest_read(&self) -> Duration {
         Duration::from_micros(
-            self.reads.iter().map(|read| read.answered_us.abs_diff(read.sent_us)).max().unwrap_or(0),
+            self.reads
+                .iter()
+                .map(|read| read.answered_us.abs_diff(read.sent_us))
+                .max()
+                .unwrap_or(0),
         )
     }
 
-    /// The largest possible error in assuming that this clock is `ahead_us` ahead of `other`, which was read at the
-    /// same time.
+    /// The largest possible error in assuming that this clock is `ahead_us` ahead of `other`, which
+    /// was read at the same time.
     pub(super) fn max_error_us(&self, other: &Self, ahead_us: i64) -> u64 {
-        self.max_ahead_us(other).abs_diff(ahead_us).max(other.max_ahead_us(self).abs_diff(-ahead_us))
+        self.max_ahead_us(other)
+            .abs_diff(ahead_us)
+            .max(other.max_ahead_us(self).abs_diff(-ahead_us))
     }
 
     fn max_ahead_us(&self, other: &Self) -> i64 {
@@ -174,7 +222,9 @@ impl ClockSync {
         // GETs of one beacon also bound each other, without the duration of a PUT.
         let direct = (self.beacon == other.beacon && !self.beacon.is_listed)
             .then(|| max_ahead_us(&self.reads, &other.reads));
-        direct.flatten().map_or(by_leader, |direct| direct.min(by_leader))
+        direct
+            .flatten()
+            .map_or(by_leader, |direct| direct.min(by_leader))
     }
 }
 
@@ -183,23 +233,49 @@ mod tests {
     use super::*;
 
     fn probes(probes: &[(u64, i64, i64)]) -> Vec<Probe> {
-        probes.iter().map(|&(place, sent_us, answered_us)| Probe { place, sent_us, answered_us }).collect()
+        probes
+            .iter()
+            .map(|&(place, sent_us, answered_us)| Probe {
+                place,
+                sent_us,
+                answered_us,
+            })
+            .collect()
     }
 
     fn reading(reads: &[(u64, i64, i64)]) -> Option<ClockSync> {
-        ClockSync::new(Beacon::default(), &probes(&[(0, 0, 20), (2, 20, 40), (4, 40, 60)]), probes(reads))
+        ClockSync::new(
+            Beacon::default(),
+            &probes(&[(0, 0, 20), (2, 20, 40), (4, 40, 60)]),
+            probes(reads),
+        )
     }
 
     #[test]
     fn bounds_a_read_by_the_surrounding_writes() {
         let ahead = reading(&[(1, 1_026, 1_030), (3, 1_030, 1_034)]).unwrap();
-        assert_eq!((ahead.bounds, ahead.middle_us()), (Bounds { min_us: 986, max_us: 1_014 }, 1_000));
+        assert_eq!(
+            (ahead.bounds, ahead.middle_us()),
+            (
+                Bounds {
+                    min_us: 986,
+                    max_us: 1_014
+                },
+                1_000
+            )
+        );
         let right = reading(&[(1, 26, 30), (3, 30, 34)]).unwrap();
         assert_eq!(ahead.max_error_us(&right, 1_000), 8);
         assert_eq!(ahead.max_error_us(&right, 900), 108);
         assert_eq!(
             ahead.max_error_us(
-                &ClockSync { beacon: Beacon { id: Uuid::max(), is_listed: false }, ..right },
+                &ClockSync {
+                    beacon: Beacon {
+                        id: Uuid::max(),
+                        is_listed: false
+                    },
+                    ..right
+                },
                 1_000
             ),
             28

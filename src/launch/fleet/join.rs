@@ -1,7 +1,7 @@
-//! How a run gets its leader and its workers. The leader creates the manifest, which only one process can do. Each
-//! worker that sees it writes a hello. The leader lists these until it has enough. A hello outlives its worker, so the
-//! leader then calls the roll, and writes into the manifest which of the answering workers it has chosen. Nobody joins
-//! later.
+//! How a run gets its leader and its workers. The leader creates the manifest, which only one
+//! process can do. Each worker that sees it writes a hello. The leader lists these until it has
+//! enough. A hello outlives its worker, so the leader then calls the roll, and writes into the
+//! manifest which of the answering workers it has chosen. Nobody joins later.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -83,7 +83,11 @@ fn is_plain(character: char) -> bool {
 
 fn own_name() -> String {
     let host = sysinfo::System::host_name().unwrap_or_default();
-    format!("{}-{}", host.replace(|character| !is_plain(character), "-"), std::process::id())
+    format!(
+        "{}-{}",
+        host.replace(|character| !is_plain(character), "-"),
+        std::process::id()
+    )
 }
 
 impl Registration {
@@ -94,7 +98,13 @@ impl Registration {
             cpu_quota: s3mq_limits::cpu_quota().map(|quota| quota.processors),
             max_open_files: getrlimit(Resource::Nofile).current,
         };
-        Self { build: build.to_owned(), id: s3mq_seam::random::id(), only, has_kafka: false, host }
+        Self {
+            build: build.to_owned(),
+            id: s3mq_seam::random::id(),
+            only,
+            has_kafka: false,
+            host,
+        }
     }
 
     pub(crate) fn parse_name(name: &str) -> Result<String, &'static str> {
@@ -119,14 +129,18 @@ impl Registration {
 
     /// Whether the hello of this name is this process's; `None` if none was found.
     async fn is_stored(&self, run: &Run) -> Result<Option<bool>, Failure> {
-        Ok(run.poll::<Value>(&self.object()).await?.map(|hello| hello["id"] == self.id.to_string()))
+        Ok(run
+            .poll::<Value>(&self.object())
+            .await?
+            .map(|hello| hello["id"] == self.id.to_string()))
     }
 
     /// Waits until the leader has chosen this worker, and returns what to call the leader.
     pub(super) async fn join(&self, run: &Run, timeout: Duration) -> Result<String, Failure> {
         let first = first_manifest(run, timeout).await?;
         if first["phase"] == "gathering" {
-            // The hello is written even if the builds differ, so that the leader can say why the worker is missing.
+            // The hello is written even if the builds differ, so that the leader can say why the
+            // worker is missing.
             run.write(&self.object(), self).await?;
         }
         if first["build"] != self.build {
@@ -138,7 +152,14 @@ impl Registration {
         }
         let (mut pulse, mut answered) = (HeartbeatMonitor::default(), 0);
         let problem = loop {
-            let Some(Manifest { leader, beat, call, phase, .. }) = run.read(MANIFEST).await? else {
+            let Some(Manifest {
+                leader,
+                beat,
+                call,
+                phase,
+                ..
+            }) = run.read(MANIFEST).await?
+            else {
                 break format!("{run} was deleted; choose another --run");
             };
             let leader = format!("the leader {leader}");
@@ -151,7 +172,9 @@ impl Registration {
                     );
                 }
                 Phase::Ended => {
-                    break format!("{run} is over; see the output of {leader}, or choose another --run");
+                    break format!(
+                        "{run} is over; see the output of {leader}, or choose another --run"
+                    );
                 }
                 Phase::Gathering if pulse.has_stopped(beat) => break no_heartbeat(&leader),
                 Phase::Gathering if self.is_stored(run).await? == Some(false) => {
@@ -210,12 +233,23 @@ pub(super) struct Claim {
 impl Claim {
     pub(super) async fn take(run: &Run, build: &str) -> Result<Self, Failure> {
         let (build, id) = (build.to_owned(), s3mq_seam::random::id());
-        let manifest = Manifest { build, id, leader: own_name(), beat: 0, call: 0, phase: Phase::Gathering };
+        let manifest = Manifest {
+            build,
+            id,
+            leader: own_name(),
+            beat: 0,
+            call: 0,
+            phase: Phase::Gathering,
+        };
         run.put(MANIFEST, &manifest, PutMode::Create).await?;
         // The answer doesn't say who won: a retry is refused after its own first attempt.
         check_leader(run, id).await?;
         let (manifest, changes) = watch::channel(manifest);
-        Ok(Self { run: run.clone(), manifest, heartbeat: JoinSet::from_iter([beat(run.clone(), changes)]) })
+        Ok(Self {
+            run: run.clone(),
+            manifest,
+            heartbeat: JoinSet::from_iter([beat(run.clone(), changes)]),
+        })
     }
 
     /// Fails if the run was deleted, as it can be while its leader is frozen.
@@ -225,7 +259,11 @@ impl Claim {
     }
 
     /// Waits for `count` workers that are alive, and admits them.
-    pub(super) async fn gather(&self, count: usize, timeout: Duration) -> Result<Vec<Registration>, Failure> {
+    pub(super) async fn gather(
+        &self,
+        count: usize,
+        timeout: Duration,
+    ) -> Result<Vec<Registration>, Failure> {
         let (began, mut offers, mut call, mut polls) = (Instant::now(), BTreeMap::new(), 0, 0);
         let mut listed = began;
         loop {
@@ -239,20 +277,22 @@ impl Claim {
                 self.read_answers(&mut offers, call).await?;
             }
             let present_since = |call: u64| -> Vec<_> {
-                let present = offers
-                    .values()
-                    .filter(|offer| offer.answered >= call || offer.written_after.elapsed() < HEARTBEAT);
+                let present = offers.values().filter(|offer| {
+                    offer.answered >= call || offer.written_after.elapsed() < HEARTBEAT
+                });
                 present.filter_map(|offer| offer.hello.as_ref()).collect()
             };
             if let Ok(chosen) = choose(present_since(call), count) {
                 let ids = chosen.iter().map(|hello| hello.id).collect();
-                self.manifest.send_modify(|manifest| manifest.phase = Phase::Running(ids));
+                self.manifest
+                    .send_modify(|manifest| manifest.phase = Phase::Running(ids));
                 return Ok(chosen);
             }
             // Workers that came in time may still answer the latest call.
             let is_awaited = began.elapsed() < timeout.saturating_add(super::GRACE);
             if began.elapsed() >= timeout
-                && let Err(lack) = choose(present_since(call.saturating_sub(is_awaited.into())), count)
+                && let Err(lack) =
+                    choose(present_since(call.saturating_sub(is_awaited.into())), count)
             {
                 return Err(Failure::runtime(format!(
                     "after {} s, {} has {lack}; start `s3mq worker` with the same --run, or raise --join-timeout-seconds",
@@ -264,8 +304,8 @@ impl Claim {
         }
     }
 
-    /// Reads the hellos that are new or replaced, and returns whether there are any. A hello that isn't listed stays:
-    /// only the roll call says who is gone.
+    /// Reads the hellos that are new or replaced, and returns whether there are any. A hello that
+    /// isn't listed stays: only the roll call says who is gone.
     async fn read_offers(
         &self,
         offers: &mut BTreeMap<String, Offer>,
@@ -275,8 +315,15 @@ impl Claim {
         let mut listed = self.run.poll_names(HELLOS).await?;
         listed.retain(|(name, e_tag)| offers.get(name).is_none_or(|offer| offer.e_tag != *e_tag));
         let reads = stream::iter(listed).map(|(name, e_tag)| async move {
-            let Some(hello) = self.run.poll(&format!("{HELLOS}/{name}")).await? else { return Ok(None) };
-            let offer = Offer { e_tag, hello: self.accept(&name, hello)?, answered: call, written_after };
+            let Some(hello) = self.run.poll(&format!("{HELLOS}/{name}")).await? else {
+                return Ok(None);
+            };
+            let offer = Offer {
+                e_tag,
+                hello: self.accept(&name, hello)?,
+                answered: call,
+                written_after,
+            };
             Ok::<_, Failure>(Some((name, offer)))
         });
         let new: Vec<_> = reads.buffer_unordered(READS).try_collect().await?;
@@ -285,8 +332,15 @@ impl Claim {
         Ok(has_new)
     }
 
-    async fn read_answers(&self, offers: &mut BTreeMap<String, Offer>, call: u64) -> Result<(), Failure> {
-        let mut awaited: Vec<_> = offers.values_mut().filter(|offer| offer.answered < call).collect();
+    async fn read_answers(
+        &self,
+        offers: &mut BTreeMap<String, Offer>,
+        call: u64,
+    ) -> Result<(), Failure> {
+        let mut awaited: Vec<_> = offers
+            .values_mut()
+            .filter(|offer| offer.answered < call)
+            .collect();
         for offers in awaited.chunks_mut(READS) {
             try_join_all(offers.iter_mut().map(|offer| self.read_answer(offer))).await?;
         }
@@ -295,7 +349,9 @@ impl Claim {
 
     async fn read_answer(&self, offer: &mut Offer) -> Result<(), Failure> {
         if let Some(hello) = &offer.hello {
-            offer.answered = offer.answered.max(self.run.poll(&hello.answer()).await?.unwrap_or(0));
+            offer.answered = offer
+                .answered
+                .max(self.run.poll(&hello.answer()).await?.unwrap_or(0));
         }
         Ok(())
     }
@@ -304,22 +360,32 @@ impl Claim {
     fn accept(&self, name: &str, hello: Value) -> Result<Option<Registration>, Failure> {
         if hello["build"] != self.manifest.borrow().build {
             let (name, build) = (name.trim_end_matches(".json"), build_of(&hello));
-            warn(&format!("worker {name} is refused: it is s3mq {build}; use one build on all hosts"));
+            warn(&format!(
+                "worker {name} is refused: it is s3mq {build}; use one build on all hosts"
+            ));
             return Ok(None);
         }
-        serde_json::from_value(hello).map_err(|error| self.run.damaged(&format!("{HELLOS}/{name}"), error))
+        serde_json::from_value(hello)
+            .map_err(|error| self.run.damaged(&format!("{HELLOS}/{name}"), error))
     }
 
     /// Marks the run as ended, and deletes what the coordination wrote.
     pub(super) async fn release(mut self) {
-        self.manifest.send_modify(|manifest| manifest.phase = Phase::Ended);
+        self.manifest
+            .send_modify(|manifest| manifest.phase = Phase::Ended);
         let released = async {
             self.heartbeat.join_next().await;
             self.check().await?;
             self.run.empty(FLEET).await
         };
-        if !matches!(tokio::time::timeout(super::GRACE, released).await, Ok(Ok(_))) {
-            warn(&format!("objects of {} may be left; `s3mq clean` removes them", self.run));
+        if !matches!(
+            tokio::time::timeout(super::GRACE, released).await,
+            Ok(Ok(_))
+        ) {
+            warn(&format!(
+                "objects of {} may be left; `s3mq clean` removes them",
+                self.run
+            ));
         }
     }
 }
@@ -327,14 +393,22 @@ impl Claim {
 /// Chooses `count` workers that can both produce and consume, or says what the run has instead.
 fn choose(mut hellos: Vec<&Registration>, count: usize) -> Result<Vec<Registration>, String> {
     if hellos.len() < count {
-        let names: Vec<_> = hellos.iter().map(|hello| hello.host.name.as_str()).collect();
-        let names = if names.is_empty() { String::new() } else { format!(" ({})", names.join(", ")) };
+        let names: Vec<_> = hellos
+            .iter()
+            .map(|hello| hello.host.name.as_str())
+            .collect();
+        let names = if names.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", names.join(", "))
+        };
         return Err(format!("{} of its {count} workers{names}", hellos.len()));
     }
     // Each surplus worker is taken from the side that has more.
     while hellos.len() > count {
-        let peers =
-            |only: Option<Side>| only.map(|side| hellos.iter().filter(|hello| hello.takes(side)).count());
+        let peers = |only: Option<Side>| {
+            only.map(|side| hellos.iter().filter(|hello| hello.takes(side)).count())
+        };
         let surplus = (0..hellos.len()).max_by_key(|&index| peers(hellos[index].only));
         hellos.remove(surplus.unwrap_or_default());
     }
@@ -351,7 +425,10 @@ async fn check_leader(run: &Run, id: Uuid) -> Result<(), Failure> {
     let problem = match run.read::<Value>(MANIFEST).await? {
         Some(manifest) if manifest["id"] == id.to_string() => return Ok(()),
         Some(manifest) if manifest["phase"] == "ended" => "is over".to_owned(),
-        Some(manifest) => format!("has another leader, {}", manifest["leader"].as_str().unwrap_or("unnamed")),
+        Some(manifest) => format!(
+            "has another leader, {}",
+            manifest["leader"].as_str().unwrap_or("unnamed")
+        ),
         None => "was deleted".to_owned(),
     };
     Err(Failure::runtime(format!(
@@ -363,7 +440,10 @@ async fn check_leader(run: &Run, id: Uuid) -> Result<(), Failure> {
 async fn beat(run: Run, mut changes: watch::Receiver<Manifest>) {
     for beat in 1.. {
         let _ = tokio::time::timeout(HEARTBEAT, changes.changed()).await;
-        let manifest = Manifest { beat, ..changes.borrow_and_update().clone() };
+        let manifest = Manifest {
+            beat,
+            ..changes.borrow_and_update().clone()
+        };
         let write = || async {
             check_leader(&run, manifest.id).await?;
             run.write(MANIFEST, &manifest).await
@@ -377,7 +457,13 @@ async fn beat(run: Run, mut changes: watch::Receiver<Manifest>) {
 }
 
 pub(super) async fn is_over(run: &Run) -> bool {
-    matches!(run.read(MANIFEST).await, Ok(Some(Manifest { phase: Phase::Ended, .. })))
+    matches!(
+        run.read(MANIFEST).await,
+        Ok(Some(Manifest {
+            phase: Phase::Ended,
+            ..
+        }))
+    )
 }
 
 /// Watches the manifest of a run that hasn't ended, and fails if it changes.

@@ -1,7 +1,8 @@
 //! Messages between two hosts, in order and exactly once.
 //!
-//! Each host overwrites one object with all messages that the other hasn't acknowledged, and polls the other's. So nothing
-//! is listed, nothing piles up, and the next write repairs one that was lost, doubled or late.
+//! Each host overwrites one object with all messages that the other hasn't acknowledged, and polls
+//! the other's. So nothing is listed, nothing piles up, and the next write repairs one that was
+//! lost, doubled or late.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -58,7 +59,11 @@ impl Outbox {
         self.queue(message);
         let beat = locked(&self.letter).beat;
         self.urgent.notify_one();
-        let _ = self.written.subscribe().wait_for(|written| *written > beat).await;
+        let _ = self
+            .written
+            .subscribe()
+            .wait_for(|written| *written > beat)
+            .await;
     }
 }
 
@@ -71,7 +76,10 @@ pub(super) struct Inbox<T> {
 impl<T> Inbox<T> {
     /// The next message, or why the link is broken. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<T, Failure> {
-        self.messages.recv().await.unwrap_or_else(|| Err(Failure::runtime("the link is closed")))
+        self.messages
+            .recv()
+            .await
+            .unwrap_or_else(|| Err(Failure::runtime("the link is closed")))
     }
 
     pub(super) fn is_broken(&self) -> bool {
@@ -95,7 +103,13 @@ pub(super) fn open<T: DeserializeOwned + Send + 'static>(
         };
         let _ = deliver.send(Err(failure));
     };
-    (sending, Inbox { messages, _task: JoinSet::from_iter([task]) })
+    (
+        sending,
+        Inbox {
+            messages,
+            _task: JoinSet::from_iter([task]),
+        },
+    )
 }
 
 async fn write(run: &Run, name: &str, outbox: &Outbox) -> Result<Infallible, Failure> {
@@ -123,13 +137,16 @@ async fn read<T: DeserializeOwned>(
 ) -> Result<Infallible, Failure> {
     let mut pulse = HeartbeatMonitor::default();
     loop {
-        let theirs: Envelope = retry_if_hung(run, || run.poll(name)).await?.unwrap_or_default();
+        let theirs: Envelope = retry_if_hung(run, || run.poll(name))
+            .await?
+            .unwrap_or_default();
         if pulse.has_stopped(theirs.beat) {
             return Err(Failure::runtime(no_heartbeat(peer)));
         }
         let new = locked(&outbox.letter).merge_reply(theirs);
         for message in new.ok_or_else(|| run.damaged(name, "messages are missing"))? {
-            let message = json::parse(message.get().as_bytes()).map_err(|error| run.damaged(name, error))?;
+            let message =
+                json::parse(message.get().as_bytes()).map_err(|error| run.damaged(name, error))?;
             let _ = deliver.send(Ok(message));
         }
         pause(POLL).await;
@@ -137,19 +154,24 @@ async fn read<T: DeserializeOwned>(
 }
 
 impl Envelope {
-    /// Drops the messages that `theirs` acknowledges, and returns its new ones; `None` if there is a gap.
+    /// Drops the messages that `theirs` acknowledges, and returns its new ones; `None` if there is
+    /// a gap.
     fn merge_reply(&mut self, theirs: Self) -> Option<Vec<Box<RawValue>>> {
         while self.first < theirs.received && self.messages.pop_front().is_some() {
             self.first += 1;
         }
-        let new: Vec<_> =
-            theirs.messages.into_iter().skip(self.received.checked_sub(theirs.first)?).collect();
+        let new: Vec<_> = theirs
+            .messages
+            .into_iter()
+            .skip(self.received.checked_sub(theirs.first)?)
+            .collect();
         self.received += new.len();
         Some(new)
     }
 }
 
-/// Repeats a request that hangs, before the other host takes that for silence. Gives up after the stall timeout.
+/// Repeats a request that hangs, before the other host takes that for silence. Gives up after the
+/// stall timeout.
 pub(super) async fn retry_if_hung<T, F: Future<Output = Result<T, Failure>>>(
     run: &Run,
     request: impl Fn() -> F,

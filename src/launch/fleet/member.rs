@@ -38,13 +38,21 @@ struct Routes {
 impl Member {
     pub(super) fn new(run: &Run, hello: Registration) -> Self {
         let name = format!("worker {}", hello.host.name);
-        let (outbox, inbox) = link::open(run, name.clone(), orders_of(hello.id), reports_of(hello.id));
+        let (outbox, inbox) =
+            link::open(run, name.clone(), orders_of(hello.id), reports_of(hello.id));
         let (routes, (answer, answers)) = (Arc::default(), mpsc::unbounded_channel());
         let task = JoinSet::from_iter([route(name, inbox, Arc::clone(&routes), answer)]);
-        Self { hello, outbox, routes, answers: answers.into(), task }
+        Self {
+            hello,
+            outbox,
+            routes,
+            answers: answers.into(),
+            task,
+        }
     }
 
-    /// Sends an order that is answered. Not cancel safe: the answer would be mistaken for the answer to the next order.
+    /// Sends an order that is answered. Not cancel safe: the answer would be mistaken for the
+    /// answer to the next order.
     pub(super) async fn ask(&self, order: Order) -> Result<Answer, Failure> {
         let mut answers = self.answers.lock().await;
         self.outbox.send(&order);
@@ -63,8 +71,17 @@ impl Member {
         let (id, (route, said)) = (routes.last_id, mpsc::unbounded_channel());
         routes.running.insert(id, route);
         let has_raw_output = role.paths.results.raw_output_path.is_some();
-        self.outbox.send(&Order::Start { id, role: Box::new(role.portable()), offset_us, has_raw_output });
-        Ok(Box::new(Remote { id, outbox: self.outbox.clone(), said }))
+        self.outbox.send(&Order::Start {
+            id,
+            role: Box::new(role.portable()),
+            offset_us,
+            has_raw_output,
+        });
+        Ok(Box::new(Remote {
+            id,
+            outbox: self.outbox.clone(),
+            said,
+        }))
     }
 
     pub(super) async fn dismiss(mut self) {
@@ -122,23 +139,30 @@ struct Remote {
 #[async_trait]
 impl Worker for Remote {
     async fn next(&mut self) -> io::Result<WorkerEvent> {
-        self.said.recv().await.unwrap_or_else(|| Err(io::Error::other("it has ended")))
+        self.said
+            .recv()
+            .await
+            .unwrap_or_else(|| Err(io::Error::other("it has ended")))
     }
 
     async fn start_at(&mut self, start_us: i64) {
-        self.outbox.send(&Order::Tell(self.id, WorkerCommand::StartAt(start_us)));
+        self.outbox
+            .send(&Order::Tell(self.id, WorkerCommand::StartAt(start_us)));
     }
 
     async fn end_after(&mut self, messages: u64) {
-        self.outbox.send(&Order::Tell(self.id, WorkerCommand::EndAfter(messages)));
+        self.outbox
+            .send(&Order::Tell(self.id, WorkerCommand::EndAfter(messages)));
     }
 
     fn ask_to_end(&mut self) {
-        self.outbox.send(&Order::Tell(self.id, WorkerCommand::AskToEnd));
+        self.outbox
+            .send(&Order::Tell(self.id, WorkerCommand::AskToEnd));
     }
 
     async fn end(mut self: Box<Self>) {
         self.outbox.send(&Order::Tell(self.id, WorkerCommand::End));
-        let _ = tokio::time::timeout(GRACE, async { while self.said.recv().await.is_some() {} }).await;
+        let _ =
+            tokio::time::timeout(GRACE, async { while self.said.recv().await.is_some() {} }).await;
     }
 }

@@ -1,7 +1,9 @@
-//! One bench over many hosts. A [`Leader`] is a launcher whose roles run on workers, and they meet only in the bucket.
+//! One bench over many hosts. A [`Leader`] is a launcher whose roles run on workers, and they meet
+//! only in the bucket.
 //!
-//! Workers [`join`] a [`run`]. Each then has a [`link`] to the leader, which carries the [`protocol`]. Before and after a
-//! rate, they compare their [`clocks`]. The leader stores the [`results`] with the run.
+//! Workers [`join`] a [`run`]. Each then has a [`link`] to the leader, which carries the
+//! [`protocol`]. Before and after a rate, they compare their [`clocks`]. The leader stores the
+//! [`results`] with the run.
 
 mod bucket;
 mod clocks;
@@ -37,12 +39,14 @@ const SILENCE: Duration = Duration::from_secs(20);
 /// How long each step of leaving a run may take.
 const GRACE: Duration = Duration::from_secs(4);
 
-/// Sleeps for about `mean`. The jitter keeps hosts out of step with each other and with the commits.
+/// Sleeps for about `mean`. The jitter keeps hosts out of step with each other and with the
+/// commits.
 async fn pause(mean: Duration) {
     tokio::time::sleep(mean.mul_f64(0.8 + 0.4 * s3mq_seam::random::fraction())).await;
 }
 
-/// Watches another host's heartbeat. Counts polls, so that an outage of the store or a pause of this host isn't silence.
+/// Watches another host's heartbeat. Counts polls, so that an outage of the store or a pause of
+/// this host isn't silence.
 #[derive(Default)]
 struct HeartbeatMonitor {
     beat: u64,
@@ -50,9 +54,13 @@ struct HeartbeatMonitor {
 }
 
 impl HeartbeatMonitor {
-    /// Takes the beat that a poll has read, and returns whether the host has been silent for too long.
+    /// Takes the beat that a poll has read, and returns whether the host has been silent for too
+    /// long.
     fn has_stopped(&mut self, beat: u64) -> bool {
-        *self = Self { beat, polls: if beat == self.beat { self.polls + 1 } else { 0 } };
+        *self = Self {
+            beat,
+            polls: if beat == self.beat { self.polls + 1 } else { 0 },
+        };
         POLL * self.polls >= SILENCE
     }
 }

@@ -1,4 +1,5 @@
-//! What a leader and a worker tell each other. No order holds a command, a local path, an address or a secret.
+//! What a leader and a worker tell each other. No order holds a command, a local path, an address
+//! or a secret.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -77,13 +78,28 @@ pub(super) fn reports_of(worker: Uuid) -> String {
 
 /// The files of a role on this host, as pairs of the name in the run and the local path.
 pub(super) fn files_of(role: &Role) -> Vec<(String, PathBuf)> {
-    let ConsumerFiles { output_path, raw_output_path, hlog_output_path } = role.paths.results.clone();
-    [("csv", output_path), ("raw.csv", raw_output_path), ("hlog", hlog_output_path)]
-        .into_iter()
-        .filter_map(|(ending, path)| {
-            Some((format!("{FILES}/{}-{}.{ending}", role.anchor.origin_us(), role.number), path?))
-        })
-        .collect()
+    let ConsumerFiles {
+        output_path,
+        raw_output_path,
+        hlog_output_path,
+    } = role.paths.results.clone();
+    [
+        ("csv", output_path),
+        ("raw.csv", raw_output_path),
+        ("hlog", hlog_output_path),
+    ]
+    .into_iter()
+    .filter_map(|(ending, path)| {
+        Some((
+            format!(
+                "{FILES}/{}-{}.{ending}",
+                role.anchor.origin_us(),
+                role.number
+            ),
+            path?,
+        ))
+    })
+    .collect()
 }
 
 /// The directory of files on their way to the leader.

@@ -36,25 +36,42 @@ impl Published {
 
     /// Makes the stored results equal to those below `directory`.
     pub(super) async fn update(&mut self, run: &Run, directory: &Path) -> Result<(), Failure> {
-        let mut files = results_in(directory, &self.directories)
-            .map_err(|error| Failure::runtime(format!("cannot read {}: {error}", directory.display())))?;
+        let mut files = results_in(directory, &self.directories).map_err(|error| {
+            Failure::runtime(format!("cannot read {}: {error}", directory.display()))
+        })?;
         let mut gone = Vec::new();
-        for (name, (_, parts)) in self.files.extract_if(.., |name, _| !files.contains_key(name)) {
+        for (name, (_, parts)) in self
+            .files
+            .extract_if(.., |name, _| !files.contains_key(name))
+        {
             gone.extend((0..parts).map(|part| run.key(&part_name(&stored(&name), part))));
         }
-        files.retain(|name, version| self.files.get(name).is_none_or(|(known, _)| known != version));
+        files.retain(|name, version| {
+            self.files
+                .get(name)
+                .is_none_or(|(known, _)| known != version)
+        });
         // Readers take a rate for finished once its JSON file is there.
-        let (last, first): (Vec<_>, _) =
-            files.into_iter().partition(|(name, _)| name.ends_with(".json") || name.ends_with(SUMMARY));
+        let (last, first): (Vec<_>, _) = files
+            .into_iter()
+            .partition(|(name, _)| name.ends_with(".json") || name.ends_with(SUMMARY));
         for files in [first, last] {
             let uploads = stream::iter(files).map(|(name, version)| async move {
-                run.upload(&directory.join(&name), &stored(&name)).await.map(|parts| (name, (version, parts)))
+                run.upload(&directory.join(&name), &stored(&name))
+                    .await
+                    .map(|parts| (name, (version, parts)))
             });
-            for (name, (version, parts)) in
-                uploads.buffer_unordered(TRANSFERS).try_collect::<Vec<_>>().await?
+            for (name, (version, parts)) in uploads
+                .buffer_unordered(TRANSFERS)
+                .try_collect::<Vec<_>>()
+                .await?
             {
-                if let Some((_, earlier_parts)) = self.files.insert(name.clone(), (version, parts)) {
-                    gone.extend((parts..earlier_parts).map(|part| run.key(&part_name(&stored(&name), part))));
+                if let Some((_, earlier_parts)) = self.files.insert(name.clone(), (version, parts))
+                {
+                    gone.extend(
+                        (parts..earlier_parts)
+                            .map(|part| run.key(&part_name(&stored(&name), part))),
+                    );
                 }
             }
         }
@@ -69,20 +86,38 @@ fn stored(name: &str) -> String {
 /// The rate that a file of this name belongs to.
 fn rate_of(name: &str) -> Option<Rate> {
     let endings = [".intervals.csv", ".raw.csv", ".csv", ".hlog", ".json"];
-    endings.iter().find_map(|ending| name.strip_suffix(ending))?.split(".consumer-").next()?.parse().ok()
+    endings
+        .iter()
+        .find_map(|ending| name.strip_suffix(ending))?
+        .split(".consumer-")
+        .next()?
+        .parse()
+        .ok()
 }
 
-/// The results that the summaries of `directories` list, by their names below `root`. Files of the user and of earlier benches
-/// stay on this host.
-fn results_in(root: &Path, directories: &BTreeSet<PathBuf>) -> io::Result<BTreeMap<String, Version>> {
+/// The results that the summaries of `directories` list, by their names below `root`. Files of the
+/// user and of earlier benches stay on this host.
+fn results_in(
+    root: &Path,
+    directories: &BTreeSet<PathBuf>,
+) -> io::Result<BTreeMap<String, Version>> {
     let mut paths = Vec::new();
-    for directory in directories.iter().filter(|directory| directory.join(SUMMARY).exists()) {
+    for directory in directories
+        .iter()
+        .filter(|directory| directory.join(SUMMARY).exists())
+    {
         let summary = fs::read_to_string(directory.join(SUMMARY))?;
-        let rates: Vec<Rate> =
-            summary.lines().filter_map(|row| row.split(',').next()?.parse().ok()).collect();
+        let rates: Vec<Rate> = summary
+            .lines()
+            .filter_map(|row| row.split(',').next()?.parse().ok())
+            .collect();
         for entry in fs::read_dir(directory)? {
             let name = entry?.file_name();
-            if name.to_str().and_then(rate_of).is_some_and(|rate| rates.contains(&rate)) {
+            if name
+                .to_str()
+                .and_then(rate_of)
+                .is_some_and(|rate| rates.contains(&rate))
+            {
                 paths.push(directory.join(name));
             }
         }
@@ -94,7 +129,10 @@ fn results_in(root: &Path, directories: &BTreeSet<PathBuf>) -> io::Result<BTreeM
         if let Ok(name) = path.strip_prefix(root)
             && let Ok(metadata) = path.metadata()
         {
-            files.insert(name.to_string_lossy().into_owned(), (metadata.len(), metadata.modified()?));
+            files.insert(
+                name.to_string_lossy().into_owned(),
+                (metadata.len(), metadata.modified()?),
+            );
         }
     }
     Ok(files)

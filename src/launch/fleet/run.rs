@@ -1,7 +1,8 @@
-//! The objects of a run. All are below its `_s3mq/`, a name that is reserved, so no other objects are ever touched.
+//! The objects of a run. All are below its `_s3mq/`, a name that is reserved, so no other objects
+//! are ever touched.
 //!
-//! A listing may lack a key that is being overwritten, and a 404 may be wrong. So whatever follows from an object's absence
-//! rests on several answers that agree.
+//! A listing may lack a key that is being overwritten, and a 404 may be wrong. So whatever follows
+//! from an object's absence rests on several answers that agree.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -33,13 +34,18 @@ pub(super) const RESULTS: &str = "results";
 /// A larger file is stored in several objects, since the client holds a whole object in memory.
 pub(super) const PART_BYTES: u64 = 8 << 20;
 
-/// How many answers must lack an object before it counts as absent, and the pause between them, which outlasts a write.
+/// How many answers must lack an object before it counts as absent, and the pause between them,
+/// which outlasts a write.
 const LOOKS: usize = 3;
 const BETWEEN_LOOKS: Duration = Duration::from_millis(200);
 
 /// The name of a file's part. The first has the name of the file.
 pub(super) fn part_name(name: &str, part: u32) -> String {
-    if part == 0 { name.to_owned() } else { format!("{name}.part-{part:06}") }
+    if part == 0 {
+        name.to_owned()
+    } else {
+        format!("{name}.part-{part:06}")
+    }
 }
 
 /// The place of a run. Cheap to clone.
@@ -57,7 +63,10 @@ impl fmt::Display for Run {
 
 impl Run {
     pub(crate) fn new(bucket: impl Bucket + 'static, prefix: &Prefix) -> Self {
-        Self { bucket: Arc::new(bucket), prefix: prefix.clone() }
+        Self {
+            bucket: Arc::new(bucket),
+            prefix: prefix.clone(),
+        }
     }
 
     pub(super) fn key(&self, name: &str) -> Key {
@@ -86,25 +95,42 @@ impl Run {
         self.parse(name, self.bucket.get(&self.key(name)).await?)
     }
 
-    fn parse<T: DeserializeOwned>(&self, name: &str, body: Option<Bytes>) -> Result<Option<T>, Failure> {
-        body.map(|body| serde_json::from_slice(&body)).transpose().map_err(|error| self.damaged(name, error))
+    fn parse<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        body: Option<Bytes>,
+    ) -> Result<Option<T>, Failure> {
+        body.map(|body| serde_json::from_slice(&body))
+            .transpose()
+            .map_err(|error| self.damaged(name, error))
     }
 
     pub(super) fn damaged(&self, name: &str, problem: impl fmt::Display) -> Failure {
-        Failure::runtime(format!("cannot use {} ({problem}); choose another --run", self.key(name)))
+        Failure::runtime(format!(
+            "cannot use {} ({problem}); choose another --run",
+            self.key(name)
+        ))
     }
 
     pub(super) async fn write(&self, name: &str, value: &impl Serialize) -> Result<(), Failure> {
         self.put(name, value, PutMode::Overwrite).await
     }
 
-    pub(super) async fn put(&self, name: &str, value: &impl Serialize, mode: PutMode) -> Result<(), Failure> {
+    pub(super) async fn put(
+        &self,
+        name: &str,
+        value: &impl Serialize,
+        mode: PutMode,
+    ) -> Result<(), Failure> {
         let body = serde_json::to_vec(value).map_err(|error| self.damaged(name, error))?;
         self.bucket.put(&self.key(name), body.into(), mode).await
     }
 
     /// The names within a directory, with their ETags, by one listing. It may lack some.
-    pub(super) async fn poll_names(&self, directory: &str) -> Result<Vec<(String, Option<String>)>, Failure> {
+    pub(super) async fn poll_names(
+        &self,
+        directory: &str,
+    ) -> Result<Vec<(String, Option<String>)>, Failure> {
         let directory = self.key(directory);
         let objects = self.bucket.list(&directory).await?.into_iter();
         Ok(objects
@@ -115,7 +141,12 @@ impl Run {
     /// The names within a directory, sorted.
     pub(super) async fn list(&self, directory: &str) -> Result<Vec<String>, Failure> {
         let directory = self.key(directory);
-        Ok(self.keys(&directory).await?.iter().filter_map(|key| name_in(&directory, key)).collect())
+        Ok(self
+            .keys(&directory)
+            .await?
+            .iter()
+            .filter_map(|key| name_in(&directory, key))
+            .collect())
     }
 
     async fn keys(&self, directory: &Key) -> Result<BTreeSet<Key>, Failure> {
@@ -124,7 +155,13 @@ impl Run {
             if look > 0 {
                 sleep(BETWEEN_LOOKS).await;
             }
-            keys.extend(self.bucket.list(directory).await?.into_iter().map(|object| object.location));
+            keys.extend(
+                self.bucket
+                    .list(directory)
+                    .await?
+                    .into_iter()
+                    .map(|object| object.location),
+            );
         }
         Ok(keys)
     }
@@ -139,12 +176,23 @@ impl Run {
 
     /// Stores a file, and returns the number of its parts. The last part, and no other, is short.
     pub(super) async fn upload(&self, path: &std::path::Path, name: &str) -> Result<u32, Failure> {
-        let unreadable = |error| Failure::runtime(format!("cannot read {}: {error}", path.display()));
+        let unreadable =
+            |error| Failure::runtime(format!("cannot read {}: {error}", path.display()));
         let (mut file, mut parts) = (tokio::fs::File::open(path).await.map_err(unreadable)?, 0);
         loop {
             let mut body = Vec::new();
-            let bytes = (&mut file).take(PART_BYTES).read_to_end(&mut body).await.map_err(unreadable)?;
-            self.bucket.put(&self.key(&part_name(name, parts)), body.into(), PutMode::Overwrite).await?;
+            let bytes = (&mut file)
+                .take(PART_BYTES)
+                .read_to_end(&mut body)
+                .await
+                .map_err(unreadable)?;
+            self.bucket
+                .put(
+                    &self.key(&part_name(name, parts)),
+                    body.into(),
+                    PutMode::Overwrite,
+                )
+                .await?;
             parts += 1;
             if (bytes as u64) < PART_BYTES {
                 return Ok(parts);
@@ -155,7 +203,10 @@ impl Run {
     pub(super) async fn download(&self, name: &str, path: &std::path::Path) -> Result<(), Failure> {
         let mut file = PartialFile::create(path).map_err(unwritable)?;
         for name in (0..).map(|part| part_name(name, part)) {
-            let body = self.get(&name).await?.ok_or_else(|| self.damaged(&name, "it is missing"))?;
+            let body = self
+                .get(&name)
+                .await?
+                .ok_or_else(|| self.damaged(&name, "it is missing"))?;
             file.write_all(&body).map_err(unwritable)?;
             if (body.len() as u64) < PART_BYTES {
                 break;
@@ -194,6 +245,10 @@ pub(crate) async fn is_run(store: &Store, prefix: &Prefix) -> Result<bool, Failu
 }
 
 /// Deletes what a run wrote, and returns the number of objects. Fails if its leader is alive.
-pub(crate) async fn clean(store: &Store, prefix: &Prefix, with_results: bool) -> Result<usize, Failure> {
+pub(crate) async fn clean(
+    store: &Store,
+    prefix: &Prefix,
+    with_results: bool,
+) -> Result<usize, Failure> {
     Run::new(store.clone(), prefix).clean(with_results).await
 }

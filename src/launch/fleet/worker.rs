@@ -15,7 +15,9 @@ use tokio_util::sync::CancellationToken;
 use super::clocks::{self, Probe};
 use super::join::is_over;
 use super::link::{self, Inbox, Outbox};
-use super::protocol::{Answer, Order, Report, RoleId, WorkerCommand, files_of, orders_of, reports_of};
+use super::protocol::{
+    Answer, Order, Report, RoleId, WorkerCommand, files_of, orders_of, reports_of,
+};
 use super::run::{PAYLOAD, unwritable};
 use super::{GRACE, Registration, Run};
 use crate::exit::{Failure, interrupted};
@@ -36,10 +38,17 @@ pub(crate) async fn work(
     stop: &CancellationToken,
 ) -> Result<(), Failure> {
     // A container may have no /tmp.
-    let directory = tempfile::tempdir().or_else(|_| tempfile::tempdir_in(".")).map_err(|error| {
-        Failure::usage(format!("cannot create a directory for the roles' files ({error}); set TMPDIR"))
-    })?;
-    let Some(leader) = stop.run_until_cancelled(hello.join(run, join_timeout)).await else {
+    let directory = tempfile::tempdir()
+        .or_else(|_| tempfile::tempdir_in("."))
+        .map_err(|error| {
+            Failure::usage(format!(
+                "cannot create a directory for the roles' files ({error}); set TMPDIR"
+            ))
+        })?;
+    let Some(leader) = stop
+        .run_until_cancelled(hello.join(run, join_timeout))
+        .await
+    else {
         let _ = timeout(GRACE, hello.withdraw(run)).await;
         return Err(interrupted());
     };
@@ -55,12 +64,21 @@ pub(crate) async fn work(
         files: Vec::new(),
         reported: Requests::default(),
     };
-    let served =
-        stop.run_until_cancelled(session.serve(&mut inbox)).await.unwrap_or_else(|| Err(interrupted()));
+    let served = stop
+        .run_until_cancelled(session.serve(&mut inbox))
+        .await
+        .unwrap_or_else(|| Err(interrupted()));
     let is_broken = inbox.is_broken();
     if !is_broken {
-        let reason = served.as_ref().err().map_or("the run is over", |failure| &failure.message);
-        let _ = timeout(GRACE, session.outbox.send_last(&Report::Left(reason.to_owned()))).await;
+        let reason = served
+            .as_ref()
+            .err()
+            .map_or("the run is over", |failure| &failure.message);
+        let _ = timeout(
+            GRACE,
+            session.outbox.send_last(&Report::Left(reason.to_owned())),
+        )
+        .await;
     }
     // Closing a role's channel of commands ends the role.
     drop((inbox, session.cues));
@@ -99,10 +117,17 @@ impl Session<'_> {
                     let probes = clocks::read(self.run, beacon, &self.clock, pause).await?;
                     self.answer(probes);
                 }
-                Order::Start { id, role, offset_us, has_raw_output } => {
+                Order::Start {
+                    id,
+                    role,
+                    offset_us,
+                    has_raw_output,
+                } => {
                     if let Err(error) = self.start(id, *role, offset_us, has_raw_output) {
-                        self.outbox
-                            .send(&Report::Ended(id, Err(format!("it could not be started: {error}"))));
+                        self.outbox.send(&Report::Ended(
+                            id,
+                            Err(format!("it could not be started: {error}")),
+                        ));
                     }
                 }
                 Order::Tell(id, cue) => {
@@ -128,28 +153,43 @@ impl Session<'_> {
     fn answer(&mut self, probes: Vec<Probe>) {
         let requests = self.run.bucket.requests().since(&self.reported);
         self.reported.add(&requests);
-        self.outbox.send(&Report::Answer(Answer { probes, requests }));
+        self.outbox
+            .send(&Report::Answer(Answer { probes, requests }));
     }
 
     fn payload(&self) -> PathBuf {
         self.directory.join("payload")
     }
 
-    fn start(&mut self, id: RoleId, role: Role, offset_us: i64, has_raw_output: bool) -> io::Result<()> {
-        let file =
-            |ending| (role.kind == Kind::Consumer).then(|| self.directory.join(format!("{id}.{ending}")));
+    fn start(
+        &mut self,
+        id: RoleId,
+        role: Role,
+        offset_us: i64,
+        has_raw_output: bool,
+    ) -> io::Result<()> {
+        let file = |ending| {
+            (role.kind == Kind::Consumer).then(|| self.directory.join(format!("{id}.{ending}")))
+        };
         let results = ConsumerFiles {
             output_path: file("csv"),
             raw_output_path: file("raw.csv").filter(|_| has_raw_output),
             hlog_output_path: file("hlog"),
         };
-        let paths = Paths { payload: role.info.payload_file.as_ref().map(|_| self.payload()), results };
+        let paths = Paths {
+            payload: role.info.payload_file.as_ref().map(|_| self.payload()),
+            results,
+        };
         let anchor = match role.kind {
             // A preload runs before clocks are compared, and measures nothing.
             Kind::Preload => self.clock.clone(),
             _ => self.anchor_at(role.anchor.origin_us(), offset_us)?,
         };
-        let role = Role { anchor, paths, ..role };
+        let role = Role {
+            anchor,
+            paths,
+            ..role
+        };
         let mut worker = self.launcher.start(&role)?;
         self.files.extend(files_of(&role));
         let (outbox, (cue, cues)) = (self.outbox.clone(), mpsc::unbounded_channel());
@@ -162,11 +202,14 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// An anchor of this host that tells the leader's time, and has the same origin as the leader's.
+    /// An anchor of this host that tells the leader's time, and has the same origin as the
+    /// leader's.
     fn anchor_at(&self, origin_us: i64, offset_us: i64) -> io::Result<Anchor> {
         let monotonic_ns = (self.clock.ns_at(origin_us.saturating_add(offset_us)))
             .ok_or_else(|| io::Error::other("the rate began before this host booted"))?;
-        format!("{origin_us}:{monotonic_ns}:{}", s3mq_system::boot_id()).parse().map_err(io::Error::other)
+        format!("{origin_us}:{monotonic_ns}:{}", s3mq_system::boot_id())
+            .parse()
+            .map_err(io::Error::other)
     }
 }
 

@@ -39,8 +39,8 @@ pub(crate) struct ConsumerArgs {
     #[command(flatten)]
     pub(crate) percentiles: PercentileArgs,
 
-    /// Where to begin: `earliest`, `latest`, `snapshot` (the rows that the table has now), a version, a time
-    /// (2026-12-24T08:00:00Z, or a date in UTC) or an age (2h)
+    /// Where to begin: `earliest`, `latest`, `snapshot` (the rows that the table has now), a
+    /// version, a time (2026-12-24T08:00:00Z, or a date in UTC) or an age (2h)
     #[arg(long, value_name = "WHERE", default_value = "earliest")]
     pub(crate) start: StartAt,
 
@@ -52,22 +52,27 @@ pub(crate) struct ConsumerArgs {
     #[arg(long, value_name = "SECONDS", hide = true)]
     pub(crate) measured_seconds: Option<Seconds>,
 
-    /// Stop once for this long, then reopen the table as a restarted consumer would. Latency is not measured until it has
-    /// caught up
-    #[arg(long, value_name = "SECONDS", requires = "pause_after_seconds", conflicts_with = "subscription")]
+    /// Stop once for this long, then reopen the table as a restarted consumer would. Latency is not
+    /// measured until it has caught up
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        requires = "pause_after_seconds",
+        conflicts_with = "subscription"
+    )]
     pub(crate) pause_seconds: Option<Seconds>,
 
     /// Time from the first message to the pause of --pause-seconds
     #[arg(long, value_name = "SECONDS", requires = "pause_seconds")]
     pub(crate) pause_after_seconds: Option<Seconds>,
 
-    /// Give up if the first message doesn't arrive within this time. Time in which the store doesn't answer isn't
-    /// counted
+    /// Give up if the first message doesn't arrive within this time. Time in which the store
+    /// doesn't answer isn't counted
     #[arg(long, value_name = "SECONDS", default_value = "300")]
     pub(crate) wait_timeout_seconds: Seconds,
 
-    /// Give up if messages have arrived, and then none arrives for this long. Time in which the store doesn't answer
-    /// isn't counted, but an outage of Kafka is
+    /// Give up if messages have arrived, and then none arrives for this long. Time in which the
+    /// store doesn't answer isn't counted, but an outage of Kafka is
     #[arg(long, value_name = "SECONDS", default_value = "60")]
     pub(crate) drain_timeout_seconds: Seconds,
 
@@ -80,7 +85,8 @@ pub(crate) struct ConsumerArgs {
     #[command(flatten)]
     pub(crate) subscription: SubscriptionArgs,
 
-    /// How the bench that started this consumer spreads messages over time; `None` if it was started by hand.
+    /// How the bench that started this consumer spreads messages over time; `None` if it was
+    /// started by hand.
     #[arg(skip)]
     pub(crate) bench_arrival: Option<crate::model::workload::Arrival>,
 }
@@ -97,18 +103,20 @@ impl ConsumerArgs {
 /// The files that a consumer writes.
 #[derive(Clone, Debug, Default, Args, Serialize, Deserialize)]
 pub(crate) struct ConsumerFiles {
-    /// CSV of latency percentiles over time. It is named FILE.partial until it is complete [default: none is written]
+    /// CSV of latency percentiles over time. It is named FILE.partial until it is complete
+    /// [default: none is written]
     #[arg(long, value_name = "FILE")]
     pub(crate) output_path: Option<PathBuf>,
 
-    /// CSV of every message's due and received time, in Unix microseconds. With --subscription, a row also has the
-    /// message's position, its number of earlier deliveries and the generation of the consumer's lease, and is written
-    /// before the message is acknowledged [default: none is written]
+    /// CSV of every message's due and received time, in Unix microseconds. With --subscription, a
+    /// row also has the message's position, its number of earlier deliveries and the generation of
+    /// the consumer's lease, and is written before the message is acknowledged [default: none is
+    /// written]
     #[arg(long, value_name = "FILE")]
     pub(crate) raw_output_path: Option<PathBuf>,
 
-    /// HdrHistogram interval log. For each interval of --interval-seconds, it has a histogram of the latencies and one
-    /// of each stage, in microseconds [default: none is written]
+    /// HdrHistogram interval log. For each interval of --interval-seconds, it has a histogram of
+    /// the latencies and one of each stage, in microseconds [default: none is written]
     #[arg(long, value_name = "FILE")]
     pub(crate) hlog_output_path: Option<PathBuf>,
 }
@@ -121,18 +129,20 @@ pub(crate) struct FlowArgs {
           value_parser = count::<u64>(1..), help_heading = "Flow")]
     pub(crate) max_inflight_messages: u64,
 
-    /// Most bytes of data files that a consumer fetches ahead of delivering them. The same limit applies to their
-    /// decoded size [default: 64 MiB, and up to 192 MiB while more raises the throughput]
+    /// Most bytes of data files that a consumer fetches ahead of delivering them. The same limit
+    /// applies to their decoded size [default: 64 MiB, and up to 192 MiB while more raises the
+    /// throughput]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes, help_heading = "Flow")]
     pub(crate) max_inflight_bytes: Option<u64>,
 
-    /// Skip each version that deletes, updates or restores rows, with a warning, instead of stopping. No row is delivered twice,
-    /// but new rows of such a version are left out too. Overrides --ignore-removes
+    /// Skip each version that deletes, updates or restores rows, with a warning, instead of
+    /// stopping. No row is delivered twice, but new rows of such a version are left out too.
+    /// Overrides --ignore-removes
     #[arg(long, help_heading = "Flow")]
     pub(crate) skip_change_commits: bool,
 
-    /// Continue past a version that removes rows, instead of stopping. The rows that such a version rewrites are
-    /// delivered again
+    /// Continue past a version that removes rows, instead of stopping. The rows that such a version
+    /// rewrites are delivered again
     #[arg(long, help_heading = "Flow")]
     pub(crate) ignore_removes: bool,
 }
@@ -146,11 +156,15 @@ fn one_file_each(args: &ConsumerFiles) -> Result<(), Failure> {
     ];
     let mut taken = BTreeMap::new();
     for (flag, path) in files {
-        if let Some(file) = path.as_ref().and_then(|path| std::path::absolute(path).ok())
+        if let Some(file) = path
+            .as_ref()
+            .and_then(|path| std::path::absolute(path).ok())
             && let Some(other) = taken.insert(file.clone(), flag)
         {
             let file = file.display();
-            return Err(Failure::usage(format!("{other} and {flag} name the same file, {file}")));
+            return Err(Failure::usage(format!(
+                "{other} and {flag} name the same file, {file}"
+            )));
         }
     }
     Ok(())

@@ -43,10 +43,14 @@ pub struct MessageArgs {
 impl MessageArgs {
     /// How data files are written.
     pub fn data_format(&self) -> DataFormat {
-        DataFormat { encoding: self.data_encoding, compression: self.data_compression }
+        DataFormat {
+            encoding: self.data_encoding,
+            compression: self.data_compression,
+        }
     }
 
-    /// A warning if data files would be smaller than with real traffic. `records` are those of the payload file.
+    /// A warning if data files would be smaller than with real traffic. `records` are those of the
+    /// payload file.
     pub(crate) fn repetition_warning(&self, records: Option<&Records>) -> Option<String> {
         self.data_file_warning(records.map(|records| (records.count(), records.mean_bytes())))
     }
@@ -54,8 +58,8 @@ impl MessageArgs {
     /// Like `repetition_warning`, but takes the number of the records and their mean size.
     pub(crate) fn data_file_warning(&self, records: Option<(usize, f64)>) -> Option<String> {
         // Prefixes are shared only with the previous message.
-        let is_repeated =
-            records.is_some_and(|(count, _)| count == 1) && self.data_encoding != DataEncoding::Plain;
+        let is_repeated = records.is_some_and(|(count, _)| count == 1)
+            && self.data_encoding != DataEncoding::Plain;
         match self.data_compression {
             DataCompression::None if is_repeated => {
                 self.compression_warning("--data-encoding", records.map(|_| (1, 0.0)))
@@ -65,9 +69,13 @@ impl MessageArgs {
         }
     }
 
-    /// A warning if compression shrinks these messages more than real ones. `by` names the setting that turns it on.
-    /// `records` are the number and mean size of the records in the payload file.
-    pub(crate) fn compression_warning(&self, by: &str, records: Option<(usize, f64)>) -> Option<String> {
+    /// A warning if compression shrinks these messages more than real ones. `by` names the setting
+    /// that turns it on. `records` are the number and mean size of the records in the payload file.
+    pub(crate) fn compression_warning(
+        &self,
+        by: &str,
+        records: Option<(usize, f64)>,
+    ) -> Option<String> {
         // No compressor here finds repetitions that are further apart.
         const WINDOW_BYTES: f64 = (1 << 20) as f64;
         let (what, advice) = match records {
@@ -75,16 +83,17 @@ impl MessageArgs {
                 format!("--payload-file repeats after record {count}"),
                 "at least 1 MiB of different records",
             ),
-            None if self.payload == Padding::Text && self.bytes() > 2 * STAMP_BYTES => {
-                ("all messages have the same padding".to_owned(), "--compression-ratio or a --payload-file")
-            }
+            None if self.payload == Padding::Text && self.bytes() > 2 * STAMP_BYTES => (
+                "all messages have the same padding".to_owned(),
+                "--compression-ratio or a --payload-file",
+            ),
             _ => return None,
         };
         Some(compresses_too_well(&what, by, advice))
     }
 
-    /// The size of a message in bytes; `None` if it consists of the stamp alone. Returns an error if messages of this size
-    /// can't be sent.
+    /// The size of a message in bytes; `None` if it consists of the stamp alone. Returns an error
+    /// if messages of this size can't be sent.
     pub fn size(&self) -> Result<Option<usize>, String> {
         match self.message_size {
             Some(size) if !(STAMP_BYTES..=MAX_MESSAGE_BYTES).contains(&size) => Err(format!(
@@ -100,7 +109,8 @@ impl MessageArgs {
     }
 }
 
-/// The warning that the setting `by` compresses messages unrealistically well, for the reason `what`.
+/// The warning that the setting `by` compresses messages unrealistically well, for the reason
+/// `what`.
 pub(crate) fn compresses_too_well(what: &str, by: &str, advice: &str) -> String {
     format!(
         "{what}: with {by}, that compresses better than real traffic, so bytes and cost come out too low; give {advice}"
@@ -115,8 +125,9 @@ fn message_bytes<S: Serializer>(size: &Option<usize>, serializer: S) -> Result<S
 #[derive(Clone, Copy, Debug, Args)]
 #[command(next_help_heading = "Messages")]
 pub(crate) struct CompressibilityArgs {
-    /// Pad messages so that compression shrinks them by this factor, such as 4. `s3mq profile` measures the factor of a
-    /// Kafka topic. To turn compression on, also give --data-compression or Kafka's compression.type
+    /// Pad messages so that compression shrinks them by this factor, such as 4. `s3mq profile`
+    /// measures the factor of a Kafka topic. To turn compression on, also give --data-compression
+    /// or Kafka's compression.type
     #[arg(long, value_name = "RATIO", value_parser = parse_ratio, conflicts_with_all = ["payload", "payload_file"])]
     pub(crate) compression_ratio: Option<f64>,
 }
@@ -134,9 +145,9 @@ fn parse_ratio(text: &str) -> Result<f64, String> {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Messages")]
 pub struct PayloadFileArgs {
-    /// Send the records of this file, pipe or s3://BUCKET/KEY in a loop. It holds lines or a JSON array, plain or gzip.
-    /// Each producer keeps it in memory, so the limit is 1 GiB. Timestamps go to the column `due_us`, which a table has
-    /// if it was created with this option
+    /// Send the records of this file, pipe or s3://BUCKET/KEY in a loop. It holds lines or a JSON
+    /// array, plain or gzip. Each producer keeps it in memory, so the limit is 1 GiB. Timestamps go
+    /// to the column `due_us`, which a table has if it was created with this option
     #[arg(long, value_name = "FILE", conflicts_with_all = ["message_size", "payload"])]
     pub payload_file: Option<PathBuf>,
 
@@ -148,9 +159,13 @@ pub struct PayloadFileArgs {
 impl PayloadFileArgs {
     /// Reads the file, if one was given. Returns an error if its records can't be sent.
     pub fn read(&self) -> Result<Option<Records>, String> {
-        let Some(path) = &self.payload_file else { return Ok(None) };
+        let Some(path) = &self.payload_file else {
+            return Ok(None);
+        };
         let records = Records::read(path, self.payload_format, MAX_MESSAGE_BYTES);
-        records.map(Some).map_err(|error| format!("--payload-file {}: {error}", path.display()))
+        records
+            .map(Some)
+            .map_err(|error| format!("--payload-file {}: {error}", path.display()))
     }
 
     /// The column that a table needs for the due times of these messages.
@@ -167,12 +182,22 @@ mod tests {
     fn warns_of_compressible_padding() {
         for (flags, is_warned) in [
             ("--message-size 1000 --data-compression zstd", true),
-            ("--message-size 1000 --data-compression zstd --payload random", false),
-            ("--message-size 1000 --data-compression zstd --compression-ratio 4", false),
+            (
+                "--message-size 1000 --data-compression zstd --payload random",
+                false,
+            ),
+            (
+                "--message-size 1000 --data-compression zstd --compression-ratio 4",
+                false,
+            ),
             ("--message-size 1000 --data-encoding prefix", false),
             ("--data-compression lz4", false),
         ] {
-            assert_eq!(info_of(flags).message.repetition_warning(None).is_some(), is_warned, "{flags}");
+            assert_eq!(
+                info_of(flags).message.repetition_warning(None).is_some(),
+                is_warned,
+                "{flags}"
+            );
         }
     }
 }

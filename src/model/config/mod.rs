@@ -1,5 +1,5 @@
-//! The flags that several commands share, each declared once. Their validated values are used for the run and written to
-//! `{rate}.json`.
+//! The flags that several commands share, each declared once. Their validated values are used for
+//! the run and written to `{rate}.json`.
 
 mod consumer;
 mod message;
@@ -77,14 +77,14 @@ pub struct RunArgs {
     #[serde(flatten)]
     pub retention: RetentionArgs,
 
-    /// Before each run, add this many versions of one message each to the table, to simulate an old table. These
-    /// messages are not measured
+    /// Before each run, add this many versions of one message each to the table, to simulate an old
+    /// table. These messages are not measured
     #[arg(long, value_name = "COUNT", default_value_t = 0,
           value_parser = count::<u64>(0..=MAX_PRELOADED_VERSIONS))]
     pub preload_versions: u64,
 
-    /// Stop the first consumer for this long in the middle of each run, as in a redeployment, and measure how it
-    /// catches up. At most a third of the measured time
+    /// Stop the first consumer for this long in the middle of each run, as in a redeployment, and
+    /// measure how it catches up. At most a third of the measured time
     #[arg(long, value_name = "SECONDS")]
     #[serde(rename = "consumer_pause_seconds")]
     pub consumer_pause: Option<Seconds>,
@@ -108,33 +108,35 @@ pub struct RunArgs {
     #[serde(flatten)]
     pub percentiles: PercentileArgs,
 
-    /// Warm-up that is not measured, rounded up to whole commit intervals [default: a tenth of --duration, at
-    /// most 30]
+    /// Warm-up that is not measured, rounded up to whole commit intervals [default: a tenth of
+    /// --duration, at most 30]
     #[arg(long, value_name = "SECONDS", value_parser = parse_seconds_or_none)]
     pub warmup_seconds: Option<f64>,
 
-    /// How long after the warm-up messages are measured: to the end of the last whole commit interval.
+    /// How long after the warm-up messages are measured: to the end of the last whole commit
+    /// interval.
     #[arg(skip)]
     pub measured_seconds: f64,
 }
 
-/// The most versions that a table can be aged by. At 1,700 versions a second, adding them takes more than an hour and a
-/// half.
+/// The most versions that a table can be aged by. At 1,700 versions a second, adding them takes
+/// more than an hour and a half.
 pub const MAX_PRELOADED_VERSIONS: u64 = 10_000_000;
 
 /// The longest that a rate streams with `--duration auto`.
 pub(crate) const MAX_UNTIL_DECIDED: Seconds = Seconds::whole(600);
 
 impl RunArgs {
-    /// Makes each run last for `max` unless it is ended earlier. The default warm-up is then at most 3 s, as in a short
-    /// run.
+    /// Makes each run last for `max` unless it is ended earlier. The default warm-up is then at
+    /// most 3 s, as in a short run.
     pub(crate) fn limit_duration(&mut self, max: Seconds) {
         self.seconds_to_stream = max;
-        self.warmup_seconds.get_or_insert((max.as_f64() / 10.0).min(3.0));
+        self.warmup_seconds
+            .get_or_insert((max.as_f64() / 10.0).min(3.0));
     }
 
-    /// How many times each message is delivered: once to each subscription or, without any, to each consumer, which is
-    /// then a group of its own.
+    /// How many times each message is delivered: once to each subscription or, without any, to each
+    /// consumer, which is then a group of its own.
     pub(crate) fn consumer_groups(&self) -> u16 {
         match self.subscription.names().count() {
             0 => self.processes.consumers,
@@ -144,7 +146,11 @@ impl RunArgs {
 
     /// The consumers of a group on each table, which share its messages.
     fn members(&self) -> u16 {
-        if self.subscription.subscription.is_some() { self.processes.consumers } else { 1 }
+        if self.subscription.subscription.is_some() {
+            self.processes.consumers
+        } else {
+            1
+        }
     }
 
     /// The consumers of all groups on each table.
@@ -157,23 +163,35 @@ impl RunArgs {
         self.consumers_a_table() * self.processes.tables
     }
 
-    /// The table and the group of the consumer with this number. Consumers are numbered group by group.
+    /// The table and the group of the consumer with this number. Consumers are numbered group by
+    /// group.
     pub(crate) fn assignment_of(&self, consumer: u16) -> Assignment {
         let group = (consumer - 1) / (self.members() * self.processes.tables);
-        Assignment { table: self.processes.table_of(consumer), group: group.into() }
+        Assignment {
+            table: self.processes.table_of(consumer),
+            group: group.into(),
+        }
     }
 
-    /// Checks that the producers can be divided among the tables, and that there aren't too many processes.
+    /// Checks that the producers can be divided among the tables, and that there aren't too many
+    /// processes.
     pub(crate) fn check_processes(&self, max_processes: u32) -> Result<(), String> {
-        let ProcessArgs { producers, consumers, tables } = self.processes;
+        let ProcessArgs {
+            producers,
+            consumers,
+            tables,
+        } = self.processes;
         if producers % tables != 0 {
             return Err(format!(
                 "--producers {producers} is not a multiple of --tables {tables}: each table needs the same number of producers"
             ));
         }
         let groups = self.consumer_groups();
-        let processes =
-            u64::from(producers) + [groups, self.members(), tables].map(u64::from).iter().product::<u64>();
+        let processes = u64::from(producers)
+            + [groups, self.members(), tables]
+                .map(u64::from)
+                .iter()
+                .product::<u64>();
         if processes > max_processes.into() {
             let subscriptions = match self.subscription.names().count() {
                 0 | 1 => String::new(),
@@ -187,15 +205,19 @@ impl RunArgs {
         Ok(())
     }
 
-    /// Fills in the defaults that depend on other flags, and resets the options that `transport` doesn't have. Returns an
-    /// error if flags can't be combined.
+    /// Fills in the defaults that depend on other flags, and resets the options that `transport`
+    /// doesn't have. Returns an error if flags can't be combined.
     pub(crate) fn validated(mut self, transport: TransportKind) -> Result<Self, String> {
         let has_tables = transport == TransportKind::Delta;
         if !has_tables {
             // The client alone makes the batches.
             self.commit.autocommit_duration_ms = CommitInterval::Auto;
             self.group_commit.group_commit = Some(false);
-            (self.checkpoint.checkpoint_interval, self.preload_versions, self.retention) = (0, 0, defaults());
+            (
+                self.checkpoint.checkpoint_interval,
+                self.preload_versions,
+                self.retention,
+            ) = (0, 0, defaults());
             self.subscription = self.subscription.as_group();
         }
         let streamed = self.seconds_to_stream.as_f64();
@@ -212,12 +234,15 @@ impl RunArgs {
                         would keep the others from committing; give an interval such as 100ms"
                 .to_owned());
         }
-        self.group_commit.group_commit.get_or_insert(group_commit_pays(
-            self.processes.producers / self.processes.tables,
-            self.commit.interval(),
-        ));
+        self.group_commit
+            .group_commit
+            .get_or_insert(group_commit_pays(
+                self.processes.producers / self.processes.tables,
+                self.commit.interval(),
+            ));
         self.group_commit.check(&self.commit)?;
-        (self.warmup_seconds, self.measured_seconds) = (Some(window.start), window.end - window.start);
+        (self.warmup_seconds, self.measured_seconds) =
+            (Some(window.start), window.end - window.start);
         if warmup >= streamed {
             return Err(format!(
                 "--warmup-seconds {warmup} leaves nothing to measure of --duration {streamed}; shorten the warm-up"
@@ -229,7 +254,12 @@ impl RunArgs {
                 "--consumer-pause {pause} leaves too little time to catch up: the limit is a third of the measured time, which is {max_pause:.1} s \
                  of --duration {streamed}"
             )),
-            Some(pause) if self.retention.retention.is_some_and(|kept| kept.as_f64() <= pause.as_f64()) => {
+            Some(pause)
+                if self
+                    .retention
+                    .retention
+                    .is_some_and(|kept| kept.as_f64() <= pause.as_f64()) =>
+            {
                 Err(format!(
                     "--consumer-pause {pause} is longer than --retention keeps messages: the consumer would lose some"
                 ))
@@ -239,22 +269,32 @@ impl RunArgs {
     }
 }
 
-/// Whether this many producers of a table gain by committing together. An interval then costs P + 2 PUTs and LISTs instead
-/// of 2 P, a quarter less with four producers, but each waits for the slowest one. Fewer producers gain only if their
-/// separate commits would come closer together than a slow conditional PUT takes on S3.
+/// Whether this many producers of a table gain by committing together. An interval then costs P + 2
+/// PUTs and LISTs instead of 2 P, a quarter less with four producers, but each waits for the
+/// slowest one. Fewer producers gain only if their separate commits would come closer together than
+/// a slow conditional PUT takes on S3.
 fn group_commit_pays(producers: u16, commit_interval: Duration) -> bool {
-    producers >= 4 || (producers > 1 && commit_interval / u32::from(producers) < Duration::from_millis(100))
+    producers >= 4
+        || (producers > 1 && commit_interval / u32::from(producers) < Duration::from_millis(100))
 }
 
-/// The part of a run that is measured, in seconds after its first message. It consists of whole commit intervals, because a
-/// message's latency depends on its place in the interval: the first message waits longest for the commit, the last one not
-/// at all. If there is no whole interval after the warm-up, all the time after the warm-up is measured.
+/// The part of a run that is measured, in seconds after its first message. It consists of whole
+/// commit intervals, because a message's latency depends on its place in the interval: the first
+/// message waits longest for the commit, the last one not at all. If there is no whole interval
+/// after the warm-up, all the time after the warm-up is measured.
 fn measured_window(warmup: f64, streamed: f64, commit_interval: Duration) -> Range<f64> {
     let interval = commit_interval.as_secs_f64();
     // Rounding errors may put the quotient slightly above or below a whole number.
     const TOLERANCE: f64 = 1e-9;
-    let (first, last) = ((warmup / interval - TOLERANCE).ceil(), (streamed / interval + TOLERANCE).floor());
-    if first < last { first * interval..last * interval } else { warmup..streamed }
+    let (first, last) = (
+        (warmup / interval - TOLERANCE).ceil(),
+        (streamed / interval + TOLERANCE).floor(),
+    );
+    if first < last {
+        first * interval..last * interval
+    } else {
+        warmup..streamed
+    }
 }
 
 /// How many producers, consumers and tables each rate has.
@@ -264,13 +304,13 @@ pub struct ProcessArgs {
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = count::<u16>(1..))]
     pub producers: u16,
 
-    /// Consumer processes on each table. Each consumer receives all of the table's messages. With --subscription, each
-    /// subscription has this many consumers, which share its messages
+    /// Consumer processes on each table. Each consumer receives all of the table's messages. With
+    /// --subscription, each subscription has this many consumers, which share its messages
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = count::<u16>(1..))]
     pub consumers: u16,
 
-    /// Number of tables that each rate is spread over. Several tables are placed at PREFIX/{rate}/1, PREFIX/{rate}/2
-    /// and so on
+    /// Number of tables that each rate is spread over. Several tables are placed at
+    /// PREFIX/{rate}/1, PREFIX/{rate}/2 and so on
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = count::<u16>(1..))]
     pub tables: u16,
 }
@@ -289,7 +329,8 @@ impl ProcessArgs {
 /// Where a bench writes.
 #[derive(Clone, Debug, Args)]
 pub struct OutputArgs {
-    /// Directory for the results. Earlier results in it are replaced, but not before this bench has finished a run
+    /// Directory for the results. Earlier results in it are replaced, but not before this bench has
+    /// finished a run
     #[arg(long, value_name = "DIR", default_value = "benchmark-results")]
     pub output_dir: PathBuf,
 
@@ -297,9 +338,10 @@ pub struct OutputArgs {
     #[arg(long)]
     pub raw_output: bool,
 
-    /// Where in the bucket to put the tables. Each rate's table is at PREFIX/{rate}, which is emptied before and after
-    /// the run. A bench deletes only tables of test messages. It refuses to start if a real queue is at PREFIX/{rate},
-    /// or if PREFIX holds an object that s3mq didn't write
+    /// Where in the bucket to put the tables. Each rate's table is at PREFIX/{rate}, which is
+    /// emptied before and after the run. A bench deletes only tables of test messages. It refuses
+    /// to start if a real queue is at PREFIX/{rate}, or if PREFIX holds an object that s3mq didn't
+    /// write
     #[arg(long, value_name = "PREFIX", default_value = "adhoc/s3-messaging")]
     pub prefix: Prefix,
 
@@ -307,8 +349,8 @@ pub struct OutputArgs {
     #[arg(long)]
     pub keep_data: bool,
 
-    /// Write one line of JSON for each finished rate to standard output, with the columns of summary.csv; other output
-    /// goes to standard error
+    /// Write one line of JSON for each finished rate to standard output, with the columns of
+    /// summary.csv; other output goes to standard error
     #[arg(long)]
     pub json: bool,
 }
@@ -316,17 +358,18 @@ pub struct OutputArgs {
 /// How long a store is waited for.
 #[derive(Clone, Copy, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct DeadlineArgs {
-    /// Timeout of an attempt that makes no progress; at most 8 s while the store is checked at startup
+    /// Timeout of an attempt that makes no progress; at most 8 s while the store is checked at
+    /// startup
     #[arg(long, value_name = "SECONDS", default_value = "30")]
     pub request_timeout_seconds: Seconds,
 
-    /// How long to retry a failing request while the store answers other requests; at most 12 s while the store is
-    /// checked at startup
+    /// How long to retry a failing request while the store answers other requests; at most 12 s
+    /// while the store is checked at startup
     #[arg(long, value_name = "SECONDS", default_value = "60")]
     pub retry_timeout_seconds: Seconds,
 
-    /// How long to wait for a store that answers nothing. Meanwhile requests are retried beyond --retry-timeout-seconds,
-    /// and other timeouts are suspended
+    /// How long to wait for a store that answers nothing. Meanwhile requests are retried beyond
+    /// --retry-timeout-seconds, and other timeouts are suspended
     #[arg(long, value_name = "SECONDS", default_value = "120")]
     pub stall_timeout_seconds: Seconds,
 }
@@ -338,7 +381,8 @@ pub struct ArrivalArgs {
     #[arg(long, value_enum, default_value = "uniform")]
     pub arrival: Arrival,
 
-    /// Seed of --arrival poisson and of --keys; the same seed gives the same times and the same keys
+    /// Seed of --arrival poisson and of --keys; the same seed gives the same times and the same
+    /// keys
     #[arg(long, value_name = "NUMBER", default_value_t = 0)]
     pub seed: u64,
 }
@@ -346,8 +390,9 @@ pub struct ArrivalArgs {
 /// The keys of messages.
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct KeyArgs {
-    /// Give each message one of this many keys, drawn with --seed. A key is a number from 1 to COUNT, stored as text in
-    /// the column `key`. A table has that column if it was created with keys
+    /// Give each message one of this many keys, drawn with --seed. A key is a number from 1 to
+    /// COUNT, stored as text in the column `key`. A table has that column if it was created with
+    /// keys
     #[arg(long, value_name = "COUNT", value_parser = count::<u32>(1..))]
     pub keys: Option<u32>,
 
@@ -356,14 +401,20 @@ pub struct KeyArgs {
     pub key_distribution: KeyDistribution,
 
     /// How the messages are divided among the producers
-    #[arg(long, value_enum, default_value = "round-robin", requires_if("key", "keys"))]
+    #[arg(
+        long,
+        value_enum,
+        default_value = "round-robin",
+        requires_if("key", "keys")
+    )]
     pub partition_by: PartitionBy,
 }
 
 impl KeyArgs {
     /// The keys, drawn from this seed.
     pub fn keys(&self, seed: u64) -> Option<Keys> {
-        self.keys.map(|count| Keys::new(count, self.key_distribution, seed))
+        self.keys
+            .map(|count| Keys::new(count, self.key_distribution, seed))
     }
 
     /// The column that a table needs for the keys.
@@ -381,8 +432,8 @@ pub(crate) const AUTO_INTERVAL: Duration = s3mq_queue::Cadence::MIN_INTERVAL;
 /// How often producers commit.
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct CommitArgs {
-    /// How often each producer commits. With `auto`, a batch is committed as soon as the previous one is, at most once
-    /// a millisecond. A full data file (8 MiB) is committed sooner
+    /// How often each producer commits. With `auto`, a batch is committed as soon as the previous
+    /// one is, at most once a millisecond. A full data file (8 MiB) is committed sooner
     #[arg(long, value_name = "MS|auto", default_value_t = CommitInterval::Ms(DEFAULT_COMMIT_MS))]
     pub autocommit_duration_ms: CommitInterval,
 }
@@ -419,7 +470,9 @@ impl FromStr for CommitInterval {
         if text.trim().eq_ignore_ascii_case("auto") {
             return Ok(Self::Auto);
         }
-        parse_ms(text).map(Self::Ms).map_err(|error| format!("{error}, or auto"))
+        parse_ms(text)
+            .map(Self::Ms)
+            .map_err(|error| format!("{error}, or auto"))
     }
 }
 
@@ -435,16 +488,20 @@ impl fmt::Display for CommitInterval {
 /// Who commits the data files of several producers.
 #[derive(Clone, Copy, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct GroupCommitArgs {
-    /// Share commits with the table's other producers that use this option: once an interval, one of them commits
-    /// everyone's data files [default: in a bench, true with 4 or more producers on a table, or with 2 or 3 whose
-    /// commits would be less than 100 ms apart]
+    /// Share commits with the table's other producers that use this option: once an interval, one
+    /// of them commits everyone's data files [default: in a bench, true with 4 or more producers on
+    /// a table, or with 2 or 3 whose commits would be less than 100 ms apart]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     group_commit: Option<bool>,
 }
 
 impl GroupCommitArgs {
-    pub(crate) const ON: Self = Self { group_commit: Some(true) };
-    pub(crate) const OFF: Self = Self { group_commit: Some(false) };
+    pub(crate) const ON: Self = Self {
+        group_commit: Some(true),
+    };
+    pub(crate) const OFF: Self = Self {
+        group_commit: Some(false),
+    };
 
     /// Whether the option was given, or has been filled in.
     pub(crate) fn is_set(&self) -> bool {
@@ -456,19 +513,24 @@ impl GroupCommitArgs {
         self.group_commit == Some(true)
     }
 
-    /// Returns an error if `--group-commit` is combined with `--commit-interval auto`: commits that follow each
-    /// other at once leave no time to wait for other producers.
+    /// Returns an error if `--group-commit` is combined with `--commit-interval auto`: commits that
+    /// follow each other at once leave no time to wait for other producers.
     pub(crate) fn check(&self, commit: &CommitArgs) -> Result<(), String> {
-        let problem = "--group-commit needs a commit interval such as 100ms, not --commit-interval auto";
-        if self.is_on() && commit.is_auto() { Err(problem.to_owned()) } else { Ok(()) }
+        let problem =
+            "--group-commit needs a commit interval such as 100ms, not --commit-interval auto";
+        if self.is_on() && commit.is_auto() {
+            Err(problem.to_owned())
+        } else {
+            Ok(())
+        }
     }
 }
 
 /// Which tables are written to.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct WriteArgs {
-    /// Also write to a table that s3mq didn't create, or create one in a place that holds other files. Otherwise both
-    /// are refused
+    /// Also write to a table that s3mq didn't create, or create one in a place that holds other
+    /// files. Otherwise both are refused
     #[arg(long)]
     pub append_to_existing: bool,
 }
@@ -476,8 +538,8 @@ pub struct WriteArgs {
 /// Checkpoints of the table.
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct CheckpointArgs {
-    /// Write a checkpoint after this many versions, or after 5 % of the table's versions if that is more. 0 disables
-    /// checkpoints. They are written in the background
+    /// Write a checkpoint after this many versions, or after 5 % of the table's versions if that is
+    /// more. 0 disables checkpoints. They are written in the background
     #[arg(long, value_name = "VERSIONS", default_value_t = ProducerSettings::default().checkpoint_interval,
           value_parser = count::<u64>(0..))]
     pub checkpoint_interval: u64,
@@ -486,8 +548,8 @@ pub struct CheckpointArgs {
 /// Retention beside a producer.
 #[derive(Clone, Copy, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct RetentionArgs {
-    /// Expire messages that are older than this, at least 10s. One producer of each table runs `s3mq maintain` ten
-    /// times within this time, but at most every 5 s and at least once an hour
+    /// Expire messages that are older than this, at least 10s. One producer of each table runs
+    /// `s3mq maintain` ten times within this time, but at most every 5 s and at least once an hour
     #[arg(long, value_name = "SECONDS", value_parser = parse_retention)]
     #[serde(rename = "retention_seconds")]
     pub retention: Option<Seconds>,
@@ -517,7 +579,11 @@ fn at_least(least: Duration, text: &str) -> Result<Seconds, String> {
 /// Parses the length of the timeline's intervals. Shorter ones than 10 ms would fill the disk.
 fn parse_interval(text: &str) -> Result<Seconds, String> {
     let interval = text.parse::<Seconds>()?;
-    if interval.as_f64() < 0.01 { Err("must be at least 0.01".to_owned()) } else { Ok(interval) }
+    if interval.as_f64() < 0.01 {
+        Err("must be at least 0.01".to_owned())
+    } else {
+        Ok(interval)
+    }
 }
 
 /// How finely the timeline is cut.
@@ -531,7 +597,8 @@ pub struct TimelineArgs {
 /// Which percentiles the extra files show.
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct PercentileArgs {
-    /// Percentiles to report in {rate}.intervals.csv, the JSON and the summary. {rate}.csv always has 50,75,85,95,99
+    /// Percentiles to report in {rate}.intervals.csv, the JSON and the summary. {rate}.csv always
+    /// has 50,75,85,95,99
     #[arg(long, value_name = "LIST", default_value_t = Percentiles::default())]
     #[serde(with = "super::text")]
     #[schemars(with = "String")]
@@ -542,12 +609,17 @@ pub struct PercentileArgs {
 #[expect(clippy::expect_used, reason = "no input is parsed")]
 pub(crate) fn defaults<Group: Args>() -> Group {
     let matches = Group::augment_args(clap::Command::new("")).try_get_matches_from([""]);
-    matches.and_then(|matches| Group::from_arg_matches(&matches)).expect("no option of the group is required")
+    matches
+        .and_then(|matches| Group::from_arg_matches(&matches))
+        .expect("no option of the group is required")
 }
 
 /// The name of a value on the command line.
 pub fn value_name(value: &impl ValueEnum) -> String {
-    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    value
+        .to_possible_value()
+        .map(|value| value.get_name().to_owned())
+        .unwrap_or_default()
 }
 
 #[cfg(test)]

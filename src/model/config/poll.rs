@@ -19,14 +19,15 @@ pub enum PollPolicy {
     /// Polls every --poll-interval-ms
     Fixed,
     /// Uses the store's notifications if it has any (MinIO), else `adaptive`
-    // Results record the way of polling instead of `auto`, and have a separate field `notifications`.
+    // Results record the way of polling instead of `auto`, and have a separate field
+    // `notifications`.
     #[serde(rename = "adaptive", skip_deserializing)]
     #[schemars(skip)]
     Auto,
 }
 
-/// The commit interval that a consumer assumes for `auto` while commits can't be predicted. While no commits come, it
-/// polls at this interval.
+/// The commit interval that a consumer assumes for `auto` while commits can't be predicted. While
+/// no commits come, it polls at this interval.
 const AUTO_EXPECTED: Duration = Duration::from_millis(10);
 
 /// How a consumer polls.
@@ -44,11 +45,16 @@ pub struct PollArgs {
 }
 
 impl PollArgs {
-    /// The polling policy for producers with these commit options. Returns an error if the flags can't be combined.
+    /// The polling policy for producers with these commit options. Returns an error if the flags
+    /// can't be combined.
     pub(crate) fn policy(&self, commit: &CommitArgs) -> Result<Poll, String> {
         match (self.poll, self.poll_interval_ms) {
             (PollPolicy::Auto | PollPolicy::Adaptive, None) => {
-                let expected = if commit.is_auto() { AUTO_EXPECTED } else { commit.interval() };
+                let expected = if commit.is_auto() {
+                    AUTO_EXPECTED
+                } else {
+                    commit.interval()
+                };
                 Ok(Poll::Adaptive { expected })
             }
             (PollPolicy::Auto | PollPolicy::Adaptive, Some(_)) => {
@@ -56,8 +62,8 @@ impl PollArgs {
             }
             (PollPolicy::Fixed, interval_ms) => {
                 let interval = interval_ms.map(Duration::from_millis);
-                let interval =
-                    interval.unwrap_or_else(|| (commit.interval() / 10).max(Duration::from_millis(1)));
+                let interval = interval
+                    .unwrap_or_else(|| (commit.interval() / 10).max(Duration::from_millis(1)));
                 Ok(Poll::Fixed { interval })
             }
         }

@@ -3,8 +3,8 @@
 use clap::Args;
 
 use super::{
-    ArrivalArgs, CheckpointArgs, CommitArgs, CompressibilityArgs, GroupCommitArgs, KeyArgs, MessageArgs,
-    PayloadFileArgs, PollPolicy, RetentionArgs, TimelineArgs, WriteArgs,
+    ArrivalArgs, CheckpointArgs, CommitArgs, CompressibilityArgs, GroupCommitArgs, KeyArgs,
+    MessageArgs, PayloadFileArgs, PollPolicy, RetentionArgs, TimelineArgs, WriteArgs,
 };
 use crate::exit::Failure;
 use crate::model::units::{Rate, Seconds, count};
@@ -34,13 +34,13 @@ pub(crate) struct ProducerArgs {
     #[command(flatten)]
     pub(crate) keys: KeyArgs,
 
-    /// Act as producer I of P, which divide the messages as --partition-by says. --rate, --messages and --duration then
-    /// describe all P producers together
+    /// Act as producer I of P, which divide the messages as --partition-by says. --rate, --messages
+    /// and --duration then describe all P producers together
     #[arg(long, value_name = "I/P", default_value_t = Share::WHOLE)]
     pub(crate) schedule_share: Share,
 
-    /// Read the start time from the first line of standard input, in Unix microseconds, instead of starting when ready.
-    /// Producers that are given the same time start together
+    /// Read the start time from the first line of standard input, in Unix microseconds, instead of
+    /// starting when ready. Producers that are given the same time start together
     #[arg(long)]
     pub(crate) start_on_stdin: bool,
 
@@ -50,8 +50,8 @@ pub(crate) struct ProducerArgs {
     #[command(flatten)]
     pub(crate) group_commit: GroupCommitArgs,
 
-    /// How a producer with --group-commit learns of the other producers' files and commits: `auto` uses the store's
-    /// notifications if it has any (MinIO); `adaptive` and `fixed` poll
+    /// How a producer with --group-commit learns of the other producers' files and commits: `auto`
+    /// uses the store's notifications if it has any (MinIO); `adaptive` and `fixed` poll
     #[arg(long, value_enum, default_value = "auto", hide_possible_values = true)]
     pub(crate) poll: PollPolicy,
 
@@ -61,7 +61,8 @@ pub(crate) struct ProducerArgs {
     #[command(flatten)]
     pub(crate) retention: RetentionArgs,
 
-    /// With --retention, keep messages that a subscription hasn't acknowledged, however old they are
+    /// With --retention, keep messages that a subscription hasn't acknowledged, however old they
+    /// are
     #[arg(long, requires = "retention")]
     pub(crate) keep_unacknowledged: bool,
 
@@ -69,10 +70,16 @@ pub(crate) struct ProducerArgs {
     pub(crate) timeline: TimelineArgs,
 
     /// This producer's id, which is stored in each row that it writes
-    #[arg(long, value_name = "ID", default_value_t = 0, allow_negative_numbers = true)]
+    #[arg(
+        long,
+        value_name = "ID",
+        default_value_t = 0,
+        allow_negative_numbers = true
+    )]
     pub(crate) producer_id: i32,
 
-    /// How long a producer that fell behind keeps sending after its planned end. The remaining messages are not sent
+    /// How long a producer that fell behind keeps sending after its planned end. The remaining
+    /// messages are not sent
     #[arg(long, value_name = "SECONDS", default_value_t = GRACE)]
     pub(crate) grace_seconds: Seconds,
 
@@ -103,7 +110,11 @@ impl std::str::FromStr for RateArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text == "max" { Ok(Self::Max) } else { text.parse().map(Self::Paced) }
+        if text == "max" {
+            Ok(Self::Max)
+        } else {
+            text.parse().map(Self::Paced)
+        }
     }
 }
 
@@ -112,18 +123,21 @@ impl ProducerArgs {
     pub(crate) fn check(&self) -> Result<(), Failure> {
         self.schedule()?;
         self.message.size().map_err(Failure::usage)?;
-        self.group_commit.check(&self.commit).map_err(Failure::usage)
+        self.group_commit
+            .check(&self.commit)
+            .map_err(Failure::usage)
     }
 
-    /// Reads the payload file, if one was given, and checks that its records fit [`rows`](Self::rows).
+    /// Reads the payload file, if one was given, and checks that its records fit
+    /// [`rows`](Self::rows).
     pub(crate) fn records(&self) -> Result<Option<Records>, Failure> {
         let records = self.payload_file.read().map_err(Failure::usage)?;
         if let (Some(records), Some(table), Some(path)) =
             (&records, &self.rows, &self.payload_file.payload_file)
         {
-            table
-                .check(records)
-                .map_err(|error| Failure::usage(format!("--payload-file {}: {error}", path.display())))?;
+            table.check(records).map_err(|error| {
+                Failure::usage(format!("--payload-file {}: {error}", path.display()))
+            })?;
         }
         Ok(records)
     }
@@ -131,7 +145,9 @@ impl ProducerArgs {
     pub(crate) fn schedule(&self) -> Result<Schedule, Failure> {
         let ArrivalArgs { arrival, seed } = self.arrival;
         let share = match self.keys.keys(seed) {
-            Some(keys) if self.keys.partition_by == PartitionBy::Key => self.schedule_share.by_key(keys),
+            Some(keys) if self.keys.partition_by == PartitionBy::Key => {
+                self.schedule_share.by_key(keys)
+            }
             _ => self.schedule_share,
         };
         let schedule = match (self.rate, self.messages, self.seconds_to_stream) {
@@ -140,20 +156,30 @@ impl ProducerArgs {
                     "--schedule-share goes with a rate, and --rate max has no schedule",
                 ));
             }
-            (RateArg::Paced(rate), Some(messages), _) => {
-                Schedule::Paced { rate, messages, arrival, seed, share }
-            }
-            (RateArg::Paced(rate), None, Some(seconds)) => {
-                Schedule::Paced { rate, messages: rate.messages_in(seconds), arrival, seed, share }
-            }
+            (RateArg::Paced(rate), Some(messages), _) => Schedule::Paced {
+                rate,
+                messages,
+                arrival,
+                seed,
+                share,
+            },
+            (RateArg::Paced(rate), None, Some(seconds)) => Schedule::Paced {
+                rate,
+                messages: rate.messages_in(seconds),
+                arrival,
+                seed,
+                share,
+            },
             (RateArg::Max, Some(messages), _) => Schedule::Flood { messages },
             (RateArg::Max, None, Some(seconds)) => Schedule::FloodFor(seconds),
             (_, None, None) => return Err(Failure::usage("give --duration or --messages")),
         };
         match schedule {
-            Schedule::Paced { rate, .. } if schedule.messages() == Some(0) => Err(Failure::usage(format!(
-                "at {rate} a second, not one message is due in that time; raise --rate or --duration"
-            ))),
+            Schedule::Paced { rate, .. } if schedule.messages() == Some(0) => {
+                Err(Failure::usage(format!(
+                    "at {rate} a second, not one message is due in that time; raise --rate or --duration"
+                )))
+            }
             schedule => Ok(schedule),
         }
     }

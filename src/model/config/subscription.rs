@@ -13,7 +13,8 @@ use crate::model::units::{Seconds, count, parse_bytes, parse_ms, parse_seconds_o
 use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
 use s3mq_queue::{SubscriptionName, SubscriptionType};
 
-/// The timing that a consumer group has on Kafka by default: `session.timeout.ms` and `auto.commit.interval.ms`.
+/// The timing that a consumer group has on Kafka by default: `session.timeout.ms` and
+/// `auto.commit.interval.ms`.
 pub(crate) const KAFKA_LEASE: Duration = Duration::from_secs(45);
 pub(crate) const KAFKA_ACK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -27,18 +28,24 @@ pub struct SubscriptionArgs {
     #[serde(default, skip_serializing_if = "MoreNames::is_empty")]
     more_names: MoreNames,
 
-    /// Consume this subscription, which is created if there is none. Its messages are measured, acknowledged and
-    /// discarded: no other consumer of it gets them (`s3mq receive` prints them) [default: none; a consumer gets all
-    /// messages and saves nothing]
+    /// Consume this subscription, which is created if there is none. Its messages are measured,
+    /// acknowledged and discarded: no other consumer of it gets them (`s3mq receive` prints them)
+    /// [default: none; a consumer gets all messages and saves nothing]
     #[arg(long, value_name = "NAME")]
     #[serde(rename = "name")]
     pub subscription: Option<SubscriptionName>,
 
     /// How the subscription's messages are divided among its consumers
-    #[arg(long, value_enum, default_value = "exclusive", requires = "subscription")]
+    #[arg(
+        long,
+        value_enum,
+        default_value = "exclusive",
+        requires = "subscription"
+    )]
     subscription_type: SubscriptionType,
 
-    /// Message handlers in each consumer process. More than one needs --subscription-type shared or key_shared
+    /// Message handlers in each consumer process. More than one needs --subscription-type shared or
+    /// key_shared
     #[arg(long, value_name = "COUNT", default_value_t = 1, requires = "subscription",
           value_parser = count::<u16>(1..=1000))]
     receivers: u16,
@@ -48,8 +55,14 @@ pub struct SubscriptionArgs {
           value_parser = count::<u32>(1..))]
     receiver_queue_size: u32,
 
-    /// How long a handler works on a message, in microseconds; `exponential:N` varies it, with a mean of N
-    #[arg(long, value_name = "US", default_value = "0", requires = "subscription")]
+    /// How long a handler works on a message, in microseconds; `exponential:N` varies it, with a
+    /// mean of N
+    #[arg(
+        long,
+        value_name = "US",
+        default_value = "0",
+        requires = "subscription"
+    )]
     #[serde(deserialize_with = "crate::model::text::deserialize")]
     #[schemars(with = "String")]
     work_time_us: WorkTime,
@@ -64,12 +77,13 @@ pub struct SubscriptionArgs {
           value_parser = parse_bytes, requires = "subscription")]
     max_read_bytes: u64,
 
-    /// Longest time between two saves of acknowledgements; never more than a third of --lease-seconds
+    /// Longest time between two saves of acknowledgements; never more than a third of
+    /// --lease-seconds
     #[arg(long, value_name = "MS", default_value_t = 1000, value_parser = parse_ms, requires = "subscription")]
     ack_interval_ms: u64,
 
-    /// Deliver a message again if its handler has not acknowledged it within this time. With 0, it is delivered again
-    /// only when another consumer takes over
+    /// Deliver a message again if its handler has not acknowledged it within this time. With 0, it
+    /// is delivered again only when another consumer takes over
     #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_seconds_or_none,
           requires = "subscription")]
     ack_timeout_seconds: f64,
@@ -86,14 +100,19 @@ pub struct SubscriptionArgs {
     #[arg(long, value_name = "COUNT", requires = "subscription", value_parser = count::<u32>(1..))]
     max_redeliveries: Option<u32>,
 
-    /// Deliver no new messages while the acknowledged messages have more than this many unacknowledged gaps between
-    /// them
+    /// Deliver no new messages while the acknowledged messages have more than this many
+    /// unacknowledged gaps between them
     #[arg(long, value_name = "COUNT", default_value_t = SubscriptionSettings::default().max_ack_holes as u32,
           value_parser = count::<u32>(0..), requires = "subscription")]
     max_ack_holes: u32,
 
     /// How long the messages of a crashed or frozen consumer stay reserved for it
-    #[arg(long, value_name = "SECONDS", default_value = "3", requires = "subscription")]
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        default_value = "3",
+        requires = "subscription"
+    )]
     lease_seconds: Seconds,
 }
 
@@ -110,7 +129,15 @@ impl MoreNames {
 
 impl FromArgMatches for MoreNames {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        Ok(Self(matches.get_many("subscription").into_iter().flatten().skip(1).cloned().collect()))
+        Ok(Self(
+            matches
+                .get_many("subscription")
+                .into_iter()
+                .flatten()
+                .skip(1)
+                .cloned()
+                .collect(),
+        ))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -197,7 +224,9 @@ impl SubscriptionArgs {
 
     /// The names of all subscriptions.
     pub(crate) fn names(&self) -> impl Iterator<Item = &SubscriptionName> {
-        self.subscription.iter().flat_map(|first| std::iter::once(first).chain(&self.more_names.0))
+        self.subscription
+            .iter()
+            .flat_map(|first| std::iter::once(first).chain(&self.more_names.0))
     }
 
     /// The options of each subscription alone.
@@ -214,7 +243,8 @@ impl SubscriptionArgs {
         self.subscription_type == SubscriptionType::Failover
     }
 
-    /// The options for Kafka: each subscription becomes a consumer group, whose members share the messages.
+    /// The options for Kafka: each subscription becomes a consumer group, whose members share the
+    /// messages.
     pub(crate) fn as_group(&self) -> Self {
         Self {
             subscription: self.subscription.clone(),
@@ -224,7 +254,8 @@ impl SubscriptionArgs {
         }
     }
 
-    /// Checks that the names differ, and that the type allows this number of receivers and consumers.
+    /// Checks that the names differ, and that the type allows this number of receivers and
+    /// consumers.
     pub(crate) fn check(&self, consumers: u16) -> Result<(), String> {
         let mut names = BTreeSet::new();
         if let Some(name) = self.names().find(|name| !names.insert(*name)) {
@@ -251,10 +282,13 @@ impl SubscriptionArgs {
         }
     }
 
-    /// PUTs, GETs and LISTs a second that this many consumers of a table send for the state of one subscription.
+    /// PUTs, GETs and LISTs a second that this many consumers of a table send for the state of one
+    /// subscription.
     pub(crate) fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
         let subscribed = self.settings(ConsumerSettings::default());
-        subscribed.map_or([0.0; 3], |subscribed| subscribed.options.requests_a_second(consumers))
+        subscribed.map_or([0.0; 3], |subscribed| {
+            subscribed.options.requests_a_second(consumers)
+        })
     }
 
     /// Whether there may be dead letters.
@@ -262,13 +296,18 @@ impl SubscriptionArgs {
         self.subscription.is_some() && self.max_redeliveries.is_some()
     }
 
-    pub(super) fn deserialized<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+    pub(super) fn deserialized<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Self, D::Error> {
         Ok(Option::deserialize(deserializer)?.unwrap_or_else(super::defaults))
     }
 
     /// Serializes the options for a result, as null if there is no subscription.
     pub(super) fn serialized<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.subscription.as_ref().map(|_| self).serialize(serializer)
+        self.subscription
+            .as_ref()
+            .map(|_| self)
+            .serialize(serializer)
     }
 }
 
@@ -287,9 +326,10 @@ impl FromStr for WorkTime {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let varying = text.strip_prefix("exponential:");
         match varying.unwrap_or(text).parse() {
-            Ok(mean_us) if (0.0..=1e9).contains(&mean_us) => {
-                Ok(Self { mean_us, is_exponential: varying.is_some() })
-            }
+            Ok(mean_us) if (0.0..=1e9).contains(&mean_us) => Ok(Self {
+                mean_us,
+                is_exponential: varying.is_some(),
+            }),
             _ => Err("must be a number of microseconds, such as 500 or exponential:500".to_owned()),
         }
     }
@@ -297,7 +337,16 @@ impl FromStr for WorkTime {
 
 impl fmt::Display for WorkTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", if self.is_exponential { "exponential:" } else { "" }, self.mean_us)
+        write!(
+            f,
+            "{}{}",
+            if self.is_exponential {
+                "exponential:"
+            } else {
+                ""
+            },
+            self.mean_us
+        )
     }
 }
 

@@ -14,7 +14,9 @@ use super::spread::Spread;
 use crate::model::units::Rate;
 
 /// How the messages of a schedule are spread over time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Arrival {
     /// Evenly
@@ -26,8 +28,9 @@ pub enum Arrival {
     Burst,
 }
 
-/// A producer's share of a schedule: every `of`-th message, starting with the `number`-th, or all messages of some of the
-/// keys. The shares of `of` producers together are the schedule of a single one.
+/// A producer's share of a schedule: every `of`-th message, starting with the `number`-th, or all
+/// messages of some of the keys. The shares of `of` producers together are the schedule of a single
+/// one.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Share {
     number: u64,
@@ -38,50 +41,71 @@ pub struct Share {
 
 impl Share {
     /// The whole schedule.
-    pub const WHOLE: Self = Self { number: 1, of: 1, keys: None };
+    pub const WHOLE: Self = Self {
+        number: 1,
+        of: 1,
+        keys: None,
+    };
     /// The largest number of producers of one schedule; more are unlikely.
     const MAX: u64 = 10_000;
 
     /// The share of producer `number` of `of`, counted from 1.
     pub(crate) fn new(number: u16, of: u16) -> Self {
-        Self { number: number.into(), of: of.into(), keys: None }
+        Self {
+            number: number.into(),
+            of: of.into(),
+            keys: None,
+        }
     }
 
-    /// The same share, but with the schedule divided by key: all messages of a key are sent by one producer.
+    /// The same share, but with the schedule divided by key: all messages of a key are sent by one
+    /// producer.
     pub fn by_key(self, keys: Keys) -> Self {
         // A single producer sends the messages of all keys anyway.
-        Self { keys: (self.of > 1).then_some(keys), ..self }
+        Self {
+            keys: (self.of > 1).then_some(keys),
+            ..self
+        }
     }
 
-    /// The number of messages in this share, of a schedule with `messages`; `None` if keys decide, since all of them would
-    /// have to be drawn.
+    /// The number of messages in this share, of a schedule with `messages`; `None` if keys decide,
+    /// since all of them would have to be drawn.
     pub fn messages_of(self, messages: u64) -> Option<u64> {
         let by_turns = messages / self.of + u64::from(messages % self.of >= self.number);
         self.keys.is_none().then_some(by_turns)
     }
 
-    /// Like `messages_of`, but draws all keys if necessary. This takes 5 ns a message, or 25 ns with Zipf's
-    /// distribution.
+    /// Like `messages_of`, but draws all keys if necessary. This takes 5 ns a message, or 25 ns
+    /// with Zipf's distribution.
     pub(crate) fn count_messages_of(self, messages: u64) -> u64 {
         let is_own = |number: &u64| self.is_own(*number);
-        self.messages_of(messages).unwrap_or_else(|| (0..messages).filter(is_own).count() as u64)
+        self.messages_of(messages)
+            .unwrap_or_else(|| (0..messages).filter(is_own).count() as u64)
     }
 
-    /// How long before the schedule's start this producer's first commit interval begins, in nanoseconds. The offsets of
-    /// all producers are spread evenly over `interval_ns`, so that few commit at the same time.
+    /// How long before the schedule's start this producer's first commit interval begins, in
+    /// nanoseconds. The offsets of all producers are spread evenly over `interval_ns`, so that few
+    /// commit at the same time.
     pub(crate) fn commit_offset_ns(self, interval_ns: u64) -> u64 {
         (u128::from(interval_ns) * u128::from(self.number - 1) / u128::from(self.of)) as u64
     }
 
-    /// The number of the first message that may be in this share, and the distance to the next such message.
+    /// The number of the first message that may be in this share, and the distance to the next such
+    /// message.
     fn first_and_step(self) -> (u64, u64) {
-        if self.keys.is_some() { (0, 1) } else { (self.number - 1, self.of) }
+        if self.keys.is_some() {
+            (0, 1)
+        } else {
+            (self.number - 1, self.of)
+        }
     }
 
     /// Whether a message that [`first_and_step`](Self::first_and_step) leads to is in this share.
     #[inline]
     fn is_own(&self, number: u64) -> bool {
-        self.keys.as_ref().is_none_or(|keys| producer_of(keys.key_at(number), self.of) == self.number - 1)
+        self.keys
+            .as_ref()
+            .is_none_or(|keys| producer_of(keys.key_at(number), self.of) == self.number - 1)
     }
 }
 
@@ -89,12 +113,19 @@ impl FromStr for Share {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let numbers = text.split_once('/').and_then(|(number, of)| number.parse().ok().zip(of.parse().ok()));
+        let numbers = text
+            .split_once('/')
+            .and_then(|(number, of)| number.parse().ok().zip(of.parse().ok()));
         match numbers {
-            Some((number, of @ 1..=Self::MAX)) if (1..=of).contains(&number) => {
-                Ok(Self { number, of, keys: None })
-            }
-            _ => Err(format!("must be I/P, I from 1 to P and P at most {}, such as 2/3", Self::MAX)),
+            Some((number, of @ 1..=Self::MAX)) if (1..=of).contains(&number) => Ok(Self {
+                number,
+                of,
+                keys: None,
+            }),
+            _ => Err(format!(
+                "must be I/P, I from 1 to P and P at most {}, such as 2/3",
+                Self::MAX
+            )),
         }
     }
 }
@@ -128,8 +159,8 @@ pub(crate) struct Arrivals {
     pub(crate) past: u64,
     /// The next message that may be in this share.
     pub(crate) next: Due,
-    /// The time of the last Poisson arrival that was drawn, in microseconds. It is a float because it is the sum of many
-    /// short times, whose rounding errors would add up.
+    /// The time of the last Poisson arrival that was drawn, in microseconds. It is a float because
+    /// it is the sum of many short times, whose rounding errors would add up.
     poisson_us: f64,
     /// How many Poisson arrivals were drawn.
     drawn: u64,
@@ -138,9 +169,15 @@ pub(crate) struct Arrivals {
 }
 
 impl Arrivals {
-    /// All producers of a schedule have the same seed, and so draw the same Poisson arrivals. Each producer takes the
-    /// arrivals of its share.
-    pub(crate) fn new(rate: Rate, messages: u64, arrival: Arrival, seed: u64, share: Share) -> Self {
+    /// All producers of a schedule have the same seed, and so draw the same Poisson arrivals. Each
+    /// producer takes the arrivals of its share.
+    pub(crate) fn new(
+        rate: Rate,
+        messages: u64,
+        arrival: Arrival,
+        seed: u64,
+        share: Share,
+    ) -> Self {
         let (first, step) = share.first_and_step();
         let mut arrivals = Self {
             rate,
@@ -149,7 +186,10 @@ impl Arrivals {
             share,
             step,
             past: 0,
-            next: Due { number: first, us: 0 },
+            next: Due {
+                number: first,
+                us: 0,
+            },
             poisson_us: 0.0,
             drawn: 0,
             spread: None,
@@ -159,8 +199,8 @@ impl Arrivals {
         arrivals
     }
 
-    /// [Spreads](Spread) the messages over commit intervals that begin `ahead_ns` before the schedule. Returns whether they
-    /// are sparse enough to need it.
+    /// [Spreads](Spread) the messages over commit intervals that begin `ahead_ns` before the
+    /// schedule. Returns whether they are sparse enough to need it.
     pub(crate) fn spread_over(&mut self, interval_ns: u64, ahead_ns: u64) -> bool {
         let gap_seconds = self.step as f64 / self.rate.per_second();
         let (gap_seconds, turns) = match self.arrival {
@@ -170,8 +210,13 @@ impl Arrivals {
         };
         let shift = self.next.number as f64 / turns as f64;
         let [interval_us, ahead_us] = [interval_ns, ahead_ns].map(|ns| (ns / 1_000) as i64);
-        self.spread = Some(Spread { gap_us: 1e6 * gap_seconds, interval_us, ahead_us, shift })
-            .filter(|spread| spread.is_needed(turns));
+        self.spread = Some(Spread {
+            gap_us: 1e6 * gap_seconds,
+            interval_us,
+            ahead_us,
+            shift,
+        })
+        .filter(|spread| spread.is_needed(turns));
         self.spread.is_some()
     }
 
@@ -186,14 +231,18 @@ impl Arrivals {
         self.next.number >= self.messages
     }
 
-    /// Takes the next message of this share that is due by `elapsed_us`, if there is one. Messages of other producers are
-    /// skipped when they are due and not in advance, which spreads this work over time.
+    /// Takes the next message of this share that is due by `elapsed_us`, if there is one. Messages
+    /// of other producers are skipped when they are due and not in advance, which spreads this work
+    /// over time.
     #[inline]
     pub(crate) fn take_due(&mut self, elapsed_us: i64) -> Option<Due> {
         while !self.is_over() && self.next.us <= elapsed_us {
             let due = self.next;
             let number = due.number + self.step;
-            self.next = Due { number, us: self.due_us(number) };
+            self.next = Due {
+                number,
+                us: self.due_us(number),
+            };
             if self.share.is_own(due.number) {
                 self.past += 1;
                 return Some(due);
@@ -216,7 +265,9 @@ impl Arrivals {
                 self.poisson_us as i64
             }
         };
-        self.spread.as_ref().map_or(us, |spread| spread.moved(us, self.rate.due_us(self.messages)))
+        self.spread.as_ref().map_or(us, |spread| {
+            spread.moved(us, self.rate.due_us(self.messages))
+        })
     }
 }
 
@@ -238,7 +289,9 @@ mod tests {
 
     fn times_of(share: Share, rate: &str, arrival: Arrival, seed: u64, count: usize) -> Vec<i64> {
         let mut arrivals = Arrivals::new(rate.parse().unwrap(), u64::MAX, arrival, seed, share);
-        (0..count).map(|_| arrivals.take_due(i64::MAX).unwrap().us).collect()
+        (0..count)
+            .map(|_| arrivals.take_due(i64::MAX).unwrap().us)
+            .collect()
     }
 
     #[test]
@@ -247,18 +300,32 @@ mod tests {
             [1, 2, 3, 4].map(|number| Share::new(number, 4).commit_offset_ns(1_000)),
             [0, 250, 500, 750]
         );
-        assert_eq!((Share { number: 3, of: 3, keys: None }).messages_of(u64::MAX), Some(u64::MAX / 3));
+        assert_eq!(
+            (Share {
+                number: 3,
+                of: 3,
+                keys: None
+            })
+            .messages_of(u64::MAX),
+            Some(u64::MAX / 3)
+        );
     }
 
     #[test]
     fn uniform_arrivals_are_evenly_spread() {
-        assert_eq!(times("4", Arrival::Uniform, 5), [0, 250_000, 500_000, 750_000, 1_000_000]);
+        assert_eq!(
+            times("4", Arrival::Uniform, 5),
+            [0, 250_000, 500_000, 750_000, 1_000_000]
+        );
         assert_eq!(times("0.5", Arrival::Uniform, 2), [0, 2_000_000]);
     }
 
     #[test]
     fn bursts_are_due_at_the_start_of_their_second() {
-        assert_eq!(times("3", Arrival::Burst, 7), [0, 0, 0, 1_000_000, 1_000_000, 1_000_000, 2_000_000]);
+        assert_eq!(
+            times("3", Arrival::Burst, 7),
+            [0, 0, 0, 1_000_000, 1_000_000, 1_000_000, 2_000_000]
+        );
         assert_eq!(times("0.4", Arrival::Burst, 3), [0, 2_000_000, 5_000_000]);
     }
 
@@ -270,9 +337,16 @@ mod tests {
         assert!((99.0..101.0).contains(&seconds), "{seconds}");
         // The count in a window has its mean as its variance.
         let mut counts = [0f64; 90];
-        times.iter().filter_map(|us| counts.get_mut((us / 1_000_000) as usize).map(|c| *c += 1.0)).count();
+        times
+            .iter()
+            .filter_map(|us| counts.get_mut((us / 1_000_000) as usize).map(|c| *c += 1.0))
+            .count();
         let mean = counts.iter().sum::<f64>() / 90.0;
-        let variance = counts.iter().map(|count| (count - mean).powi(2)).sum::<f64>() / 89.0;
+        let variance = counts
+            .iter()
+            .map(|count| (count - mean).powi(2))
+            .sum::<f64>()
+            / 89.0;
         assert!((0.6..1.6).contains(&(variance / mean)), "{mean} {variance}");
     }
 
@@ -311,7 +385,9 @@ mod tests {
 
     #[test]
     fn an_out_of_range_share_is_refused() {
-        for text in ["", "1", "0/1", "2/1", "1/0", "-1/2", "1/2/3", "1/10001", "a/b", "1.5/2"] {
+        for text in [
+            "", "1", "0/1", "2/1", "1/0", "-1/2", "1/2/3", "1/10001", "a/b", "1.5/2",
+        ] {
             assert!(text.parse::<Share>().is_err(), "{text}");
         }
         assert_eq!("2/3".parse::<Share>().unwrap().to_string(), "2/3");

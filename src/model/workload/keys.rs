@@ -1,7 +1,8 @@
 //! The keys of messages.
 //!
-//! The key of a message is a function of the seed and of the message's number in the schedule. Every producer can therefore
-//! compute the key of any message, without drawing those of the messages before it.
+//! The key of a message is a function of the seed and of the message's number in the schedule.
+//! Every producer can therefore compute the key of any message, without drawing those of the
+//! messages before it.
 
 use clap::ValueEnum;
 use schemars::JsonSchema;
@@ -10,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use s3mq_queue::Batch;
 
 /// How often each key is drawn.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum KeyDistribution {
     /// All keys are equally frequent
@@ -21,7 +24,9 @@ pub enum KeyDistribution {
 }
 
 /// Which producer of a schedule sends which of its messages.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum PartitionBy {
     /// The producers take turns, one message each
@@ -44,9 +49,14 @@ pub struct Keys {
 impl Keys {
     /// `count` keys, at least one. The same seed gives each message the same key.
     pub fn new(count: u32, distribution: KeyDistribution, seed: u64) -> Self {
-        // Without mixing, seeds that differ by a multiple of `GOLDEN_GAMMA` would give the same keys, shifted by some
-        // messages.
-        Self { count, distribution, seed: mix(seed), zipf: Zipf::new(count) }
+        // Without mixing, seeds that differ by a multiple of `GOLDEN_GAMMA` would give the same
+        // keys, shifted by some messages.
+        Self {
+            count,
+            distribution,
+            seed: mix(seed),
+            zipf: Zipf::new(count),
+        }
     }
 
     /// The key of the schedule's message `number`, which counts from 0.
@@ -66,8 +76,8 @@ impl Keys {
         f64::from(digits.sum::<u32>()) / f64::from(SAMPLES)
     }
 
-    /// Sets the key of the message that was pushed last, as text. Not inlined, as that would slow down messages without
-    /// keys.
+    /// Sets the key of the message that was pushed last, as text. Not inlined, as that would slow
+    /// down messages without keys.
     #[inline(never)]
     pub(crate) fn push(&self, number: u64, batch: &mut Batch) {
         batch.push_key(self.key_at(number));
@@ -83,8 +93,9 @@ pub(crate) fn producer_of(key: u32, of: u64) -> u64 {
 /// 2^64 divided by the golden ratio, and odd.
 const GOLDEN_GAMMA: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// SplitMix64's mixing function. The generator's n-th number is the mix of its seed plus n times [`GOLDEN_GAMMA`] (G. L.
-/// Steele, D. Lea, C. H. Flood: Fast splittable pseudorandom number generators, OOPSLA 2014).
+/// SplitMix64's mixing function. The generator's n-th number is the mix of its seed plus n times
+/// [`GOLDEN_GAMMA`] (G. L. Steele, D. Lea, C. H. Flood: Fast splittable pseudorandom number
+/// generators, OOPSLA 2014).
 #[inline]
 fn mix(value: u64) -> u64 {
     let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -92,15 +103,18 @@ fn mix(value: u64) -> u64 {
     value ^ (value >> 31)
 }
 
-/// Zipf's distribution with exponent 1 by rejection-inversion, which takes no table and about one try a number (W. Hörmann,
-/// G. Derflinger: Rejection-inversion to generate variates from monotone discrete distributions, ACM TOMACS 6(3), 1996).
+/// Zipf's distribution with exponent 1 by rejection-inversion, which takes no table and about one
+/// try a number (W. Hörmann, G. Derflinger: Rejection-inversion to generate variates from monotone
+/// discrete distributions, ACM TOMACS 6(3), 1996).
 ///
-/// The density 1 / x has the integral ln x. A value of the integral is drawn uniformly and inverted to x, which is rounded
-/// to k. It is rejected if it lies in the part of k's interval that exceeds k's probability.
+/// The density 1 / x has the integral ln x. A value of the integral is drawn uniformly and inverted
+/// to x, which is rounded to k. It is rejected if it lies in the part of k's interval that exceeds
+/// k's probability.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Zipf {
     count: u32,
-    /// The range of the integral that is drawn from. The interval of key 1 is cut to its probability.
+    /// The range of the integral that is drawn from. The interval of key 1 is cut to its
+    /// probability.
     from: f64,
     to: f64,
     /// If x is at most this much less than k, k is accepted without computing a logarithm.
@@ -110,7 +124,12 @@ struct Zipf {
 impl Zipf {
     fn new(count: u32) -> Self {
         let (from, to) = (1.5f64.ln() - 1.0, (f64::from(count) + 0.5).ln());
-        Self { count, from, to, accepted: 2.0 - (2.5f64.ln() - 0.5).exp() }
+        Self {
+            count,
+            from,
+            to,
+            accepted: 2.0 - (2.5f64.ln() - 0.5).exp(),
+        }
     }
 
     #[inline]
@@ -148,7 +167,10 @@ mod tests {
         for count in [1, 2, 3, 10, 1_000] {
             let harmonic: f64 = (1..=count).map(|key| 1.0 / f64::from(key)).sum();
             for (distribution, probability) in [
-                (KeyDistribution::Uniform, Box::new(|_| 1.0 / f64::from(count)) as Box<dyn Fn(f64) -> f64>),
+                (
+                    KeyDistribution::Uniform,
+                    Box::new(|_| 1.0 / f64::from(count)) as Box<dyn Fn(f64) -> f64>,
+                ),
                 (KeyDistribution::Zipf, Box::new(|key| 1.0 / key / harmonic)),
             ] {
                 let counts = counts(count, distribution, 7);
@@ -158,10 +180,14 @@ mod tests {
                     .zip(expected)
                     .map(|(count, expected)| (count - expected).powi(2) / expected)
                     .sum();
-                // The mean of chi-squared is the degrees of freedom, and its variance is twice that.
+                // The mean of chi-squared is the degrees of freedom, and its variance is twice
+                // that.
                 let freedom = f64::from(count - 1);
                 let deviations = (chi_squared - freedom) / (2.0 * freedom).sqrt().max(1.0);
-                assert!(deviations < 5.0, "{count} {distribution:?}: {deviations} standard deviations");
+                assert!(
+                    deviations < 5.0,
+                    "{count} {distribution:?}: {deviations} standard deviations"
+                );
             }
         }
     }
@@ -171,7 +197,9 @@ mod tests {
         for distribution in [KeyDistribution::Uniform, KeyDistribution::Zipf] {
             let of = |seed| {
                 let keys = Keys::new(1_000, distribution, seed);
-                (0..100).map(|number| keys.key_at(number)).collect::<Vec<_>>()
+                (0..100)
+                    .map(|number| keys.key_at(number))
+                    .collect::<Vec<_>>()
             };
             assert_eq!(of(1), of(1));
             assert_ne!(of(1), of(2));
@@ -184,7 +212,9 @@ mod tests {
     fn the_key_partitioning_is_stable() {
         let producers: Vec<_> = (1..=12).map(|key| producer_of(key, 4)).collect();
         assert_eq!(producers, [1, 2, 0, 0, 0, 0, 0, 0, 3, 1, 1, 0]);
-        let of_the_first = (1..=100_000).filter(|key| producer_of(*key, 4) == 0).count();
+        let of_the_first = (1..=100_000)
+            .filter(|key| producer_of(*key, 4) == 0)
+            .count();
         assert!((24_000..26_000).contains(&of_the_first), "{of_the_first}");
     }
 }

@@ -63,7 +63,9 @@ impl Schedule {
     /// The number of messages that this producer sends; `None` if it isn't known in advance.
     pub fn messages(&self) -> Option<u64> {
         match *self {
-            Self::Paced { messages, share, .. } => share.messages_of(messages),
+            Self::Paced {
+                messages, share, ..
+            } => share.messages_of(messages),
             Self::Flood { messages } => Some(messages),
             Self::FloodFor(_) => None,
         }

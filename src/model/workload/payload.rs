@@ -1,5 +1,5 @@
-//! The content of a message: its due time as decimal Unix seconds, `1724403133.066217`, and, if a larger size is asked for,
-//! a space and padding.
+//! The content of a message: its due time as decimal Unix seconds, `1724403133.066217`, and, if a
+//! larger size is asked for, a space and padding.
 
 use clap::ValueEnum;
 use rand::rngs::SmallRng;
@@ -8,7 +8,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// What fills a message up to its size.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Padding {
     /// The alphabet over and over
@@ -29,7 +31,8 @@ pub struct Payload {
     /// The bytes that padding is copied from; random padding starts at a random position.
     pool: Vec<u8>,
     random: Option<SmallRng>,
-    /// How many bytes at the end of each message are drawn anew, so that they don't compress, and what draws them.
+    /// How many bytes at the end of each message are drawn anew, so that they don't compress, and
+    /// what draws them.
     noise: Option<(usize, SmallRng)>,
     /// The second that `stamp` begins with.
     second: i64,
@@ -44,7 +47,8 @@ const RANDOM_POOL_BYTES: usize = 8 << 20;
 pub(crate) const MAX_COMPRESSION_RATIO: f64 = 1000.0;
 /// About what a compressor needs for a message's stamp, and for referring to the repeated part.
 const COMPRESSED_STAMP_BYTES: f64 = 6.0;
-/// Padding with a compression ratio repeats after so many bytes, well within every compressor's window.
+/// Padding with a compression ratio repeats after so many bytes, well within every compressor's
+/// window.
 const PERIOD_BYTES: usize = 1024;
 
 impl Payload {
@@ -57,10 +61,15 @@ impl Payload {
             Padding::Random => {
                 const SYMBOLS: &[u8; 64] =
                     b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-                let pool_bytes = if padding_bytes == 0 { 0 } else { RANDOM_POOL_BYTES + padding_bytes };
+                let pool_bytes = if padding_bytes == 0 {
+                    0
+                } else {
+                    RANDOM_POOL_BYTES + padding_bytes
+                };
                 let mut pool = vec![0; pool_bytes];
                 random.fill_bytes(&mut pool);
-                pool.iter_mut().for_each(|byte| *byte = SYMBOLS[usize::from(*byte & 63)]);
+                pool.iter_mut()
+                    .for_each(|byte| *byte = SYMBOLS[usize::from(*byte & 63)]);
                 pool
             }
         };
@@ -76,23 +85,30 @@ impl Payload {
 
     /// As [`new`](Self::new), unless there is a `compression_ratio`.
     ///
-    /// With a ratio, the padding consists of a part that all messages share, as real ones share their field names, and
-    /// random bytes. Every codec removes the shared part from all but one message of a batch, and none shrinks the
-    /// random bytes.
+    /// With a ratio, the padding consists of a part that all messages share, as real ones share
+    /// their field names, and random bytes. Every codec removes the shared part from all but one
+    /// message of a batch, and none shrinks the random bytes.
     pub(crate) fn with_ratio(
         size: Option<usize>,
         padding: Padding,
         compression_ratio: Option<f64>,
         seed: u64,
     ) -> Self {
-        let Some(ratio) = compression_ratio else { return Self::new(size, padding, seed) };
+        let Some(ratio) = compression_ratio else {
+            return Self::new(size, padding, seed);
+        };
         let plain = Self::new(size, Padding::Text, seed);
-        let noise_bytes = (plain.message_bytes() as f64 / ratio - COMPRESSED_STAMP_BYTES).round() as usize;
+        let noise_bytes =
+            (plain.message_bytes() as f64 / ratio - COMPRESSED_STAMP_BYTES).round() as usize;
         // The shared part is the same for all producers, whose messages may meet in one file.
         let mut shared = [0; PERIOD_BYTES];
         fill(&mut SmallRng::seed_from_u64(0), &mut shared);
         Self {
-            pool: shared.into_iter().cycle().take(plain.padding_bytes).collect(),
+            pool: shared
+                .into_iter()
+                .cycle()
+                .take(plain.padding_bytes)
+                .collect(),
             noise: Some((
                 noise_bytes.min(plain.padding_bytes.saturating_sub(1)),
                 SmallRng::seed_from_u64(!seed),
@@ -101,9 +117,12 @@ impl Payload {
         }
     }
 
-    /// The approximate share of bytes that remains when messages of this `size` and ratio are compressed.
+    /// The approximate share of bytes that remains when messages of this `size` and ratio are
+    /// compressed.
     pub(crate) fn compressed_share(size: usize, compression_ratio: f64) -> f64 {
-        compression_ratio.recip().max(COMPRESSED_STAMP_BYTES / size as f64)
+        compression_ratio
+            .recip()
+            .max(COMPRESSED_STAMP_BYTES / size as f64)
     }
 
     /// Bytes of each message, as long as Unix seconds have ten digits (until 2286).
@@ -145,15 +164,28 @@ impl Payload {
 #[inline(never)]
 fn fill(random: &mut SmallRng, bytes: &mut [u8]) {
     random.fill_bytes(bytes);
-    bytes.iter_mut().for_each(|byte| *byte = if matches!(*byte, b'\n' | b'\r') { b' ' } else { *byte });
+    bytes.iter_mut().for_each(|byte| {
+        *byte = if matches!(*byte, b'\n' | b'\r') {
+            b' '
+        } else {
+            *byte
+        }
+    });
 }
 
-/// The six digits of a number below a million. Splitting it into pairs first gives divisions that depend less on each
-/// other.
+/// The six digits of a number below a million. Splitting it into pairs first gives divisions that
+/// depend less on each other.
 fn six_digits(value: u32) -> [u8; 6] {
     let (first, rest) = (value / 10_000, value % 10_000);
     let (second, third) = (rest / 100, rest % 100);
-    let digits = [first / 10, first % 10, second / 10, second % 10, third / 10, third % 10];
+    let digits = [
+        first / 10,
+        first % 10,
+        second / 10,
+        second % 10,
+        third / 10,
+        third % 10,
+    ];
     digits.map(|digit| b'0' + digit as u8)
 }
 
@@ -170,36 +202,65 @@ mod tests {
 
     #[test]
     fn a_message_is_its_due_time() {
-        assert_eq!(message(None, Padding::Text, 1_724_403_133_066_217), "1724403133.066217");
-        assert_eq!(message(None, Padding::Text, 1_724_403_133_000_007), "1724403133.000007");
-        assert_eq!(message(None, Padding::Text, 999_999_999_000_001), "999999999.000001");
+        assert_eq!(
+            message(None, Padding::Text, 1_724_403_133_066_217),
+            "1724403133.066217"
+        );
+        assert_eq!(
+            message(None, Padding::Text, 1_724_403_133_000_007),
+            "1724403133.000007"
+        );
+        assert_eq!(
+            message(None, Padding::Text, 999_999_999_000_001),
+            "999999999.000001"
+        );
     }
 
     #[test]
     fn consecutive_seconds_do_not_share_their_digits() {
         let mut payload = Payload::new(None, Padding::Text, 1);
         let mut buffer = Vec::new();
-        for due_us in [1_999_999_999_999_999, 2_000_000_000_000_000, 2_000_000_000_000_001] {
+        for due_us in [
+            1_999_999_999_999_999,
+            2_000_000_000_000_000,
+            2_000_000_000_000_001,
+        ] {
             payload.write(due_us, &mut buffer);
         }
-        assert_eq!(buffer, b"1999999999.9999992000000000.0000002000000000.000001");
+        assert_eq!(
+            buffer,
+            b"1999999999.9999992000000000.0000002000000000.000001"
+        );
     }
 
     #[test]
     fn each_codec_shrinks_messages_by_their_compression_ratio() {
         use s3mq_queue::{Batch, DataCompression, DataFormat};
-        for (size, ratio) in [(100, 3.0), (300, 1.2), (300, 6.0), (1000, 8.0), (100_000, 4.0)] {
+        for (size, ratio) in [
+            (100, 3.0),
+            (300, 1.2),
+            (300, 6.0),
+            (1000, 8.0),
+            (100_000, 4.0),
+        ] {
             for compression in [DataCompression::Lz4, DataCompression::Zstd] {
                 let mut payload = Payload::with_ratio(Some(size), Padding::Random, Some(ratio), 1);
                 let count = 500_000 / size;
                 let mut batch = Batch::with_capacity(count, 0);
                 for number in 0..count {
-                    batch.push_with(|into| payload.write(1_724_403_133_066_217 + 167 * number as i64, into));
+                    batch.push_with(|into| {
+                        payload.write(1_724_403_133_066_217 + 167 * number as i64, into)
+                    });
                     let message = batch.message(number);
                     assert!(message.len() == size && !message.contains(&b'\n'));
                     assert!(super::super::due_us(message).is_some());
                 }
-                let file = batch.file_bytes(DataFormat { compression, ..DataFormat::default() }).unwrap();
+                let file = batch
+                    .file_bytes(DataFormat {
+                        compression,
+                        ..DataFormat::default()
+                    })
+                    .unwrap();
                 let (bytes, wanted) = (file as f64 / count as f64, size as f64 / ratio);
                 assert!(
                     (bytes - wanted).abs() < 5.0 + 0.15 * wanted,
@@ -215,7 +276,10 @@ mod tests {
             let mut message = Vec::new();
             Payload::with_ratio(Some(size), Padding::Random, Some(ratio), 1)
                 .write(1_724_403_133_066_217, &mut message);
-            assert_eq!((message.len(), super::super::due_us(&message)), (size, Some(1_724_403_133_066_217)));
+            assert_eq!(
+                (message.len(), super::super::due_us(&message)),
+                (size, Some(1_724_403_133_066_217))
+            );
         }
     }
 
@@ -230,6 +294,9 @@ mod tests {
                 assert!(size == 17 || text.as_bytes()[17] == b' ');
             }
         }
-        assert_ne!(message(Some(100), Padding::Random, 1), message(Some(100), Padding::Text, 1));
+        assert_ne!(
+            message(Some(100), Padding::Random, 1),
+            message(Some(100), Padding::Text, 1)
+        );
     }
 }

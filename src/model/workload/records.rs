@@ -28,7 +28,11 @@ impl Records {
     /// # Errors
     /// When the file can't be read, is empty or too large, or has an invalid record.
     pub fn read(path: &Path, format: PayloadFormat, max_bytes: usize) -> io::Result<Self> {
-        Self::parse(input::read(path, format, Self::MAX_FILE_BYTES)?, format, max_bytes)
+        Self::parse(
+            input::read(path, format, Self::MAX_FILE_BYTES)?,
+            format,
+            max_bytes,
+        )
     }
 
     fn parse(mut content: Vec<u8>, format: PayloadFormat, max_bytes: usize) -> io::Result<Self> {
@@ -48,7 +52,11 @@ impl Records {
             })?;
         }
         content.truncate(end);
-        if starts.len() == 1 { Err(input::invalid("it is empty")) } else { Ok(Self { content, starts }) }
+        if starts.len() == 1 {
+            Err(input::invalid("it is empty"))
+        } else {
+            Ok(Self { content, starts })
+        }
     }
 
     /// The number of records; at least one.
@@ -56,11 +64,14 @@ impl Records {
         self.starts.len() - 1
     }
 
-    /// The share of bytes that remains when zstd compresses a data file of the first records; `None` if there are too
-    /// few records to tell.
+    /// The share of bytes that remains when zstd compresses a data file of the first records;
+    /// `None` if there are too few records to tell.
     pub(crate) fn zstd_share(&self, rows: Option<&RowTable>) -> Option<f64> {
         const SAMPLE_BYTES: u32 = 1 << 20;
-        let count = self.starts.iter().position(|&start| start >= SAMPLE_BYTES)?;
+        let count = self
+            .starts
+            .iter()
+            .position(|&start| start >= SAMPLE_BYTES)?;
         let file_bytes = |compression| {
             let mut batch = rows.map_or_else(Batch::default, RowTable::batch);
             for number in 0..count as u64 {
@@ -69,7 +80,12 @@ impl Records {
                     None => batch.push(self.message_at(number)),
                 }
             }
-            batch.file_bytes(DataFormat { encoding: DataEncoding::Plain, compression }).ok()
+            batch
+                .file_bytes(DataFormat {
+                    encoding: DataEncoding::Plain,
+                    compression,
+                })
+                .ok()
         };
         Some(file_bytes(DataCompression::Zstd)? as f64 / file_bytes(DataCompression::None)? as f64)
     }
@@ -79,7 +95,8 @@ impl Records {
         self.content.len() as f64 / self.count() as f64
     }
 
-    /// The content of the schedule's message `number`, counted from 0. After the last record, the first one is sent again.
+    /// The content of the schedule's message `number`, counted from 0. After the last record, the
+    /// first one is sent again.
     #[inline(never)]
     pub(crate) fn message_at(&self, number: u64) -> &[u8] {
         let index = (number % self.count() as u64) as usize;
@@ -93,19 +110,34 @@ mod tests {
 
     #[test]
     fn records_are_sent_in_order_and_then_again() {
-        let lines: String = (0..300_000).map(|number| format!("{number:06}\r\n")).collect();
+        let lines: String = (0..300_000)
+            .map(|number| format!("{number:06}\r\n"))
+            .collect();
         let records = Records::parse(lines.into(), PayloadFormat::Lines, 6).unwrap();
         assert_eq!((records.count(), records.mean_bytes()), (300_000, 6.0));
         for number in 0..300_002 {
-            assert_eq!(records.message_at(number), format!("{:06}", number % 300_000).as_bytes());
+            assert_eq!(
+                records.message_at(number),
+                format!("{:06}", number % 300_000).as_bytes()
+            );
         }
     }
 
     #[test]
     fn a_file_without_records_is_refused() {
         use PayloadFormat::{LengthPrefixed, Lines};
-        for (file, format) in [("", Lines), ("\r\n\n", Lines), ("[]", Lines), ("", LengthPrefixed)] {
-            assert_eq!(Records::parse(file.into(), format, 5).unwrap_err().to_string(), "it is empty");
+        for (file, format) in [
+            ("", Lines),
+            ("\r\n\n", Lines),
+            ("[]", Lines),
+            ("", LengthPrefixed),
+        ] {
+            assert_eq!(
+                Records::parse(file.into(), format, 5)
+                    .unwrap_err()
+                    .to_string(),
+                "it is empty"
+            );
         }
     }
 }

@@ -18,7 +18,8 @@ const MAX_SCHEMA_BYTES: usize = 96 << 10;
 /// A table whose messages are rows.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct RowTable {
-    /// The table's columns in Delta's JSON form: the user's, then `due_us`, and `key` if messages have keys.
+    /// The table's columns in Delta's JSON form: the user's, then `due_us`, and `key` if messages
+    /// have keys.
     #[serde(serialize_with = "to_json", deserialize_with = "from_json")]
     #[schemars(with = "Value")]
     pub(crate) schema: Schema,
@@ -31,8 +32,8 @@ pub(crate) struct RowTable {
 pub(crate) struct RowsInfo {
     #[serde(flatten)]
     pub(crate) table: RowTable,
-    /// The mean size of a row in memory, in bytes. This size decides when a data file is full, and `data_bytes` counts
-    /// it.
+    /// The mean size of a row in memory, in bytes. This size decides when a data file is full, and
+    /// `data_bytes` counts it.
     pub(crate) mean_bytes: f64,
     /// The approximate size of a data file without its rows, in bytes.
     pub(crate) footer_bytes: u64,
@@ -41,18 +42,21 @@ pub(crate) struct RowsInfo {
 }
 
 impl RowTable {
-    /// The table with the columns of a user's schema file, and the same columns for due times and keys as a table of
-    /// bytes.
+    /// The table with the columns of a user's schema file, and the same columns for due times and
+    /// keys as a table of bytes.
     pub(crate) fn new(schema: &str, has_keys: bool) -> Result<Self, String> {
-        let given = Schema::from_json(schema).and_then(|given| given.check_new_table().map(|()| given));
-        let mut schema =
-            as_value(&given.map_err(|error| error.to_string())?).map_err(|error| error.to_string())?;
+        let given =
+            Schema::from_json(schema).and_then(|given| given.check_new_table().map(|()| given));
+        let mut schema = as_value(&given.map_err(|error| error.to_string())?)
+            .map_err(|error| error.to_string())?;
         let fields = schema["fields"].as_array_mut().ok_or("it has no fields")?;
         let key = has_keys.then_some((KEY, "string", "--keys"));
         for (name, kind, purpose) in [(DUE_US, "long", "due times")].into_iter().chain(key) {
             let mut names = fields.iter().filter_map(|field| field["name"].as_str());
             if let Some(taken) = names.find(|other| other.eq_ignore_ascii_case(name)) {
-                return Err(format!("the column `{taken}` is needed for {purpose}; rename it"));
+                return Err(format!(
+                    "the column `{taken}` is needed for {purpose}; rename it"
+                ));
             }
             fields.push(json!({ "name": name, "type": kind, "nullable": true, "metadata": {} }));
         }
@@ -64,7 +68,10 @@ impl RowTable {
             ));
         }
         let schema = Schema::from_json(json).map_err(|error| error.to_string())?;
-        Ok(Self { schema, key: has_keys.then(|| KEY.to_owned()) })
+        Ok(Self {
+            schema,
+            key: has_keys.then(|| KEY.to_owned()),
+        })
     }
 
     /// The names of the user's own columns.
@@ -97,17 +104,22 @@ impl RowTable {
             }
         }
         let mut first = self.batch();
-        first.try_push(&self.sample(records, 0)).map_err(|error| error.to_string())?;
+        first
+            .try_push(&self.sample(records, 0))
+            .map_err(|error| error.to_string())?;
         let first_bytes = first.bytes() as u64;
         Ok(RowsInfo {
             table: self.clone(),
             mean_bytes: bytes as f64 / records.count() as f64,
-            footer_bytes: first.file_bytes(DataFormat::default())?.saturating_sub(first_bytes),
+            footer_bytes: first
+                .file_bytes(DataFormat::default())?
+                .saturating_sub(first_bytes),
             statistics_bytes: statistics.to_json().len() as u64,
         })
     }
 
-    /// Adds a record's JSON object as a row. It is parsed anew each time, as for a program that sends JSON.
+    /// Adds a record's JSON object as a row. It is parsed anew each time, as for a program that
+    /// sends JSON.
     pub(crate) fn push(
         &self,
         batch: &mut Batch,
@@ -121,7 +133,11 @@ impl RowTable {
     /// The JSON of a row much like the one that a bench makes of message `number`.
     pub(super) fn sample(&self, records: &Records, number: u64) -> Vec<u8> {
         const START_US: i64 = 1_800_000_000_000_000;
-        row(records.message_at(number), START_US + 100 * number as i64, self.key.as_ref().map(|_| 1))
+        row(
+            records.message_at(number),
+            START_US + 100 * number as i64,
+            self.key.as_ref().map(|_| 1),
+        )
     }
 }
 
@@ -133,7 +149,11 @@ fn row(record: &[u8], due_us: i64, key: Option<u32>) -> Vec<u8> {
     };
     let mut row = Vec::with_capacity(record.len() + 64);
     row.extend_from_slice(fields);
-    let comma = if fields.trim_ascii_end().ends_with(b"{") { "" } else { "," };
+    let comma = if fields.trim_ascii_end().ends_with(b"{") {
+        ""
+    } else {
+        ","
+    };
     // Writing to a `Vec` can't fail.
     let _ = match key {
         None => write!(row, r#"{comma}"{DUE_US}":{due_us}}}"#),
@@ -147,7 +167,9 @@ fn as_value(schema: &Schema) -> serde_json::Result<Value> {
 }
 
 fn to_json<S: Serializer>(schema: &Schema, serializer: S) -> Result<S::Ok, S::Error> {
-    as_value(schema).map_err(ser::Error::custom)?.serialize(serializer)
+    as_value(schema)
+        .map_err(ser::Error::custom)?
+        .serialize(serializer)
 }
 
 fn from_json<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Schema, D::Error> {

@@ -3,9 +3,10 @@
 /// The producer id of `s3mq send`, whose messages have no due time.
 pub(crate) const UNSTAMPED_PRODUCER: i32 = -1;
 
-/// Returns the due time at the start of a message, in Unix microseconds; `None` if there is none. The stamp consists of
-/// decimal seconds with any number of decimals, of which six count, and is followed by a space or the end of the message.
-/// It isn't parsed as a float, which can't represent the microseconds exactly.
+/// Returns the due time at the start of a message, in Unix microseconds; `None` if there is none.
+/// The stamp consists of decimal seconds with any number of decimals, of which six count, and is
+/// followed by a space or the end of the message. It isn't parsed as a float, which can't represent
+/// the microseconds exactly.
 #[inline]
 pub fn due_us(message: &[u8]) -> Option<i64> {
     own_stamp_us(message).or_else(|| foreign(message))
@@ -15,7 +16,9 @@ pub fn due_us(message: &[u8]) -> Option<i64> {
 #[inline]
 pub(crate) fn own_stamp_us(message: &[u8]) -> Option<i64> {
     let (stamp, rest) = message.split_first_chunk::<17>()?;
-    let [a, b, c, d, e, f, g, h, tens, ones, b'.', decimals @ ..] = stamp else { return None };
+    let [a, b, c, d, e, f, g, h, tens, ones, b'.', decimals @ ..] = stamp else {
+        return None;
+    };
     if !matches!(rest, [] | [b' ', ..]) {
         return None;
     }
@@ -25,8 +28,8 @@ pub(crate) fn own_stamp_us(message: &[u8]) -> Option<i64> {
     Some((high * 100_000_000 + low) as i64)
 }
 
-/// Parses a number of eight decimal digits; `None` if one of them isn't a digit. All digits are combined in parallel: first
-/// into pairs, then into groups of four.
+/// Parses a number of eight decimal digits; `None` if one of them isn't a digit. All digits are
+/// combined in parallel: first into pairs, then into groups of four.
 #[inline]
 fn eight_digits(digits: [u8; 8]) -> Option<u64> {
     let text = u64::from_be_bytes(digits);

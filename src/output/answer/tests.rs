@@ -31,48 +31,101 @@ fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RateResult)) -> Sweep
     let mut rates = sweep.rates.clone();
     rates.iter_mut().for_each(change);
     let context = RunContext::new(&rates[0].run);
-    Sweep { name: name.to_owned(), set: name.to_owned(), colour: 0, rates, context, notes: Vec::new() }
+    Sweep {
+        name: name.to_owned(),
+        set: name.to_owned(),
+        colour: 0,
+        rates,
+        context,
+        notes: Vec::new(),
+    }
 }
 
 /// Returns the answer in one line.
 #[track_caller]
 fn within_limits(answer: &Answer) -> String {
-    let text = render(answer, Some(Path::new("benchmark-results/report.html")), MAX_COLUMNS);
+    let text = render(
+        answer,
+        Some(Path::new("benchmark-results/report.html")),
+        MAX_COLUMNS,
+    );
     let narrow = render(answer, None, 80);
-    assert!(narrow.lines().all(|line| line.chars().count() <= 80), "too wide for 80 columns:\n{narrow}");
-    let [verdict, table, rest] = text.split("\n\n").collect::<Vec<_>>()[..] else { panic!("{text}") };
-    assert!(verdict.starts_with(['✓', '✗', '?', '•']) && table.lines().count() > 1, "{text}");
-    assert!(text.lines().count() - table.lines().count() <= 12, "too many lines:\n{text}");
-    let words = verdict.split_whitespace().chain(rest.split_whitespace()).count();
+    assert!(
+        narrow.lines().all(|line| line.chars().count() <= 80),
+        "too wide for 80 columns:\n{narrow}"
+    );
+    let [verdict, table, rest] = text.split("\n\n").collect::<Vec<_>>()[..] else {
+        panic!("{text}")
+    };
+    assert!(
+        verdict.starts_with(['✓', '✗', '?', '•']) && table.lines().count() > 1,
+        "{text}"
+    );
+    assert!(
+        text.lines().count() - table.lines().count() <= 12,
+        "too many lines:\n{text}"
+    );
+    let words = verdict
+        .split_whitespace()
+        .chain(rest.split_whitespace())
+        .count();
     assert!(words <= 120, "{words} words:\n{text}");
-    assert!(text.lines().all(|line| line.chars().count() <= 100), "too wide:\n{text}");
+    assert!(
+        text.lines().all(|line| line.chars().count() <= 100),
+        "too wide:\n{text}"
+    );
     assert!(answer.sentences().remarks.len() <= 3, "{text}");
-    assert!(rest.contains(" bytes") || rest.contains("sizes"), "no size of the messages:\n{text}");
+    assert!(
+        rest.contains(" bytes") || rest.contains("sizes"),
+        "no size of the messages:\n{text}"
+    );
     text.replace("\n  ", " ")
 }
 
-/// The answer for a reference sweep's first rate after a `change`. The store's sweep is 0, and Kafka's is 1.
+/// The answer for a reference sweep's first rate after a `change`. The store's sweep is 0, and
+/// Kafka's is 1.
 fn first_rate(sweep: usize, change: impl Fn(&mut RateResult)) -> Answer {
     let mut sweep = changed(&reference().sweeps[sweep], "", change);
     sweep.rates.truncate(1);
-    ResultSet { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false }.answer().unwrap()
+    ResultSet {
+        kind: Kind::Sweep,
+        sweeps: vec![sweep],
+        is_partial: false,
+    }
+    .answer()
+    .unwrap()
 }
 
 fn overload(rate: &mut RateResult) {
-    rate.result.machine_load = Some(MachineLoad { busy_share: 1.0, others_share: 0.93 });
+    rate.result.machine_load = Some(MachineLoad {
+        busy_share: 1.0,
+        others_share: 0.93,
+    });
 }
 
 /// What can be wrong with a run, and the words that must then be said.
 type Trouble = (fn(&mut RateResult), &'static str);
 
 const TROUBLES: [Trouble; 9] = [
-    (|rate| rate.run.store_traits.kind = StoreKind::Embedded, "this is a "),
-    (|rate| rate.run.store_traits.is_modelled = true, "simulation"),
-    (|rate| rate.run.store_traits.has_faults = true, "faults were injected"),
+    (
+        |rate| rate.run.store_traits.kind = StoreKind::Embedded,
+        "this is a ",
+    ),
+    (
+        |rate| rate.run.store_traits.is_modelled = true,
+        "simulation",
+    ),
+    (
+        |rate| rate.run.store_traits.has_faults = true,
+        "faults were injected",
+    ),
     (
         |rate| {
             (rate.result.tentative, rate.result.producer.files) = (true, 3);
-            rate.result.confidence_intervals.iter_mut().for_each(|bounds| bounds.high_us = None);
+            rate.result
+                .confidence_intervals
+                .iter_mut()
+                .for_each(|bounds| bounds.high_us = None);
         },
         "too short",
     ),
@@ -87,7 +140,11 @@ const TROUBLES: [Trouble; 9] = [
     (overload, ""),
     (
         |rate| {
-            let limits = KafkaLimits { held_back_ms: 200, throttled_ms: 900, throttled_total_ms: 9_000 };
+            let limits = KafkaLimits {
+                held_back_ms: 200,
+                throttled_ms: 900,
+                throttled_total_ms: 9_000,
+            };
             if !rate.result.has_store() {
                 (rate.result.kafka_limits, rate.result.verdict) =
                     (limits, limits.mark(rate.result.verdict.clone()));
@@ -103,16 +160,27 @@ const TROUBLES: [Trouble; 9] = [
         },
         "degrading",
     ),
-    (|rate| rate.result.verdict.outcome = Outcome::Lossy, "messages were lost"),
+    (
+        |rate| rate.result.verdict.outcome = Outcome::Lossy,
+        "messages were lost",
+    ),
 ];
 
 #[test]
 fn every_kind_of_answer_is_short_whatever_went_wrong() {
     let reference = reference();
-    let [store, kafka] = &reference.sweeps[..] else { panic!() };
+    let [store, kafka] = &reference.sweeps[..] else {
+        panic!()
+    };
     let alone = (0..TROUBLES.len()).map(|one| &TROUBLES[one..=one]);
     for troubles in alone.chain((0..=TROUBLES.len()).map(|count| &TROUBLES[..count])) {
-        for objective in ["", "p99<500ms", "p99<125ms", "p99<50ms cost<100000", "p50<1s max<9s lost=0"] {
+        for objective in [
+            "",
+            "p99<500ms",
+            "p99<125ms",
+            "p99<50ms cost<100000",
+            "p50<1s max<9s lost=0",
+        ] {
             let sweep = |sweep, name, interval_ms| {
                 changed(sweep, name, |rate| {
                     rate.run.objective = objective.split_whitespace().map(str::to_owned).collect();
@@ -125,8 +193,11 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                 sweep
             };
             let [_, rate, missed] = [0, 1, 2].map(|index| store.rates[index].result.rate);
-            let paths =
-                ["results/2026-03-01/minio-on-three-hosts", "results/2026-03-02/s3-express-one-zone", "c"];
+            let paths = [
+                "results/2026-03-01/minio-on-three-hosts",
+                "results/2026-03-02/s3-express-one-zone",
+                "c",
+            ];
             for (kind, sweeps) in [
                 (Kind::Sweep, vec![sweep(store, "", 100)]),
                 (Kind::Sweep, vec![one_rate(sweep(kafka, "", 100))]),
@@ -145,12 +216,25 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                         .map(|(name, ms)| one_rate(sweep(store, name, ms)))
                         .into(),
                 ),
-                (Kind::Runs, ["1", "2", "3"].map(|name| sweep(store, name, 100)).into()),
-                (Kind::Transports, vec![sweep(store, "MinIO", 100), sweep(kafka, "Kafka", 100)]),
-                (Kind::SideBySide, paths.map(|name| sweep(store, name, 100)).into()),
+                (
+                    Kind::Runs,
+                    ["1", "2", "3"].map(|name| sweep(store, name, 100)).into(),
+                ),
+                (
+                    Kind::Transports,
+                    vec![sweep(store, "MinIO", 100), sweep(kafka, "Kafka", 100)],
+                ),
+                (
+                    Kind::SideBySide,
+                    paths.map(|name| sweep(store, name, 100)).into(),
+                ),
             ] {
                 let is_of_store = sweeps[0].first().has_store();
-                let study = ResultSet { kind, sweeps, is_partial: troubles.len() > 2 };
+                let study = ResultSet {
+                    kind,
+                    sweeps,
+                    is_partial: troubles.len() > 2,
+                };
                 let text = within_limits(&study.answer().unwrap()).to_lowercase();
                 assert_eq!(text.contains("partial"), study.is_partial, "{text}");
                 // A lossy rate is no longer degrading.
@@ -160,8 +244,9 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                     matches!(study.kind, Kind::Capacity(_)) && !is_lossy,
                     "{text}"
                 );
-                for (_, words) in
-                    troubles.iter().filter(|(_, words)| is_of_store && !(is_lossy && *words == "degrading"))
+                for (_, words) in troubles
+                    .iter()
+                    .filter(|(_, words)| is_of_store && !(is_lossy && *words == "degrading"))
                 {
                     assert!(text.contains(words), "`{words}` is not in\n{text}");
                 }
@@ -172,8 +257,10 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
 
 #[test]
 fn the_results_of_each_release_have_a_short_answer() {
-    let releases = ["4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da", "1fa03e05"]
-        .map(|name| format!("tests/released/{name}/results"));
+    let releases = [
+        "4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da", "1fa03e05",
+    ]
+    .map(|name| format!("tests/released/{name}/results"));
     let releases = releases.each_ref().map(String::as_str);
     for directories in releases.chunks(1).chain([&releases[..]]) {
         within_limits(&stored(directories).answer().unwrap());
@@ -183,20 +270,43 @@ fn the_results_of_each_release_have_a_short_answer() {
 #[test]
 fn a_comparison_and_a_plan_have_a_short_answer() {
     let reference = reference();
-    let sweeps = Vec::from_iter((0..10).map(|run| changed(&reference.sweeps[0], &run.to_string(), |_| ())));
+    let sweeps =
+        Vec::from_iter((0..10).map(|run| changed(&reference.sweeps[0], &run.to_string(), |_| ())));
     let [before, after] = [&sweeps[..5], &sweeps[5..]].map(RunSet::from_sweeps);
     let kind = Kind::Comparison(Comparison::new(&before, &after, &[]).unwrap());
-    within_limits(&ResultSet { kind, sweeps, is_partial: false }.answer().unwrap());
+    within_limits(
+        &ResultSet {
+            kind,
+            sweeps,
+            is_partial: false,
+        }
+        .answer()
+        .unwrap(),
+    );
 
     let rates = ["100", "6000"].map(|rate| rate.parse().unwrap());
-    let plan =
-        Plan::new(&info_of("--producers 3 --retention 7d"), None, &rates, 1, &defaults(), true).unwrap();
-    for (objective, mark) in
-        [("", '•'), ("cost<9000", '✓'), ("p99<9s cost<9000", '?'), ("p99<1s max<1s cost<1", '✗')]
-    {
-        let objective = Vec::from_iter(objective.split_whitespace().map(|one| one.parse().unwrap()));
+    let plan = Plan::new(
+        &info_of("--producers 3 --retention 7d"),
+        None,
+        &rates,
+        1,
+        &defaults(),
+        true,
+    )
+    .unwrap();
+    for (objective, mark) in [
+        ("", '•'),
+        ("cost<9000", '✓'),
+        ("p99<9s cost<9000", '?'),
+        ("p99<1s max<1s cost<1", '✗'),
+    ] {
+        let objective =
+            Vec::from_iter(objective.split_whitespace().map(|one| one.parse().unwrap()));
         let text = within_limits(&plan.answer(&objective).unwrap());
-        assert!(text.starts_with(mark) && text.contains("would save"), "{text}");
+        assert!(
+            text.starts_with(mark) && text.contains("would save"),
+            "{text}"
+        );
         assert!(text.contains("uncompressed, kept for 7 d"), "{text}");
     }
 }
@@ -204,20 +314,34 @@ fn a_comparison_and_a_plan_have_a_short_answer() {
 #[test]
 fn a_run_on_an_overloaded_machine_says_so() {
     let reference = reference();
-    for (limit, is_overloaded, is_said) in
-        [("p99<50ms", true, true), ("p99<50ms", false, false), ("p99<1s", true, true)]
-    {
+    for (limit, is_overloaded, is_said) in [
+        ("p99<50ms", true, true),
+        ("p99<50ms", false, false),
+        ("p99<1s", true, true),
+    ] {
         let sweep = changed(&reference.sweeps[0], "", |rate| {
             rate.run.objective = vec![limit.to_owned()];
             if is_overloaded {
                 overload(rate);
             }
         });
-        let study = ResultSet { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false };
+        let study = ResultSet {
+            kind: Kind::Sweep,
+            sweeps: vec![sweep],
+            is_partial: false,
+        };
         let text = within_limits(&study.answer().unwrap());
-        assert_eq!(text.contains("Other programs overloaded this machine"), is_said, "{text}");
+        assert_eq!(
+            text.contains("Other programs overloaded this machine"),
+            is_said,
+            "{text}"
+        );
         // The commit interval takes its time on any machine.
-        assert_eq!(text.contains("waiting for the next commit"), limit == "p99<50ms", "{text}");
+        assert_eq!(
+            text.contains("waiting for the next commit"),
+            limit == "p99<50ms",
+            "{text}"
+        );
     }
 }
 
@@ -228,17 +352,29 @@ fn an_overloaded_machine_leaves_the_blame_of_a_stage_to_the_report() {
             rate.run.objective = vec!["p99<50ms".to_owned()];
             rate.result.round_trips_us = Some(5_000);
             let mut stages = rate.result.consumer.stages.iter_mut();
-            stages.find(|row| row.stage == Stage::Fetched).unwrap().mean_us = 900_000.0;
+            stages
+                .find(|row| row.stage == Stage::Fetched)
+                .unwrap()
+                .mean_us = 900_000.0;
             if is_overloaded {
                 overload(rate);
             }
         });
         sweep.rates.truncate(1);
-        let answer =
-            ResultSet { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false }.answer().unwrap();
-        let Sentences { remarks, further, .. } = answer.sentences();
-        let blames =
-            [remarks, further].map(|said| said.concat().contains("fetching the data file takes 900 ms"));
+        let answer = ResultSet {
+            kind: Kind::Sweep,
+            sweeps: vec![sweep],
+            is_partial: false,
+        }
+        .answer()
+        .unwrap();
+        let Sentences {
+            remarks, further, ..
+        } = answer.sentences();
+        let blames = [remarks, further].map(|said| {
+            said.concat()
+                .contains("fetching the data file takes 900 ms")
+        });
         assert_eq!(blames, [!is_overloaded, is_overloaded], "{answer}");
     }
 }
@@ -249,7 +385,11 @@ fn the_bill_of_a_short_run_is_marked_even_if_it_misses_the_objective() {
         let sweep = changed(&reference().sweeps[0], "", |rate| {
             (rate.result.producer.files, rate.run.objective) = (files, vec![limit.to_owned()]);
         });
-        let study = ResultSet { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false };
+        let study = ResultSet {
+            kind: Kind::Sweep,
+            sweeps: vec![sweep],
+            is_partial: false,
+        };
         let text = within_limits(&study.answer().unwrap());
         assert_eq!(
             ["~$288", "sure of the cost (~)"].map(|words| text.contains(words)),
@@ -262,23 +402,40 @@ fn the_bill_of_a_short_run_is_marked_even_if_it_misses_the_objective() {
 #[test]
 fn a_shorter_interval_is_not_advised_where_a_longer_one_can_be() {
     // A longer interval is advised only within the limits of the latency.
-    for (objective, is_advised) in
-        [("", true), ("p99<50ms", true), ("p99<2s", false), ("p99<2s cost<1", false)]
-    {
+    for (objective, is_advised) in [
+        ("", true),
+        ("p99<50ms", true),
+        ("p99<2s", false),
+        ("p99<2s cost<1", false),
+    ] {
         let sweep = changed(&reference().sweeps[0], "", |rate| {
             rate.run.objective = objective.split_whitespace().map(str::to_owned).collect();
         });
-        let answer =
-            ResultSet { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false }.answer().unwrap();
-        assert_eq!(answer.to_string().contains("try a shorter"), is_advised, "{answer}");
+        let answer = ResultSet {
+            kind: Kind::Sweep,
+            sweeps: vec![sweep],
+            is_partial: false,
+        }
+        .answer()
+        .unwrap();
+        assert_eq!(
+            answer.to_string().contains("try a shorter"),
+            is_advised,
+            "{answer}"
+        );
     }
 }
 
 #[test]
 fn a_rough_bill_decides_only_what_is_far_from_it() {
-    for (files, factor, mark) in
-        [(9, 0.4, '✗'), (9, 0.9, '?'), (9, 1.1, '?'), (9, 2.5, '✓'), (10, 0.9, '✗'), (10, 1.1, '✓')]
-    {
+    for (files, factor, mark) in [
+        (9, 0.4, '✗'),
+        (9, 0.9, '?'),
+        (9, 1.1, '?'),
+        (9, 2.5, '✓'),
+        (10, 0.9, '✗'),
+        (10, 1.1, '✓'),
+    ] {
         let limited = first_rate(0, |rate| {
             rate.result.producer.files = files;
             rate.run.objective = vec![format!("cost<{:.0}", factor * rate.result.total_usd())];
@@ -288,8 +445,8 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
             (rate.result.producer.files, rate.run.objective) = (files, Vec::new());
             rate.run.broker_usd_per_month = Some(factor * rate.result.total_usd());
         });
-        let said =
-            ["too rough to compare", "than the broker"].map(|words| within_limits(&compared).contains(words));
+        let said = ["too rough to compare", "than the broker"]
+            .map(|words| within_limits(&compared).contains(words));
         assert_eq!(said, [mark == '?', mark != '?'], "{compared}");
     }
 }
@@ -301,7 +458,11 @@ fn a_run_shorter_than_its_commit_interval_says_that_it_understates_latency() {
             rate.run.run.commit.autocommit_duration_ms = CommitInterval::Ms(10_000);
             rate.result.producer.sending_seconds = seconds;
         }));
-        assert_eq!(text.contains("commit interval understates latency"), is_said, "{text}");
+        assert_eq!(
+            text.contains("commit interval understates latency"),
+            is_said,
+            "{text}"
+        );
     }
 }
 
@@ -320,7 +481,11 @@ fn a_crowded_answer_drops_the_estimate_of_kafka_with_its_assumptions() {
     let mut answer = first_rate(1, |rate| rate.run.broker_usd_per_month = None);
     for is_shown in [true, false] {
         let text = render(&answer, None, MAX_COLUMNS);
-        assert_eq!(["(estimate)", "3 zones"].map(|words| text.contains(words)), [is_shown; 2], "{text}");
+        assert_eq!(
+            ["(estimate)", "3 zones"].map(|words| text.contains(words)),
+            [is_shown; 2],
+            "{text}"
+        );
         answer.headline += &" word".repeat(MAX_WORDS);
     }
 }
@@ -329,13 +494,24 @@ fn a_crowded_answer_drops_the_estimate_of_kafka_with_its_assumptions() {
 fn waiting_for_messages_is_no_remark() {
     for (reason, is_remark) in [(WaitReason::Data, false), (WaitReason::Permits, true)] {
         let sweep = changed(&reference().sweeps[0], "", |rate| {
-            let mut summary = SubscriptionSummary { activity: Default::default(), permits: Vec::new() };
+            let mut summary = SubscriptionSummary {
+                activity: Default::default(),
+                permits: Vec::new(),
+            };
             summary.activity.waited_seconds.insert(reason, 9.0);
             rate.result.consumer.subscription = Some(summary);
         });
-        let study = ResultSet { kind: Kind::Sweep, sweeps: vec![sweep], is_partial: false };
+        let study = ResultSet {
+            kind: Kind::Sweep,
+            sweeps: vec![sweep],
+            is_partial: false,
+        };
         let answer = study.answer().unwrap();
-        assert_eq!(within_limits(&answer).contains("of the waiting"), is_remark, "{answer}");
+        assert_eq!(
+            within_limits(&answer).contains("of the waiting"),
+            is_remark,
+            "{answer}"
+        );
         assert!(markdown::render_results(&study, &answer).contains("100 % of the waiting"));
     }
 }
@@ -344,11 +520,24 @@ fn waiting_for_messages_is_no_remark() {
 fn markdown_has_what_the_short_answer_leaves_out() {
     let study = reference();
     let answer = study.answer().unwrap();
-    let (short, long) = (within_limits(&answer), markdown::render_results(&study, &answer));
-    assert!(short.contains(" bytes, commit interval 100 ms, Kafka's linger 5 ms."), "{short}");
-    for words in
-        ["those of 250,000 messages/s", "4.09 TiB", "log age:", "commits found: 966", "Measured on MinIO"]
-    {
-        assert!(long.contains(words) && !short.contains(words), "{words}: {long}");
+    let (short, long) = (
+        within_limits(&answer),
+        markdown::render_results(&study, &answer),
+    );
+    assert!(
+        short.contains(" bytes, commit interval 100 ms, Kafka's linger 5 ms."),
+        "{short}"
+    );
+    for words in [
+        "those of 250,000 messages/s",
+        "4.09 TiB",
+        "log age:",
+        "commits found: 966",
+        "Measured on MinIO",
+    ] {
+        assert!(
+            long.contains(words) && !short.contains(words),
+            "{words}: {long}"
+        );
     }
 }

@@ -1,7 +1,8 @@
-//! `{rate}.hlog`: latencies as an HdrHistogram interval log, which HdrHistogram's tools can read. Each interval has a line
-//! for the tag `e2e`, the latency from due to delivered, and one for each stage. Values are in microseconds, without the
-//! warm-up. A comment describes the run, so that logs of different runs aren't added up. Format:
-//! <https://github.com/HdrHistogram/HdrHistogram>, `HistogramLogWriter`, version 1.3.
+//! `{rate}.hlog`: latencies as an HdrHistogram interval log, which HdrHistogram's tools can read.
+//! Each interval has a line for the tag `e2e`, the latency from due to delivered, and one for each
+//! stage. Values are in microseconds, without the warm-up. A comment describes the run, so that
+//! logs of different runs aren't added up. Format: <https://github.com/HdrHistogram/HdrHistogram>,
+//! `HistogramLogWriter`, version 1.3.
 
 mod sum;
 #[cfg(test)]
@@ -56,13 +57,19 @@ impl Interval {
     }
 
     fn histogram(&self) -> Result<Histogram<u64>, String> {
-        let bytes = BASE64.decode(&self.encoded).map_err(|error| self.unreadable(&error))?;
-        Deserializer::new().deserialize(&mut bytes.as_slice()).map_err(|error| self.unreadable(&error))
+        let bytes = BASE64
+            .decode(&self.encoded)
+            .map_err(|error| self.unreadable(&error))?;
+        Deserializer::new()
+            .deserialize(&mut bytes.as_slice())
+            .map_err(|error| self.unreadable(&error))
     }
 
     /// Adds `histogram`, which was decoded from this line, to `latencies`.
     fn add(&self, histogram: &Histogram<u64>, latencies: &mut Latencies) -> Result<(), String> {
-        latencies.add_histogram(histogram).map_err(|error| self.unreadable(&error))
+        latencies
+            .add_histogram(histogram)
+            .map_err(|error| self.unreadable(&error))
     }
 
     fn unreadable(&self, detail: &dyn Display) -> String {
@@ -74,18 +81,25 @@ impl Interval {
 fn rank(tag: &str) -> usize {
     match tag {
         WHOLE => 0,
-        tag => {
-            Stage::VARIANTS.iter().position(|&stage| tag == <&str>::from(stage)).map_or(usize::MAX, |i| i + 1)
-        }
+        tag => Stage::VARIANTS
+            .iter()
+            .position(|&stage| tag == <&str>::from(stage))
+            .map_or(usize::MAX, |i| i + 1),
     }
 }
 
 /// The run comment of a log, if it has one.
 pub(crate) fn run_line(log: impl BufRead) -> io::Result<Option<String>> {
-    log.lines().find(|line| line.as_ref().map_or(true, |line| line.starts_with(RUN))).transpose()
+    log.lines()
+        .find(|line| line.as_ref().map_or(true, |line| line.starts_with(RUN)))
+        .transpose()
 }
 
 fn run_of_line(line: &str) -> BTreeMap<String, Value> {
-    let run = line.trim_ascii_end().strip_prefix(RUN).and_then(|run| run.strip_suffix(']'));
-    run.and_then(|run| serde_json::from_str(run).ok()).unwrap_or_default()
+    let run = line
+        .trim_ascii_end()
+        .strip_prefix(RUN)
+        .and_then(|run| run.strip_suffix(']'));
+    run.and_then(|run| serde_json::from_str(run).ok())
+        .unwrap_or_default()
 }

@@ -4,8 +4,14 @@ use crate::measure::{Meter, Sample};
 fn log_of(latencies_us: std::ops::Range<i64>) -> (Vec<u8>, Sample) {
     let mut meter = Meter::new(0..i64::MAX);
     let mut hlog = Hlog::new(Vec::new()).unwrap();
-    let (middle, mut sum) = ((latencies_us.start + latencies_us.end) / 2, Sample::default());
-    for (start_us, half) in [(5_000_000, latencies_us.start..middle), (6_000_000, middle..latencies_us.end)] {
+    let (middle, mut sum) = (
+        (latencies_us.start + latencies_us.end) / 2,
+        Sample::default(),
+    );
+    for (start_us, half) in [
+        (5_000_000, latencies_us.start..middle),
+        (6_000_000, middle..latencies_us.end),
+    ] {
         for latency_us in half {
             meter.record(0, latency_us, 1);
             meter.record_stage(Stage::Sealed, latency_us / 2, 1);
@@ -21,9 +27,20 @@ fn log_of(latencies_us: std::ops::Range<i64>) -> (Vec<u8>, Sample) {
 fn intervals_have_their_start_and_length_in_seconds() {
     let (log, _) = log_of(1..1000);
     let text = String::from_utf8(log).unwrap();
-    let lines: Vec<_> = text.lines().filter(|line| line.starts_with("Tag=e2e")).collect();
-    assert!(lines[0].starts_with("Tag=e2e,5.000,1.000,499.000,HIST"), "{}", lines[0]);
-    assert!(lines[1].starts_with("Tag=e2e,6.000,1.000,999.000,HIST"), "{}", lines[1]);
+    let lines: Vec<_> = text
+        .lines()
+        .filter(|line| line.starts_with("Tag=e2e"))
+        .collect();
+    assert!(
+        lines[0].starts_with("Tag=e2e,5.000,1.000,499.000,HIST"),
+        "{}",
+        lines[0]
+    );
+    assert!(
+        lines[1].starts_with("Tag=e2e,6.000,1.000,999.000,HIST"),
+        "{}",
+        lines[1]
+    );
 }
 
 fn sum_of(logs: &[&[u8]]) -> Result<HlogSum, String> {
@@ -39,9 +56,15 @@ fn logs_of_two_hosts_add_up_to_one() {
     let ((a, mut sum), (b, other)) = (log_of(1..5_000), log_of(100_000..200_000));
     sum.merge(&other);
     let tags = sum_of(&[&a, &b]).unwrap().tags();
-    assert_eq!(tags.iter().map(|(tag, _)| tag.as_str()).collect::<Vec<_>>(), ["e2e", "sealed"]);
+    assert_eq!(
+        tags.iter().map(|(tag, _)| tag.as_str()).collect::<Vec<_>>(),
+        ["e2e", "sealed"]
+    );
     for percentile in [1.0, 50.0, 99.0, 99.9] {
-        assert_eq!(tags[0].1.percentile_us(percentile), sum.latencies.percentile_us(percentile));
+        assert_eq!(
+            tags[0].1.percentile_us(percentile),
+            sum.latencies.percentile_us(percentile)
+        );
     }
     assert_eq!(tags[0].1.count(), sum.latencies.count());
 }
@@ -54,7 +77,8 @@ fn several_consumers_do_not_multiply_the_commit_count() {
         let (mut meter, mut hlog) = (Meter::new(0..i64::MAX), Hlog::new(run).unwrap());
         for second in 0..100 {
             meter.record(0, 900, 10 * rate);
-            hlog.interval(second * 1_000_000, 1_000_000, &meter.end_interval()).unwrap();
+            hlog.interval(second * 1_000_000, 1_000_000, &meter.end_interval())
+                .unwrap();
         }
         let sections = sum_of(&[&hlog.into_inner()]).unwrap().sections().unwrap();
         sections.bounds([99.0], 0.95)[0].high_us.is_some()
@@ -68,7 +92,11 @@ fn a_log_that_was_rewritten_is_the_same_log() {
     let (log, _) = log_of(1..5_000);
     let (other, _) = log_of(100_000..200_000);
     let text = String::from_utf8(log.clone()).unwrap();
-    let shortened = text.lines().filter(|line| !line.contains(",6.000,")).collect::<Vec<_>>().join("\n");
+    let shortened = text
+        .lines()
+        .filter(|line| !line.contains(",6.000,"))
+        .collect::<Vec<_>>()
+        .join("\n");
     for rewritten in [
         text.clone(),
         text.trim_end().to_owned(),
@@ -77,7 +105,10 @@ fn a_log_that_was_rewritten_is_the_same_log() {
         shortened,
     ] {
         let error = sum_of(&[&log, &other, rewritten.as_bytes()]).err();
-        assert!(error.is_some_and(|error| error.contains("log 0 and log 2 are the same log")), "{rewritten}");
+        assert!(
+            error.is_some_and(|error| error.contains("log 0 and log 2 are the same log")),
+            "{rewritten}"
+        );
     }
 }
 
@@ -87,11 +118,17 @@ fn two_consumers_of_one_table_share_its_producers_stages() {
         let (mut meter, mut hlog) = (Meter::new(0..i64::MAX), Hlog::new(Vec::new()).unwrap());
         meter.record(0, latency_us, 10);
         meter.record_stage(Stage::Sealed, 700, 10);
-        hlog.interval(5_000_000, 1_000_000, &meter.end_interval()).unwrap();
+        hlog.interval(5_000_000, 1_000_000, &meter.end_interval())
+            .unwrap();
         hlog.into_inner()
     };
     let tags = sum_of(&[&log(900), &log(1_000)]).unwrap().tags();
-    assert_eq!(tags.iter().map(|(_, latencies)| latencies.count()).collect::<Vec<_>>(), [20, 20]);
+    assert_eq!(
+        tags.iter()
+            .map(|(_, latencies)| latencies.count())
+            .collect::<Vec<_>>(),
+        [20, 20]
+    );
     assert!(sum_of(&[&log(900), &log(900)]).is_err());
 }
 
@@ -99,21 +136,35 @@ fn two_consumers_of_one_table_share_its_producers_stages() {
 fn logs_of_the_same_time_add_up_interval_by_interval() {
     let ((a, _), (b, _)) = (log_of(1..5_000), log_of(100_000..200_000));
     // The first log lacks the second interval.
-    let cut = a.windows(13).position(|text| text == b"Tag=e2e,6.000").unwrap();
+    let cut = a
+        .windows(13)
+        .position(|text| text == b"Tag=e2e,6.000")
+        .unwrap();
     let sum = Hlog::new(Vec::new())
         .unwrap()
         .add_up(Some("#[run: {\"consumers\":1}]"), vec![&a[..cut], &b[..]])
         .unwrap();
     let text = String::from_utf8(sum.clone()).unwrap();
-    let heads =
-        text.lines().filter(|line| line.starts_with("Tag=")).map(|line| &line[..line.find(",HIST").unwrap()]);
+    let heads = text
+        .lines()
+        .filter(|line| line.starts_with("Tag="))
+        .map(|line| &line[..line.find(",HIST").unwrap()]);
     let heads: Vec<_> = heads.map(|head| head.rsplit_once(',').unwrap().0).collect();
     assert_eq!(
         heads,
-        ["Tag=e2e,5.000,1.000", "Tag=sealed,5.000,1.000", "Tag=e2e,6.000,1.000", "Tag=sealed,6.000,1.000"]
+        [
+            "Tag=e2e,5.000,1.000",
+            "Tag=sealed,5.000,1.000",
+            "Tag=e2e,6.000,1.000",
+            "Tag=sealed,6.000,1.000"
+        ]
     );
-    assert_eq!(run_line(&sum[..]).unwrap().as_deref(), Some("#[run: {\"consumers\":2}]"));
-    let [of_sum, of_both] = [sum_of(&[&sum]), sum_of(&[&a[..cut], &b])].map(|sum| sum.unwrap().tags());
+    assert_eq!(
+        run_line(&sum[..]).unwrap().as_deref(),
+        Some("#[run: {\"consumers\":2}]")
+    );
+    let [of_sum, of_both] =
+        [sum_of(&[&sum]), sum_of(&[&a[..cut], &b])].map(|sum| sum.unwrap().tags());
     assert_eq!(of_sum.len(), of_both.len());
     for ((tag, one), (other_tag, other)) in of_sum.iter().zip(&of_both) {
         assert_eq!((tag, one.histogram()), (other_tag, other.histogram()));
@@ -124,6 +175,9 @@ fn logs_of_the_same_time_add_up_interval_by_interval() {
 fn other_files_are_refused() {
     for log in ["", "time_from_start,p50\n1,2\n"] {
         let error = sum_of(&[log.as_bytes()]).err();
-        assert!(error.is_some_and(|error| error.contains("log 0 can't be read")), "{log}");
+        assert!(
+            error.is_some_and(|error| error.contains("log 0 can't be read")),
+            "{log}"
+        );
     }
 }

@@ -35,14 +35,19 @@ pub(crate) struct MetricsArgs {
 impl MetricsArgs {
     /// Starts to serve the metrics of all that `queue` opens, if that was asked for.
     pub(crate) fn serve(&self, queue: &Queue) -> Result<(), String> {
-        let (Some(address), queue) = (self.metrics_listen, queue.clone()) else { return Ok(()) };
+        let (Some(address), queue) = (self.metrics_listen, queue.clone()) else {
+            return Ok(());
+        };
         // Rendering the metrics once starts the counting of the backlog, ahead of the first scrape.
         prometheus_text([&queue]);
         start(address, move || prometheus_text([&queue]))
     }
 }
 
-fn start(address: SocketAddr, page: impl Fn() -> String + Clone + Send + 'static) -> Result<(), String> {
+fn start(
+    address: SocketAddr,
+    page: impl Fn() -> String + Clone + Send + 'static,
+) -> Result<(), String> {
     let bind = || -> io::Result<_> {
         let listener = std::net::TcpListener::bind(address)?;
         listener.set_nonblocking(true)?;
@@ -55,18 +60,25 @@ fn start(address: SocketAddr, page: impl Fn() -> String + Clone + Send + 'static
 
 async fn serve(listener: TcpListener, page: impl Fn() -> String + Clone + Send + 'static) {
     let service = service_fn(move |request: Request<_>| {
-        let text = if request.uri().path() == "/health" { "OK".to_owned() } else { page() };
+        let text = if request.uri().path() == "/health" {
+            "OK".to_owned()
+        } else {
+            page()
+        };
         let mut response = Response::new(text);
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; version=0.0.4"));
+        response.headers_mut().insert(
+            CONTENT_TYPE,
+            HeaderValue::from_static("text/plain; version=0.0.4"),
+        );
         async { Ok::<_, Infallible>(response) }
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new());
     loop {
         match listener.accept().await {
-            Ok((stream, _)) => {
-                drop(tokio::spawn(http.serve_connection(TokioIo::new(stream), service.clone())))
-            }
+            Ok((stream, _)) => drop(tokio::spawn(
+                http.serve_connection(TokioIo::new(stream), service.clone()),
+            )),
             // Usually out of file descriptors, which doesn't pass at once.
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }

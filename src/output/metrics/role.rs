@@ -24,7 +24,10 @@ const LATENCY: Metric = Metric {
     help: "Time from due to received, in the latest interval with messages",
 };
 
-const RECEIVER_PERMITS: Metric = Metric { help: "Messages that a receiver has room for", ..catalog::PERMITS };
+const RECEIVER_PERMITS: Metric = Metric {
+    help: "Messages that a receiver has room for",
+    ..catalog::PERMITS
+};
 
 /// The metrics of this process. They exist only if they are served.
 static METRICS: OnceLock<Mutex<RoleMetrics>> = OnceLock::new();
@@ -42,10 +45,13 @@ fn metrics() -> Option<MutexGuard<'static, RoleMetrics>> {
 
 /// The text that Prometheus reads.
 pub(super) fn page() -> String {
-    metrics().map(|metrics| metrics.page.to_string()).unwrap_or_default()
+    metrics()
+        .map(|metrics| metrics.page.to_string())
+        .unwrap_or_default()
 }
 
-/// Sets how to find out whether messages may be held up in the transport, which tells a stuck consumer from an idle one.
+/// Sets how to find out whether messages may be held up in the transport, which tells a stuck
+/// consumer from an idle one.
 pub(crate) fn watch_transport(is_awaited: impl Fn() -> bool + Send + Sync + 'static) {
     let _ = IS_AWAITED.set(Box::new(is_awaited));
 }
@@ -78,7 +84,10 @@ struct RoleMetrics {
 impl RoleMetrics {
     fn observe(&mut self, event: &Event) {
         match event {
-            Event::Progress { messages, unanswered_seconds } => {
+            Event::Progress {
+                messages,
+                unanswered_seconds,
+            } => {
                 self.page.set(catalog::MESSAGES, "", *messages as f64);
                 self.page.set(catalog::UNANSWERED, "", *unanswered_seconds);
             }
@@ -90,7 +99,9 @@ impl RoleMetrics {
                 self.set_percentiles(LATENCY, interval.latencies.summary());
                 if let Some(age_us) = interval.lag_us {
                     let is_held_up = interval.is_behind || is_held_up_in_transport();
-                    let lag_us = self.lag.after_interval(interval.messages, age_us, is_held_up);
+                    let lag_us = self
+                        .lag
+                        .after_interval(interval.messages, age_us, is_held_up);
                     self.page.set(catalog::LAG, "", lag_us as f64 / 1e6);
                 }
             }
@@ -101,7 +112,8 @@ impl RoleMetrics {
 
     fn observe_subscription(&mut self, summary: &SubscriptionSummary) {
         let activity = &summary.activity;
-        self.lag.has_unacknowledged = activity.unacknowledged > 0 || activity.awaiting_redelivery > 0;
+        self.lag.has_unacknowledged =
+            activity.unacknowledged > 0 || activity.awaiting_redelivery > 0;
 
         let page = &mut self.page;
         page.set(catalog::ACKNOWLEDGED, "", activity.acknowledged as f64);
@@ -124,7 +136,11 @@ impl RoleMetrics {
     /// Sets the percentiles of the last interval that has ended.
     fn set_percentiles(&mut self, metric: Metric, latency: Option<LatencySummary>) {
         let Some(latency) = latency else { return };
-        for (quantile, us) in [("0.5", latency.p50_us), ("0.95", latency.p95_us), ("0.99", latency.p99_us)] {
+        for (quantile, us) in [
+            ("0.5", latency.p50_us),
+            ("0.95", latency.p95_us),
+            ("0.99", latency.p99_us),
+        ] {
             let labels = with_label("", "quantile", quantile);
             self.page.set(metric, &labels, us as f64 / 1e6);
         }

@@ -19,7 +19,8 @@ pub(super) enum Scale {
     Log,
     /// Linear, with ticks at whole numbers from 1 on.
     Count,
-    /// Logarithmic in 100 / (100 - percentile): it is as far from 90 % to 99 % as from 99 % to 99.9 %.
+    /// Logarithmic in 100 / (100 - percentile): it is as far from 90 % to 99 % as from 99 % to
+    /// 99.9 %.
     Percentile,
 }
 
@@ -31,15 +32,31 @@ const TICKS: f64 = 5.0;
 impl Axis {
     /// An axis that has room for these values, and for a label beyond the highest.
     pub(super) fn new(scale: Scale, values: &[f64]) -> Self {
-        let positive = || values.iter().copied().filter(|value| *value > 0.0 && value.is_finite());
-        let (min, max) = (positive().fold(f64::MAX, f64::min), positive().fold(0.0, f64::max));
+        let positive = || {
+            values
+                .iter()
+                .copied()
+                .filter(|value| *value > 0.0 && value.is_finite())
+        };
+        let (min, max) = (
+            positive().fold(f64::MAX, f64::min),
+            positive().fold(0.0, f64::max),
+        );
         let axis = match scale {
             Scale::Percentile => Self::log([1.0, max.max(100.0) * 1.1].into_iter()),
-            Scale::Count => Self { min: 0.5, ..Self::linear([max + 0.5].into_iter()) },
+            Scale::Count => Self {
+                min: 0.5,
+                ..Self::linear([max + 0.5].into_iter())
+            },
             Scale::Linear => Self::linear(positive()),
             Scale::Fitting if max / min <= FAR_APART => Self::linear([max * 1.12].into_iter()),
             // A wide range has enough ticks without being rounded outwards.
-            _ if max / min > 5.0 => Self { min: min / 1.3, max: max * 1.3, is_log: true, scale },
+            _ if max / min > 5.0 => Self {
+                min: min / 1.3,
+                max: max * 1.3,
+                is_log: true,
+                scale,
+            },
             Scale::Fitting | Scale::Log => Self::log(positive().chain([max * 1.2])),
         };
         Self { scale, ..axis }
@@ -49,19 +66,39 @@ impl Axis {
     fn linear(values: impl Iterator<Item = f64>) -> Self {
         let max = values.fold(0.0, f64::max);
         let max = if max > 0.0 { max } else { 1.0 };
-        Self { scale: Scale::Linear, min: 0.0, max, is_log: false }
+        Self {
+            scale: Scale::Linear,
+            min: 0.0,
+            max,
+            is_log: false,
+        }
     }
 
-    /// A logarithmic axis over the values above 0. Its ends are rounded outwards to 1, 2 or 5 times a power of ten.
+    /// A logarithmic axis over the values above 0. Its ends are rounded outwards to 1, 2 or 5 times
+    /// a power of ten.
     fn log(values: impl Iterator<Item = f64>) -> Self {
         let values = values.filter(|value| *value > 0.0 && value.is_finite());
-        let (min, max) = values.fold((f64::MAX, 0.0), |(min, max), value| (value.min(min), value.max(max)));
+        let (min, max) = values.fold((f64::MAX, 0.0), |(min, max), value| {
+            (value.min(min), value.max(max))
+        });
         if max == 0.0 {
-            return Self { scale: Scale::Log, min: 1.0, max: 10.0, is_log: true };
+            return Self {
+                scale: Scale::Log,
+                min: 1.0,
+                max: 10.0,
+                is_log: true,
+            };
         }
         let min = steps(min / 10.0, min * 1.000_001).last().unwrap_or(min);
-        let max = steps(max * 0.999_999, max * 10.0).find(|&step| step > min).unwrap_or(max * 2.0);
-        Self { scale: Scale::Log, min, max, is_log: true }
+        let max = steps(max * 0.999_999, max * 10.0)
+            .find(|&step| step > min)
+            .unwrap_or(max * 2.0);
+        Self {
+            scale: Scale::Log,
+            min,
+            max,
+            is_log: true,
+        }
     }
 
     /// The text at a tick.
@@ -72,8 +109,8 @@ impl Axis {
         }
     }
 
-    /// The position of a value: 0 is the start of the axis, 1 its end. `None` if it has none, such as 0 on a logarithmic
-    /// axis.
+    /// The position of a value: 0 is the start of the axis, 1 its end. `None` if it has none, such
+    /// as 0 on a logarithmic axis.
     pub(super) fn place(&self, value: f64) -> Option<f64> {
         let place = match self.is_log {
             false => (value - self.min) / (self.max - self.min),
@@ -88,8 +125,14 @@ impl Axis {
         match self.is_log {
             false => {
                 let rough = (self.max - self.min) / TICKS;
-                let step = steps(rough * 0.999_999, rough * 10.0).next().unwrap_or(rough);
-                let (first, step) = if self.scale == Scale::Count { (1, step.max(1.0)) } else { (0, step) };
+                let step = steps(rough * 0.999_999, rough * 10.0)
+                    .next()
+                    .unwrap_or(rough);
+                let (first, step) = if self.scale == Scale::Count {
+                    (1, step.max(1.0))
+                } else {
+                    (0, step)
+                };
                 (first..)
                     .map(|i| f64::from(i) * step)
                     .take_while(|&tick| tick <= self.max * 1.000_001)
@@ -100,8 +143,10 @@ impl Axis {
                 if all.len() as f64 <= TICKS + 2.0 {
                     return all;
                 }
-                let decades: Vec<_> =
-                    all.into_iter().filter(|tick| tick.log10().fract().abs() < 1e-9).collect();
+                let decades: Vec<_> = all
+                    .into_iter()
+                    .filter(|tick| tick.log10().fract().abs() < 1e-9)
+                    .collect();
                 let each = (decades.len() as f64 / TICKS).ceil() as usize;
                 decades.into_iter().step_by(each.max(1)).collect()
             }
@@ -112,14 +157,20 @@ impl Axis {
 /// The numbers between two values that are 1, 2 or 5 times a power of ten.
 fn steps(from: f64, to: f64) -> impl Iterator<Item = f64> {
     let decade = from.log10().floor() as i32;
-    let all =
-        (decade..decade + 40).flat_map(|exponent| [1.0, 2.0, 5.0].map(|digit| power_of_ten(digit, exponent)));
-    all.skip_while(move |&step| step < from).take_while(move |&step| step <= to)
+    let all = (decade..decade + 40)
+        .flat_map(|exponent| [1.0, 2.0, 5.0].map(|digit| power_of_ten(digit, exponent)));
+    all.skip_while(move |&step| step < from)
+        .take_while(move |&step| step <= to)
 }
 
-/// `digit` times ten to the power of `exponent`, without a rounding error: 0.1 and not 0.10000000000000002.
+/// `digit` times ten to the power of `exponent`, without a rounding error: 0.1 and not
+/// 0.10000000000000002.
 fn power_of_ten(digit: f64, exponent: i32) -> f64 {
-    if exponent < 0 { digit / 10f64.powi(-exponent) } else { digit * 10f64.powi(exponent) }
+    if exponent < 0 {
+        digit / 10f64.powi(-exponent)
+    } else {
+        digit * 10f64.powi(exponent)
+    }
 }
 
 /// A number with about three significant digits: `0.125`, `12.5`, `1250`, `2.5M`.
@@ -137,7 +188,11 @@ pub(super) fn number(value: f64) -> String {
         _ => 3,
     };
     let text = format!("{value:.decimals$}");
-    let text = if decimals > 0 { text.trim_end_matches('0').trim_end_matches('.') } else { &text };
+    let text = if decimals > 0 {
+        text.trim_end_matches('0').trim_end_matches('.')
+    } else {
+        &text
+    };
     format!("{text}{unit}")
 }
 
@@ -146,15 +201,30 @@ mod tests {
     use super::*;
 
     fn labels(axis: Axis) -> Vec<String> {
-        axis.ticks().into_iter().map(|tick| axis.label(tick)).collect()
+        axis.ticks()
+            .into_iter()
+            .map(|tick| axis.label(tick))
+            .collect()
     }
 
     #[test]
     fn marked_values_are_round() {
-        assert_eq!(labels(Axis::linear([3.0, 47.0].into_iter())), ["0", "10", "20", "30", "40"]);
-        assert_eq!(labels(Axis::log([13.0, 180.0].into_iter())), ["10", "20", "50", "100", "200"]);
-        assert_eq!(labels(Axis::log([0.5, 90_000.0].into_iter())), ["1", "100", "10k"]);
-        assert_eq!(labels(Axis::linear(std::iter::empty())), ["0", "0.2", "0.4", "0.6", "0.8", "1"]);
+        assert_eq!(
+            labels(Axis::linear([3.0, 47.0].into_iter())),
+            ["0", "10", "20", "30", "40"]
+        );
+        assert_eq!(
+            labels(Axis::log([13.0, 180.0].into_iter())),
+            ["10", "20", "50", "100", "200"]
+        );
+        assert_eq!(
+            labels(Axis::log([0.5, 90_000.0].into_iter())),
+            ["1", "100", "10k"]
+        );
+        assert_eq!(
+            labels(Axis::linear(std::iter::empty())),
+            ["0", "0.2", "0.4", "0.6", "0.8", "1"]
+        );
     }
 
     #[test]
@@ -163,7 +233,10 @@ mod tests {
         assert!((log.place(100.0).unwrap() - 0.5).abs() < 1e-9);
         assert_eq!((log.place(0.0), log.place(f64::NAN)), (None, None));
         let one = Axis::log(std::iter::once(100.0));
-        assert_eq!((one.place(100.0), one.ticks()), (Some(0.0), vec![100.0, 200.0]));
+        assert_eq!(
+            (one.place(100.0), one.ticks()),
+            (Some(0.0), vec![100.0, 200.0])
+        );
         assert_eq!(Axis::linear([50.0].into_iter()).place(25.0), Some(0.5));
     }
 

@@ -10,7 +10,9 @@ use crate::model::result::Outcome;
 
 /// A row for each sustained rate.
 pub(super) fn bills(sweeps: &[Sweep]) -> Markup {
-    let steps = sweeps.iter().flat_map(|sweep| sweep.steps().map(move |step| (sweep, step)));
+    let steps = sweeps
+        .iter()
+        .flat_map(|sweep| sweep.steps().map(move |step| (sweep, step)));
     let bills: Vec<_> = steps
         .filter(|(_, step)| step.verdict.outcome == Outcome::Sustained)
         .filter_map(|(sweep, step)| Some((sweep, step.rate, step.bill?)))
@@ -20,7 +22,11 @@ pub(super) fn bills(sweeps: &[Sweep]) -> Markup {
         return html! {};
     }
     let names = Charges::default().named().map(|(name, _)| name);
-    let is_charged = |&index: &usize| bills.iter().any(|(.., bill)| bill.parts.named()[index].1 > 0.0);
+    let is_charged = |&index: &usize| {
+        bills
+            .iter()
+            .any(|(.., bill)| bill.parts.named()[index].1 > 0.0)
+    };
     let shown = Vec::from_iter((0..names.len()).filter(is_charged));
     html! {
         h2 { "Where the money goes" }

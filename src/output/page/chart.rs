@@ -1,7 +1,8 @@
 //! Line charts. Each has all its values in a table, for readers who can't see the drawing.
 //!
-//! A colour stands for one side or set of runs throughout the page. Its lines in a chart, such as percentiles or rates, go
-//! from light to dark. Green and red are kept for met and missed, and limits have the colour of the text.
+//! A colour stands for one side or set of runs throughout the page. Its lines in a chart, such as
+//! percentiles or rates, go from light to dark. Green and red are kept for met and missed, and
+//! limits have the colour of the text.
 
 use std::fmt::{Display, Write};
 
@@ -57,7 +58,10 @@ pub(super) struct Place {
 
 impl Place {
     pub(super) fn new(at: f64, name: &dyn Display) -> Self {
-        Self { at, name: name.to_string() }
+        Self {
+            at,
+            name: name.to_string(),
+        }
     }
 }
 
@@ -113,7 +117,8 @@ pub(super) enum PinKind {
     Failed,
 }
 
-/// The axes of a chart. Positions are in percent of the drawing, so that it fits any width while its text keeps its size.
+/// The axes of a chart. Positions are in percent of the drawing, so that it fits any width while
+/// its text keeps its size.
 struct Frame {
     x: Axis,
     y: Axis,
@@ -141,7 +146,11 @@ impl Frame {
     }
 
     fn rule(&self, rule: &Rule, is_falling: bool) -> Option<Markup> {
-        let at = if rule.is_vertical { self.x_of(rule.at) } else { self.y_of(rule.at) }?;
+        let at = if rule.is_vertical {
+            self.x_of(rule.at)
+        } else {
+            self.y_of(rule.at)
+        }?;
         Some(html! { g.rule {
             @if rule.is_vertical {
                 line x1=(percent(at)) x2=(percent(at)) y2="100%" {}
@@ -155,21 +164,26 @@ impl Frame {
     }
 
     fn pin(&self, pin: &Pin, is_falling: bool) -> Option<Markup> {
-        let (x, y) = (self.x_of(pin.x)?, percent(pin.y.map_or(Some(0.0), |y| self.y_of(y))?));
-        Some(html! { svg.pin.(<&str>::from(pin.kind)) x=(percent(x)) y=(y) {
-            @match pin.kind {
-                PinKind::Plain => {}
-                PinKind::Chosen | PinKind::Undecided => { circle r="8" {} }
-                PinKind::Failed => { path d="M-6-6 6 6M-6 6 6-6" {} }
-            }
-            @if is_falling && x < 85.0 {
-                text x="11" y="-5" { (pin.label) }
-            } @else if is_falling {
-                text y="22" text-anchor="end" { (pin.label) }
-            } @else {
-                text x="-10" y="-12" text-anchor=(if x < 10.0 { "start" } else { "end" }) { (pin.label) }
-            }
-        } })
+        let (x, y) = (
+            self.x_of(pin.x)?,
+            percent(pin.y.map_or(Some(0.0), |y| self.y_of(y))?),
+        );
+        Some(
+            html! { svg.pin.(<&str>::from(pin.kind)) x=(percent(x)) y=(y) {
+                @match pin.kind {
+                    PinKind::Plain => {}
+                    PinKind::Chosen | PinKind::Undecided => { circle r="8" {} }
+                    PinKind::Failed => { path d="M-6-6 6 6M-6 6 6-6" {} }
+                }
+                @if is_falling && x < 85.0 {
+                    text x="11" y="-5" { (pin.label) }
+                } @else if is_falling {
+                    text y="22" text-anchor="end" { (pin.label) }
+                } @else {
+                    text x="-10" y="-12" text-anchor=(if x < 10.0 { "start" } else { "end" }) { (pin.label) }
+                }
+            } },
+        )
     }
 }
 
@@ -189,10 +203,23 @@ fn anchor(x: f64) -> &'static str {
 impl Chart {
     fn frame(&self) -> Frame {
         let rules = |is_vertical| {
-            self.rules.iter().filter(move |rule| rule.is_vertical == is_vertical).map(|rule| rule.at)
+            self.rules
+                .iter()
+                .filter(move |rule| rule.is_vertical == is_vertical)
+                .map(|rule| rule.at)
         };
-        let xs: Vec<_> = self.places.iter().map(|place| place.at).chain(rules(true)).collect();
-        let values = self.lines.iter().flat_map(|line| &line.values).copied().flatten();
+        let xs: Vec<_> = self
+            .places
+            .iter()
+            .map(|place| place.at)
+            .chain(rules(true))
+            .collect();
+        let values = self
+            .lines
+            .iter()
+            .flat_map(|line| &line.values)
+            .copied()
+            .flatten();
         let ends = self
             .bands()
             .flat_map(|band| &band.ends)
@@ -200,29 +227,44 @@ impl Chart {
             .flat_map(|&(low, high)| [low, high.unwrap_or(low)]);
         Frame {
             x: Axis::new(self.x, &xs),
-            y: Axis::new(self.y, &values.chain(ends).chain(rules(false)).collect::<Vec<_>>()),
+            y: Axis::new(
+                self.y,
+                &values.chain(ends).chain(rules(false)).collect::<Vec<_>>(),
+            ),
         }
     }
 
     /// The lines that have a value.
     fn drawn(&self) -> impl DoubleEndedIterator<Item = &Line> {
-        self.lines.iter().filter(|line| line.values.iter().any(Option::is_some))
+        self.lines
+            .iter()
+            .filter(|line| line.values.iter().any(Option::is_some))
     }
 
     /// The style that tells a line from the others of its colour.
     fn shade(&self, line: &Line) -> Option<String> {
-        let alike =
-            self.drawn().filter(|other| (other.colour, other.is_dashed) == (line.colour, line.is_dashed));
+        let alike = self
+            .drawn()
+            .filter(|other| (other.colour, other.is_dashed) == (line.colour, line.is_dashed));
         let alike = Vec::from_iter(alike);
-        let place = alike.iter().position(|other| std::ptr::eq(*other, line)).filter(|_| alike.len() > 1)?;
-        Some(format!("--shade:{:.2}", LIGHTEST + (1.0 - LIGHTEST) * place as f64 / (alike.len() - 1) as f64))
+        let place = alike
+            .iter()
+            .position(|other| std::ptr::eq(*other, line))
+            .filter(|_| alike.len() > 1)?;
+        Some(format!(
+            "--shade:{:.2}",
+            LIGHTEST + (1.0 - LIGHTEST) * place as f64 / (alike.len() - 1) as f64
+        ))
     }
 
     /// A line, with a dot at each value if it has few. A value between two gaps becomes a point.
     fn line(&self, frame: &Frame, line: &Line) -> Markup {
         let (mut path, mut dots, mut is_begun) = (String::new(), Vec::new(), false);
         for (place, value) in self.places.iter().zip(&line.values) {
-            let Some((x, y)) = frame.x_of(place.at).zip(value.and_then(|value| frame.y_of(value))) else {
+            let Some((x, y)) = frame
+                .x_of(place.at)
+                .zip(value.and_then(|value| frame.y_of(value)))
+            else {
                 is_begun &= self.joins_gaps;
                 continue;
             };
@@ -242,23 +284,38 @@ impl Chart {
 
     /// The bands that have an interval.
     fn bands(&self) -> impl Iterator<Item = &Band> {
-        self.bands.iter().filter(|band| band.ends.iter().any(Option::is_some))
+        self.bands
+            .iter()
+            .filter(|band| band.ends.iter().any(Option::is_some))
     }
 
-    /// Draws a band, with a bar for each interval. An interval without an upper end gets a short arrow instead of an area.
+    /// Draws a band, with a bar for each interval. An interval without an upper end gets a short
+    /// arrow instead of an area.
     fn band(&self, frame: &Frame, band: &Band) -> Markup {
         let line = &self.lines[band.line];
         let bar = |place: usize| {
             let (low, high) = band.ends[place]?;
             let top = frame.y_of(high.or(line.values[place])?)?;
-            Some((frame.x_of(self.places[place].at)?, frame.y_of(low)?, top, high.is_none()))
+            Some((
+                frame.x_of(self.places[place].at)?,
+                frame.y_of(low)?,
+                top,
+                high.is_none(),
+            ))
         };
         let bars: Vec<_> = (0..self.places.len()).filter_map(bar).collect();
-        let areas = bars.split(|&(.., is_open)| is_open).filter(|closed| closed.len() > 1).map(|closed| {
-            let around =
-                closed.iter().map(|bar| (bar.0, bar.1)).chain(closed.iter().rev().map(|bar| (bar.0, bar.2)));
-            around.map(|(x, y)| format!("{x:.2},{y:.1} ")).collect::<String>()
-        });
+        let areas = bars
+            .split(|&(.., is_open)| is_open)
+            .filter(|closed| closed.len() > 1)
+            .map(|closed| {
+                let around = closed
+                    .iter()
+                    .map(|bar| (bar.0, bar.1))
+                    .chain(closed.iter().rev().map(|bar| (bar.0, bar.2)));
+                around
+                    .map(|(x, y)| format!("{x:.2},{y:.1} "))
+                    .collect::<String>()
+            });
         html! { g class={ "band c" (line.colour) } {
             svg viewBox="0 0 100 100" preserveAspectRatio="none" { @for points in areas { polygon points=(points) {} } }
             @for &(x, low, top, is_open) in &bars {

@@ -1,5 +1,6 @@
-//! `s3mq report`: the results of one or more sweeps as a self-contained HTML file. The answer comes first, then what one
-//! acts on, why the figures are as they are, and the evidence. Each chart has its values in a table.
+//! `s3mq report`: the results of one or more sweeps as a self-contained HTML file. The answer comes
+//! first, then what one acts on, why the figures are as they are, and the evidence. Each chart has
+//! its values in a table.
 
 mod axis;
 mod bill;

@@ -1,4 +1,5 @@
-//! The top of the page. Its first screen has the verdict, the table and one chart, as scripts/checks/browser.py checks.
+//! The top of the page. Its first screen has the verdict, the table and one chart, as
+//! scripts/checks/browser.py checks.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +8,12 @@ use maud::{Markup, html};
 use super::chart::{COLOURS, Chart};
 use crate::analysis::{Answer, Decision, Kind, ResultSet, Sentences, Table};
 
-pub(super) fn opening(study: &ResultSet, answer: &Answer, sentences: &Sentences, chart: &Chart) -> Markup {
+pub(super) fn opening(
+    study: &ResultSet,
+    answer: &Answer,
+    sentences: &Sentences,
+    chart: &Chart,
+) -> Markup {
     let kind = match study.kind {
         Kind::Sweep => "bench",
         Kind::Capacity(_) => "capacity",
@@ -17,7 +23,10 @@ pub(super) fn opening(study: &ResultSet, answer: &Answer, sentences: &Sentences,
         Kind::Transports => "beside Kafka",
         Kind::SideBySide => "side by side",
     };
-    let servers = study.sweeps.iter().filter_map(|sweep| sweep.first().producer.store_server.as_ref());
+    let servers = study
+        .sweeps
+        .iter()
+        .filter_map(|sweep| sweep.first().producer.store_server.as_ref());
     html! {
         div.verdict.good[answer.is_good()].bad[answer.decision == Some(Decision::Missed)] {
             p.about { "s3mq " (kind) @for server in BTreeSet::from_iter(servers) { " · " (server) } " · " (answer.measured) }

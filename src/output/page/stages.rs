@@ -13,7 +13,11 @@ use crate::output::table::UNKNOWN;
 
 /// A row for each rate.
 pub(super) fn stages(sweeps: &[Sweep]) -> Markup {
-    let steps = || sweeps.iter().flat_map(|sweep| sweep.steps().map(move |step| (sweep, step)));
+    let steps = || {
+        sweeps
+            .iter()
+            .flat_map(|sweep| sweep.steps().map(move |step| (sweep, step)))
+    };
     if steps().all(|(_, step)| step.consumer.stages.is_empty()) {
         return html! {};
     }

@@ -41,7 +41,15 @@ pub(super) fn integrity(sweeps: &[Sweep]) -> Markup {
         .map(grouped)
         .into()
     };
-    let head = ["planned", "committed", "received", "lost", "duplicated", "out of order", "unreadable"];
+    let head = [
+        "planned",
+        "committed",
+        "received",
+        "lost",
+        "duplicated",
+        "out of order",
+        "unreadable",
+    ];
     rate_table(sweeps, "Messages", &head, row)
 }
 
@@ -52,7 +60,8 @@ pub(super) fn subscriptions(sweeps: &[Sweep]) -> Markup {
         for step in sweep.steps().filter(|step| step.subscriptions.len() > 1) {
             rows.extend(step.subscriptions.iter().map(|one| {
                 let [p50, p99] = consumer_latencies_ms(&one.summary);
-                let mut row = Vec::from_iter((sweeps.len() > 1).then(|| ("sweep", sweep.name.clone())));
+                let mut row =
+                    Vec::from_iter((sweeps.len() > 1).then(|| ("sweep", sweep.name.clone())));
                 row.extend([
                     ("rate/s", step.rate.to_string()),
                     ("subscription", one.name.to_string()),
@@ -87,15 +96,28 @@ pub(super) fn requests(sweeps: &[Sweep]) -> Markup {
         }
         let requests = [&step.producer.requests, &step.consumer.requests];
         let rows = || requests.iter().flat_map(|requests| &requests.rows);
-        let attempts = |purpose| requests.iter().map(|requests| requests.attempts(purpose)).sum();
+        let attempts = |purpose| {
+            requests
+                .iter()
+                .map(|requests| requests.attempts(purpose))
+                .sum()
+        };
         let counts = PURPOSES.iter().map(|&(_, purpose)| attempts(purpose));
         let throttled = match rate.missing.throttled {
             true => UNKNOWN.to_owned(),
             false => grouped(rows().map(|row| row.throttled).sum()),
         };
-        counts.chain([rows().map(|row| row.failed).sum()]).map(grouped).chain([throttled]).collect()
+        counts
+            .chain([rows().map(|row| row.failed).sum()])
+            .map(grouped)
+            .chain([throttled])
+            .collect()
     };
-    let head: Vec<_> = PURPOSES.iter().map(|(name, _)| *name).chain(["failed", "throttled"]).collect();
+    let head: Vec<_> = PURPOSES
+        .iter()
+        .map(|(name, _)| *name)
+        .chain(["failed", "throttled"])
+        .collect();
     rate_table(sweeps, "Requests", &head, row)
 }
 
@@ -103,14 +125,30 @@ pub(super) fn requests(sweeps: &[Sweep]) -> Markup {
 pub(super) fn hosts(sweeps: &[Sweep]) -> Markup {
     let mut rows = Vec::new();
     for sweep in sweeps {
-        rows.extend(sweep.first().fleet.iter().flat_map(|fleet| &fleet.hosts).map(|worker| {
-            vec![
-                ("worker", sweep.name_of(sweeps, &worker.host.name)),
-                ("roles", worker.roles.join(", ")),
-                ("CPU quota", worker.host.cpu_quota.map_or("none".to_owned(), |quota| quota.to_string())),
-                ("clock ahead, ms", format!("{:.1}", worker.offset_us as f64 / 1e3)),
-            ]
-        }));
+        rows.extend(
+            sweep
+                .first()
+                .fleet
+                .iter()
+                .flat_map(|fleet| &fleet.hosts)
+                .map(|worker| {
+                    vec![
+                        ("worker", sweep.name_of(sweeps, &worker.host.name)),
+                        ("roles", worker.roles.join(", ")),
+                        (
+                            "CPU quota",
+                            worker
+                                .host
+                                .cpu_quota
+                                .map_or("none".to_owned(), |quota| quota.to_string()),
+                        ),
+                        (
+                            "clock ahead, ms",
+                            format!("{:.1}", worker.offset_us as f64 / 1e3),
+                        ),
+                    ]
+                }),
+        );
     }
     html! { @if !rows.is_empty() { (titled("Hosts", &rows)) } }
 }
@@ -132,7 +170,9 @@ fn rate_table(
     titled(
         title,
         &Vec::from_iter(
-            sweeps.iter().flat_map(|sweep| sweep.rates.iter().filter_map(|rate| row(sweep, rate))),
+            sweeps
+                .iter()
+                .flat_map(|sweep| sweep.rates.iter().filter_map(|rate| row(sweep, rate))),
         ),
     )
 }
@@ -157,16 +197,26 @@ pub(super) fn titled(title: &str, rows: &[Row]) -> Markup {
     }
 }
 
-/// The configuration of the sweeps. If there are several, the settings in which they differ come first.
+/// The configuration of the sweeps. If there are several, the settings in which they differ come
+/// first.
 pub(super) fn configuration(sweeps: &[Sweep]) -> Markup {
     let shown = |rate: &RateResult| {
         let mut settings = rate.settings().by_name();
-        settings.extend(rate.missing.settings.iter().map(|&name| (name.to_owned(), UNKNOWN.to_owned())));
+        settings.extend(
+            rate.missing
+                .settings
+                .iter()
+                .map(|&name| (name.to_owned(), UNKNOWN.to_owned())),
+        );
         settings
     };
     let settings: Vec<_> = sweeps.iter().map(|sweep| shown(&sweep.rates[0])).collect();
     let names: BTreeSet<_> = settings.iter().flat_map(BTreeMap::keys).collect();
-    let differs = |name: &String| settings.iter().any(|others| others.get(name) != settings[0].get(name));
+    let differs = |name: &String| {
+        settings
+            .iter()
+            .any(|others| others.get(name) != settings[0].get(name))
+    };
     let (different, same): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| differs(name));
     html! {
         details {

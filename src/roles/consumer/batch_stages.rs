@@ -5,27 +5,43 @@ use std::ops::Range;
 use crate::measure::{Meter, Run, Stage};
 use crate::transport::Stamps;
 
-/// Records the stages of one batch. A time that all its messages share is recorded once for all, and a time that a run of
-/// messages shares is recorded once for the run.
+/// Records the stages of one batch. A time that all its messages share is recorded once for all,
+/// and a time that a run of messages shares is recorded once for the run.
 pub(super) struct BatchStages<'a> {
     stamps: &'a Stamps,
     /// The index of the run in `handed_over` that contains the current message.
     handed_over_run: usize,
-    /// The current runs of the stages handed over, sealed and delivered, and of the time since the hand-over.
+    /// The current runs of the stages handed over, sealed and delivered, and of the time since the
+    /// hand-over.
     runs: [Run; 4],
     measured: u64,
 }
 
 impl<'a> BatchStages<'a> {
     pub(super) fn new(stamps: &'a Stamps) -> Self {
-        Self { stamps, handed_over_run: 0, runs: Default::default(), measured: 0 }
+        Self {
+            stamps,
+            handed_over_run: 0,
+            runs: Default::default(),
+            measured: 0,
+        }
     }
 
-    /// Records measured messages by their indices in the batch, which ascend from call to call. They were all due at
-    /// `due_us` and received at `received_us`.
-    pub(super) fn record(&mut self, meter: &mut Meter, indices: Range<u64>, due_us: i64, received_us: i64) {
+    /// Records measured messages by their indices in the batch, which ascend from call to call.
+    /// They were all due at `due_us` and received at `received_us`.
+    pub(super) fn record(
+        &mut self,
+        meter: &mut Meter,
+        indices: Range<u64>,
+        due_us: i64,
+        received_us: i64,
+    ) {
         self.measured += indices.end - indices.start;
-        let Stamps { producer, decoded_us, .. } = self.stamps;
+        let Stamps {
+            producer,
+            decoded_us,
+            ..
+        } = self.stamps;
         let mut index = indices.start;
         while index < indices.end {
             let next_run = loop {
@@ -35,9 +51,12 @@ impl<'a> BatchStages<'a> {
                 }
             };
             let run_end = next_run.map_or(indices.end, |run| run.0.min(indices.end));
-            // If the producer didn't record the hand-over, it counts as the time at which the batch was closed.
-            let handed_over_us =
-                producer.handed_over.get(self.handed_over_run).map_or(producer.sealed_us, |run| run.1);
+            // If the producer didn't record the hand-over, it counts as the time at which the batch
+            // was closed.
+            let handed_over_us = producer
+                .handed_over
+                .get(self.handed_over_run)
+                .map_or(producer.sealed_us, |run| run.1);
             let count = run_end - index;
             let times_us = [
                 handed_over_us - due_us,
@@ -45,7 +64,10 @@ impl<'a> BatchStages<'a> {
                 received_us - decoded_us,
                 received_us - handed_over_us,
             ];
-            record_runs(meter, std::array::from_fn(|i| self.runs[i].add(times_us[i], count)));
+            record_runs(
+                meter,
+                std::array::from_fn(|i| self.runs[i].add(times_us[i], count)),
+            );
             index = run_end;
         }
     }
@@ -53,7 +75,13 @@ impl<'a> BatchStages<'a> {
     /// Records what is still pending: at the end of the batch, and before an interval ends.
     pub(super) fn settle(&mut self, meter: &mut Meter) {
         record_runs(meter, self.runs.each_mut().map(Run::end));
-        let Stamps { producer, commit_sent_us, discovered_us, fetched_us, decoded_us } = self.stamps;
+        let Stamps {
+            producer,
+            commit_sent_us,
+            discovered_us,
+            fetched_us,
+            decoded_us,
+        } = self.stamps;
         let measured = std::mem::take(&mut self.measured);
         for (stage, us) in [
             (Stage::Queued, producer.queued_us - producer.sealed_us),
@@ -72,7 +100,11 @@ impl<'a> BatchStages<'a> {
 /// Records each of the four runs that has ended.
 fn record_runs(meter: &mut Meter, ended: [Option<(i64, u64)>; 4]) {
     let [handed_over, sealed, delivered, since_handed_over] = ended;
-    let stages = [(Stage::HandedOver, handed_over), (Stage::Sealed, sealed), (Stage::Delivered, delivered)];
+    let stages = [
+        (Stage::HandedOver, handed_over),
+        (Stage::Sealed, sealed),
+        (Stage::Delivered, delivered),
+    ];
     for (stage, run) in stages {
         if let Some((us, count)) = run {
             meter.record_stage(stage, us, count);
@@ -110,12 +142,24 @@ mod tests {
             encoded_us,
             stored_us,
         };
-        let stamps = Stamps { producer, commit_sent_us, discovered_us, fetched_us, decoded_us };
+        let stamps = Stamps {
+            producer,
+            commit_sent_us,
+            discovered_us,
+            fetched_us,
+            decoded_us,
+        };
         let (mut meter, mut stages_of_batch) = (Meter::new(0..i64::MAX), BatchStages::new(&stamps));
         assert!(meter.record(0, delivered_us, 1));
         stages_of_batch.record(&mut meter, 0..1, 0, delivered_us);
         stages_of_batch.settle(&mut meter);
-        meter.into_total().stages.summary().iter().map(|stage| stage.mean_us).collect()
+        meter
+            .into_total()
+            .stages
+            .summary()
+            .iter()
+            .map(|stage| stage.mean_us)
+            .collect()
     }
 
     #[test]
@@ -162,13 +206,21 @@ mod tests {
         let total = meter.into_total();
         let stages = total.stages.summary();
         assert_eq!(stages.len(), Stage::VARIANTS.len());
-        assert!(stages.iter().all(|stage| stage.count == 5 && stage.negative == 0));
+        assert!(
+            stages
+                .iter()
+                .all(|stage| stage.count == 5 && stage.negative == 0)
+        );
         let sum: f64 = stages.iter().map(|stage| stage.mean_us).sum();
         assert!((sum - total.latencies.summary().unwrap().mean_us).abs() < 1e-9);
         let since = total.since_handed_over.summary().unwrap();
         assert!(
-            (since.mean_us + stages[0].mean_us - total.latencies.summary().unwrap().mean_us).abs() < 1e-9
+            (since.mean_us + stages[0].mean_us - total.latencies.summary().unwrap().mean_us).abs()
+                < 1e-9
         );
-        assert_eq!(stages[0].mean_us, (100.0 + 100.0 + 50.0 + 1_050.0 + 0.0) / 5.0);
+        assert_eq!(
+            stages[0].mean_us,
+            (100.0 + 100.0 + 50.0 + 1_050.0 + 0.0) / 5.0
+        );
     }
 }

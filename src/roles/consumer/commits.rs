@@ -9,7 +9,8 @@ use s3mq_clock::Anchor;
 /// Follows the commits that a consumer of a bench gets.
 pub(super) struct Commits {
     interval_us: i64,
-    /// When the first batch of each producer was closed. Its commit intervals end at whole intervals from then.
+    /// When the first batch of each producer was closed. Its commit intervals end at whole
+    /// intervals from then.
     first_sealed_us: BTreeMap<i32, i64>,
     received: u64,
     pub(super) lateness: Lateness,
@@ -26,8 +27,9 @@ impl Commits {
         }
     }
 
-    /// Notes that a batch was delivered just now. Its newest message was due at `due_us`. If the transport has commits,
-    /// `sealed` is the batch's producer and the time at which the batch was closed.
+    /// Notes that a batch was delivered just now. Its newest message was due at `due_us`. If the
+    /// transport has commits, `sealed` is the batch's producer and the time at which the batch was
+    /// closed.
     pub(super) fn delivered(
         &mut self,
         anchor: &Anchor,
@@ -35,7 +37,8 @@ impl Commits {
         due_us: i64,
         sealed: Option<(i32, i64)>,
     ) {
-        // The wait for the end of the interval is part of the schedule. With few messages, it drifts from commit to commit.
+        // The wait for the end of the interval is part of the schedule. With few messages, it
+        // drifts from commit to commit.
         let ready_us = sealed.map_or(due_us, |(producer, sealed_us)| {
             let first_us = *self.first_sealed_us.entry(producer).or_insert(sealed_us);
             sealed_us
@@ -43,7 +46,8 @@ impl Commits {
                 .max(first_us.min(sealed_us))
         });
         self.received += messages;
-        let [ready, delivered] = [ready_us, anchor.now_us()].map(|us| anchor.since_us(us) as f64 / 1e6);
+        let [ready, delivered] =
+            [ready_us, anchor.now_us()].map(|us| anchor.since_us(us) as f64 / 1e6);
         self.lateness.add(Commit {
             messages: messages as f64,
             ready,

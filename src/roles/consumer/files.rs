@@ -25,7 +25,8 @@ pub(crate) trait Sink {
 
     fn message(&mut self, due_us: i64, received_us: i64) -> io::Result<()>;
 
-    /// The batch is acknowledged next, so what is written about it must survive a crash once this returns.
+    /// The batch is acknowledged next, so what is written about it must survive a crash once this
+    /// returns.
     fn delivered(&mut self, batch: &Self::Batch, received_us: i64) -> io::Result<()>;
 
     /// Takes an interval of the timeline that has ended, without the warm-up.
@@ -36,10 +37,12 @@ pub(crate) trait Sink {
 pub(crate) struct Files<Batch> {
     rows: Option<RateCsv<PartialFile>>,
     raw: Option<PartialFile>,
-    /// When each measured message of this batch was received, if [`Sink::delivered`] writes the raw rows.
+    /// When each measured message of this batch was received, if [`Sink::delivered`] writes the raw
+    /// rows.
     journal_us: Option<Vec<i64>>,
     hlog: Option<Hlog<PartialFile>>,
-    /// The description of the run in the interval log, without the fields that are only known from the first message.
+    /// The description of the run in the interval log, without the fields that are only known from
+    /// the first message.
     run: HlogRun,
     report: Box<dyn FnMut(Event) + Send>,
     batch: PhantomData<Batch>,
@@ -54,16 +57,31 @@ impl<Batch: Delivery> Files<Batch> {
             prepare_file(path)?;
             PartialFile::create(path)
         };
-        let mut raw = args.files.raw_output_path.as_ref().map(create).transpose()?;
+        let mut raw = args
+            .files
+            .raw_output_path
+            .as_ref()
+            .map(create)
+            .transpose()?;
         let journal = Batch::JOURNAL_COLUMNS.filter(|_| args.subscription.subscription.is_some());
         if let Some(raw) = &mut raw {
             writeln!(raw, "due_us,received_us{}", journal.unwrap_or_default())?;
         }
         Ok(Self {
-            rows: args.files.output_path.as_ref().map(|path| RateCsv::new(create(path)?)).transpose()?,
+            rows: args
+                .files
+                .output_path
+                .as_ref()
+                .map(|path| RateCsv::new(create(path)?))
+                .transpose()?,
             raw,
             journal_us: journal.map(|_| Vec::new()),
-            hlog: args.files.hlog_output_path.as_ref().map(|path| Hlog::new(create(path)?)).transpose()?,
+            hlog: args
+                .files
+                .hlog_output_path
+                .as_ref()
+                .map(|path| Hlog::new(create(path)?))
+                .transpose()?,
             run: HlogRun {
                 format_version: FORMAT_VERSION,
                 store_server: None,
@@ -85,12 +103,23 @@ impl<Batch: Delivery> Files<Batch> {
         })
     }
 
-    /// Gives the files their final names if `is_whole`. Otherwise they stay marked as partial, with what they contain.
+    /// Gives the files their final names if `is_whole`. Otherwise they stay marked as partial, with
+    /// what they contain.
     pub(super) fn end(&mut self, is_whole: bool) -> io::Result<()> {
         let rows = self.rows.take().map(RateCsv::into_inner).transpose()?;
-        for mut file in [rows, self.raw.take(), self.hlog.take().map(Hlog::into_inner)].into_iter().flatten()
+        for mut file in [
+            rows,
+            self.raw.take(),
+            self.hlog.take().map(Hlog::into_inner),
+        ]
+        .into_iter()
+        .flatten()
         {
-            if is_whole { file.finish()? } else { file.flush()? }
+            if is_whole {
+                file.finish()?
+            } else {
+                file.flush()?
+            }
         }
         Ok(())
     }
@@ -104,7 +133,11 @@ impl<Batch: Delivery> Sink for Files<Batch> {
     }
 
     fn first_message(&mut self, bytes: usize, store_server: Option<String>) -> io::Result<()> {
-        let run = HlogRun { store_server, message_bytes: bytes, ..self.run.clone() };
+        let run = HlogRun {
+            store_server,
+            message_bytes: bytes,
+            ..self.run.clone()
+        };
         self.hlog.as_mut().map_or(Ok(()), |hlog| hlog.run(&run))
     }
 
@@ -122,11 +155,15 @@ impl<Batch: Delivery> Sink for Files<Batch> {
     }
 
     fn delivered(&mut self, batch: &Batch, received_us: i64) -> io::Result<()> {
-        let (Some(raw), Some(measured_us)) = (&mut self.raw, &mut self.journal_us) else { return Ok(()) };
+        let (Some(raw), Some(measured_us)) = (&mut self.raw, &mut self.journal_us) else {
+            return Ok(());
+        };
         batch.write_journal(measured_us.drain(..), received_us, raw)
     }
 
     fn interval(&mut self, start_us: i64, length_us: i64, sample: &Sample) -> io::Result<()> {
-        self.hlog.as_mut().map_or(Ok(()), |hlog| hlog.interval(start_us, length_us, sample))
+        self.hlog
+            .as_mut()
+            .map_or(Ok(()), |hlog| hlog.interval(start_us, length_us, sample))
     }
 }

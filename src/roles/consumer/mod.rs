@@ -1,5 +1,6 @@
-//! The consumer role: receives messages from a transport, measures their latencies, and counts lost, duplicated and reordered
-//! ones. It stores neither messages nor single latencies, so its memory doesn't grow with the run.
+//! The consumer role: receives messages from a transport, measures their latencies, and counts
+//! lost, duplicated and reordered ones. It stores neither messages nor single latencies, so its
+//! memory doesn't grow with the run.
 
 mod batch_stages;
 mod commits;
@@ -57,7 +58,9 @@ impl Settings {
         Self {
             anchor: anchor.clone(),
             started_ns: s3mq_clock::monotonic_ns(),
-            until: args.expected_messages.map_or(Until::Producers(args.producers.into()), Until::Messages),
+            until: args
+                .expected_messages
+                .map_or(Until::Producers(args.producers.into()), Until::Messages),
             log_frequency: args.log_frequency,
             warmup: Duration::from_secs_f64(args.warmup_seconds),
             measured: args.measured_seconds.map(Seconds::as_duration),
@@ -67,7 +70,10 @@ impl Settings {
             pause: args
                 .pause_seconds
                 .zip(args.pause_after_seconds)
-                .map(|(length, after)| Pause { after: after.as_duration(), length: length.as_duration() }),
+                .map(|(length, after)| Pause {
+                    after: after.as_duration(),
+                    length: length.as_duration(),
+                }),
             interval: args.timeline.interval_seconds.as_duration(),
             percentiles: args.percentiles.percentiles.clone(),
             reports_lateness: args.bench_arrival.is_some(),
@@ -78,14 +84,18 @@ impl Settings {
     fn window_us(&self) -> Range<i64> {
         let us = |duration: Duration| i64::try_from(duration.as_micros()).unwrap_or(i64::MAX);
         let start_us = us(self.warmup);
-        start_us..self.measured.map_or(i64::MAX, |measured| start_us.saturating_add(us(measured)))
+        start_us
+            ..self
+                .measured
+                .map_or(i64::MAX, |measured| start_us.saturating_add(us(measured)))
     }
 }
 
 /// Gives the due time of a bench's first message, in Unix microseconds.
 pub(crate) type FirstDue = BoxFuture<'static, Option<i64>>;
 
-/// Runs a consumer of `topic` to its end. Without `first_due`, the warm-up begins with the consumer's own first message.
+/// Runs a consumer of `topic` to its end. Without `first_due`, the warm-up begins with the
+/// consumer's own first message.
 pub(crate) async fn run<T: Topic>(
     args: &ConsumerArgs,
     topic: &T,
@@ -95,14 +105,21 @@ pub(crate) async fn run<T: Topic>(
     mut files: Files<T::Batch>,
 ) -> Result<ConsumerSummary, Failure> {
     let settings = Settings::new(args, anchor);
-    let receiver = topic.receiver(args, anchor, stop, &mut |event| files.report(event)).await?;
+    let receiver = topic
+        .receiver(args, anchor, stop, &mut |event| files.report(event))
+        .await?;
     let consumed = consume(&settings, receiver, stop, first_due, &mut files).await;
-    // A bench goes on without a consumer that lost its lease, and needs its files. The first error says more.
-    let consumed = consumed.inspect_err(|_| drop(files.end(false))).map_err(Into::into)?;
+    // A bench goes on without a consumer that lost its lease, and needs its files. The first error
+    // says more.
+    let consumed = consumed
+        .inspect_err(|_| drop(files.end(false)))
+        .map_err(Into::into)?;
     let summary = consumed.summary.clone();
     let is_whole = !matches!(summary.ended, Ended::Interrupted | Ended::StillSending);
     // A bench gives the files their names itself, once the whole rate is finished.
-    files.end(is_whole && args.bench_arrival.is_none()).map_err(|error| T::Error::from(error).into())?;
+    files
+        .end(is_whole && args.bench_arrival.is_none())
+        .map_err(|error| T::Error::from(error).into())?;
     files.report(Event::Consumed(Box::new(consumed)));
     Ok(summary)
 }
@@ -179,7 +196,11 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
         if is_alive || (is_tick && receiver.is_standby()) {
             idle = Idle::begin(limit, receiver.health());
         }
-        let seen = Seen { messages: tally.accounted_for(), ended_streams: tally.ledger.ended(), is_tick };
+        let seen = Seen {
+            messages: tally.accounted_for(),
+            ended_streams: tally.ledger.ended(),
+            is_tick,
+        };
         // Finding out may take requests, for which a consumer that is asked to end has no time.
         let has_all = tokio::select! {
             biased;
@@ -214,12 +235,27 @@ async fn close<Batch: Delivery, Error: From<io::Error> + Send>(
     sink: &mut impl Sink<Batch = Batch>,
 ) -> Result<Consumed, Error> {
     if !ended.has_all() {
-        receiver.deleted_unread().await.into_iter().for_each(|lost| tally.record_lost(lost));
+        receiver
+            .deleted_unread()
+            .await
+            .into_iter()
+            .for_each(|lost| tally.record_lost(lost));
     }
-    Event::limited(receiver.health().limits()).into_iter().for_each(|event| sink.report(event));
+    Event::limited(receiver.health().limits())
+        .into_iter()
+        .for_each(|event| sink.report(event));
     let mut closed = receiver.close(ended).await?;
-    closed.traffic.loads.take().into_iter().for_each(|loads| sink.report(Event::Loads(loads)));
-    closed.traffic.transfers.into_iter().for_each(|transfers| sink.report(Event::Transfers(transfers)));
+    closed
+        .traffic
+        .loads
+        .take()
+        .into_iter()
+        .for_each(|loads| sink.report(Event::Loads(loads)));
+    closed
+        .traffic
+        .transfers
+        .into_iter()
+        .for_each(|transfers| sink.report(Event::Transfers(transfers)));
     closed.ends.iter().for_each(|end| tally.end(end));
     tally.last_row(sink)?;
     tally.end_interval(sink)?;
@@ -237,7 +273,11 @@ enum Idle {
 
 impl Idle {
     fn begin(limit: Duration, health: &dyn Health) -> Self {
-        Self::Waiting(Timeout::begin(limit, health.stall_timeout(), health.unanswered()))
+        Self::Waiting(Timeout::begin(
+            limit,
+            health.stall_timeout(),
+            health.unanswered(),
+        ))
     }
 
     fn deadline(&self, health: &dyn Health) -> Option<Instant> {

@@ -16,7 +16,9 @@ pub(crate) fn outcome(
         let dead_lettered = subscription.activity.dead_lettered;
         if dead_lettered > 0 {
             let count = grouped(dead_lettered);
-            warn(&format!("{count} messages were delivered too often and went to `{topic}-dead-letter`"));
+            warn(&format!(
+                "{count} messages were delivered too often and went to `{topic}-dead-letter`"
+            ));
         }
         if let Some(diagnosis) = subscription.diagnosis().filter(|_| !quiet) {
             log(&diagnosis);
@@ -29,8 +31,10 @@ pub(crate) fn outcome(
         ));
     }
     if !summary.is_whole() {
-        let removed_versions =
-            summary.subscription.as_ref().map_or(0, |subscription| subscription.activity.removed_versions);
+        let removed_versions = summary
+            .subscription
+            .as_ref()
+            .map_or(0, |subscription| subscription.activity.removed_versions);
         let message = format!(
             "committed messages did not come through whole: {} lost, {} files unreadable, {} versions deleted before they were read, {} \
              duplicated, {} out of order, {} beyond the end of their stream, {} of s3mq's own without a readable stamp",
@@ -43,7 +47,10 @@ pub(crate) fn outcome(
             summary.unreadable
         );
         if summary.ended != Ended::Interrupted {
-            return Err(Failure { exit: Exit::Lossy, message });
+            return Err(Failure {
+                exit: Exit::Lossy,
+                message,
+            });
         }
         // Other holes may only be messages that were still to come.
         if summary.lost_files + removed_versions > 0 {
@@ -51,16 +58,24 @@ pub(crate) fn outcome(
         }
     }
     let named = |open: &[&OpenStream]| {
-        let names =
-            open.iter().map(|open| format!("producer {} (epoch {})", open.by.producer, open.by.epoch));
+        let names = open
+            .iter()
+            .map(|open| format!("producer {} (epoch {})", open.by.producer, open.by.epoch));
         names.collect::<Vec<_>>().join(", ")
     };
-    let (sending, older): (Vec<_>, Vec<_>) = summary.open_streams.iter().partition(|open| open.is_sending);
+    let (sending, older): (Vec<_>, Vec<_>) = summary
+        .open_streams
+        .iter()
+        .partition(|open| open.is_sending);
     match summary.ended {
         Ended::Interrupted => Ok(Exit::Interrupted),
         Ended::Expected | Ended::EndOfStream => {
             // Without the times of commits, as on Kafka, only the ledger shows other producers.
-            let is_cut = summary.integrity.streams.iter().any(|stream| stream.ended_with.is_none());
+            let is_cut = summary
+                .integrity
+                .streams
+                .iter()
+                .any(|stream| stream.ended_with.is_none());
             if is_cut
                 && older.is_empty()
                 && summary.ended == Ended::EndOfStream
@@ -89,7 +104,10 @@ pub(crate) fn outcome(
             args.wait_timeout_seconds
         ))),
         Ended::DrainTimeout => {
-            let expected = args.expected_messages.map(|count| format!(" of {count}")).unwrap_or_default();
+            let expected = args
+                .expected_messages
+                .map(|count| format!(" of {count}"))
+                .unwrap_or_default();
             Err(Failure::runtime(format!(
                 "nothing came for {} s after {}{expected} messages; a producer may have died \
                  (--drain-timeout-seconds waits longer)",

@@ -1,8 +1,10 @@
-//! A pause in the middle of a run. Afterwards the consumer continues like one that was redeployed or had crashed: what its
-//! queue had fetched is discarded, the table is opened again, and everything that was committed meanwhile has to be read.
+//! A pause in the middle of a run. Afterwards the consumer continues like one that was redeployed
+//! or had crashed: what its queue had fetched is discarded, the table is opened again, and
+//! everything that was committed meanwhile has to be read.
 //!
-//! The consumer has caught up after the first batch whose last message has at most the 99th percentile of the latencies
-//! before the pause. Messages until then are late because of the pause, and are in no latency figure.
+//! The consumer has caught up after the first batch whose last message has at most the 99th
+//! percentile of the latencies before the pause. Messages until then are late because of the pause,
+//! and are in no latency figure.
 
 use std::time::Duration;
 
@@ -62,7 +64,10 @@ impl CatchUp {
 
     /// Counts `count` messages that were received before the consumer has caught up.
     pub(super) fn take(&mut self, due_us: i64, received_us: i64, count: u64) {
-        self.first_due_us = Some(self.first_due_us.map_or(due_us, |first_us| first_us.min(due_us)));
+        self.first_due_us = Some(
+            self.first_due_us
+                .map_or(due_us, |first_us| first_us.min(due_us)),
+        );
         self.last = (due_us, received_us);
         self.messages += count;
         if self.ended_us >= Some(due_us) {
@@ -70,11 +75,13 @@ impl CatchUp {
         }
     }
 
-    /// Checks at the end of a batch whether the consumer has caught up. `rss_bytes` is the resident memory of the process.
+    /// Checks at the end of a batch whether the consumer has caught up. `rss_bytes` is the resident
+    /// memory of the process.
     pub(super) fn end_batch(&mut self, rss_bytes: u64) {
         let (due_us, received_us) = self.last;
         self.peak_rss_bytes = self.peak_rss_bytes.max(rss_bytes);
-        self.has_caught_up = self.messages > 0 && received_us - due_us <= self.usual_latency_us as i64;
+        self.has_caught_up =
+            self.messages > 0 && received_us - due_us <= self.usual_latency_us as i64;
     }
 
     /// The summary of the pause; `None` if the consumer ended before the pause did.
@@ -86,10 +93,13 @@ impl CatchUp {
             ended_us,
             seconds: seconds(ended_us - self.began_us),
             behind_messages: self.behind_messages,
-            behind_seconds: self.first_due_us.map_or(0.0, |due_us| seconds((ended_us - due_us).max(0))),
+            behind_seconds: self
+                .first_due_us
+                .map_or(0.0, |due_us| seconds((ended_us - due_us).max(0))),
             usual_latency_us: self.usual_latency_us,
             messages: self.messages,
-            messages_per_second: (self.messages > 0).then(|| self.messages as f64 / reading_seconds),
+            messages_per_second: (self.messages > 0)
+                .then(|| self.messages as f64 / reading_seconds),
             caught_up_seconds: self.has_caught_up.then_some(reading_seconds),
             peak_rss_bytes: self.peak_rss_bytes,
         })
@@ -100,8 +110,8 @@ impl CatchUp {
 mod tests {
     use super::*;
 
-    /// A pause from second 100 to 110, before which messages took a second at most. A batch of ten messages comes of each
-    /// second from 99 on, the first at 112 and one every half second.
+    /// A pause from second 100 to 110, before which messages took a second at most. A batch of ten
+    /// messages comes of each second from 99 on, the first at 112 and one every half second.
     fn pause(batches: i64) -> PauseSummary {
         let mut catch_up = CatchUp::begin(100_000_000, 1_000_000);
         assert_eq!(catch_up.summary(), None, "it has not gone on");
@@ -133,7 +143,10 @@ mod tests {
     #[test]
     fn a_consumer_still_behind_at_the_end_has_not_caught_up() {
         let summary = pause(5);
-        assert_eq!((summary.caught_up_seconds, summary.behind_messages), (None, 50));
+        assert_eq!(
+            (summary.caught_up_seconds, summary.behind_messages),
+            (None, 50)
+        );
         assert_eq!(summary.messages_per_second, Some(50.0 / 4.0));
     }
 }

@@ -1,5 +1,5 @@
-//! Measures how long a consumer takes to catch up after a stall of the store: from the store's first answer until the
-//! delivery of a message that was due after that answer.
+//! Measures how long a consumer takes to catch up after a stall of the store: from the store's
+//! first answer until the delivery of a message that was due after that answer.
 
 use crate::transport::Health;
 use s3mq_clock::Anchor;
@@ -7,7 +7,8 @@ use s3mq_clock::Anchor;
 /// Follows the stalls of a store.
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
-    /// The first answers after the stalls that the consumer hasn't caught up with, in Unix microseconds.
+    /// The first answers after the stalls that the consumer hasn't caught up with, in Unix
+    /// microseconds.
     behind_us: Vec<i64>,
     longest_us: Option<i64>,
 }
@@ -21,21 +22,28 @@ impl Recovery {
         due_us: Option<i64>,
         now_ns: u64,
     ) {
-        self.behind_us.extend(health.ended_stalls().into_iter().map(|ns| anchor.at_us(ns)));
+        self.behind_us
+            .extend(health.ended_stalls().into_iter().map(|ns| anchor.at_us(ns)));
         if let Some(due_us) = due_us {
             self.take(due_us, anchor.at_us(now_ns));
         }
     }
 
     fn take(&mut self, due_us: i64, now_us: i64) {
-        for answered_us in self.behind_us.extract_if(.., |answered_us| *answered_us <= due_us) {
+        for answered_us in self
+            .behind_us
+            .extract_if(.., |answered_us| *answered_us <= due_us)
+        {
             self.longest_us = self.longest_us.max(Some(now_us - answered_us));
         }
     }
 
-    /// The longest recovery in seconds; `None` without a stall, or if the consumer hasn't caught up with one.
+    /// The longest recovery in seconds; `None` without a stall, or if the consumer hasn't caught up
+    /// with one.
     pub(super) fn longest_seconds(&self) -> Option<f64> {
-        self.longest_us.filter(|_| self.behind_us.is_empty()).map(|us| us as f64 / 1e6)
+        self.longest_us
+            .filter(|_| self.behind_us.is_empty())
+            .map(|us| us as f64 / 1e6)
     }
 }
 
@@ -45,7 +53,10 @@ mod tests {
 
     /// The store answered again at these times.
     fn behind(answered_us: &[i64]) -> Recovery {
-        Recovery { behind_us: answered_us.to_vec(), ..Recovery::default() }
+        Recovery {
+            behind_us: answered_us.to_vec(),
+            ..Recovery::default()
+        }
     }
 
     #[test]
@@ -57,14 +68,22 @@ mod tests {
         recovery.take(21_000_000, 23_000_000);
         assert_eq!(recovery.longest_seconds(), Some(3.0));
         recovery.take(90_000_000, 99_000_000);
-        assert_eq!(recovery.longest_seconds(), Some(3.0), "that was no recovery any more");
+        assert_eq!(
+            recovery.longest_seconds(),
+            Some(3.0),
+            "that was no recovery any more"
+        );
     }
 
     #[test]
     fn the_longest_recovery_counts_and_none_where_one_is_missing() {
         let mut recovery = behind(&[20_000_000, 30_000_000]);
         recovery.take(22_000_000, 31_000_000);
-        assert_eq!(recovery.longest_seconds(), None, "caught up with the first of two");
+        assert_eq!(
+            recovery.longest_seconds(),
+            None,
+            "caught up with the first of two"
+        );
         recovery.take(31_000_000, 32_000_000);
         assert_eq!(recovery.longest_seconds(), Some(11.0));
     }

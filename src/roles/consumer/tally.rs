@@ -1,4 +1,5 @@
-//! Everything that is counted while a consumer runs. It consists of histograms and ranges, and keeps no message.
+//! Everything that is counted while a consumer runs. It consists of histograms and ranges, and
+//! keeps no message.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -44,11 +45,11 @@ pub(super) struct Tally<'a> {
     lost_rows: u64,
     /// The part of `lost_rows` that belongs to no producer epoch.
     lost_untracked: u64,
-    /// The first and the last commit of messages of each producer epoch that has not ended, in Unix microseconds of the
-    /// producers' clocks.
+    /// The first and the last commit of messages of each producer epoch that has not ended, in Unix
+    /// microseconds of the producers' clocks.
     commits: BTreeMap<ProducerEpoch, (i64, i64)>,
-    /// The first commit of the producer epochs that have ended, and the last end, in Unix microseconds of the producers'
-    /// clocks.
+    /// The first commit of the producer epochs that have ended, and the last end, in Unix
+    /// microseconds of the producers' clocks.
     ended: Option<(i64, i64)>,
     last_position: Option<u64>,
     first_delivery_ns: Option<u64>,
@@ -67,7 +68,10 @@ impl<'a> Tally<'a> {
             anchor: &config.anchor,
             until_row: config.log_frequency.max(1),
             interval_us,
-            interval_index: config.anchor.since_us(config.anchor.now_us()).div_euclid(interval_us),
+            interval_index: config
+                .anchor
+                .since_us(config.anchor.now_us())
+                .div_euclid(interval_us),
             interval_messages: 0,
             last_due_us: None,
             meter: Meter::new(config.window_us()),
@@ -85,7 +89,9 @@ impl<'a> Tally<'a> {
             first_delivery_ns: None,
             last_delivery_ns: config.started_ns,
             recovery: Recovery::default(),
-            deliveries: config.reports_lateness.then(|| Commits::new(config.commit_interval)),
+            deliveries: config
+                .reports_lateness
+                .then(|| Commits::new(config.commit_interval)),
             catch_up: None,
         }
     }
@@ -114,7 +120,15 @@ impl<'a> Tally<'a> {
         health: &dyn Health,
         sink: &mut impl Sink,
     ) -> io::Result<()> {
-        let Head { position, indexes: messages, stream, stamps, retractions, nulls, .. } = batch.head();
+        let Head {
+            position,
+            indexes: messages,
+            stream,
+            stamps,
+            retractions,
+            nulls,
+            ..
+        } = batch.head();
         self.last_position = Some(position);
         let unreadable = self.unreadable;
         if messages.start == 0 {
@@ -137,7 +151,13 @@ impl<'a> Tally<'a> {
             let received_us = self.anchor.at_us(now_ns);
             self.advance(received_us, sink)?;
             let some = MESSAGES_A_CLOCK_READ.min(count - index).min(self.until_row);
-            self.take_some(index, due_us.by_ref().take(some as usize), received_us, &mut stages, sink)?;
+            self.take_some(
+                index,
+                due_us.by_ref().take(some as usize),
+                received_us,
+                &mut stages,
+                sink,
+            )?;
             index += some;
             self.until_row -= some;
             if self.until_row == 0 {
@@ -152,16 +172,21 @@ impl<'a> Tally<'a> {
             && !messages.is_empty()
             && !self.catch_up.as_ref().is_some_and(CatchUp::is_behind)
         {
-            let sealed = stream.zip(stamps).map(|(by, stamps)| (by.producer, stamps.producer.sealed_us));
+            let sealed = stream
+                .zip(stamps)
+                .map(|(by, stamps)| (by.producer, stamps.producer.sealed_us));
             deliveries.delivered(self.anchor, messages.len() as u64, due_us, sealed);
         }
-        if let Some(catch_up) =
-            self.catch_up.as_mut().filter(|catch_up| catch_up.is_behind() && !health.has_backlog())
+        if let Some(catch_up) = self
+            .catch_up
+            .as_mut()
+            .filter(|catch_up| catch_up.is_behind() && !health.has_backlog())
         {
             catch_up.end_batch(rss_bytes());
         }
         self.last_delivery_ns = monotonic_ns();
-        self.recovery.delivered(health, self.anchor, self.last_due_us, self.last_delivery_ns);
+        self.recovery
+            .delivered(health, self.anchor, self.last_due_us, self.last_delivery_ns);
         if stream.is_none_or(|by| by.producer == UNSTAMPED_PRODUCER) {
             // The batch is from another writer, whose messages need no stamp.
             self.unstamped += std::mem::replace(&mut self.unreadable, unreadable) - unreadable;
@@ -173,27 +198,34 @@ impl<'a> Tally<'a> {
                 self.commits.entry(stream).or_insert((at_us, at_us)).1 = at_us;
             }
             for numbers in batch.numbers() {
-                runs(&numbers).for_each(|(first, length)| self.ledger.record(&stream, first..first + length));
+                runs(&numbers)
+                    .for_each(|(first, length)| self.ledger.record(&stream, first..first + length));
             }
         }
         Ok(())
     }
 
-    /// Begins the pause if it is due and a batch is the first at its `position`. Then everything before it was
-    /// delivered, and the position is read again after the pause. Returns the length of the pause.
+    /// Begins the pause if it is due and a batch is the first at its `position`. Then everything
+    /// before it was delivered, and the position is read again after the pause. Returns the length
+    /// of the pause.
     pub(super) fn begin_pause(
         &mut self,
         position: u64,
         sink: &mut impl Sink,
     ) -> io::Result<Option<Duration>> {
-        let Some((pause, first_ns)) = self.config.pause.zip(self.first_delivery_ns) else { return Ok(None) };
+        let Some((pause, first_ns)) = self.config.pause.zip(self.first_delivery_ns) else {
+            return Ok(None);
+        };
         let now_ns = monotonic_ns();
         let is_due = Duration::from_nanos(now_ns - first_ns) >= pause.after;
         if !is_due || self.catch_up.is_some() || self.last_position == Some(position) {
             return Ok(None);
         }
-        // Without any latency from before the pause, it can't be decided when the consumer has caught up.
-        let Some(usual_latency_us) = self.meter.so_far().percentile_us(99.0) else { return Ok(None) };
+        // Without any latency from before the pause, it can't be decided when the consumer has
+        // caught up.
+        let Some(usual_latency_us) = self.meter.so_far().percentile_us(99.0) else {
+            return Ok(None);
+        };
         let now_us = self.anchor.at_us(now_ns);
         self.advance(now_us, sink)?;
         self.catch_up = Some(CatchUp::begin(now_us, usual_latency_us));
@@ -211,7 +243,9 @@ impl<'a> Tally<'a> {
     pub(super) fn end(&mut self, end: &EndOfStream) {
         self.ledger.end(&end.by, end.count);
         let commits = self.commits.remove(&end.by);
-        let Some(ended_us) = end.committed_us else { return };
+        let Some(ended_us) = end.committed_us else {
+            return;
+        };
         let began_us = commits.map_or(ended_us, |(first_us, _)| first_us);
         let (first_us, last_us) = self.ended.unwrap_or((began_us, ended_us));
         self.ended = Some((first_us.min(began_us), last_us.max(ended_us)));
@@ -219,14 +253,20 @@ impl<'a> Tally<'a> {
 
     /// The producer epochs that had not ended when the last end came.
     fn open_streams(&self) -> Vec<OpenStream> {
-        let Some((began_us, ended_us)) = self.ended else { return Vec::new() };
+        let Some((began_us, ended_us)) = self.ended else {
+            return Vec::new();
+        };
         let max_seconds = (10.0 * self.config.commit_interval.as_secs_f64()).max(1.0);
         let open = self.commits.iter().map(|(by, (_, committed_us))| {
             let seconds_before_end = ended_us.saturating_sub(*committed_us) as f64 / 1e6;
-            // If an epoch committed nothing since the first commit of the epochs that ended, it is from a preload, or
-            // from a producer that was restarted since.
+            // If an epoch committed nothing since the first commit of the epochs that ended, it is
+            // from a preload, or from a producer that was restarted since.
             let is_sending = *committed_us >= began_us && seconds_before_end <= max_seconds;
-            OpenStream { by: *by, seconds_before_end, is_sending }
+            OpenStream {
+                by: *by,
+                seconds_before_end,
+                is_sending,
+            }
         });
         open.collect()
     }
@@ -247,7 +287,8 @@ impl<'a> Tally<'a> {
         self.received.saturating_add(self.lost_rows)
     }
 
-    /// Counts the messages from `index` of the batch on, which were due at these times and all received at `received_us`.
+    /// Counts the messages from `index` of the batch on, which were due at these times and all
+    /// received at `received_us`.
     fn take_some(
         &mut self,
         mut index: u64,
@@ -291,7 +332,11 @@ impl<'a> Tally<'a> {
             return;
         }
         self.last_due_us = Some(due_us);
-        if let Some(catch_up) = self.catch_up.as_mut().filter(|catch_up| catch_up.is_behind()) {
+        if let Some(catch_up) = self
+            .catch_up
+            .as_mut()
+            .filter(|catch_up| catch_up.is_behind())
+        {
             catch_up.take(due_us, received_us, count);
             return;
         }
@@ -308,7 +353,11 @@ impl<'a> Tally<'a> {
     }
 
     /// Reports the progress, about once a second.
-    pub(super) fn report_progress(&mut self, health: &dyn Health, sink: &mut impl Sink) -> io::Result<()> {
+    pub(super) fn report_progress(
+        &mut self,
+        health: &dyn Health,
+        sink: &mut impl Sink,
+    ) -> io::Result<()> {
         self.advance(self.anchor.now_us(), sink)?;
         sink.report(Event::progress(self.received, health.unanswered()));
         self.report_lateness(sink);
@@ -317,7 +366,9 @@ impl<'a> Tally<'a> {
 
     pub(super) fn report_lateness(&self, sink: &mut impl Sink) {
         if let Some(deliveries) = &self.deliveries {
-            sink.report(Event::Lateness { commits: deliveries.lateness.points() });
+            sink.report(Event::Lateness {
+                commits: deliveries.lateness.points(),
+            });
         }
     }
 
@@ -348,18 +399,35 @@ impl<'a> Tally<'a> {
 
     /// Writes a row with the final values, unless the last message already had one.
     pub(super) fn last_row(&mut self, sink: &mut impl Sink) -> io::Result<()> {
-        if self.until_row == self.config.log_frequency.max(1) { Ok(()) } else { self.row(sink) }
+        if self.until_row == self.config.log_frequency.max(1) {
+            Ok(())
+        } else {
+            self.row(sink)
+        }
     }
 
     pub(super) fn into_summary(self, ended: Ended, closed: Closed) -> Consumed {
-        let (warmup, beyond_window) = (self.meter.warmup_messages(), self.meter.messages_beyond_window());
-        // If the consumer got only a part of the messages, another one may have received the end of a stream.
+        let (warmup, beyond_window) = (
+            self.meter.warmup_messages(),
+            self.meter.messages_beyond_window(),
+        );
+        // If the consumer got only a part of the messages, another one may have received the end of
+        // a stream.
         let knows_ends = ended == Ended::EndOfStream && !self.ledger.is_part();
-        let open_streams = if knows_ends { self.open_streams() } else { Vec::new() };
+        let open_streams = if knows_ends {
+            self.open_streams()
+        } else {
+            Vec::new()
+        };
         let is_any_sending = open_streams.iter().any(|open| open.is_sending);
-        let ended = if is_any_sending { Ended::StillSending } else { ended };
+        let ended = if is_any_sending {
+            Ended::StillSending
+        } else {
+            ended
+        };
         let total = self.meter.into_total();
-        let receiving_ns = self.last_delivery_ns - self.first_delivery_ns.unwrap_or(self.last_delivery_ns);
+        let receiving_ns =
+            self.last_delivery_ns - self.first_delivery_ns.unwrap_or(self.last_delivery_ns);
         let summary = ConsumerSummary {
             ended,
             received: self.received,
@@ -393,11 +461,15 @@ impl<'a> Tally<'a> {
             requests: closed.traffic.requests,
             steady_load: closed.traffic.steady_load,
         };
-        Consumed { summary, sample: Some(total) }
+        Consumed {
+            summary,
+            sample: Some(total),
+        }
     }
 }
 
-/// Splits sequence numbers into runs of consecutive ones: (first, length). A whole file of an s3mq producer is one run.
+/// Splits sequence numbers into runs of consecutive ones: (first, length). A whole file of an s3mq
+/// producer is one run.
 fn runs(numbers: &[i64]) -> impl Iterator<Item = (u64, u64)> {
     numbers
         .chunk_by(|a, b| a.checked_add(1) == Some(*b))
@@ -411,7 +483,10 @@ mod tests {
     #[test]
     fn sequences_are_split_where_they_break() {
         assert_eq!(runs(&[5, 6, 7]).collect::<Vec<_>>(), [(5, 3)]);
-        assert_eq!(runs(&[5, 6, 6, 9]).collect::<Vec<_>>(), [(5, 2), (6, 1), (9, 1)]);
+        assert_eq!(
+            runs(&[5, 6, 6, 9]).collect::<Vec<_>>(),
+            [(5, 2), (6, 1), (9, 1)]
+        );
         assert_eq!(runs(&[]).count(), 0);
     }
 }

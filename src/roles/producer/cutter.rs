@@ -23,7 +23,11 @@ pub(super) enum Content {
 impl Content {
     /// An empty batch for these messages.
     pub(super) fn batch(&self) -> Batch {
-        if let Self::Rows(_, table) = self { table.batch() } else { Batch::default() }
+        if let Self::Rows(_, table) = self {
+            table.batch()
+        } else {
+            Batch::default()
+        }
     }
 }
 
@@ -38,7 +42,8 @@ pub(super) struct Cutter {
     pub batches: mpsc::Sender<Batch>,
     /// How many batches were cut.
     pub cut: u64,
-    /// How many batches have progressed far enough for the next cut. The transport decides how far that is.
+    /// How many batches have progressed far enough for the next cut. The transport decides how far
+    /// that is.
     pub committing: watch::Receiver<u64>,
     /// The messages' keys, if they have any.
     pub keys: Option<Keys>,
@@ -69,7 +74,9 @@ impl Cutter {
                 if !self.batcher.fits_bytes(payload.message_bytes()) {
                     self.cut()?;
                 }
-                self.batcher.batch.push_with(|values| payload.write(due_us, values));
+                self.batcher
+                    .batch
+                    .push_with(|values| payload.write(due_us, values));
             }
             Content::Records(records) => self.push_record(records.message_at(number), due_us)?,
             Content::Rows(records, table) => return self.push_row(records, table, number, due_us),
@@ -89,10 +96,13 @@ impl Cutter {
         Ok(())
     }
 
-    /// Adds one of the user's messages as a row. Like the library's producer, it converts each row when it is handed
-    /// over, and not with its batch.
+    /// Adds one of the user's messages as a row. Like the library's producer, it converts each row
+    /// when it is handed over, and not with its batch.
     #[inline(never)]
-    #[expect(clippy::expect_used, reason = "each record was tried when the file was read")]
+    #[expect(
+        clippy::expect_used,
+        reason = "each record was tried when the file was read"
+    )]
     fn push_row(
         &mut self,
         records: &Records,
@@ -100,14 +110,23 @@ impl Cutter {
         number: u64,
         due_us: i64,
     ) -> Result<(), QueueClosed> {
-        let (record, key) = (records.message_at(number), self.keys.map(|keys| keys.key_at(number)));
+        let (record, key) = (
+            records.message_at(number),
+            self.keys.map(|keys| keys.key_at(number)),
+        );
         self.make_room_for(record)?;
-        table.push(&mut self.batcher.batch, record, due_us, key).expect("the record fits the schema");
+        table
+            .push(&mut self.batcher.batch, record, due_us, key)
+            .expect("the record fits the schema");
         Ok(())
     }
 
     fn make_room_for(&mut self, record: &[u8]) -> Result<(), QueueClosed> {
-        if self.batcher.fits(1, record.len(), 0) { Ok(()) } else { self.cut() }
+        if self.batcher.fits(1, record.len(), 0) {
+            Ok(())
+        } else {
+            self.cut()
+        }
     }
 
     /// When [`cut_if_due`](Self::cut_if_due) has something to do, even without a new message.
@@ -119,15 +138,18 @@ impl Cutter {
         }
     }
 
-    /// Cuts the batch if its interval is over and all earlier batches are counted in `committing`. Otherwise, the batch
-    /// keeps growing.
+    /// Cuts the batch if its interval is over and all earlier batches are counted in `committing`.
+    /// Otherwise, the batch keeps growing.
     pub(super) fn cut_if_due(&mut self, now_ns: u64) -> Result<(), QueueClosed> {
         if !self.batcher.batch.is_empty() && self.batches.is_closed() {
             return Err(QueueClosed);
         }
         let is_held_up = self.waits_for(self.cut);
         let is_due = match self.is_eager {
-            true => self.batcher.cadence.closes(now_ns, self.batcher.batch.is_empty(), is_held_up),
+            true => self
+                .batcher
+                .cadence
+                .closes(now_ns, self.batcher.batch.is_empty(), is_held_up),
             false => self.batcher.is_due(now_ns, is_held_up),
         };
         if !is_due {
@@ -137,14 +159,14 @@ impl Cutter {
         self.batches.try_send(batch).map_err(|_| QueueClosed)
     }
 
-    /// Whether fewer than `batches` are counted in `committing`. A queue that has ended holds nothing up: appending
-    /// returns its error.
+    /// Whether fewer than `batches` are counted in `committing`. A queue that has ended holds
+    /// nothing up: appending returns its error.
     fn waits_for(&self, batches: u64) -> bool {
         self.committing.has_changed().is_ok() && *self.committing.borrow() < batches
     }
 
-    /// Closes the last batch, and sends it in its turn like the others. Otherwise it would take bandwidth from the one
-    /// before it, and a short run would show no steady trend.
+    /// Closes the last batch, and sends it in its turn like the others. Otherwise it would take
+    /// bandwidth from the one before it, and a short run would show no steady trend.
     pub(super) fn cut_last(&mut self, stop: &CancellationToken) {
         if self.batcher.batch.is_empty() {
             return;

@@ -1,8 +1,9 @@
 //! The producer role: an open loop that sends messages when they are due, whatever the store does.
 //!
-//! A pacer thread hands messages over on an absolute schedule and cuts them into batches; a [`Sender`] commits
-//! them. When the store is slower than the schedule, batches grow (up to [`Settings::max_batch_bytes`]) and messages are
-//! handed over late, with the stamps of the schedule: a consumer sees the wait as latency.
+//! A pacer thread hands messages over on an absolute schedule and cuts them into batches; a
+//! [`Sender`] commits them. When the store is slower than the schedule, batches grow (up to
+//! [`Settings::max_batch_bytes`]) and messages are handed over late, with the stamps of the
+//! schedule: a consumer sees the wait as latency.
 
 mod cutter;
 mod pacer;
@@ -24,7 +25,9 @@ use crate::model::config::ProducerArgs;
 use crate::model::events::{
     Event, Produced, ProducerSummary, ProducerTimes, Purpose, SentInterval, progress_ticks,
 };
-use crate::model::workload::{Keys, MAX_BATCH_BYTES, Padding, Payload, Records, RowTable, Schedule};
+use crate::model::workload::{
+    Keys, MAX_BATCH_BYTES, Padding, Payload, Records, RowTable, Schedule,
+};
 use crate::system::machine::ResourceUsage;
 use crate::transport::{Acknowledged, Batch, Sender, Sent, Topic};
 use s3mq_clock::Anchor;
@@ -62,7 +65,8 @@ impl Default for EarlyEnd {
 }
 
 impl EarlyEnd {
-    /// Ends the schedule once all producers together have sent `messages`, or at once if they already have.
+    /// Ends the schedule once all producers together have sent `messages`, or at once if they
+    /// already have.
     pub(crate) fn after(&self, messages: u64) {
         self.0.store(messages, Ordering::Relaxed);
     }
@@ -130,8 +134,8 @@ impl Settings {
     }
 }
 
-/// Runs a producer of `topic` to its end. `start` is awaited once the producer is ready, and gives the start of the
-/// schedule in nanoseconds of the monotonic clock.
+/// Runs a producer of `topic` to its end. `start` is awaited once the producer is ready, and gives
+/// the start of the schedule in nanoseconds of the monotonic clock.
 pub(crate) async fn run(
     args: &ProducerArgs,
     settings: &Settings,
@@ -143,14 +147,20 @@ pub(crate) async fn run(
     let sender = topic.sender(args, &settings.anchor).await?;
     report(Event::Ready);
     let start_ns = stop.run_until_cancelled(start).await.transpose()?;
-    let produced = produce(settings, sender, stop, start_ns, &mut report).await.map_err(Into::into)?;
-    let exit = if produced.summary.interrupted { Exit::Interrupted } else { Exit::Ok };
+    let produced = produce(settings, sender, stop, start_ns, &mut report)
+        .await
+        .map_err(Into::into)?;
+    let exit = if produced.summary.interrupted {
+        Exit::Interrupted
+    } else {
+        Exit::Ok
+    };
     report(Event::Produced(Box::new(produced)));
     Ok(exit)
 }
 
-/// Sends from `start_ns` on, or from now, until all messages are sent or `stop` is cancelled, and everything that was
-/// handed over is committed.
+/// Sends from `start_ns` on, or from now, until all messages are sent or `stop` is cancelled, and
+/// everything that was handed over is committed.
 pub(crate) async fn produce<S: Sender>(
     config: &Settings,
     mut sender: S,
@@ -162,9 +172,19 @@ pub(crate) async fn produce<S: Sender>(
     let (intervals, mut ended) = mpsc::unbounded_channel();
     let start_ns = start_ns.unwrap_or_else(s3mq_clock::monotonic_ns);
     let pacer = config.pacer(start_ns, stop.clone(), cut, &sender, intervals);
-    let pacer = spawn_blocking(move || if S::LINGERS { pacer.run_eagerly() } else { pacer.run() });
+    let pacer = spawn_blocking(move || {
+        if S::LINGERS {
+            pacer.run_eagerly()
+        } else {
+            pacer.run()
+        }
+    });
 
-    let mut commits = Commits { report, all: Latencies::default(), of_interval: Latencies::default() };
+    let mut commits = Commits {
+        report,
+        all: Latencies::default(),
+        of_interval: Latencies::default(),
+    };
     let mut messages = 0;
     let mut tick = progress_ticks();
     loop {
@@ -188,20 +208,44 @@ pub(crate) async fn produce<S: Sender>(
     while let Ok(interval) = ended.try_recv() {
         commits.end_interval(sender.acknowledged(), interval);
     }
-    Event::limited(sender.health().limits()).into_iter().for_each(&mut commits.report);
+    Event::limited(sender.health().limits())
+        .into_iter()
+        .for_each(&mut commits.report);
     let store_server = sender.health().server();
     let progress = Event::progress(messages, sender.health().unanswered());
-    let Sent { by, appended, acknowledged, cold_open, checkpoints, checkpoint_requests, traffic } =
-        commits.waiting_for(sender.finish(), &mut tick, progress).await?;
+    let Sent {
+        by,
+        appended,
+        acknowledged,
+        cold_open,
+        checkpoints,
+        checkpoint_requests,
+        traffic,
+    } = commits
+        .waiting_for(sender.finish(), &mut tick, progress)
+        .await?;
     commits.take(acknowledged);
-    traffic.loads.into_iter().map(Event::Loads).for_each(&mut commits.report);
-    traffic.transfers.into_iter().map(Event::Transfers).for_each(&mut commits.report);
+    traffic
+        .loads
+        .into_iter()
+        .map(Event::Loads)
+        .for_each(&mut commits.report);
+    traffic
+        .transfers
+        .into_iter()
+        .map(Event::Transfers)
+        .for_each(&mut commits.report);
     let requests = traffic.running_requests;
     let schedule = config.schedule.at_most(config.end.messages());
     let planned = match (schedule.messages(), schedule) {
         _ if paced.is_through => paced.handed_over,
         (Some(messages), _) => messages,
-        (None, Schedule::Paced { messages, share, .. }) => {
+        (
+            None,
+            Schedule::Paced {
+                messages, share, ..
+            },
+        ) => {
             // Counting may take seconds. By now, everything that was handed over is committed.
             joined(spawn_blocking(move || share.count_messages_of(messages))).await
         }
@@ -215,7 +259,10 @@ pub(crate) async fn produce<S: Sender>(
         _ => 0.0,
     };
     let sending_seconds = scheduled_seconds.max(paced.elapsed_ns as f64 / 1e9);
-    let times = ProducerTimes { send_delay: paced.send_delays, commit_time: commits.all };
+    let times = ProducerTimes {
+        send_delay: paced.send_delays,
+        commit_time: commits.all,
+    };
     let summary = ProducerSummary {
         planned,
         committed: appended.messages,
@@ -229,9 +276,12 @@ pub(crate) async fn produce<S: Sender>(
         commits: appended.commits,
         commit_retries: appended.commit_retries,
         conflicts: appended.conflicts,
-        wasted_data_puts: (requests.attempts(Purpose::DataPut) + requests.attempts(Purpose::HedgedPut))
-            .saturating_sub(appended.files),
-        wasted_commit_puts: requests.attempts(Purpose::CommitPut).saturating_sub(appended.commits),
+        wasted_data_puts: (requests.attempts(Purpose::DataPut)
+            + requests.attempts(Purpose::HedgedPut))
+        .saturating_sub(appended.files),
+        wasted_commit_puts: requests
+            .attempts(Purpose::CommitPut)
+            .saturating_sub(appended.commits),
         commit_time: times.commit_time.summary(),
         cold_open_seconds: cold_open.as_secs_f64(),
         checkpoints,
@@ -246,12 +296,18 @@ pub(crate) async fn produce<S: Sender>(
         requests: traffic.requests,
         steady_load: traffic.steady_load,
     };
-    Ok(Produced { by, summary, times: Some(times) })
+    Ok(Produced {
+        by,
+        summary,
+        times: Some(times),
+    })
 }
 
-/// The result of a blocking task. Such a task can't be cancelled, so it fails only by a panic, which is passed on.
+/// The result of a blocking task. Such a task can't be cancelled, so it fails only by a panic,
+/// which is passed on.
 async fn joined<T>(task: JoinHandle<T>) -> T {
-    task.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+    task.await
+        .unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
 /// The times of the commits, and where they are reported.
@@ -262,7 +318,8 @@ struct Commits<Report> {
 }
 
 impl<Report: FnMut(Event)> Commits<Report> {
-    /// Repeats `progress` while the producer waits for a slow store, so that a bench doesn't take it for frozen.
+    /// Repeats `progress` while the producer waits for a slow store, so that a bench doesn't take
+    /// it for frozen.
     async fn waiting_for<T>(
         &mut self,
         work: impl Future<Output = T>,
@@ -282,12 +339,19 @@ impl<Report: FnMut(Event)> Commits<Report> {
     fn take(&mut self, acknowledged: Acknowledged) {
         self.all.merge(&acknowledged.commit_times);
         self.of_interval.merge(&acknowledged.commit_times);
-        acknowledged.marks.into_iter().map(Event::Mark).for_each(&mut self.report);
+        acknowledged
+            .marks
+            .into_iter()
+            .map(Event::Mark)
+            .for_each(&mut self.report);
     }
 
     fn end_interval(&mut self, acknowledged: Acknowledged, interval: SentInterval) {
         self.take(acknowledged);
         let commit_times = std::mem::take(&mut self.of_interval);
-        (self.report)(Event::Sent(Box::new(SentInterval { commit_times, ..interval })));
+        (self.report)(Event::Sent(Box::new(SentInterval {
+            commit_times,
+            ..interval
+        })));
     }
 }

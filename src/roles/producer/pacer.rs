@@ -1,8 +1,9 @@
 //! The open-loop pacer: hands messages over when they are due and cuts them into batches.
 //!
-//! The pacer has a thread of its own and sleeps to absolute deadlines, so that being late once doesn't shift the rest.
-//! Each millisecond it hands over all messages that have become due; `send_delay` shows how late. Nothing is re-timed:
-//! messages that became due in a pause are handed over right after it, with their original due times.
+//! The pacer has a thread of its own and sleeps to absolute deadlines, so that being late once
+//! doesn't shift the rest. Each millisecond it hands over all messages that have become due;
+//! `send_delay` shows how late. Nothing is re-timed: messages that became due in a pause are handed
+//! over right after it, with their original due times.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -23,7 +24,8 @@ use s3mq_clock::Anchor;
 
 /// How often due messages are handed over.
 const TICK_NS: u64 = 1_000_000;
-/// The tick for a sender that batches by itself. At lower rates, each message is handed over when it is due.
+/// The tick for a sender that batches by itself. At lower rates, each message is handed over when
+/// it is due.
 const EAGER_TICK_NS: u64 = 200_000;
 /// The longest sleep, so that the pacer soon notices that it is to stop.
 const LONGEST_SLEEP_NS: u64 = 100_000_000;
@@ -48,7 +50,8 @@ pub(super) struct Pacer {
     pub anchor: Anchor,
     pub stop: CancellationToken,
     pub batches: mpsc::Sender<Batch>,
-    /// How many batches are committed or being committed (with group commit: stored). The next cut waits for this.
+    /// How many batches are committed or being committed (with group commit: stored). The next cut
+    /// waits for this.
     pub committing: watch::Receiver<u64>,
     /// Set when a commit has lost a race.
     pub has_collided: Arc<AtomicBool>,
@@ -68,15 +71,19 @@ pub(super) struct Paced {
 }
 
 impl Pacer {
-    /// Hands messages over until the schedule is complete, its grace period is over, the pacer is stopped, or the queue
-    /// takes no more batches.
+    /// Hands messages over until the schedule is complete, its grace period is over, the pacer is
+    /// stopped, or the queue takes no more batches.
     pub(super) fn run(self) -> Paced {
         self.run_with(false)
     }
 
     /// Like [`run`](Self::run), but no message waits for the end of a commit interval.
     pub(super) fn run_eagerly(self) -> Paced {
-        Self { interval_ns: EAGER_TICK_NS, ..self }.run_with(true)
+        Self {
+            interval_ns: EAGER_TICK_NS,
+            ..self
+        }
+        .run_with(true)
     }
 
     fn run_with(self, is_eager: bool) -> Paced {
@@ -90,7 +97,8 @@ impl Pacer {
         let cadence = Cadence::new(self.start_ns.saturating_sub(ahead_ns), self.interval_ns);
         let mut batcher = Batcher::new(self.content.batch(), cadence, self.max_batch_bytes);
         // Turns depend on the offset above, so a lost race must not move their intervals.
-        let keeps_offset = matches!(self.schedule, Schedule::Paced { share, .. } if share != Share::WHOLE);
+        let keeps_offset =
+            matches!(self.schedule, Schedule::Paced { share, .. } if share != Share::WHOLE);
         if !keeps_offset {
             batcher.has_collided = self.has_collided.clone();
         }
@@ -110,7 +118,13 @@ impl Pacer {
         let mut is_sparse = false;
         wait_until(self.start_ns, &stop);
         let paced = match self.schedule {
-            Schedule::Paced { rate, messages, arrival, seed, share } => {
+            Schedule::Paced {
+                rate,
+                messages,
+                arrival,
+                seed,
+                share,
+            } => {
                 let mut arrivals = Arrivals::new(rate, messages, arrival, seed, share);
                 is_sparse = arrivals.spread_over(interval_ns, ahead_ns);
                 self.paced(&mut cutter, arrivals)
@@ -121,9 +135,10 @@ impl Pacer {
                 self.flood(&mut cutter, u64::MAX, until_ns)
             }
         };
-        // The last messages don't wait for the end of their commit interval, unless they would take another producer's turn:
-        // a consumer that polls once a turn would find that producer's commit late. The last messages of a sparse schedule
-        // wait too, since they are a large part of the figures.
+        // The last messages don't wait for the end of their commit interval, unless they would take
+        // another producer's turn: a consumer that polls once a turn would find that producer's
+        // commit late. The last messages of a sparse schedule wait too, since they are a large part
+        // of the figures.
         if (takes_turns || is_sparse)
             && paced.is_through
             && paced.elapsed_ns > interval_ns
@@ -132,7 +147,10 @@ impl Pacer {
             wait_until(cutter.batcher.cadence.boundary_ns(), &stop);
         }
         cutter.cut_last(&stop);
-        Paced { held_up_ns: cutter.held_up_ns, ..paced }
+        Paced {
+            held_up_ns: cutter.held_up_ns,
+            ..paced
+        }
     }
 
     fn paced(mut self, cutter: &mut Cutter, mut arrivals: Arrivals) -> Paced {
@@ -150,11 +168,14 @@ impl Pacer {
             cutter.hand_over_at(self.anchor.at_us(now_ns));
             let (before, held_up_ns) = (arrivals.past, cutter.held_up_ns);
             let mut gone = false;
-            // Stop when nothing more is due, or when `push` had to wait for the queue and `now_ns` is out of date.
+            // Stop when nothing more is due, or when `push` had to wait for the queue and `now_ns`
+            // is out of date.
             while cutter.held_up_ns == held_up_ns
                 && let Some(due) = arrivals.take_due(elapsed_us)
             {
-                gone = cutter.push(&mut self.content, due.number, start_us + due.us).is_err();
+                gone = cutter
+                    .push(&mut self.content, due.number, start_us + due.us)
+                    .is_err();
                 if gone {
                     break;
                 }
@@ -235,7 +256,13 @@ mod tests {
     use crate::model::workload::{Arrival, Padding, Payload, STAMP_BYTES};
 
     fn paced(rate: Rate, messages: u64) -> Schedule {
-        Schedule::Paced { rate, messages, arrival: Arrival::Uniform, seed: 0, share: Share::WHOLE }
+        Schedule::Paced {
+            rate,
+            messages,
+            arrival: Arrival::Uniform,
+            seed: 0,
+            share: Share::WHOLE,
+        }
     }
 
     fn pacer(
@@ -247,7 +274,12 @@ mod tests {
         let anchor = Anchor::now();
         let (intervals, _) = mpsc::unbounded_channel();
         let start_ns = s3mq_clock::monotonic_ns();
-        let timeline = Timeline::new(&anchor, start_ns, std::time::Duration::from_secs(1), intervals);
+        let timeline = Timeline::new(
+            &anchor,
+            start_ns,
+            std::time::Duration::from_secs(1),
+            intervals,
+        );
         let pacer = Pacer {
             timeline,
             schedule,
@@ -290,8 +322,18 @@ mod tests {
     #[s3mq_testkit::test]
     async fn a_part_of_a_schedule_begins_when_the_schedule_does() {
         let (sender, _batches) = mpsc::channel(1000);
-        let (rate, arrival, share) = ("1000".parse().unwrap(), Arrival::Uniform, "2/3".parse().unwrap());
-        let schedule = Schedule::Paced { rate, messages: 10, arrival, seed: 0, share };
+        let (rate, arrival, share) = (
+            "1000".parse().unwrap(),
+            Arrival::Uniform,
+            "2/3".parse().unwrap(),
+        );
+        let schedule = Schedule::Paced {
+            rate,
+            messages: 10,
+            arrival,
+            seed: 0,
+            share,
+        };
         let (mut pacer, _stop) = pacer(schedule, 1, sender);
         pacer.start_ns += 30_000_000;
         let last_due_ns = pacer.start_ns + 7_000_000;
@@ -302,9 +344,22 @@ mod tests {
     #[s3mq_testkit::test]
     async fn the_last_batch_of_a_second_producer_waits_for_its_turn() {
         let (sender, _batches) = mpsc::channel(1000);
-        let (rate, arrival, share) = ("1000".parse().unwrap(), Arrival::Uniform, "2/2".parse().unwrap());
-        let (pacer, _stop) =
-            pacer(Schedule::Paced { rate, messages: 1_200, arrival, seed: 0, share }, 1_000, sender);
+        let (rate, arrival, share) = (
+            "1000".parse().unwrap(),
+            Arrival::Uniform,
+            "2/2".parse().unwrap(),
+        );
+        let (pacer, _stop) = pacer(
+            Schedule::Paced {
+                rate,
+                messages: 1_200,
+                arrival,
+                seed: 0,
+                share,
+            },
+            1_000,
+            sender,
+        );
         let turn_ns = pacer.start_ns + 1_500_000_000;
         assert_eq!(start(pacer).await.unwrap().handed_over, 600);
         assert!(s3mq_clock::monotonic_ns() >= turn_ns);
@@ -312,15 +367,31 @@ mod tests {
 
     #[s3mq_testkit::test]
     async fn a_lost_race_moves_only_intervals_without_a_chosen_offset() {
-        for (arrival, share, moves) in
-            [(Arrival::Uniform, "1/1", true), (Arrival::Uniform, "1/2", false), (Arrival::Burst, "1/1", true)]
-        {
+        for (arrival, share, moves) in [
+            (Arrival::Uniform, "1/1", true),
+            (Arrival::Uniform, "1/2", false),
+            (Arrival::Burst, "1/1", true),
+        ] {
             let (sender, _batches) = mpsc::channel(1);
             let (rate, share) = ("1000".parse().unwrap(), share.parse().unwrap());
-            let (pacer, _stop) =
-                pacer(Schedule::Paced { rate, messages: 1, arrival, seed: 0, share }, 10, sender);
+            let (pacer, _stop) = pacer(
+                Schedule::Paced {
+                    rate,
+                    messages: 1,
+                    arrival,
+                    seed: 0,
+                    share,
+                },
+                10,
+                sender,
+            );
             let has_collided = Arc::new(AtomicBool::new(true));
-            start(Pacer { has_collided: has_collided.clone(), ..pacer }).await.unwrap();
+            start(Pacer {
+                has_collided: has_collided.clone(),
+                ..pacer
+            })
+            .await
+            .unwrap();
             // The batcher clears the flag when it moves the intervals.
             assert_eq!(
                 has_collided.load(std::sync::atomic::Ordering::Relaxed),
@@ -365,7 +436,8 @@ mod tests {
         let schedule = paced("1000".parse().unwrap(), 1_000);
         let (mut pacer, _stop) = pacer(schedule, 5, sender);
         // Each message fills 1/32 of a batch. The queue takes a tenth of what is due.
-        pacer.content = Content::Stamped(Payload::new(Some(MAX_BATCH_BYTES / 32), Padding::Text, 1));
+        pacer.content =
+            Content::Stamped(Payload::new(Some(MAX_BATCH_BYTES / 32), Padding::Text, 1));
         pacer.grace_ns = 50_000_000;
         let (committing, received) = watch::channel(0);
         pacer.committing = received;
@@ -377,7 +449,11 @@ mod tests {
             committing.send_modify(|batches| *batches += 1);
         }
         let paced = pacer.await.unwrap();
-        assert!(paced.handed_over < 1_000 && paced.held_up_ns > 0, "{}", paced.handed_over);
+        assert!(
+            paced.handed_over < 1_000 && paced.held_up_ns > 0,
+            "{}",
+            paced.handed_over
+        );
         assert_eq!(count, paced.handed_over);
     }
 
@@ -400,7 +476,9 @@ mod tests {
         let (mut pacer, _stop) = pacer(Schedule::Flood { messages: 2_500 }, 3_600_000, sender);
         pacer.max_batch_bytes = 1_000 * STAMP_BYTES;
         start(pacer).await.unwrap();
-        let sizes: Vec<_> = std::iter::from_fn(|| batches.try_recv().ok()).map(|batch| batch.len()).collect();
+        let sizes: Vec<_> = std::iter::from_fn(|| batches.try_recv().ok())
+            .map(|batch| batch.len())
+            .collect();
         assert_eq!(sizes, [1_000, 1_000, 500]);
     }
 

@@ -31,7 +31,9 @@ impl Timeline {
         ended: UnboundedSender<SentInterval>,
     ) -> Self {
         let interval_us = (interval.as_micros() as i64).max(1);
-        let index = anchor.since_us(anchor.at_us(start_ns)).div_euclid(interval_us);
+        let index = anchor
+            .since_us(anchor.at_us(start_ns))
+            .div_euclid(interval_us);
         Self {
             anchor: anchor.clone(),
             interval_us,
@@ -45,14 +47,18 @@ impl Timeline {
 
     /// Ends the current interval if it is over at `now_ns` of the monotonic clock.
     pub(super) fn advance(&mut self, now_ns: u64) {
-        let index = self.anchor.since_us(self.anchor.at_us(now_ns)).div_euclid(self.interval_us);
+        let index = self
+            .anchor
+            .since_us(self.anchor.at_us(now_ns))
+            .div_euclid(self.interval_us);
         if index != self.index {
             self.end();
             self.index = index;
         }
     }
 
-    /// Records that `count` messages were handed over, each `delay_us` after it was due; `None` without a schedule.
+    /// Records that `count` messages were handed over, each `delay_us` after it was due; `None`
+    /// without a schedule.
     pub(super) fn record(&mut self, delay_us: Option<i64>, count: u64) {
         self.messages += count;
         if let Some(delay_us) = delay_us {

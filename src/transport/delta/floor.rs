@@ -32,14 +32,21 @@ fn median_us(trips: &[RoundTrip], trip: Trip) -> Option<u64> {
 }
 
 /// Measures the latency floor before a bench; `None` if that fails or takes too long.
-pub(crate) async fn measure(store: &Store, prefix: &Prefix, stop: &CancellationToken) -> Option<u64> {
+pub(crate) async fn measure(
+    store: &Store,
+    prefix: &Prefix,
+    stop: &CancellationToken,
+) -> Option<u64> {
     let given_up = async { _ = tokio::time::timeout(TIMEOUT, stop.cancelled()).await };
     let trips = [Trip::Put, Trip::ConditionalPut, Trip::Get];
     let trips = measure_round_trips(&trips, store, prefix, COUNT, BODY_BYTES, given_up).await;
-    let trips =
-        trips.inspect_err(|error| tracing::warn!("the store's round trips are unknown: {error}")).ok()?;
+    let trips = trips
+        .inspect_err(|error| tracing::warn!("the store's round trips are unknown: {error}"))
+        .ok()?;
     if trips.is_none() && !stop.is_cancelled() {
-        warn("the store's round trips take too long to measure the floor; run the bench nearer to the store");
+        warn(
+            "the store's round trips take too long to measure the floor; run the bench nearer to the store",
+        );
     }
     let trips = trips?;
     advice(&trips).inspect(|advice| warn(advice));

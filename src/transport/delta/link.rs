@@ -49,10 +49,20 @@ impl Link {
             running: loads(role, counters(&sent, &self.opening)),
         };
         let [uploads, downloads] = store.transfers();
-        let Transferred { bytes, busy, held_back, .. } =
-            if role == Kind::Consumer { downloads } else { uploads };
+        let Transferred {
+            bytes,
+            busy,
+            held_back,
+            ..
+        } = if role == Kind::Consumer {
+            downloads
+        } else {
+            uploads
+        };
         // The time in which the store was down says nothing about its bandwidth.
-        let seconds = busy.saturating_sub(store.availability().unanswered()).as_secs_f64();
+        let seconds = busy
+            .saturating_sub(store.availability().unanswered())
+            .as_secs_f64();
         Traffic {
             transfers: (bytes > 0).then_some(Transfers {
                 bytes,
@@ -71,18 +81,32 @@ impl Link {
 
 /// All requests since `then`, those for data files, and those for subscriptions.
 fn counters(now: &RequestBreakdown, then: &RequestBreakdown) -> [Load; 3] {
-    [(&now.all, &then.all), (&now.data_files, &then.data_files), (&now.subscriptions, &then.subscriptions)]
-        .map(|(now, then)| Load::per_second(&now.since(then), 1.0))
+    [
+        (&now.all, &then.all),
+        (&now.data_files, &then.data_files),
+        (&now.subscriptions, &then.subscriptions),
+    ]
+    .map(|(now, then)| Load::per_second(&now.since(then), 1.0))
 }
 
 /// Splits a role's [`counters`] by the purpose of the requests.
 fn loads(role: Kind, [all, data_files, subscriptions]: [Load; 3]) -> Loads {
-    let log = all.combine(data_files + subscriptions, |all, others| (all - others).max(0.0));
+    let log = all.combine(data_files + subscriptions, |all, others| {
+        (all - others).max(0.0)
+    });
     match role {
-        Kind::Consumer => {
-            Loads { downloads: data_files, finding_commits: log, subscriptions, ..Loads::default() }
-        }
-        _ => Loads { uploads: data_files, commits: log, subscriptions, ..Loads::default() },
+        Kind::Consumer => Loads {
+            downloads: data_files,
+            finding_commits: log,
+            subscriptions,
+            ..Loads::default()
+        },
+        _ => Loads {
+            uploads: data_files,
+            commits: log,
+            subscriptions,
+            ..Loads::default()
+        },
     }
 }
 
@@ -100,8 +124,11 @@ impl Health for Link {
     }
 
     fn ended_stalls(&self) -> Vec<u64> {
-        let (seen, stalls) =
-            self.queue.store().availability().ended_since(self.seen_outages.load(Relaxed), self.threshold);
+        let (seen, stalls) = self
+            .queue
+            .store()
+            .availability()
+            .ended_since(self.seen_outages.load(Relaxed), self.threshold);
         self.seen_outages.store(seen, Relaxed);
         stalls.iter().map(|stall| stall.until_ns).collect()
     }

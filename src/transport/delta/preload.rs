@@ -21,12 +21,17 @@ pub(crate) struct Preload {
 impl Preload {
     /// The preload that writes as the producers of a bench will.
     pub(crate) fn new(role: &Role) -> Self {
-        let (run, producer) =
-            (&role.info.run, super::table::producer_settings(&role.producer(), &role.anchor));
-        let producers =
-            NonZeroU16::new(run.processes.producers / run.processes.tables).unwrap_or(NonZeroU16::MIN);
+        let (run, producer) = (
+            &role.info.run,
+            super::table::producer_settings(&role.producer(), &role.anchor),
+        );
+        let producers = NonZeroU16::new(run.processes.producers / run.processes.tables)
+            .unwrap_or(NonZeroU16::MIN);
         Self {
-            writers: Writers { producers, group_commit: run.group_commit.is_on() },
+            writers: Writers {
+                producers,
+                group_commit: run.group_commit.is_on(),
+            },
             options: PreloadOptions {
                 versions: run.preload_versions,
                 checkpoint_interval: producer.checkpoint_interval,
@@ -47,11 +52,14 @@ impl Preload {
         let mut progress = Progress::new("preload", Some(options.versions), "versions", quiet);
         let (started_ns, anchor) = (monotonic_ns(), options.anchor.clone());
         progress.report(&Event::Ready);
-        let message =
-            || (!stop.is_cancelled()).then(|| format!("{:.6}", anchor.now_us() as f64 / 1e6).into_bytes());
+        let message = || {
+            (!stop.is_cancelled())
+                .then(|| format!("{:.6}", anchor.now_us() as f64 / 1e6).into_bytes())
+        };
         let (added, mut tick) = (AtomicU64::new(0), progress_ticks());
-        let mut preloading =
-            pin!(queue.preload(options, writers, message, |versions| added.store(versions, Relaxed)));
+        let mut preloading = pin!(queue.preload(options, writers, message, |versions| {
+            added.store(versions, Relaxed)
+        }));
         let preloaded = loop {
             tokio::select! {
                 preloaded = &mut preloading => break preloaded?,

@@ -1,4 +1,5 @@
-//! The errors of the queue as the command line reports them: with an exit code, and the option that helps.
+//! The errors of the queue as the command line reports them: with an exit code, and the option that
+//! helps.
 
 use std::io;
 
@@ -35,7 +36,10 @@ pub(crate) fn failure(problem: Problem, text: String) -> Failure {
         Problem::Options | Problem::ForeignTable | Problem::ForeignObjects => Exit::Usage,
         _ => Exit::Failed,
     };
-    Failure { exit, message: text + advice(problem) }
+    Failure {
+        exit,
+        message: text + advice(problem),
+    }
 }
 
 /// Like [`failure`] for the consumer role, to which a broken log is a loss of messages.
@@ -45,7 +49,10 @@ pub(crate) fn consumer_failure(problem: Problem, text: String) -> Failure {
         Problem::CleanedAway | Problem::BrokenLog => Exit::Lossy,
         _ => Exit::Failed,
     };
-    Failure { exit, ..failure(problem, text) }
+    Failure {
+        exit,
+        ..failure(problem, text)
+    }
 }
 
 /// The advice that is appended to the library's error message.

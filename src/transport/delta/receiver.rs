@@ -49,7 +49,11 @@ impl TableReceiver {
         // Messages that expired before this consumer started don't count as lost.
         let is_midway = options.start != Start::Earliest || consumer.first_version() > 0;
         Ok(Self {
-            follows: if is_midway { Follows::FromTheFirst } else { Follows::All },
+            follows: if is_midway {
+                Follows::FromTheFirst
+            } else {
+                Follows::All
+            },
             first_version: consumer.first_version(),
             cold_open: consumer.cold_open(),
             state: State::Open(Box::new(consumer)),

@@ -37,7 +37,12 @@ impl TableSender {
             checkpoints: CheckpointCounts::default(),
             checkpoint_requests: Requests::default(),
         };
-        Ok(Self { producer, link: Link::begin(queue, commit_interval), notices, background: JoinSet::new() })
+        Ok(Self {
+            producer,
+            link: Link::begin(queue, commit_interval),
+            notices,
+            background: JoinSet::new(),
+        })
     }
 }
 
@@ -91,7 +96,9 @@ impl Notices {
         let mut taken = Acknowledged::default();
         while let Ok(notice) = self.received.try_recv() {
             match notice {
-                Notice::Committed { took_us: Some(us), .. } => taken.commit_times.record(us, 1),
+                Notice::Committed {
+                    took_us: Some(us), ..
+                } => taken.commit_times.record(us, 1),
                 Notice::Committed { .. } => {}
                 Notice::Checkpoint(checkpoint) => taken.marks.push(self.checkpoint(&checkpoint)),
             }
@@ -113,7 +120,12 @@ impl Notices {
             version: checkpoint.version,
             started_us: checkpoint.started_us,
             seconds: checkpoint.seconds,
-            bytes: checkpoint.requests.rows.iter().map(|row| row.bytes_sent).sum(),
+            bytes: checkpoint
+                .requests
+                .rows
+                .iter()
+                .map(|row| row.bytes_sent)
+                .sum(),
             outcome: checkpoint.outcome,
         }
     }

@@ -1,4 +1,5 @@
-//! The errors of the store as the command line reports them: with an exit code, and the option that helps.
+//! The errors of the store as the command line reports them: with an exit code, and the option that
+//! helps.
 
 use crate::exit::Failure;
 use s3mq_queue::storage::{Config, ConfigError, Store};
@@ -20,7 +21,9 @@ fn wording(remedy: Remedy) -> Option<&'static str> {
         Remedy::TrustAuthority => "give the certificate of the store's CA as --ca-cert",
         Remedy::RequestTimeout => "(--request-timeout-seconds)",
         Remedy::RetryTimeout => "(--retry-timeout-seconds)",
-        Remedy::NoKeys => "give another --lake-path, or leave --keys out (for send, --key-delimiter)",
+        Remedy::NoKeys => {
+            "give another --lake-path, or leave --keys out (for send, --key-delimiter)"
+        }
         Remedy::NoDueTimes => "give another --lake-path, or leave --payload-file out",
         Remedy::KeepUnacknowledged => "--keep-unacknowledged keeps them",
         Remedy::ClearAppendOnly => "--clear-append-only changes that",

@@ -1,4 +1,5 @@
-//! A consumer of a subscription: its handlers take a while for each message, then acknowledge or refuse it.
+//! A consumer of a subscription: its handlers take a while for each message, then acknowledge or
+//! refuse it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,9 @@ use crate::model::role::Kind;
 use crate::model::units::Seconds;
 use crate::transport::{self, Closed, Health, Received, Seen, Until};
 use s3mq_queue::command::{Dispatch, Inbox, OpenSubscription};
-use s3mq_queue::{Delivery, Error, ErrorKind, Messages, Queue, SubscriptionHandle, SubscriptionType};
+use s3mq_queue::{
+    Delivery, Error, ErrorKind, Messages, Queue, SubscriptionHandle, SubscriptionType,
+};
 
 /// The resolution of tokio's timer.
 const TIMER: Duration = Duration::from_millis(1);
@@ -30,7 +33,8 @@ const TIMER: Duration = Duration::from_millis(1);
 /// How long an interrupted consumer goes on opening its subscription.
 const OPENING_GRACE: Duration = Duration::from_secs(1);
 
-/// How long an interrupted consumer waits for its handlers, and for all of its closing. A role has 3 s to report.
+/// How long an interrupted consumer waits for its handlers, and for all of its closing. A role has
+/// 3 s to report.
 const HANDLER_GRACE: Duration = Duration::from_secs(1);
 const CLOSING_GRACE: Duration = Duration::from_millis(2_500);
 
@@ -66,21 +70,25 @@ impl Subscriber {
         stop: &CancellationToken,
         mut report: impl FnMut(Event),
     ) -> Result<Self, Error> {
-        let (mut link, lease) = (Link::begin(queue, commit_interval), subscribed.options.lease);
+        let (mut link, lease) = (
+            Link::begin(queue, commit_interval),
+            subscribed.options.lease,
+        );
         // A standby is ready before it has the lease.
         let is_standby = subscribed.options.subscription_type == SubscriptionType::Failover;
         if is_standby {
             report(Event::Ready);
         }
-        let mut opened =
-            std::pin::pin!(queue.subscription_with(subscribed.name.clone(), subscribed.options.clone()));
+        let mut opened = std::pin::pin!(
+            queue.subscription_with(subscribed.name.clone(), subscribed.options.clone())
+        );
         let mut tick = progress_ticks();
         let subscription = loop {
             tokio::select! {
                 opened = &mut opened => break opened?,
                 () = stop.cancelled() => {
-                    // The consumer may have its lease by now. Unless it gives the lease back, others would think that it has
-                    // crashed. A standby has no lease.
+                    // The consumer may have its lease by now. Unless it gives the lease back,
+                    // others would think that it has crashed. A standby has no lease.
                     if !is_standby
                         && let Ok(Ok(subscription)) = timeout(OPENING_GRACE, &mut opened).await
                     {
@@ -95,7 +103,12 @@ impl Subscriber {
             report(Event::Ready);
             link = Link::begin(queue, commit_interval);
         }
-        Ok(Self { link, active: Some(Active::new(subscription, subscribed)), lease, superseded: None })
+        Ok(Self {
+            link,
+            active: Some(Active::new(subscription, subscribed)),
+            lease,
+            superseded: None,
+        })
     }
 }
 
@@ -109,10 +122,23 @@ impl Active {
         let handlers = receivers
             .into_iter()
             .enumerate()
-            .map(|(number, receiver)| Handler::new(number, receiver, subscribed, &ending).next(None).boxed())
+            .map(|(number, receiver)| {
+                Handler::new(number, receiver, subscribed, &ending)
+                    .next(None)
+                    .boxed()
+            })
             .collect();
         let has_members = subscribed.options.subscription_type.has_members();
-        Self { handle, dispatcher, has_members, first_version, handlers, current: None, permits, ending }
+        Self {
+            handle,
+            dispatcher,
+            has_members,
+            first_version,
+            handlers,
+            current: None,
+            permits,
+            ending,
+        }
     }
 
     /// Lets the current handler work on `messages`, and wait for more.
@@ -128,7 +154,11 @@ impl Active {
         self.ending.cancel();
         let mut receivers = Vec::new();
         let given_up = Instant::now()
-            + if ended == Ended::Interrupted { HANDLER_GRACE } else { Seconds::MAX.as_duration() };
+            + if ended == Ended::Interrupted {
+                HANDLER_GRACE
+            } else {
+                Seconds::MAX.as_duration()
+            };
         while let Ok(Some((handler, _))) = timeout_at(given_up, self.handlers.next()).await {
             receivers.push(handler.receiver);
         }
@@ -140,7 +170,10 @@ impl Active {
                 ends.push(end);
             }
         }
-        let summary = SubscriptionSummary { activity: self.handle.activity(), permits: self.permits };
+        let summary = SubscriptionSummary {
+            activity: self.handle.activity(),
+            permits: self.permits,
+        };
         match ended {
             Ended::EndOfStream => subscription.finish().await?,
             _ => subscription.close().await?,
@@ -168,7 +201,9 @@ impl transport::Receiver for Subscriber {
     }
 
     async fn next(&mut self) -> Result<Received<Rows>, ReceiveError> {
-        let Some(active) = &mut self.active else { return std::future::pending().await };
+        let Some(active) = &mut self.active else {
+            return std::future::pending().await;
+        };
         let Some((handler, Some(delivery))) = active.handlers.next().await else {
             return std::future::pending().await;
         };
@@ -203,22 +238,36 @@ impl transport::Receiver for Subscriber {
 
     fn subscription(&self) -> Option<SubscriptionSummary> {
         let active = self.active.as_ref()?;
-        Some(SubscriptionSummary { activity: active.handle.activity(), permits: active.permits.clone() })
+        Some(SubscriptionSummary {
+            activity: active.handle.activity(),
+            permits: active.permits.clone(),
+        })
     }
 
     fn is_standby(&self) -> bool {
-        self.active.as_ref().is_some_and(|active| active.handle.is_standby())
+        self.active
+            .as_ref()
+            .is_some_and(|active| active.handle.is_standby())
     }
 
     async fn has_all(&mut self, until: Until, seen: Seen) -> Result<bool, ReceiveError> {
-        let Some(Active { handle, dispatcher, has_members, .. }) = &mut self.active else { return Ok(false) };
+        let Some(Active {
+            handle,
+            dispatcher,
+            has_members,
+            ..
+        }) = &mut self.active
+        else {
+            return Ok(false);
+        };
         // A member follows every commit, but gets too few of the batches to be measured by them.
         if *has_members && seen.is_tick && handle.ended_streams() == 0 {
             self.link.batch();
         }
         Ok(match until {
             Until::Messages(count) => handle.acknowledged_messages() >= count,
-            // Other consumers may still have some of the last messages, which takes requests to find out.
+            // Other consumers may still have some of the last messages, which takes requests to
+            // find out.
             Until::Producers(count) => {
                 handle.ended_streams() >= count as u64
                     && (seen.is_tick || !*has_members)
@@ -229,12 +278,22 @@ impl transport::Receiver for Subscriber {
 
     async fn fail(&mut self, error: ReceiveError) -> ReceiveError {
         let subscription = self.subscription();
-        let Some(active) = self.active.take() else { return error };
+        let Some(active) = self.active.take() else {
+            return error;
+        };
         // The dispatcher's own error says more.
-        let error = active.dispatcher.end().await.err().map_or(error, Into::into);
+        let error = active
+            .dispatcher
+            .end()
+            .await
+            .err()
+            .map_or(error, Into::into);
         if matches!(&error, ReceiveError::Queue(error) if error.kind() == ErrorKind::TakenOver) {
-            self.superseded =
-                Some(Closed { first_position: active.first_version, subscription, ..Closed::default() });
+            self.superseded = Some(Closed {
+                first_position: active.first_version,
+                subscription,
+                ..Closed::default()
+            });
         }
         error
     }
@@ -247,9 +306,14 @@ impl transport::Receiver for Subscriber {
         let subscription = self.subscription();
         let closed = match self.active {
             Some(active) if ended == Ended::Interrupted => {
-                let so_far =
-                    Closed { first_position: active.first_version, subscription, ..Closed::default() };
-                timeout(CLOSING_GRACE, active.close(ended)).await.unwrap_or(Ok(so_far))?
+                let so_far = Closed {
+                    first_position: active.first_version,
+                    subscription,
+                    ..Closed::default()
+                };
+                timeout(CLOSING_GRACE, active.close(ended))
+                    .await
+                    .unwrap_or(Ok(so_far))?
             }
             Some(active) => active.close(ended).await?,
             None => self.superseded.unwrap_or_default(),
@@ -276,7 +340,12 @@ struct Handler {
 }
 
 impl Handler {
-    fn new(number: usize, receiver: Inbox, subscribed: &Subscribed, ending: &CancellationToken) -> Self {
+    fn new(
+        number: usize,
+        receiver: Inbox,
+        subscribed: &Subscribed,
+        ending: &CancellationToken,
+    ) -> Self {
         Self {
             number,
             receiver,
@@ -308,7 +377,10 @@ impl Handler {
     }
 
     async fn work(&mut self, messages: usize) {
-        let WorkTime { mean_us, is_exponential } = self.work_time;
+        let WorkTime {
+            mean_us,
+            is_exponential,
+        } = self.work_time;
         if mean_us == 0.0 {
             return;
         }
@@ -319,8 +391,13 @@ impl Handler {
         };
         let now = Instant::now();
         // Oversleeping shortens the work on the next message. Idle time doesn't.
-        let begins = if self.works_until + 2 * TIMER < now { now } else { self.works_until };
-        self.works_until = begins + Duration::from_secs_f64(factor * mean_us * messages as f64 / 1e6);
+        let begins = if self.works_until + 2 * TIMER < now {
+            now
+        } else {
+            self.works_until
+        };
+        self.works_until =
+            begins + Duration::from_secs_f64(factor * mean_us * messages as f64 / 1e6);
         if self.works_until > now + TIMER {
             sleep_until(self.works_until).await;
         }

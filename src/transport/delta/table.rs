@@ -29,20 +29,34 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    pub(crate) fn new(store: &Store, path: &LakePath, mut store_flags: Vec<String>) -> Result<Self, Failure> {
+    pub(crate) fn new(
+        store: &Store,
+        path: &LakePath,
+        mut store_flags: Vec<String>,
+    ) -> Result<Self, Failure> {
         store_flags.insert(0, format!("--lake-path={path}"));
-        Ok(Self { queue: Queue::at(store, path.prefix.clone())?.bound(), flags: store_flags })
+        Ok(Self {
+            queue: Queue::at(store, path.prefix.clone())?.bound(),
+            flags: store_flags,
+        })
     }
 
     /// Marks the table and its dead letters as test messages, if this process creates them.
     pub(crate) fn for_test_messages(self) -> Self {
-        Self { queue: self.queue.for_test_messages(), ..self }
+        Self {
+            queue: self.queue.for_test_messages(),
+            ..self
+        }
     }
 
-    /// Serves the backlog of a consumer's subscription as a metric, until the returned set is dropped.
+    /// Serves the backlog of a consumer's subscription as a metric, until the returned set is
+    /// dropped.
     pub(crate) fn watch_backlog(&self, args: &ConsumerArgs) -> Option<JoinSet<()>> {
         let name = args.subscription.subscription.as_ref()?.to_string();
-        self.polled(args.poll.poll).monitor(&name).ok().map(backlog::watch)
+        self.polled(args.poll.poll)
+            .monitor(&name)
+            .ok()
+            .map(backlog::watch)
     }
 
     /// Makes the checkpoints of a producer of this table in processes of their own.
@@ -51,7 +65,11 @@ impl Table {
     }
 
     fn polled(&self, policy: PollPolicy) -> Queue {
-        if policy == PollPolicy::Auto { self.queue.clone() } else { self.queue.without_notifications() }
+        if policy == PollPolicy::Auto {
+            self.queue.clone()
+        } else {
+            self.queue.without_notifications()
+        }
     }
 }
 
@@ -59,7 +77,12 @@ pub(super) fn producer_settings(args: &ProducerArgs, anchor: &Anchor) -> Produce
     let mut settings = ProducerSettings::default();
     settings.producer_id = args.producer_id;
     settings.data_format = args.message.data_format();
-    settings.columns = args.keys.column().into_iter().chain(args.payload_file.column()).collect();
+    settings.columns = args
+        .keys
+        .column()
+        .into_iter()
+        .chain(args.payload_file.column())
+        .collect();
     settings.schema = args.rows.as_ref().map(|rows| rows.schema.clone());
     settings.key = args.rows.as_ref().and_then(|rows| rows.key.clone());
     settings.checkpoint_interval = args.checkpoint.checkpoint_interval;
@@ -77,7 +100,8 @@ impl Topic for Table {
 
     async fn sender(&self, args: &ProducerArgs, anchor: &Anchor) -> Result<TableSender, Failure> {
         let settings = producer_settings(args, anchor).checkpoints_by(self.checkpoints());
-        let mut sender = TableSender::open(&self.polled(args.poll), settings, args.commit.interval()).await?;
+        let mut sender =
+            TableSender::open(&self.polled(args.poll), settings, args.commit.interval()).await?;
         if let Some(retention) = args.retention.retention {
             let rounds = upkeep::retain(self.flags.clone(), retention, args.keep_unacknowledged);
             sender.background.spawn(s3mq_seam::in_this_process(rounds));
@@ -93,8 +117,12 @@ impl Topic for Table {
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure> {
         let mut options = ConsumerSettings::for_any_table();
-        options.start =
-            resolve_start(args.start, &self.queue, args.subscription.subscription.as_ref()).await?;
+        options.start = resolve_start(
+            args.start,
+            &self.queue,
+            args.subscription.subscription.as_ref(),
+        )
+        .await?;
         options.from_snapshot = args.start == StartAt::Snapshot;
         options.poll = args.poll.policy(&args.commit).map_err(Failure::usage)?;
         options.max_inflight_messages = args.flow.max_inflight_messages as usize;
@@ -104,14 +132,25 @@ impl Topic for Table {
         options.skip_change_commits = args.flow.skip_change_commits;
         options.ignore_removes = args.flow.ignore_removes;
         options.anchor = anchor.clone();
-        let (queue, subscription) =
-            (self.polled(args.poll.poll), args.subscription.settings(options.clone()));
-        Ok(receiver(&queue, options, subscription, args.commit.interval(), stop, report).await?)
+        let (queue, subscription) = (
+            self.polled(args.poll.poll),
+            args.subscription.settings(options.clone()),
+        );
+        Ok(receiver(
+            &queue,
+            options,
+            subscription,
+            args.commit.interval(),
+            stop,
+            report,
+        )
+        .await?)
     }
 }
 
-/// Finds the version of a time, and warns if the log doesn't reach back to it, unless `subscription` exists and so
-/// ignores it. A snapshot resolves to `Latest`, so the caller has to ask for the snapshot itself.
+/// Finds the version of a time, and warns if the log doesn't reach back to it, unless
+/// `subscription` exists and so ignores it. A snapshot resolves to `Latest`, so the caller has to
+/// ask for the snapshot itself.
 pub(crate) async fn resolve_start(
     start: StartAt,
     queue: &Queue,
@@ -140,7 +179,9 @@ pub(crate) async fn receiver(
     mut report: impl FnMut(Event),
 ) -> Result<ReceiverOf<Table>, ReceiveError> {
     if let Some(subscription) = subscription {
-        return Ok(Box::new(Subscriber::open(queue, &subscription, commit_interval, stop, report).await?));
+        return Ok(Box::new(
+            Subscriber::open(queue, &subscription, commit_interval, stop, report).await?,
+        ));
     }
     let receiver = TableReceiver::open(queue, options, commit_interval).await?;
     report(Event::Ready);

@@ -16,7 +16,8 @@ use s3mq_queue::storage::{Prefix, Store};
 use s3mq_queue::{Error, ErrorKind, Foreign, Lease, Queue};
 use s3mq_server::Server;
 
-/// How long releasing the lock of the prefix may take. If a bench ends early, this includes emptying its tables.
+/// How long releasing the lock of the prefix may take. If a bench ends early, this includes
+/// emptying its tables.
 const TIDY_GRACE: Duration = Duration::from_secs(2);
 /// How long a bench reads the log of a finished rate's table before it empties that table.
 const LOOK_FOR_REAL_MESSAGES: Duration = Duration::from_secs(5);
@@ -35,11 +36,19 @@ pub(crate) struct Tables {
 impl Tables {
     /// The `store` has passed its preflight.
     pub(crate) fn new(store: Store, prefix: Prefix, server: Option<Server>) -> Self {
-        Self { store, prefix, server, lock: Mutex::default(), grace: Mutex::new(TIDY_GRACE) }
+        Self {
+            store,
+            prefix,
+            server,
+            lock: Mutex::default(),
+            grace: Mutex::new(TIDY_GRACE),
+        }
     }
 
     fn below(&self, directory: &str) -> Prefix {
-        directory.split('/').fold(self.prefix.clone(), |prefix, segment| prefix.child(segment))
+        directory
+            .split('/')
+            .fold(self.prefix.clone(), |prefix, segment| prefix.child(segment))
     }
 
     fn all(&self, run: &RunArgs, rate: Rate) -> Result<Vec<Queue>, Error> {
@@ -54,7 +63,9 @@ impl Tables {
 fn directories(run: &RunArgs, rate: Rate) -> Vec<String> {
     match run.processes.tables {
         1 => vec![rate.to_string()],
-        tables => (1..=tables).map(|table| format!("{rate}/{table}")).collect(),
+        tables => (1..=tables)
+            .map(|table| format!("{rate}/{table}"))
+            .collect(),
     }
 }
 
@@ -62,7 +73,10 @@ fn directories(run: &RunArgs, rate: Rate) -> Vec<String> {
 fn all_directories(run: &RunArgs, rate: Rate) -> Vec<String> {
     let mut directories = directories(run, rate);
     if run.subscription.has_dead_letters() {
-        let dead_letters: Vec<_> = directories.iter().map(|table| format!("{table}-dead-letter")).collect();
+        let dead_letters: Vec<_> = directories
+            .iter()
+            .map(|table| format!("{table}-dead-letter"))
+            .collect();
         directories.extend(dead_letters);
     }
     directories
@@ -73,7 +87,10 @@ impl Transport for Tables {
     async fn check(&self, run: &RunArgs, rates: &[Rate]) -> Result<(), Failure> {
         // Check for objects of others before locking: the lock leaves an object below the prefix.
         let place = Queue::at(&self.store, self.prefix.clone())?;
-        let directories: Vec<_> = rates.iter().flat_map(|&rate| all_directories(run, rate)).collect();
+        let directories: Vec<_> = rates
+            .iter()
+            .flat_map(|&rate| all_directories(run, rate))
+            .collect();
         place.refuse_foreign(&directories).await?;
         let mut lock = self.lock.lock().await;
         if lock.is_none() {
@@ -87,7 +104,10 @@ impl Transport for Tables {
         // Each rate checks its own tables again, but a long sweep shouldn't fail half-way.
         let (tables, _) = place.find_owned(true).await?;
         for (table, _) in tables {
-            if directories.iter().any(|directory| table.url() == format!("{}/{directory}", place.url())) {
+            if directories
+                .iter()
+                .any(|directory| table.url() == format!("{}/{directory}", place.url()))
+            {
                 refuse_real_queue(&table).await?;
             }
         }
@@ -95,7 +115,9 @@ impl Transport for Tables {
     }
 
     async fn superseded(&self) -> Failure {
-        let Some(lock) = &*self.lock.lock().await else { return std::future::pending().await };
+        let Some(lock) = &*self.lock.lock().await else {
+            return std::future::pending().await;
+        };
         let (holder, prefix) = (lock.superseded().await, &self.prefix);
         Failure::runtime(format!(
             "another bench has taken {prefix} over meanwhile ({holder}); run this one again"
@@ -109,7 +131,10 @@ impl Transport for Tables {
                 return Err(Error::foreign_objects(table.url(), foreign).into());
             }
         }
-        Ok(directories(run, rate).iter().map(|directory| self.below(directory).to_string()).collect())
+        Ok(directories(run, rate)
+            .iter()
+            .map(|directory| self.below(directory).to_string())
+            .collect())
     }
 
     async fn clean_up(&self, run: &RunArgs, rate: Rate) -> Result<(), Failure> {
@@ -147,7 +172,12 @@ impl Transport for Tables {
     }
 
     fn faults(&self) -> Vec<FaultCount> {
-        fired(self.server.as_ref().map(Server::fault_counts).unwrap_or_default())
+        fired(
+            self.server
+                .as_ref()
+                .map(Server::fault_counts)
+                .unwrap_or_default(),
+        )
     }
 }
 
@@ -162,9 +192,13 @@ async fn refuse_real_queue(table: &Queue) -> Result<(), Failure> {
     )))
 }
 
-/// Empties a table that this bench created, unless its log shows within `patience` that real messages were sent there too.
+/// Empties a table that this bench created, unless its log shows within `patience` that real
+/// messages were sent there too.
 async fn empty_own_table(table: &Queue, patience: Duration) -> Result<Option<Foreign>, Error> {
-    if matches!(tokio::time::timeout(patience, table.has_real_producer()).await, Ok(Ok(true))) {
+    if matches!(
+        tokio::time::timeout(patience, table.has_real_producer()).await,
+        Ok(Ok(true))
+    ) {
         tracing::warn!(
             "{} is not emptied: another program has sent messages to it during the bench",
             table.url()
@@ -174,8 +208,8 @@ async fn empty_own_table(table: &Queue, patience: Duration) -> Result<Option<For
     table.empty_directory().await
 }
 
-/// Empties a table of a failed rate within `grace`, and subtracts the time that it took from `grace`. The next run of that
-/// rate removes what is left.
+/// Empties a table of a failed rate within `grace`, and subtracts the time that it took from
+/// `grace`. The next run of that rate removes what is left.
 async fn tidy(table: &Queue, grace: &mut Duration) {
     let started = Instant::now();
     let emptied = tokio::time::timeout(*grace, empty_own_table(table, *grace / 4)).await;
@@ -185,7 +219,9 @@ async fn tidy(table: &Queue, grace: &mut Duration) {
         Ok(Ok(None)) => {}
         Ok(Ok(Some(foreign))) => tracing::warn!("{place} was emptied, except for {foreign}"),
         Ok(Err(error)) if error.kind() == ErrorKind::Credentials => {
-            tracing::warn!("objects are left below {place}: they can't be deleted with these credentials");
+            tracing::warn!(
+                "objects are left below {place}: they can't be deleted with these credentials"
+            );
             // The lock can't be released with these credentials either.
             *grace = Duration::ZERO;
         }
@@ -201,7 +237,14 @@ async fn tidy(table: &Queue, grace: &mut Duration) {
 
 /// The counts of all fault rules so far, in the format of the result files.
 pub(crate) fn fired(counts: Vec<s3mq_server::FaultCount>) -> Vec<FaultCount> {
-    let count = |s3mq_server::FaultCount { position, rule, matcher, action, matched, fired }| FaultCount {
+    let count = |s3mq_server::FaultCount {
+                     position,
+                     rule,
+                     matcher,
+                     action,
+                     matched,
+                     fired,
+                 }| FaultCount {
         position,
         rule,
         matcher,

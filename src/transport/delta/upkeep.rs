@@ -1,4 +1,5 @@
-//! A producer's checkpoints and retention. Each runs in a process of its own, so that its memory isn't the producer's.
+//! A producer's checkpoints and retention. Each runs in a process of its own, so that its memory
+//! isn't the producer's.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -19,41 +20,60 @@ type Checkpointed = (Requests, Result<(), String>);
 
 /// The command line of `command`, with the `flags` that name the table and its store.
 fn line(command: &str, flags: &[String]) -> Vec<String> {
-    [&[command.to_owned(), "--exit-on-stdin-eof".to_owned()], flags].concat()
+    [
+        &[command.to_owned(), "--exit-on-stdin-eof".to_owned()],
+        flags,
+    ]
+    .concat()
 }
 
 fn write_entries(entries: &BTreeMap<u64, Bytes>) -> String {
-    let text =
-        entries.iter().filter_map(|(version, entry)| Some((version, std::str::from_utf8(entry).ok()?)));
+    let text = entries
+        .iter()
+        .filter_map(|(version, entry)| Some((version, std::str::from_utf8(entry).ok()?)));
     serde_json::to_string(&text.collect::<BTreeMap<_, _>>()).unwrap_or_default()
 }
 
 /// Makes each checkpoint of a producer in a process of its own.
 pub(super) fn checkpoints(flags: &[String]) -> MakeCheckpoint {
     let arguments = line("checkpoint", flags);
-    Arc::new(move |version, CheckpointOptions { requests_at_once, append_to_existing, entries }| {
-        let mut arguments = arguments.clone();
-        arguments.push(format!("--at-version={version}"));
-        arguments.push(format!("--requests-at-once={requests_at_once}"));
-        arguments.extend(append_to_existing.then(|| "--append-to-existing".to_owned()));
-        Box::pin(async move {
-            start(&arguments, &entries)
-                .await
-                .unwrap_or_else(|error| failed(format!("it could not be run: {error}")))
-        })
-    })
+    Arc::new(
+        move |version,
+              CheckpointOptions {
+                  requests_at_once,
+                  append_to_existing,
+                  entries,
+              }| {
+            let mut arguments = arguments.clone();
+            arguments.push(format!("--at-version={version}"));
+            arguments.push(format!("--requests-at-once={requests_at_once}"));
+            arguments.extend(append_to_existing.then(|| "--append-to-existing".to_owned()));
+            Box::pin(async move {
+                start(&arguments, &entries)
+                    .await
+                    .unwrap_or_else(|error| failed(format!("it could not be run: {error}")))
+            })
+        },
+    )
 }
 
 /// Runs the command to its end. It inherits the environment, which has the secrets.
-async fn start(arguments: &[String], entries: &BTreeMap<u64, Bytes>) -> std::io::Result<Checkpointed> {
+async fn start(
+    arguments: &[String],
+    entries: &BTreeMap<u64, Bytes>,
+) -> std::io::Result<Checkpointed> {
     // The child's log is dropped: it only has the failure, which is also reported as an event.
     let mut child = Child::start("checkpoint".to_owned(), arguments, &[], Stdio::null())?;
     child.tell(&(write_entries(entries) + "\n")).await;
     let mut answer = None;
     loop {
         match child.next().await? {
-            WorkerEvent::Event(Event::Checkpointed { requests, .. }) => answer = Some((requests, Ok(()))),
-            WorkerEvent::Event(Event::Failed { error, requests, .. }) => {
+            WorkerEvent::Event(Event::Checkpointed { requests, .. }) => {
+                answer = Some((requests, Ok(())))
+            }
+            WorkerEvent::Event(Event::Failed {
+                error, requests, ..
+            }) => {
                 answer = Some((requests.unwrap_or_default(), Err(error)));
             }
             WorkerEvent::Event(_) => {}
@@ -68,7 +88,8 @@ fn failed(problem: String) -> Checkpointed {
     (Requests::default(), Err(problem))
 }
 
-/// Maintains a table beside a producer, each round in a process of its own, until the future is dropped.
+/// Maintains a table beside a producer, each round in a process of its own, until the future is
+/// dropped.
 pub(super) async fn retain(flags: Vec<String>, retention: Seconds, keep_unacknowledged: bool) {
     let mut arguments = line("maintain", &flags);
     arguments.push(format!("--retention={retention}"));
@@ -82,13 +103,15 @@ pub(super) async fn retain(flags: Vec<String>, retention: Seconds, keep_unacknow
     }
 }
 
-/// Runs a round in a child process and passes its events and warnings on. A round fails if another process maintains the
-/// table, or if the store fails; then the next round has more to do.
+/// Runs a round in a child process and passes its events and warnings on. A round fails if another
+/// process maintains the table, or if the store fails; then the next round has more to do.
 async fn round_of_a_process(arguments: &[String]) -> std::io::Result<()> {
     let mut child = Child::start("maintain".to_owned(), arguments, &[], Stdio::piped())?;
     loop {
         match child.next().await? {
-            WorkerEvent::Event(Event::Failed { error, .. }) => warn(&format!("--retention: {error}")),
+            WorkerEvent::Event(Event::Failed { error, .. }) => {
+                warn(&format!("--retention: {error}"))
+            }
             WorkerEvent::Event(event) => say_json(&event),
             WorkerEvent::Ended(_) => return Ok(()),
         }

@@ -1,5 +1,5 @@
-//! Stands in for Kafka in a build without its client. Making a cluster fails with an error that says how to build with
-//! Kafka.
+//! Stands in for Kafka in a build without its client. Making a cluster fails with an error that
+//! says how to build with Kafka.
 
 use super::Transport;
 use super::delta::Table;
@@ -12,7 +12,9 @@ pub(crate) enum Cluster {}
 
 impl Cluster {
     pub(crate) fn new(_: &KafkaArgs) -> Result<Self, Failure> {
-        Err(Failure::usage("this s3mq was built without Kafka; build it with `--features kafka`"))
+        Err(Failure::usage(
+            "this s3mq was built without Kafka; build it with `--features kafka`",
+        ))
     }
 
     pub(crate) fn for_worker(args: &KafkaArgs) -> Result<Self, Failure> {

@@ -38,7 +38,8 @@ struct LastError(Mutex<Option<(Code, String)>>);
 impl ClientContext for LastError {
     fn error(&self, error: KafkaError, reason: &str) {
         let (code, mut last) = (code_of(&error), lock(&self.0));
-        if code != Code::AllBrokersDown && !last.as_ref().is_some_and(|(code, _)| is_refusal(*code)) {
+        if code != Code::AllBrokersDown && !last.as_ref().is_some_and(|(code, _)| is_refusal(*code))
+        {
             *last = Some((code, reason.replace('\n', " ")));
         }
     }
@@ -62,7 +63,10 @@ pub(super) struct Probe {
 impl Probe {
     pub(super) fn new(settings: &Settings) -> Result<Self, Failure> {
         let client = Client::new(&settings.config(), LastError::default())?;
-        Ok(Self { client, bootstrap: settings.bootstrap().to_owned() })
+        Ok(Self {
+            client,
+            bootstrap: settings.bootstrap().to_owned(),
+        })
     }
 
     /// Repeats a question until it is answered or refused, for up to [`TIMEOUT`].
@@ -78,7 +82,11 @@ impl Probe {
                 Ok(answer) => return Ok(answer),
                 Err(error) => code_of(&error),
             };
-            blocking(&self.client, |client| while client.poll(RETRY_PAUSE).is_some() {}).await;
+            blocking(
+                &self.client,
+                |client| while client.poll(RETRY_PAUSE).is_some() {},
+            )
+            .await;
             let is_late = Instant::now() >= deadline;
             let what = format!("{what} at {}", self.bootstrap);
             match &*lock(&self.client.context().0) {
@@ -86,7 +94,10 @@ impl Probe {
                 Some((cause, why))
                     if is_refusal(*cause) || (is_late && code != Code::UnknownTopicOrPartition) =>
                 {
-                    return Err(Failure::runtime(format!("cannot {what}: {why}; {}", advice(*cause))));
+                    return Err(Failure::runtime(format!(
+                        "cannot {what}: {why}; {}",
+                        advice(*cause)
+                    )));
                 }
                 _ if is_late => return Err(cannot(&what, code)),
                 _ => {}
@@ -94,13 +105,15 @@ impl Probe {
         }
     }
 
-    /// The ids of the brokers. Fails unless each takes connections at the address that it advertises.
+    /// The ids of the brokers. Fails unless each takes connections at the address that it
+    /// advertises.
     pub(super) async fn brokers(&self) -> Result<Vec<i32>, Failure> {
         let deadline = Instant::now() + LISTED_WHEN_DOWN;
         loop {
             let reached = self.reach_brokers().await?;
             // The cluster still lists a broker for a while after that broker has stopped.
-            let may_be_down = reached.iter().any(Result::is_ok) && reached.iter().any(Result::is_err);
+            let may_be_down =
+                reached.iter().any(Result::is_ok) && reached.iter().any(Result::is_err);
             if !may_be_down || Instant::now() >= deadline {
                 return reached.into_iter().collect();
             }
@@ -113,31 +126,45 @@ impl Probe {
             // Without a name, the answer would list every topic.
             let metadata = client.fetch_metadata(Some(PREFIX), ATTEMPT)?;
             let brokers = metadata.brokers().iter();
-            Ok(brokers.map(|one| (one.id(), one.host().to_owned(), one.port() as u16)).collect::<Vec<_>>())
+            Ok(brokers
+                .map(|one| (one.id(), one.host().to_owned(), one.port() as u16))
+                .collect::<Vec<_>>())
         });
-        let brokers = brokers.await.map_err(|failure| self.unreachable_broker().unwrap_or(failure))?;
-        Ok(join_all(brokers.into_iter().map(|(id, host, port)| async move {
-            let why = match timeout(2 * ATTEMPT, TcpStream::connect((host.as_str(), port))).await {
-                Ok(Ok(_)) => return Ok(id),
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => "no answer".to_owned(),
-            };
-            Err(unreachable(id, &format!("{host}:{port}"), &why))
-        }))
-        .await)
+        let brokers = brokers
+            .await
+            .map_err(|failure| self.unreachable_broker().unwrap_or(failure))?;
+        Ok(
+            join_all(brokers.into_iter().map(|(id, host, port)| async move {
+                let why =
+                    match timeout(2 * ATTEMPT, TcpStream::connect((host.as_str(), port))).await {
+                        Ok(Ok(_)) => return Ok(id),
+                        Ok(Err(error)) => error.to_string(),
+                        Err(_) => "no answer".to_owned(),
+                    };
+                Err(unreachable(id, &format!("{host}:{port}"), &why))
+            }))
+            .await,
+        )
     }
 
-    /// The client leaves the bootstrap address as soon as it knows the brokers, which may be before our first question.
-    /// Then only its error, `HOST:PORT/ID: why`, has the address that a broker advertises.
+    /// The client leaves the bootstrap address as soon as it knows the brokers, which may be before
+    /// our first question. Then only its error, `HOST:PORT/ID: why`, has the address that a broker
+    /// advertises.
     fn unreachable_broker(&self) -> Option<Failure> {
-        let (_, error) = lock(&self.client.context().0).clone().filter(|(code, _)| !is_refusal(*code))?;
+        let (_, error) = lock(&self.client.context().0)
+            .clone()
+            .filter(|(code, _)| !is_refusal(*code))?;
         let (broker, why) = error.split_once(": ")?;
         let (address, id) = broker.rsplit("://").next()?.rsplit_once('/')?;
-        let id = id.parse().ok().filter(|_| !self.bootstrap.contains(address))?;
+        let id = id
+            .parse()
+            .ok()
+            .filter(|_| !self.bootstrap.contains(address))?;
         Some(unreachable(id, address, why))
     }
 
-    /// The layout of a topic. Waits if the topic is unknown, since a new topic takes a moment to reach every broker.
+    /// The layout of a topic. Waits if the topic is unknown, since a new topic takes a moment to
+    /// reach every broker.
     pub(super) async fn layout(&self, topic: &str) -> Result<Layout, Failure> {
         let name = topic.to_owned();
         self.ask(&format!("use the topic `{topic}`"), move |client| {
@@ -147,19 +174,35 @@ impl Probe {
                 return Err(KafkaError::MetadataFetch(error.into()));
             }
             let partitions = topic.map(|topic| topic.partitions()).unwrap_or_default();
-            let replicas = partitions.iter().map(|partition| partition.replicas().len()).min();
-            let replicas = replicas.ok_or(KafkaError::MetadataFetch(Code::UnknownTopicOrPartition))?;
-            let leaders: BTreeMap<_, _> = partitions.iter().map(|one| (one.id(), one.leader())).collect();
-            Ok(Layout { leaders: leaders.into_values().collect(), replicas })
+            let replicas = partitions
+                .iter()
+                .map(|partition| partition.replicas().len())
+                .min();
+            let replicas =
+                replicas.ok_or(KafkaError::MetadataFetch(Code::UnknownTopicOrPartition))?;
+            let leaders: BTreeMap<_, _> = partitions
+                .iter()
+                .map(|one| (one.id(), one.leader()))
+                .collect();
+            Ok(Layout {
+                leaders: leaders.into_values().collect(),
+                replicas,
+            })
         })
         .await
     }
 
-    /// Where each partition has its [`Offset::Beginning`] or [`Offset::End`]. Waits until each has a leader.
+    /// Where each partition has its [`Offset::Beginning`] or [`Offset::End`]. Waits until each has
+    /// a leader.
     pub(super) async fn offsets(&self, topic: &str, which: Offset) -> Result<Offsets, Failure> {
-        let (name, partitions) = (topic.to_owned(), 0..self.layout(topic).await?.leaders.len() as i32);
-        let question = move |client: &BaseConsumer<_>| offsets(client, &name, partitions.clone(), which);
-        self.ask(&format!("use the topic `{topic}`"), question).await
+        let (name, partitions) = (
+            topic.to_owned(),
+            0..self.layout(topic).await?.leaders.len() as i32,
+        );
+        let question =
+            move |client: &BaseConsumer<_>| offsets(client, &name, partitions.clone(), which);
+        self.ask(&format!("use the topic `{topic}`"), question)
+            .await
     }
 
     pub(super) async fn topics(&self) -> Result<Vec<String>, Failure> {
@@ -203,12 +246,17 @@ pub(super) fn offsets<C: ConsumerContext>(
     which: Offset,
 ) -> KafkaResult<Offsets> {
     let mut list = TopicPartitionList::new();
-    partitions.into_iter().try_for_each(|partition| list.add_partition_offset(topic, partition, which))?;
+    partitions
+        .into_iter()
+        .try_for_each(|partition| list.add_partition_offset(topic, partition, which))?;
     let list = client.offsets_for_times(list, ATTEMPT)?;
-    let offsets = list.elements().into_iter().map(|one| match one.error().map(|()| one.offset())? {
-        Offset::Offset(offset) => Ok((one.partition(), offset)),
-        _ => Err(KafkaError::MetadataFetch(Code::LeaderNotAvailable)),
-    });
+    let offsets =
+        list.elements()
+            .into_iter()
+            .map(|one| match one.error().map(|()| one.offset())? {
+                Offset::Offset(offset) => Ok((one.partition(), offset)),
+                _ => Err(KafkaError::MetadataFetch(Code::LeaderNotAvailable)),
+            });
     offsets.collect()
 }
 
@@ -227,13 +275,17 @@ impl Admin {
         is_trial: bool,
     ) -> Result<(), Refusal> {
         let (name, shape) = (name.to_owned(), (info.partitions, info.replication_factor));
-        blocking(&self.0, move |admin| create_topic(admin, &name, shape, is_trial)).await
+        blocking(&self.0, move |admin| {
+            create_topic(admin, &name, shape, is_trial)
+        })
+        .await
     }
 
     pub(super) async fn delete_topic(&self, name: &str) -> Result<(), Code> {
         match single_result(self.0.delete_topics(&[name], &options()).await) {
             Err(Code::UnknownTopicOrPartition) => Ok(()),
-            // The version of the request that librdkafka sends has no error code for disabled deletion.
+            // The version of the request that librdkafka sends has no error code for disabled
+            // deletion.
             Err(Code::InvalidRequest) => Err(Code::TopicDeletionDisabled),
             deleted => deleted,
         }
@@ -246,7 +298,9 @@ impl Admin {
             match single_result(self.0.delete_groups(&[name], &options()).await) {
                 Ok(()) | Err(Code::GroupIdNotFound) => return Ok(()),
                 Err(code) if is_refusal(code) || Instant::now() >= deadline => {
-                    return Err(Failure::runtime(format!("cannot delete the group `{name}`: {code}")));
+                    return Err(Failure::runtime(format!(
+                        "cannot delete the group `{name}`: {code}"
+                    )));
                 }
                 Err(_) => sleep(RETRY_PAUSE).await,
             }
@@ -254,10 +308,19 @@ impl Admin {
     }
 
     /// The configuration of a topic or broker; empty if the user may not read it.
-    pub(super) async fn configuration(&self, of: ResourceSpecifier<'_>) -> BTreeMap<String, String> {
+    pub(super) async fn configuration(
+        &self,
+        of: ResourceSpecifier<'_>,
+    ) -> BTreeMap<String, String> {
         let described = self.0.describe_configs([&of], &options()).await;
-        let entries = described.into_iter().flatten().flatten().flat_map(|resource| resource.entries);
-        entries.filter_map(|entry| Some((entry.name, entry.value?))).collect()
+        let entries = described
+            .into_iter()
+            .flatten()
+            .flatten()
+            .flat_map(|resource| resource.entries);
+        entries
+            .filter_map(|entry| Some((entry.name, entry.value?)))
+            .collect()
     }
 }
 
@@ -266,11 +329,15 @@ pub(super) fn cannot_delete(topic: &str, code: Code) -> Failure {
 }
 
 fn options() -> AdminOptions {
-    AdminOptions::new().request_timeout(Some(TIMEOUT)).operation_timeout(Some(TIMEOUT))
+    AdminOptions::new()
+        .request_timeout(Some(TIMEOUT))
+        .operation_timeout(Some(TIMEOUT))
 }
 
 /// The outcome of a request about one topic or group.
 fn single_result(results: KafkaResult<Vec<TopicResult>>) -> Result<(), Code> {
     let results = results.map_err(|error| code_of(&error))?;
-    results.into_iter().try_for_each(|result| result.map(drop).map_err(|(_, code)| code))
+    results
+        .into_iter()
+        .try_for_each(|result| result.map(drop).map_err(|(_, code)| code))
 }

@@ -16,11 +16,15 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A client that is dropped within [`CLOSE_TIMEOUT`]. librdkafka itself may wait a minute for a broker that hangs.
+/// A client that is dropped within [`CLOSE_TIMEOUT`]. librdkafka itself may wait a minute for a
+/// broker that hangs.
 pub(super) struct Client<T: Send + 'static>(Option<T>);
 
 impl<T: Send + 'static> Client<T> {
-    pub(super) fn new<C: ClientContext>(config: &ClientConfig, context: C) -> Result<Arc<Self>, Failure>
+    pub(super) fn new<C: ClientContext>(
+        config: &ClientConfig,
+        context: C,
+    ) -> Result<Arc<Self>, Failure>
     where
         T: FromClientConfigAndContext<C>,
     {
@@ -30,7 +34,9 @@ impl<T: Send + 'static> Client<T> {
             Err(KafkaError::ClientConfig(_, why, ..) | KafkaError::ClientCreation(why)) => why,
             Err(error) => error.to_string(),
         };
-        Err(Failure::usage(format!("{why}; correct --kafka-config or --kafka-properties")))
+        Err(Failure::usage(format!(
+            "{why}; correct --kafka-config or --kafka-properties"
+        )))
     }
 }
 
@@ -38,7 +44,9 @@ impl<T: Send + 'static> Deref for Client<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        self.0.as_ref().unwrap_or_else(|| unreachable!("only `drop` takes the client"))
+        self.0
+            .as_ref()
+            .unwrap_or_else(|| unreachable!("only `drop` takes the client"))
     }
 }
 
@@ -66,7 +74,8 @@ pub(super) async fn blocking<C: Send + Sync + 'static, T: Send + 'static>(
 ) -> T {
     let client = client.clone();
     let task = tokio::task::spawn_blocking(move || call(&client));
-    task.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+    task.await
+        .unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -103,7 +112,10 @@ pub(super) struct Refusal {
 
 impl From<Code> for Refusal {
     fn from(code: Code) -> Self {
-        Self { code, message: String::new() }
+        Self {
+            code,
+            message: String::new(),
+        }
     }
 }
 
@@ -111,14 +123,21 @@ impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { code, message } = self;
         // If the broker sent no message, librdkafka's message only describes the code.
-        if code.to_string().contains(message) { code.fmt(f) } else { write!(f, "{code}: \"{message}\"") }
+        if code.to_string().contains(message) {
+            code.fmt(f)
+        } else {
+            write!(f, "{code}: \"{message}\"")
+        }
     }
 }
 
 /// The failure to do `what`, with the next step.
 pub(super) fn cannot(what: &str, refusal: impl Into<Refusal>) -> Failure {
     let refusal = refusal.into();
-    Failure::runtime(format!("cannot {what}: {refusal}; {}", advice(refusal.code)))
+    Failure::runtime(format!(
+        "cannot {what}: {refusal}; {}",
+        advice(refusal.code)
+    ))
 }
 
 pub(super) fn advice(code: Code) -> &'static str {
@@ -136,7 +155,9 @@ pub(super) fn advice(code: Code) -> &'static str {
         Code::GroupAuthorizationFailed | Code::InconsistentGroupProtocol => {
             "give a --subscription that you may use, and that no other program uses"
         }
-        Code::UnknownTopicOrPartition | Code::UnknownTopic => "give an existing topic as --kafka-topic",
+        Code::UnknownTopicOrPartition | Code::UnknownTopic => {
+            "give an existing topic as --kafka-topic"
+        }
         Code::MessageSizeTooLarge | Code::MessageBatchTooLarge => {
             "a message must fit the client's message.max.bytes and queue.buffering.max.kbytes (--kafka-config), and \
              a batch (batch.size) the topic's max.message.bytes"

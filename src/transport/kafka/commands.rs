@@ -21,12 +21,22 @@ impl Cluster {
     /// Does once what a bench does, and prints what it finds.
     pub(crate) async fn check(&self) -> Result<(), Failure> {
         let topics = Topics::open(self, 0).await?;
-        say(&format!("ok  {}: every broker is reachable ({})", self.describe(), topics.info.brokers));
+        say(&format!(
+            "ok  {}: every broker is reachable ({})",
+            self.describe(),
+            topics.info.brokers
+        ));
         topics.check_deletion("give --kafka-topic").await?;
-        let tried =
-            signals::watch(false)?.run_until_cancelled(topics.write_and_read(&[defaults()], None)).await;
-        tried.unwrap_or_else(|| Err(interrupted())).and(topics.delete_unused().await)?;
-        say(&format!("ok  every partition can be written and read ({})", topics.info.partitions));
+        let tried = signals::watch(false)?
+            .run_until_cancelled(topics.write_and_read(&[defaults()], None))
+            .await;
+        tried
+            .unwrap_or_else(|| Err(interrupted()))
+            .and(topics.delete_unused().await)?;
+        say(&format!(
+            "ok  every partition can be written and read ({})",
+            topics.info.partitions
+        ));
         if self.args.kafka_topic.is_none() {
             say("ok  a topic can be created and deleted");
         }
@@ -42,9 +52,14 @@ impl Cluster {
         let probe = Probe::new(&self.settings)?;
         probe.brokers().await?;
         let (mut topics, groups) = (probe.topics().await?, probe.groups().await?);
-        let (active, empty): (Vec<_>, Vec<_>) = groups.into_iter().partition(|(_, has_members)| *has_members);
-        let groups: Vec<_> =
-            empty.into_iter().map(|(name, _)| name).filter(|name| is_bench_group(name)).collect();
+        let (active, empty): (Vec<_>, Vec<_>) = groups
+            .into_iter()
+            .partition(|(_, has_members)| *has_members);
+        let groups: Vec<_> = empty
+            .into_iter()
+            .map(|(name, _)| name)
+            .filter(|name| is_bench_group(name))
+            .collect();
         topics.retain(|name| is_bench_topic(name) && self.args.kafka_topic.as_ref() != Some(name));
         topics.retain(|name| !active.iter().any(|(group, _)| group.ends_with(name)));
         let before = ends(&probe, &topics).await;
@@ -61,7 +76,10 @@ impl Cluster {
             let admin = Admin::new(&self.settings)?;
             // Check again, since the user may have taken long to confirm.
             for name in &idle(&probe, topics, &before).await {
-                admin.delete_topic(name).await.map_err(|code| cannot_delete(name, code))?;
+                admin
+                    .delete_topic(name)
+                    .await
+                    .map_err(|code| cannot_delete(name, code))?;
                 say(&format!("deleted the topic {name}"));
             }
             for name in &groups {
@@ -76,14 +94,24 @@ impl Cluster {
 /// The end offsets of each topic. Leaves out topics that are gone meanwhile, or have no leader.
 async fn ends(probe: &Probe, topics: &[String]) -> BTreeMap<String, Offsets> {
     let ends = join_all(topics.iter().map(|topic| probe.offsets(topic, Offset::End))).await;
-    topics.iter().zip(ends).filter_map(|(topic, ends)| Some((topic.clone(), ends.ok()?))).collect()
+    topics
+        .iter()
+        .zip(ends)
+        .filter_map(|(topic, ends)| Some((topic.clone(), ends.ok()?)))
+        .collect()
 }
 
 /// The topics that still end where they did `before`.
-async fn idle(probe: &Probe, topics: Vec<String>, before: &BTreeMap<String, Offsets>) -> Vec<String> {
+async fn idle(
+    probe: &Probe,
+    topics: Vec<String>,
+    before: &BTreeMap<String, Offsets>,
+) -> Vec<String> {
     let now = ends(probe, &topics).await;
-    let (idle, used): (Vec<_>, Vec<_>) =
-        topics.into_iter().partition(|topic| now.get(topic) == before.get(topic));
-    used.iter().for_each(|topic| say(&format!("the topic {topic} is in use, and is left alone")));
+    let (idle, used): (Vec<_>, Vec<_>) = topics
+        .into_iter()
+        .partition(|topic| now.get(topic) == before.get(topic));
+    used.iter()
+        .for_each(|topic| say(&format!("the topic {topic} is in use, and is left alone")));
     idle
 }

@@ -1,6 +1,7 @@
 //! Apache Kafka as a transport, through librdkafka. BENCHMARKS.md describes what is measured.
 //!
-//! Kafka orders messages within a partition, so each producer has one stream of the ledger in each partition.
+//! Kafka orders messages within a partition, so each producer has one stream of the ledger in each
+//! partition.
 
 mod admin;
 mod client;
@@ -52,8 +53,14 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Checks the options, without connecting.
     pub(crate) fn new(args: &KafkaArgs) -> Result<Self, Failure> {
-        args.kafka_topic.as_deref().map(names::check_topic).transpose()?;
-        Ok(Self { args: args.clone(), settings: Settings::new(args)? })
+        args.kafka_topic
+            .as_deref()
+            .map(names::check_topic)
+            .transpose()?;
+        Ok(Self {
+            args: args.clone(),
+            settings: Settings::new(args)?,
+        })
     }
 
     /// The cluster of a worker, which chooses only how it connects.
@@ -61,20 +68,33 @@ impl Cluster {
         let flags = [
             args.kafka_topic.as_ref().map(|_| "--kafka-topic"),
             args.kafka_partitions.map(|_| "--kafka-partitions"),
-            args.kafka_replication_factor.map(|_| "--kafka-replication-factor"),
+            args.kafka_replication_factor
+                .map(|_| "--kafka-replication-factor"),
         ];
-        let keys = args.kafka_config.iter().filter_map(|property| Some(property.split()?.0));
-        match flags.into_iter().flatten().chain(keys.filter(|key| !settings::is_of_connection(key))).next() {
-            Some(name) => {
-                Err(Failure::usage(format!("{name} is the same for all workers; give it to the bench")))
-            }
+        let keys = args
+            .kafka_config
+            .iter()
+            .filter_map(|property| Some(property.split()?.0));
+        match flags
+            .into_iter()
+            .flatten()
+            .chain(keys.filter(|key| !settings::is_of_connection(key)))
+            .next()
+        {
+            Some(name) => Err(Failure::usage(format!(
+                "{name} is the same for all workers; give it to the bench"
+            ))),
             None => Self::new(args),
         }
     }
 
-    /// The cluster of a process that was started with [`child_environment`](Self::child_environment).
+    /// The cluster of a process that was started with
+    /// [`child_environment`](Self::child_environment).
     pub(crate) fn for_child(info: &KafkaInfo) -> Result<Self, Failure> {
-        Ok(Self { args: KafkaArgs::default(), settings: Settings::for_child(&info.settings)? })
+        Ok(Self {
+            args: KafkaArgs::default(),
+            settings: Settings::for_child(&info.settings)?,
+        })
     }
 
     /// The variables that give a child the address and the secrets.
@@ -93,22 +113,35 @@ impl Cluster {
         keeps_data: bool,
     ) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
         let run = &info.run;
-        let members = if run.subscription.subscription.is_some() { run.processes.consumers } else { 0 };
+        let members = if run.subscription.subscription.is_some() {
+            run.processes.consumers
+        } else {
+            0
+        };
         let topics = Topics::open(self, members).await?;
         if !keeps_data {
             topics
                 .check_deletion("give --kafka-topic, or --keep-data to leave a topic for each rate")
                 .await?;
         }
-        let records = info.payload_file.as_ref().map(|file| (file.records, file.mean_bytes));
+        let records = info
+            .payload_file
+            .as_ref()
+            .map(|file| (file.records, file.mean_bytes));
         let compression = topics.compression.as_deref();
-        compression.and_then(|by| info.message.compression_warning(by, records)).inspect(|text| warn(text));
+        compression
+            .and_then(|by| info.message.compression_warning(by, records))
+            .inspect(|text| warn(text));
         Ok((topics.info.clone(), Box::new(topics)))
     }
 
-    /// The topic for a role. `name` is the name of an existing topic, or what [`Transport::prepare`] has returned.
+    /// The topic for a role. `name` is the name of an existing topic, or what
+    /// [`Transport::prepare`] has returned.
     pub(crate) fn topic(&self, name: &str) -> Result<KafkaTopic, Failure> {
-        Ok(KafkaTopic { settings: self.settings.clone(), address: name.parse()? })
+        Ok(KafkaTopic {
+            settings: self.settings.clone(),
+            address: name.parse()?,
+        })
     }
 }
 
@@ -128,14 +161,23 @@ impl Topic for KafkaTopic {
         if self.address.is_of_a_bench() {
             return TopicSender::open(self, args.producer_id).await;
         }
-        Probe::new(&self.settings)?.layout(&self.address.topic).await?;
-        let configuration =
-            Admin::new(&self.settings)?.configuration(ResourceSpecifier::Topic(&self.address.topic)).await;
-        let compression =
-            self.settings.compression(&configuration).filter(|_| args.payload_file.payload_file.is_none());
-        compression.and_then(|by| args.message.compression_warning(&by, None)).inspect(|text| warn(text));
-        let topic =
-            Self { settings: self.settings.for_topic_config(&configuration), address: self.address.clone() };
+        Probe::new(&self.settings)?
+            .layout(&self.address.topic)
+            .await?;
+        let configuration = Admin::new(&self.settings)?
+            .configuration(ResourceSpecifier::Topic(&self.address.topic))
+            .await;
+        let compression = self
+            .settings
+            .compression(&configuration)
+            .filter(|_| args.payload_file.payload_file.is_none());
+        compression
+            .and_then(|by| args.message.compression_warning(&by, None))
+            .inspect(|text| warn(text));
+        let topic = Self {
+            settings: self.settings.for_topic_config(&configuration),
+            address: self.address.clone(),
+        };
         TopicSender::open(&topic, args.producer_id).await
     }
 
@@ -146,7 +188,9 @@ impl Topic for KafkaTopic {
         stop: &CancellationToken,
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure> {
-        let opened = stop.run_until_cancelled(TopicReceiver::open(self, args, anchor)).await;
+        let opened = stop
+            .run_until_cancelled(TopicReceiver::open(self, args, anchor))
+            .await;
         let receiver = opened.ok_or_else(interrupted)??;
         report(Event::Ready);
         Ok(Box::new(receiver))

@@ -19,15 +19,18 @@ impl Address {
     /// A new run, in an `existing` topic or in one of its own.
     pub(super) fn random(existing: Option<&str>) -> Self {
         let run = rand::random_range(1..=u32::MAX);
-        Self { topic: existing.map_or_else(|| format!("{PREFIX}{run:08x}"), str::to_owned), run }
+        Self {
+            topic: existing.map_or_else(|| format!("{PREFIX}{run:08x}"), str::to_owned),
+            run,
+        }
     }
 
     pub(super) fn is_of_a_bench(&self) -> bool {
         self.run != 0
     }
 
-    /// The name of a subscription's group. It must never be another program's group, whose offsets we would move. The user's
-    /// name comes first, since ACLs match prefixes.
+    /// The name of a subscription's group. It must never be another program's group, whose offsets
+    /// we would move. The user's name comes first, since ACLs match prefixes.
     pub(super) fn group(&self, subscription: impl fmt::Display) -> String {
         match self.run {
             0 => format!("{subscription}-s3mq"),
@@ -46,14 +49,21 @@ impl FromStr for Address {
     type Err = Failure;
 
     fn from_str(text: &str) -> Result<Self, Failure> {
-        let of_a_bench = text.split_once('/').and_then(|(topic, run)| Some((topic, parse_run(run)?)));
+        let of_a_bench = text
+            .split_once('/')
+            .and_then(|(topic, run)| Some((topic, parse_run(run)?)));
         let (topic, run) = of_a_bench.unwrap_or((text, 0));
-        check_topic(topic).map(|()| Self { topic: topic.to_owned(), run })
+        check_topic(topic).map(|()| Self {
+            topic: topic.to_owned(),
+            run,
+        })
     }
 }
 
 fn parse_run(text: &str) -> Option<u32> {
-    u32::from_str_radix(text, 16).ok().filter(|run| format!("{run:08x}") == text)
+    u32::from_str_radix(text, 16)
+        .ok()
+        .filter(|run| format!("{run:08x}") == text)
 }
 
 pub(super) fn is_bench_topic(name: &str) -> bool {
@@ -61,7 +71,8 @@ pub(super) fn is_bench_topic(name: &str) -> bool {
 }
 
 pub(super) fn is_bench_group(name: &str) -> bool {
-    name.rsplit_once(PREFIX).is_some_and(|(before, run)| before.ends_with('-') && parse_run(run).is_some())
+    name.rsplit_once(PREFIX)
+        .is_some_and(|(before, run)| before.ends_with('-') && parse_run(run).is_some())
 }
 
 pub(super) fn check_topic(name: &str) -> Result<(), Failure> {
@@ -69,5 +80,7 @@ pub(super) fn check_topic(name: &str) -> Result<(), Failure> {
     if (1..=249).contains(&name.len()) && name.chars().all(is_allowed) {
         return Ok(());
     }
-    Err(Failure::usage(format!("--kafka-topic {name:?} must be 1 to 249 letters, digits, `.`, `_` or `-`")))
+    Err(Failure::usage(format!(
+        "--kafka-topic {name:?} must be 1 to 249 letters, digits, `.`, `_` or `-`"
+    )))
 }

@@ -1,5 +1,5 @@
-//! What rdkafka lacks of librdkafka's C interface: admin requests, of which several can be on their way, the queues that
-//! bring events, and headers of any name.
+//! What rdkafka lacks of librdkafka's C interface: admin requests, of which several can be on their
+//! way, the queues that bring events, and headers of any name.
 
 #![allow(unsafe_code, reason = "rdkafka doesn't have these calls")]
 
@@ -20,7 +20,10 @@ pub(super) struct Queue<'a>(pub(super) *mut c::rd_kafka_queue_t, PhantomData<&'a
 impl<'a> Queue<'a> {
     pub(super) fn new<C: rdkafka::ClientContext>(client: &'a rdkafka::client::Client<C>) -> Self {
         // SAFETY: the client outlives the queue.
-        Self(unsafe { c::rd_kafka_queue_new(client.native_ptr()) }, PhantomData)
+        Self(
+            unsafe { c::rd_kafka_queue_new(client.native_ptr()) },
+            PhantomData,
+        )
     }
 
     pub(super) fn next(&self, timeout_ms: i32) -> Option<Event<'a>> {
@@ -32,7 +35,8 @@ impl<'a> Queue<'a> {
 
 impl Drop for Queue<'_> {
     fn drop(&mut self) {
-        // SAFETY: this is the queue's only owner. A request that is still on its way has a reference of its own.
+        // SAFETY: this is the queue's only owner. A request that is still on its way has a
+        // reference of its own.
         unsafe { c::rd_kafka_queue_destroy(self.0) }
     }
 }
@@ -63,8 +67,14 @@ impl<'a> Request<'a> {
         let (client, queue) = (admin.inner().native_ptr(), Queue::new(admin.inner()));
         // SAFETY: a request copies its options, and an error needs no buffer of size 0.
         unsafe {
-            let options = c::rd_kafka_AdminOptions_new(client, c::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_ANY);
-            c::rd_kafka_AdminOptions_set_request_timeout(options, TIMEOUT.as_millis() as i32, null_mut(), 0);
+            let options =
+                c::rd_kafka_AdminOptions_new(client, c::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_ANY);
+            c::rd_kafka_AdminOptions_set_request_timeout(
+                options,
+                TIMEOUT.as_millis() as i32,
+                null_mut(),
+                0,
+            );
             call(client, options, queue.0);
             c::rd_kafka_AdminOptions_destroy(options);
         }
@@ -73,14 +83,18 @@ impl<'a> Request<'a> {
 
     /// Blocks until the request is answered or has timed out.
     pub(super) fn answer(self) -> Result<Event<'a>, Code> {
-        let answer = self.0.next(2 * TIMEOUT.as_millis() as i32).ok_or(Code::OperationTimedOut)?;
+        let answer = self
+            .0
+            .next(2 * TIMEOUT.as_millis() as i32)
+            .ok_or(Code::OperationTimedOut)?;
         // SAFETY: the event exists.
         check(unsafe { c::rd_kafka_event_error(answer.0) }).map(|()| answer)
     }
 }
 
-/// Creates a topic, and blocks until the broker has answered. With `is_trial`, only asks whether the topic could be created.
-/// rdkafka's own call drops the broker's error message, which alone says what a policy requires.
+/// Creates a topic, and blocks until the broker has answered. With `is_trial`, only asks whether
+/// the topic could be created. rdkafka's own call drops the broker's error message, which alone
+/// says what a policy requires.
 pub(super) fn create_topic(
     admin: &AdminClient<DefaultClientContext>,
     name: &str,
@@ -88,10 +102,16 @@ pub(super) fn create_topic(
     is_trial: bool,
 ) -> Result<(), Refusal> {
     let name = CString::new(name).map_err(|_| Code::InvalidTopic)?;
-    // SAFETY: errors need no buffer of size 0. The request copies the topic, and its answer owns the results and their texts.
+    // SAFETY: errors need no buffer of size 0. The request copies the topic, and its answer owns
+    // the results and their texts.
     unsafe {
-        let mut topic =
-            c::rd_kafka_NewTopic_new(name.as_ptr(), partitions as i32, replicas as i32, null_mut(), 0);
+        let mut topic = c::rd_kafka_NewTopic_new(
+            name.as_ptr(),
+            partitions as i32,
+            replicas as i32,
+            null_mut(),
+            0,
+        );
         if topic.is_null() {
             return Err(Code::InvalidArgument.into());
         }
@@ -112,18 +132,29 @@ pub(super) fn create_topic(
         let result = *results.first().ok_or(Code::BadMessage)?;
         check(c::rd_kafka_topic_result_error(result)).map_err(|code| {
             let message = text(c::rd_kafka_topic_result_error_string(result)).to_string_lossy();
-            Refusal { code, message: message.trim().replace(char::is_control, " ") }
+            Refusal {
+                code,
+                message: message.trim().replace(char::is_control, " "),
+            }
         })
     }
 }
 
-/// The value of a record's last header with this name. rdkafka's own access panics at a name that isn't UTF-8.
+/// The value of a record's last header with this name. rdkafka's own access panics at a name that
+/// isn't UTF-8.
 pub(super) fn header<'a>(record: &'a BorrowedMessage<'_>, name: &CStr) -> Option<&'a [u8]> {
     let (mut headers, mut value, mut size) = (null_mut(), null(), 0);
-    // SAFETY: each pointer is used only after the call that sets it has succeeded. The record owns what they point to.
+    // SAFETY: each pointer is used only after the call that sets it has succeeded. The record owns
+    // what they point to.
     unsafe {
         check(c::rd_kafka_message_headers(record.ptr(), &mut headers)).ok()?;
-        check(c::rd_kafka_header_get_last(headers, name.as_ptr(), &mut value, &mut size)).ok()?;
+        check(c::rd_kafka_header_get_last(
+            headers,
+            name.as_ptr(),
+            &mut value,
+            &mut size,
+        ))
+        .ok()?;
         slice(value.cast(), size)
     }
 }
@@ -139,7 +170,11 @@ pub(super) fn check(error: c::rd_kafka_resp_err_t) -> Result<(), Code> {
 /// `error` is null or valid.
 pub(super) unsafe fn check_error(error: *const c::rd_kafka_error_t) -> Result<(), Code> {
     // SAFETY: the caller guarantees that `error` is null or valid.
-    if error.is_null() { Ok(()) } else { check(unsafe { c::rd_kafka_error_code(error) }) }
+    if error.is_null() {
+        Ok(())
+    } else {
+        check(unsafe { c::rd_kafka_error_code(error) })
+    }
 }
 
 /// The array that `get` returns, with the length that it writes.
@@ -164,5 +199,9 @@ pub(super) unsafe fn slice<'a, T>(first: *const T, count: usize) -> Option<&'a [
 /// `text` is null, or a C string that outlives the result.
 pub(super) unsafe fn text<'a>(text: *const c_char) -> &'a CStr {
     // SAFETY: the caller guarantees a C string that outlives the result.
-    if text.is_null() { c"" } else { unsafe { CStr::from_ptr(text) } }
+    if text.is_null() {
+        c""
+    } else {
+        unsafe { CStr::from_ptr(text) }
+    }
 }

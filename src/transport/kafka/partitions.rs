@@ -1,6 +1,8 @@
-//! Which partition a message goes to, and which clients write and read it. A partition has one of each, which keeps its order.
+//! Which partition a message goes to, and which clients write and read it. A partition has one of
+//! each, which keeps its order.
 //!
-//! Where Kafka's Java client needs one client for all partitions, librdkafka needs several to be as fast.
+//! Where Kafka's Java client needs one client for all partitions, librdkafka needs several to be as
+//! fast.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +15,8 @@ const PARTITIONS_A_FETCH: usize = 24;
 
 /// The producer's client of each partition, counted from 0, given the broker that leads it.
 ///
-/// Java sends one request with the batches of all partitions of a broker. librdkafka sends one for each partition, and five
-/// at a time on a connection, so that the others wait for round trips.
+/// Java sends one request with the batches of all partitions of a broker. librdkafka sends one for
+/// each partition, and five at a time on a connection, so that the others wait for round trips.
 pub(super) fn writers(leaders: &[i32], brokers: usize) -> Vec<usize> {
     let clients = (MAX_CONNECTIONS / brokers.max(1)).clamp(1, MAX_WRITERS);
     places(leaders).map(|place| place % clients).collect()
@@ -22,8 +24,8 @@ pub(super) fn writers(leaders: &[i32], brokers: usize) -> Vec<usize> {
 
 /// Like `writers`, for a consumer outside a group.
 ///
-/// Java's fetches name only the partitions that have changed (KIP-227). librdkafka's name all, and with many of them the
-/// broker pauses often to collect garbage.
+/// Java's fetches name only the partitions that have changed (KIP-227). librdkafka's name all, and
+/// with many of them the broker pauses often to collect garbage.
 pub(super) fn readers(leaders: &[i32]) -> Vec<usize> {
     let clients = (places(leaders).max().unwrap_or(0) / PARTITIONS_A_FETCH + 1).min(MAX_READERS);
     places(leaders).map(|place| place % clients).collect()
@@ -32,10 +34,15 @@ pub(super) fn readers(leaders: &[i32]) -> Vec<usize> {
 /// The place of each partition among those of its leader.
 fn places(leaders: &[i32]) -> impl Iterator<Item = usize> {
     let mut led = BTreeMap::<i32, usize>::new();
-    leaders.iter().map(move |leader| *led.entry(*leader).and_modify(|place| *place += 1).or_default())
+    leaders.iter().map(move |leader| {
+        *led.entry(*leader)
+            .and_modify(|place| *place += 1)
+            .or_default()
+    })
 }
 
-/// The hash by which Kafka's Java client chooses the partition of a key: MurmurHash2, without its sign.
+/// The hash by which Kafka's Java client chooses the partition of a key: MurmurHash2, without its
+/// sign.
 pub(super) fn hash(key: &str) -> usize {
     const SEED: u32 = 0x9747_b28c;
     let times = |value: u32| value.wrapping_mul(0x5bd1_e995);
@@ -45,7 +52,11 @@ pub(super) fn hash(key: &str) -> usize {
         times(hash) ^ times(word ^ word >> 24)
     });
     if !rest.is_empty() {
-        hash = times(hash ^ rest.iter().rfold(0, |word, byte| word << 8 | u32::from(*byte)));
+        hash = times(
+            hash ^ rest
+                .iter()
+                .rfold(0, |word, byte| word << 8 | u32::from(*byte)),
+        );
     }
     hash = times(hash ^ hash >> 13);
     ((hash ^ hash >> 15) & 0x7fff_ffff) as usize
@@ -59,7 +70,10 @@ mod tests {
     fn partitions_share_a_connection_only_if_there_are_too_many() {
         assert_eq!(writers(&[1, 1, 1], 1), [0, 1, 2]);
         assert_eq!(writers(&[1, 2, 3, 3, 1, 2], 3), [0, 0, 0, 1, 1, 1]);
-        assert_eq!(writers(&[1; 96], 1), Vec::from_iter((0..24).cycle().take(96)));
+        assert_eq!(
+            writers(&[1; 96], 1),
+            Vec::from_iter((0..24).cycle().take(96))
+        );
         assert_eq!(writers(&[1, 1, 1], 40), [0, 1, 0]);
         assert_eq!(writers(&[1, 1], 200), [0, 0]);
     }
@@ -77,7 +91,9 @@ mod tests {
         // From `Utils.toPositive(Utils.murmur2(key))` of Kafka 4.1.
         assert_eq!(
             ["", "7", "42", "abc", "1234", "key-99999", "clé"].map(hash),
-            [275646681, 186186099, 417700972, 479470107, 533297940, 133080357, 1419575574]
+            [
+                275646681, 186186099, 417700972, 479470107, 533297940, 133080357, 1419575574
+            ]
         );
     }
 }

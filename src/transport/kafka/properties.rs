@@ -38,15 +38,20 @@ impl Entry {
             )));
         }
         if value.starts_with("{{ ") && value.ends_with(" }}") {
-            return Err(self.invalid(format!("{key} is still the template's placeholder; fill it in")));
+            return Err(self.invalid(format!(
+                "{key} is still the template's placeholder; fill it in"
+            )));
         }
         match ClientConfig::new().set(key, value).create_native_config() {
             Ok(_) => Ok(()),
             Err(KafkaError::ClientConfig(RDKafkaConfRes::RD_KAFKA_CONF_UNKNOWN, why, ..)) => {
-                Err(self
-                    .invalid(format!("{key}: {why}; give librdkafka's name, as for kcat, or leave it out")))
+                Err(self.invalid(format!(
+                    "{key}: {why}; give librdkafka's name, as for kcat, or leave it out"
+                )))
             }
-            Err(KafkaError::ClientConfig(_, why, ..)) if !(is_secret(key) && why.contains(value)) => {
+            Err(KafkaError::ClientConfig(_, why, ..))
+                if !(is_secret(key) && why.contains(value)) =>
+            {
                 Err(self.invalid(format!("{key}: {why}")))
             }
             Err(_) => Err(self.invalid(format!("librdkafka doesn't take this {key}"))),
@@ -64,34 +69,50 @@ pub(super) fn from_flags(properties: &[Property]) -> Result<Vec<Entry>, Failure>
 
 pub(super) fn from_file(path: &Path) -> Result<Vec<Entry>, Failure> {
     let file = format!("--kafka-properties {}", path.display());
-    let text = input::read_text(path).map_err(|error| Failure::usage(format!("{file}: {error}")))?;
+    let text =
+        input::read_text(path).map_err(|error| Failure::usage(format!("{file}: {error}")))?;
     let text = text.replace("\r\n", "\n");
-    let (mut lines, mut entries) = ((1..).zip(text.split(['\n', '\r']).map(str::trim)), Vec::new());
+    let (mut lines, mut entries) = (
+        (1..).zip(text.split(['\n', '\r']).map(str::trim)),
+        Vec::new(),
+    );
     while let Some((number, line)) = lines.next() {
         if line.is_empty() || line.starts_with(['#', '!']) {
             continue;
         }
         let mut line = line.to_owned();
-        // Only `sasl.jaas.config` may continue on the next line. Any other line that ends in a backslash could draw a
-        // password into a value that results show.
+        // Only `sasl.jaas.config` may continue on the next line. Any other line that ends in a
+        // backslash could draw a password into a value that results show.
         while line.starts_with("sasl.jaas.config") && line.ends_with('\\') {
             line.pop();
             line.extend(lines.next().map(|(_, next)| next));
         }
-        // Java's tools write these escapes. They write none of librdkafka's passwords, so passwords stay as they are.
-        if !line.split('=').next().is_some_and(|key| key.contains("password")) {
+        // Java's tools write these escapes. They write none of librdkafka's passwords, so passwords
+        // stay as they are.
+        if !line
+            .split('=')
+            .next()
+            .is_some_and(|key| key.contains("password"))
+        {
             line = line.replace("\\:", ":").replace("\\=", "=");
         }
         let property = line.as_str().into();
         let translated = translate(&property, &format!("{file}: line {number}"))?;
-        entries.extend(translated.into_iter().filter(|entry| !is_of_serialization(&entry.key)));
+        entries.extend(
+            translated
+                .into_iter()
+                .filter(|entry| !is_of_serialization(&entry.key)),
+        );
     }
     Ok(entries)
 }
 
-/// Whether a property is about serialization. Confluent's files also say how to reach the schema registry.
+/// Whether a property is about serialization. Confluent's files also say how to reach the schema
+/// registry.
 fn is_of_serialization(key: &str) -> bool {
-    key.starts_with("schema.registry.") || key.starts_with("basic.auth.") || key.ends_with("serializer")
+    key.starts_with("schema.registry.")
+        || key.starts_with("basic.auth.")
+        || key.ends_with("serializer")
 }
 
 fn translate(property: &Property, origin: &str) -> Result<Vec<Entry>, Failure> {
@@ -101,17 +122,26 @@ fn translate(property: &Property, origin: &str) -> Result<Vec<Entry>, Failure> {
         value: value.to_owned(),
         origin: origin.to_owned(),
     };
-    Ok(match property.split().ok_or_else(|| wrong("expected KEY=VALUE"))? {
-        ("sasl.jaas.config", value) => {
-            let [user, password] = login(value).map_err(|problem| wrong(&problem))?;
-            vec![entry("sasl.username", &user), entry("sasl.password", &password)]
-        }
-        (key @ "ssl.endpoint.identification.algorithm", "") => vec![entry(key, "none")],
-        (key, value) => vec![entry(canonical(key), value)],
-    })
+    Ok(
+        match property
+            .split()
+            .ok_or_else(|| wrong("expected KEY=VALUE"))?
+        {
+            ("sasl.jaas.config", value) => {
+                let [user, password] = login(value).map_err(|problem| wrong(&problem))?;
+                vec![
+                    entry("sasl.username", &user),
+                    entry("sasl.password", &password),
+                ]
+            }
+            (key @ "ssl.endpoint.identification.algorithm", "") => vec![entry(key, "none")],
+            (key, value) => vec![entry(canonical(key), value)],
+        },
+    )
 }
 
-/// The mechanisms that this client lacks: `sasl.mechanism`, its class in `sasl.jaas.config`, and what people call it.
+/// The mechanisms that this client lacks: `sasl.mechanism`, its class in `sasl.jaas.config`, and
+/// what people call it.
 const LACKING: [(&str, &str, &str); 3] = [
     ("AWS_MSK_IAM", "IAMLoginModule", "IAM"),
     ("OAUTHBEARER", "OAuthBearerLoginModule", "OIDC or IAM"),
@@ -128,7 +158,8 @@ fn lacks((mechanism, _, name): (&str, &str, &str)) -> String {
 pub(super) fn check_mechanism(all: &BTreeMap<String, String>) -> Result<(), Failure> {
     let get = |key| all.get(key).map(|value: &String| value.to_uppercase());
     // In this build, librdkafka can only make its own unsecured tokens for tests.
-    let has_token = get("enable.sasl.oauthbearer.unsecure.jwt").is_some_and(|value| value == "TRUE");
+    let has_token =
+        get("enable.sasl.oauthbearer.unsecure.jwt").is_some_and(|value| value == "TRUE");
     if has_token || !get("security.protocol").is_some_and(|protocol| protocol.starts_with("SASL")) {
         return Ok(());
     }
@@ -179,11 +210,13 @@ fn jaas_words(jaas: &str) -> Option<Vec<String>> {
     Some(words)
 }
 
-/// The canonical name of a property. If two aliases were both set, chance would decide which value holds.
+/// The canonical name of a property. If two aliases were both set, chance would decide which value
+/// holds.
 fn canonical(key: &str) -> &str {
     // kcat takes the properties of topics with a prefix too.
-    let of_topic =
-        key.strip_prefix("topic.").filter(|key| !key.starts_with("metadata.") && *key != "blacklist");
+    let of_topic = key
+        .strip_prefix("topic.")
+        .filter(|key| !key.starts_with("metadata.") && *key != "blacklist");
     match of_topic.unwrap_or(key) {
         "compression.codec" => "compression.type",
         "fetch.message.max.bytes" => "max.partition.fetch.bytes",
@@ -209,13 +242,17 @@ mod tests {
     fn read(bytes: impl AsRef<[u8]>) -> Result<Settings, String> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, bytes).unwrap();
-        let args = KafkaArgs { kafka_properties: Some(file.path().into()), ..KafkaArgs::default() };
+        let args = KafkaArgs {
+            kafka_properties: Some(file.path().into()),
+            ..KafkaArgs::default()
+        };
         Settings::new(&args).map_err(|failure| failure.message)
     }
 
     #[test]
     fn files_for_the_java_client_give_the_login() {
-        let registry = "schema.registry.url={{ URL }}\nbasic.auth.user.info=a:b\nvalue.serializer=Avro";
+        let registry =
+            "schema.registry.url={{ URL }}\nbasic.auth.user.info=a:b\nvalue.serializer=Avro";
         let scram = "sasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule";
         for (text, password) in [
             (
@@ -224,9 +261,18 @@ mod tests {
                 ),
                 "a+b/c=",
             ),
-            (format!("{scram} required \\\n  password = \"a\\\"; b\" \\\n  username=ann;"), "a\"; b"),
-            (format!("! comment\n{PLAIN} username\\=\"ann\" password\\=\"username\";"), "username"),
-            ("sasl.mechanisms=PLAIN\nsasl.password=a\\:b\\\nsasl.username=ann".to_owned(), "a\\:b\\"),
+            (
+                format!("{scram} required \\\n  password = \"a\\\"; b\" \\\n  username=ann;"),
+                "a\"; b",
+            ),
+            (
+                format!("! comment\n{PLAIN} username\\=\"ann\" password\\=\"username\";"),
+                "username",
+            ),
+            (
+                "sasl.mechanisms=PLAIN\nsasl.password=a\\:b\\\nsasl.username=ann".to_owned(),
+                "a\\:b\\",
+            ),
         ] {
             let text = format!("{HEAD}{text}\nssl.endpoint.identification.algorithm=\n");
             let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
@@ -238,7 +284,10 @@ mod tests {
                     "sasl.password",
                     "ssl.endpoint.identification.algorithm",
                 ];
-                assert_eq!(keys.map(|key| settings.get(key)), ["unused:9092", "ann", password, "none"]);
+                assert_eq!(
+                    keys.map(|key| settings.get(key)),
+                    ["unused:9092", "ann", password, "none"]
+                );
             }
         }
     }
@@ -248,25 +297,42 @@ mod tests {
         let truststore = "ssl.truststore.location=/tmp/kafka.client.truststore.jks";
         for (text, words) in [
             (
-                format!("{truststore}\nsasl.mechanism=AWS_MSK_IAM\nsasl.client.callback.handler.class=a.B"),
+                format!(
+                    "{truststore}\nsasl.mechanism=AWS_MSK_IAM\nsasl.client.callback.handler.class=a.B"
+                ),
                 "IAM (AWS_MSK_IAM)",
             ),
             (
                 "sasl.jaas.config=software.amazon.msk.auth.iam.IAMLoginModule required;".to_owned(),
                 "IAM (AWS_MSK_IAM)",
             ),
-            ("sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.method=oidc".to_owned(), "OIDC"),
+            (
+                "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.method=oidc".to_owned(),
+                "OIDC",
+            ),
             ("sasl.kerberos.service.name=kafka".to_owned(), "Kerberos"),
             (
                 format!("sasl.mechanism=PLAIN\n{truststore}"),
                 "line 5: ssl.truststore.location: s3mq reads no Java truststore",
             ),
-            (format!("{PLAIN} username='{{{{ KEY }}}}' password='hunter2';"), "placeholder"),
-            (format!("{PLAIN} username='ann' password='hunter2;"), "line 5: sasl.jaas.config must be"),
-            (format!("{PLAIN} password='hunter2';"), "a username and a password"),
+            (
+                format!("{PLAIN} username='{{{{ KEY }}}}' password='hunter2';"),
+                "placeholder",
+            ),
+            (
+                format!("{PLAIN} username='ann' password='hunter2;"),
+                "line 5: sasl.jaas.config must be",
+            ),
+            (
+                format!("{PLAIN} password='hunter2';"),
+                "a username and a password",
+            ),
         ] {
             let message = read(format!("{HEAD}{text}")).err().unwrap();
-            assert!(message.contains(words) && !message.contains("hunter2"), "{message}");
+            assert!(
+                message.contains(words) && !message.contains("hunter2"),
+                "{message}"
+            );
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Receives all partitions of a topic, or those that a consumer group assigns.
 //!
-//! A member is ready with its first assignment: the group rebalances eagerly, so once the last member has its
-//! partitions, all have theirs. It stays until the whole group is done, since its leaving would stop the others.
+//! A member is ready with its first assignment: the group rebalances eagerly, so once the last
+//! member has its partitions, all have theirs. It stays until the whole group is done, since its
+//! leaving would stop the others.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -38,7 +39,8 @@ use s3mq_clock::Anchor;
 use s3mq_queue::StartAt;
 
 pub(super) struct TopicReceiver {
-    /// This channel is dropped before the client of a member, which then leaves its group without us.
+    /// This channel is dropped before the client of a member, which then leaves its group without
+    /// us.
     rebalances: mpsc::UnboundedReceiver<Rebalance>,
     /// The change that is under way. It is kept here, since `next` may be cancelled.
     change: Option<BoxFuture<'static, KafkaResult<Change>>>,
@@ -69,7 +71,9 @@ struct Reading {
 
 impl Reading {
     fn is_behind(&self, partitions: &Partitions) -> bool {
-        partitions.iter().any(|(partition, progress)| Some(&progress.offset) < self.backlog.get(partition))
+        partitions
+            .iter()
+            .any(|(partition, progress)| Some(&progress.offset) < self.backlog.get(partition))
     }
 }
 
@@ -108,10 +112,16 @@ impl TopicReceiver {
         probe.brokers().await?;
         let backlog = probe.offsets(&address.topic, Offset::End).await?;
         let starts = probe.offsets(&address.topic, start).await?;
-        let group = args.subscription.subscription.as_ref().map(|name| address.group(name));
+        let group = args
+            .subscription
+            .subscription
+            .as_ref()
+            .map(|name| address.group(name));
         let follows = match group {
             Some(_) => Follows::APart,
-            None if address.is_of_a_bench() || starts.values().all(|offset| *offset == 0) => Follows::All,
+            None if address.is_of_a_bench() || starts.values().all(|offset| *offset == 0) => {
+                Follows::All
+            }
             None => Follows::FromTheFirst,
         };
         let (to_receiver, rebalances) = mpsc::unbounded_channel();
@@ -119,17 +129,36 @@ impl TopicReceiver {
         // librdkafka wants a group's name even from a consumer that never joins or commits.
         let name = group.as_deref().unwrap_or("s3mq");
         // A member is one client, since the group would count each.
-        let client_of =
-            if group.is_some() { Vec::new() } else { readers(&probe.layout(&address.topic).await?.leaders) };
+        let client_of = if group.is_some() {
+            Vec::new()
+        } else {
+            readers(&probe.layout(&address.topic).await?.leaders)
+        };
         let clients = Fetchers::new(client_of, |index| {
-            // A quota throttles all clients alike, so the statistics of one client are enough to show it.
-            let mut config = if index == 0 { watched(settings, 1, starts.len()) } else { settings.config() };
+            // A quota throttles all clients alike, so the statistics of one client are enough to
+            // show it.
+            let mut config = if index == 0 {
+                watched(settings, 1, starts.len())
+            } else {
+                settings.config()
+            };
             Client::new(
                 config.set("group.id", name),
-                Callbacks { to_receiver: to_receiver.clone(), watch: watch.clone() },
+                Callbacks {
+                    to_receiver: to_receiver.clone(),
+                    watch: watch.clone(),
+                },
             )
         })?;
-        let at = |(partition, offset)| (partition, Progress { offset, ..Progress::default() });
+        let at = |(partition, offset)| {
+            (
+                partition,
+                Progress {
+                    offset,
+                    ..Progress::default()
+                },
+            )
+        };
         let mut receiver = Self {
             rebalances,
             change: None,
@@ -138,7 +167,11 @@ impl TopicReceiver {
             anchor: anchor.clone(),
             follows,
             starts: starts.into_iter().map(at).collect(),
-            reading: Reading { assigned: Partitions::new(), backlog, watch },
+            reading: Reading {
+                assigned: Partitions::new(),
+                backlog,
+                watch,
+            },
             fetched: VecDeque::new(),
             has_joined: false,
             is_through: false,
@@ -149,15 +182,25 @@ impl TopicReceiver {
         };
         match timeout(args.wait_timeout_seconds.as_duration(), receiver.join()).await {
             Ok(joined) => joined.map_err(|error| receiver.failure(&error))?,
-            Err(_) => return Err(cannot(&format!("join the group `{name}`"), Code::OperationTimedOut)),
+            Err(_) => {
+                return Err(cannot(
+                    &format!("join the group `{name}`"),
+                    Code::OperationTimedOut,
+                ));
+            }
         }
         let is_awaiting = receiver.is_awaiting.clone();
         metrics::watch_transport(move || is_awaiting.load(Relaxed));
-        Ok(Self { cold_open: began.elapsed(), ..receiver })
+        Ok(Self {
+            cold_open: began.elapsed(),
+            ..receiver
+        })
     }
 
     async fn join(&mut self) -> KafkaResult<()> {
-        self.clients.find_leaders(&self.address.topic, self.starts.len()).await;
+        self.clients
+            .find_leaders(&self.address.topic, self.starts.len())
+            .await;
         if !self.is_member() {
             return self.apply(Change::Assigned(self.starts.clone())).map(drop);
         }
@@ -173,7 +216,10 @@ impl TopicReceiver {
     }
 
     fn failure(&self, error: &KafkaError) -> Failure {
-        cannot(&format!("read the topic `{}`", self.address.topic), code_of(error))
+        cannot(
+            &format!("read the topic `{}`", self.address.topic),
+            code_of(error),
+        )
     }
 
     /// Does the next thing that there is to do. Cancel safe.
@@ -227,8 +273,12 @@ impl TopicReceiver {
             return Some(Received::Batch(records));
         }
         progress.pass(&records);
-        let end =
-            EndOfStream { by, count: tag.number, committed_us: None, version: records.last_offset as u64 };
+        let end = EndOfStream {
+            by,
+            count: tag.number,
+            committed_us: None,
+            version: records.last_offset as u64,
+        };
         (tag.kind == Kind::End).then_some(Received::End(end))
     }
 
@@ -239,7 +289,12 @@ impl TopicReceiver {
             self.has_joined = false;
             return self.clients.unassign();
         };
-        let start = |partition| (partition, self.starts.get(&partition).cloned().unwrap_or_default());
+        let start = |partition| {
+            (
+                partition,
+                self.starts.get(&partition).cloned().unwrap_or_default(),
+            )
+        };
         let starts: Partitions = partitions.into_iter().map(start).collect();
         let (client, topic) = (self.clients.first().clone(), self.address.topic.clone());
         self.change = Some(Box::pin(async move {
@@ -264,7 +319,8 @@ impl TopicReceiver {
                 Some(Received::Resumed(at_us))
             }
         };
-        self.clients.assign(&self.address.topic, &self.reading.assigned)?;
+        self.clients
+            .assign(&self.address.topic, &self.reading.assigned)?;
         Ok(received)
     }
 
@@ -287,22 +343,30 @@ impl TopicReceiver {
         list.filter(|list| self.is_member() && list.count() > 0)
     }
 
-    /// Commits the offsets without waiting. If that fails, the next commit makes up for it, or the ledger counts duplicates.
+    /// Commits the offsets without waiting. If that fails, the next commit makes up for it, or the
+    /// ledger counts duplicates.
     fn commit(&mut self) {
-        if self.positions().is_some_and(|list| self.clients.first().commit(&list, CommitMode::Async).is_ok())
-        {
+        if self.positions().is_some_and(|list| {
+            self.clients
+                .first()
+                .commit(&list, CommitMode::Async)
+                .is_ok()
+        }) {
             self.activity.cursor_writes += 1;
         }
     }
 
-    /// Asks where this consumer's partitions begin or end. The result is empty if there is no answer.
+    /// Asks where this consumer's partitions begin or end. The result is empty if there is no
+    /// answer.
     fn offsets(&self, which: Offset) -> impl Future<Output = Offsets> + use<> {
         let (client, topic) = (self.clients.first().clone(), self.address.topic.clone());
         let partitions: Vec<_> = self.reading.assigned.keys().copied().collect();
         async move {
-            blocking(&client, move |client| offsets(&**client, &topic, partitions, which))
-                .await
-                .unwrap_or_default()
+            blocking(&client, move |client| {
+                offsets(&**client, &topic, partitions, which)
+            })
+            .await
+            .unwrap_or_default()
         }
     }
 }
@@ -315,8 +379,12 @@ async fn committed(
 ) -> KafkaResult<Partitions> {
     if !partitions.is_empty() {
         let list = to_list(topic, &partitions)?;
-        partitions
-            .extend(blocking(client, |client| from_list(&client.committed_offsets(list, ATTEMPT)?)).await?);
+        partitions.extend(
+            blocking(client, |client| {
+                from_list(&client.committed_offsets(list, ATTEMPT)?)
+            })
+            .await?,
+        );
     }
     Ok(partitions)
 }
@@ -340,7 +408,11 @@ impl Receiver for TopicReceiver {
 
     async fn next(&mut self) -> Result<Received<Records>, ReceiveError> {
         loop {
-            if let Some(received) = self.step().await.map_err(|error| ReceiveError(self.failure(&error)))? {
+            if let Some(received) = self
+                .step()
+                .await
+                .map_err(|error| ReceiveError(self.failure(&error)))?
+            {
                 return Ok(received);
             }
         }
@@ -355,17 +427,26 @@ impl Receiver for TopicReceiver {
 
     fn restart(&mut self, _: Records, pause: Duration) {
         self.fetched.clear();
-        let (stopped, anchor, backlog) =
-            (self.clients.unassign(), self.anchor.clone(), self.offsets(Offset::End));
+        let (stopped, anchor, backlog) = (
+            self.clients.unassign(),
+            self.anchor.clone(),
+            self.offsets(Offset::End),
+        );
         self.change = Some(Box::pin(async move {
             stopped?;
             sleep(pause).await;
-            Ok(Change::Resumed { at_us: anchor.now_us(), backlog: backlog.await })
+            Ok(Change::Resumed {
+                at_us: anchor.now_us(),
+                backlog: backlog.await,
+            })
         }));
     }
 
     fn subscription(&self) -> Option<SubscriptionSummary> {
-        self.is_member().then(|| SubscriptionSummary { activity: self.activity.clone(), permits: Vec::new() })
+        self.is_member().then(|| SubscriptionSummary {
+            activity: self.activity.clone(),
+            permits: Vec::new(),
+        })
     }
 
     fn is_standby(&self) -> bool {
@@ -376,15 +457,25 @@ impl Receiver for TopicReceiver {
         if seen.is_tick {
             self.pass_markers();
             self.commit();
-            let is_open = self.reading.assigned.values().any(|one| !one.open_streams.is_empty());
-            self.is_awaiting.store(is_open || !self.has_joined || self.reading.has_backlog(), Relaxed);
+            let is_open = self
+                .reading
+                .assigned
+                .values()
+                .any(|one| !one.open_streams.is_empty());
+            self.is_awaiting.store(
+                is_open || !self.has_joined || self.reading.has_backlog(),
+                Relaxed,
+            );
         }
         let producers = match until {
             Until::Messages(count) => return Ok(seen.messages.saturating_add(self.missed) >= count),
             Until::Producers(count) => count,
         };
-        let have_ended =
-            |partitions: &Partitions| partitions.values().all(|one| one.ended_streams >= producers);
+        let have_ended = |partitions: &Partitions| {
+            partitions
+                .values()
+                .all(|one| one.ended_streams >= producers)
+        };
         self.is_through = have_ended(&self.reading.assigned);
         if !self.is_member() || !self.is_through {
             return Ok(self.is_through);
@@ -392,7 +483,12 @@ impl Receiver for TopicReceiver {
         if !seen.is_tick {
             return Ok(false);
         }
-        let all = committed(self.clients.first(), &self.address.topic, self.starts.clone()).await;
+        let all = committed(
+            self.clients.first(),
+            &self.address.topic,
+            self.starts.clone(),
+        )
+        .await;
         Ok(all.is_ok_and(|all| have_ended(&all) && !self.reading.is_behind(&all)))
     }
 
@@ -412,7 +508,9 @@ impl Receiver for TopicReceiver {
     async fn close(mut self: Box<Self>, ended: Ended) -> Result<Closed, ReceiveError> {
         // At the end of the streams, the group is known to have committed the offsets.
         if let Some(list) = self.positions().filter(|_| ended != Ended::EndOfStream) {
-            let commit = blocking(self.clients.first(), move |client| client.commit(&list, CommitMode::Sync));
+            let commit = blocking(self.clients.first(), move |client| {
+                client.commit(&list, CommitMode::Sync)
+            });
             if !matches!(timeout(ATTEMPT, commit).await, Ok(Ok(()))) {
                 warn(
                     "the last offsets could not be committed; the group's next consumer may get messages again",
@@ -421,7 +519,11 @@ impl Receiver for TopicReceiver {
         }
         if ended == Ended::EndOfStream {
             self.commit();
-            let open = self.reading.assigned.values().flat_map(|progress| progress.open_streams.keys());
+            let open = self
+                .reading
+                .assigned
+                .values()
+                .flat_map(|progress| progress.open_streams.keys());
             for producer in open.map(|writer| writer.0).collect::<BTreeSet<_>>() {
                 warn(&format!(
                     "producer {producer} had not ended its stream; if it is still sending, raise --producers"
@@ -430,7 +532,11 @@ impl Receiver for TopicReceiver {
         }
         // Answers a rebalance that is under way, without which the client can't leave its group.
         let _ = self.clients.unassign();
-        Ok(Closed { cold_open: Some(self.cold_open), subscription: self.subscription(), ..Closed::default() })
+        Ok(Closed {
+            cold_open: Some(self.cold_open),
+            subscription: self.subscription(),
+            ..Closed::default()
+        })
     }
 }
 
@@ -452,11 +558,19 @@ impl ClientContext for Callbacks {
 }
 
 impl ConsumerContext for Callbacks {
-    fn rebalance(&self, client: &BaseConsumer<Self>, event: RDKafkaRespErr, list: &mut TopicPartitionList) {
+    fn rebalance(
+        &self,
+        client: &BaseConsumer<Self>,
+        event: RDKafkaRespErr,
+        list: &mut TopicPartitionList,
+    ) {
         let rebalance = match event {
-            RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS => {
-                Rebalance::Assign(list.elements().iter().map(|element| element.partition()).collect())
-            }
+            RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS => Rebalance::Assign(
+                list.elements()
+                    .iter()
+                    .map(|element| element.partition())
+                    .collect(),
+            ),
             _ => Rebalance::Revoke,
         };
         if self.to_receiver.send(rebalance).is_err() {

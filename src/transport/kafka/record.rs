@@ -1,4 +1,5 @@
-//! Records on the wire. A record's key and value are the message's own; one header has what a table has in columns.
+//! Records on the wire. A record's key and value are the message's own; one header has what a table
+//! has in columns.
 //!
 //! The header `s3mq` has these big-endian fields:
 //!
@@ -31,7 +32,8 @@ const NUMBER_BITS: u32 = 56;
 pub(super) struct WriterId(pub(super) i32, pub(super) u32);
 
 impl WriterId {
-    /// This writer's stream in a partition. The epoch begins with the drawn number and ends with the partition.
+    /// This writer's stream in a partition. The epoch begins with the drawn number and ends with
+    /// the partition.
     pub(super) fn stream(self, partition: i32) -> ProducerEpoch {
         ProducerEpoch {
             producer: self.0,
@@ -66,7 +68,8 @@ impl RecordHeader {
         bytes[..4].copy_from_slice(&self.run.to_be_bytes());
         bytes[4..8].copy_from_slice(&self.writer.0.to_be_bytes());
         bytes[8..12].copy_from_slice(&self.writer.1.to_be_bytes());
-        bytes[12..20].copy_from_slice(&((self.kind as u64) << NUMBER_BITS | self.number).to_be_bytes());
+        bytes[12..20]
+            .copy_from_slice(&((self.kind as u64) << NUMBER_BITS | self.number).to_be_bytes());
         bytes[20..].copy_from_slice(&self.due_us.unwrap_or(0).to_be_bytes());
         (bytes, if self.due_us.is_some() { 28 } else { 20 })
     }
@@ -100,7 +103,13 @@ pub(crate) struct Records {
 impl Records {
     pub(super) fn new(record: &BorrowedMessage<'_>, tag: Option<RecordHeader>) -> Self {
         let (partition, batch) = (record.partition(), Batch::default());
-        let mut records = Self { partition, last_offset: 0, tag, batch, numbers: Vec::new() };
+        let mut records = Self {
+            partition,
+            last_offset: 0,
+            tag,
+            batch,
+            numbers: Vec::new(),
+        };
         records.push(record, tag);
         records
     }
@@ -117,12 +126,22 @@ impl Records {
                 && first.number + self.count() == next.number
         };
         partition == self.partition
-            && self.tag.map_or(tag.is_none(), |first| tag.is_some_and(|next| follows(first, next)))
+            && self.tag.map_or(tag.is_none(), |first| {
+                tag.is_some_and(|next| follows(first, next))
+            })
     }
 
     pub(super) fn push(&mut self, record: &BorrowedMessage<'_>, tag: Option<RecordHeader>) {
         self.last_offset = record.offset();
-        let Some(RecordHeader { kind: Kind::Message, number, due_us, .. }) = tag else { return };
+        let Some(RecordHeader {
+            kind: Kind::Message,
+            number,
+            due_us,
+            ..
+        }) = tag
+        else {
+            return;
+        };
         self.batch.push(record.payload().unwrap_or_default());
         self.numbers.push(number as i64);
         if let Some(due_us) = due_us {
@@ -146,7 +165,9 @@ impl Delivery for Records {
     }
 
     fn due_us(&self) -> Option<impl Iterator<Item = Option<i64>>> {
-        self.batch.due_us(0).map(|_| (0..self.batch.len()).map(|index| self.batch.due_us(index)))
+        self.batch
+            .due_us(0)
+            .map(|_| (0..self.batch.len()).map(|index| self.batch.due_us(index)))
     }
 
     fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>> {

@@ -66,17 +66,33 @@ impl TopicSender {
         let (settings, reports) = (&topic.settings, Arc::<Reports>::default());
         let probe = Probe::new(settings)?;
         let brokers = probe.brokers().await?.len();
-        let client_of = partitions::writers(&probe.layout(&topic.address.topic).await?.leaders, brokers);
-        let (partitions, clients) = (client_of.len(), client_of.iter().max().map_or(1, |last| last + 1));
+        let client_of =
+            partitions::writers(&probe.layout(&topic.address.topic).await?.leaders, brokers);
+        let (partitions, clients) = (
+            client_of.len(),
+            client_of.iter().max().map_or(1, |last| last + 1),
+        );
         let client = |_| {
-            let callbacks = Callbacks { reports: reports.clone(), watch: StatsWatcher::new(settings) };
+            let callbacks = Callbacks {
+                reports: reports.clone(),
+                watch: StatsWatcher::new(settings),
+            };
             let name = &topic.address.topic;
-            Writer::new(Client::new(&watched(settings, clients, partitions), callbacks)?, name)
-                .map_err(|code| cannot(&format!("write to the topic `{name}`"), code))
+            Writer::new(
+                Client::new(&watched(settings, clients, partitions), callbacks)?,
+                name,
+            )
+            .map_err(|code| cannot(&format!("write to the topic `{name}`"), code))
         };
         // To librdkafka, 0 is no limit.
-        let limit =
-            |key| settings.get(key).parse::<u32>().ok().filter(|limit| *limit > 0).unwrap_or(u32::MAX);
+        let limit = |key| {
+            settings
+                .get(key)
+                .parse::<u32>()
+                .ok()
+                .filter(|limit| *limit > 0)
+                .unwrap_or(u32::MAX)
+        };
         let mut sender = Self {
             clients: (0..clients).map(client).collect::<Result<_, _>>()?,
             client_of,
@@ -84,7 +100,9 @@ impl TopicSender {
             address: topic.address.clone(),
             writer: WriterId(producer_id, rand::random()),
             counts: vec![0; partitions],
-            compresses: !settings.get("compression.type").eq_ignore_ascii_case("none"),
+            compresses: !settings
+                .get("compression.type")
+                .eq_ignore_ascii_case("none"),
             sticky: (producer_id.unsigned_abs() as usize, 0),
             sticky_ns: settings.sticky_time().as_nanos() as u64,
             taken: Amount::default(),
@@ -96,7 +114,8 @@ impl TopicSender {
             batches: watch::Sender::new(0),
             cold_open: Duration::ZERO,
         };
-        // The markers wait for the producer's id and for the connection to each leader, so that no message does.
+        // The markers wait for the producer's id and for the connection to each leader, so that no
+        // message does.
         timeout(TIMEOUT, sender.mark(Kind::Begin))
             .await
             .map_err(|_| sender.failure(Code::MessageTimedOut))??;
@@ -105,7 +124,10 @@ impl TopicSender {
     }
 
     fn failure(&self, code: Code) -> Failure {
-        let fatal = self.clients.iter().find_map(|client| client.client().fatal_error());
+        let fatal = self
+            .clients
+            .iter()
+            .find_map(|client| client.client().fatal_error());
         cannot(
             &format!("write to the topic `{}`", self.address.topic),
             fatal.map_or(code, |(cause, _)| cause),
@@ -114,16 +136,29 @@ impl TopicSender {
 
     /// How many records await their acknowledgement. Fails if one was refused.
     fn outstanding(&mut self) -> Result<u64, Failure> {
-        let Reports { records, bytes, failed, .. } = &*self.reports;
-        self.acknowledged =
-            Amount { records: records.load(Ordering::Acquire), bytes: bytes.load(Ordering::Relaxed) };
+        let Reports {
+            records,
+            bytes,
+            failed,
+            ..
+        } = &*self.reports;
+        self.acknowledged = Amount {
+            records: records.load(Ordering::Acquire),
+            bytes: bytes.load(Ordering::Relaxed),
+        };
         let outstanding = self.taken.records - self.acknowledged.records;
-        failed.get().map_or(Ok(outstanding), |code| Err(self.failure(*code)))
+        failed
+            .get()
+            .map_or(Ok(outstanding), |code| Err(self.failure(*code)))
     }
 
-    /// The approximate bytes of all requests; 0 without compression, or before the first statistics.
+    /// The approximate bytes of all requests; 0 without compression, or before the first
+    /// statistics.
     fn compressed_bytes(&self) -> u64 {
-        let sent = self.clients.iter().map(|client| client.context().watch.sent());
+        let sent = self
+            .clients
+            .iter()
+            .map(|client| client.context().watch.sent());
         match sent.fold((0, 0), |all, one| (all.0 + one.0, all.1 + one.1)) {
             (messages @ 1.., bytes) if self.compresses => {
                 (bytes as f64 / messages as f64 * self.taken.records as f64) as u64
@@ -138,7 +173,12 @@ impl TopicSender {
     }
 
     /// Gives the partition's client a record. Returns false if its queue is full.
-    fn offer(&mut self, partition: usize, kind: Kind, content: Content<'_>) -> Result<bool, Failure> {
+    fn offer(
+        &mut self,
+        partition: usize,
+        kind: Kind,
+        content: Content<'_>,
+    ) -> Result<bool, Failure> {
         let Content { value, due_us, .. } = content;
         let tag = RecordHeader {
             run: self.address.run,
@@ -149,8 +189,10 @@ impl TopicSender {
         };
         match self.clients[self.client_of[partition]].write(partition as i32, tag, content) {
             Ok(()) => {
-                self.taken =
-                    Amount { records: self.taken.records + 1, bytes: self.taken.bytes + value.len() as u64 }
+                self.taken = Amount {
+                    records: self.taken.records + 1,
+                    bytes: self.taken.bytes + value.len() as u64,
+                }
             }
             Err(Code::QueueFull) => return self.outstanding().map(|_| false),
             Err(code) => return Err(self.failure(code)),
@@ -158,7 +200,12 @@ impl TopicSender {
         Ok(true)
     }
 
-    async fn enqueue(&mut self, partition: usize, kind: Kind, content: Content<'_>) -> Result<(), Failure> {
+    async fn enqueue(
+        &mut self,
+        partition: usize,
+        kind: Kind,
+        content: Content<'_>,
+    ) -> Result<(), Failure> {
         while self.is_full() && self.outstanding().map(|_| self.is_full())? {
             sleep(QUEUE_PAUSE).await;
         }
@@ -193,7 +240,10 @@ impl Drop for TopicSender {
 
 impl Health for TopicSender {
     fn limits(&self) -> KafkaLimits {
-        let limits = self.clients.iter().map(|client| client.context().watch.limits());
+        let limits = self
+            .clients
+            .iter()
+            .map(|client| client.context().watch.limits());
         limits.fold(KafkaLimits::default(), KafkaLimits::and)
     }
 }
@@ -216,13 +266,24 @@ impl Sender for TopicSender {
         self.batches.send_modify(|batches| *batches += 1);
         let created_ms = wall_us() / 1_000;
         for index in 0..batch.len() {
-            let timed_from_ns = if index % CHUNK == 0 { monotonic_ns() } else { 0 };
+            let timed_from_ns = if index % CHUNK == 0 {
+                monotonic_ns()
+            } else {
+                0
+            };
             if timed_from_ns > self.sticky.1 {
                 self.sticky = (self.sticky.0 + 1, timed_from_ns + self.sticky_ns);
             }
-            let (key, value, due_us) = (batch.key(index), batch.message(index), batch.due_us(index));
+            let (key, value, due_us) =
+                (batch.key(index), batch.message(index), batch.due_us(index));
             let partition = key.map_or(self.sticky.0, hash) % self.counts.len();
-            let content = Content { key, value, due_us, created_ms, timed_from_ns };
+            let content = Content {
+                key,
+                value,
+                due_us,
+                created_ms,
+                timed_from_ns,
+            };
             self.enqueue(partition, Kind::Message, content).await?;
             self.counts[partition] += 1;
         }
@@ -231,7 +292,10 @@ impl Sender for TopicSender {
 
     fn acknowledged(&mut self) -> Acknowledged {
         let commit_times = std::mem::take(&mut lock(&self.reports.times).latencies);
-        Acknowledged { commit_times, marks: Vec::new() }
+        Acknowledged {
+            commit_times,
+            marks: Vec::new(),
+        }
     }
 
     async fn finish(mut self) -> Result<Sent, Failure> {
@@ -249,7 +313,10 @@ impl Sender for TopicSender {
             cold_open: self.cold_open,
             checkpoints: Default::default(),
             checkpoint_requests: Default::default(),
-            traffic: Traffic { stalls, ..Traffic::default() },
+            traffic: Traffic {
+                stalls,
+                ..Traffic::default()
+            },
         })
     }
 }
@@ -279,16 +346,25 @@ impl ProducerContext for Callbacks {
     type DeliveryOpaque = usize;
 
     fn delivery(&self, result: &DeliveryResult<'_>, timed_from_ns: usize) {
-        let Reports { records, bytes, failed, times } = &*self.reports;
+        let Reports {
+            records,
+            bytes,
+            failed,
+            times,
+        } = &*self.reports;
         match result {
             Ok(record) => {
                 if timed_from_ns > 0 {
                     lock(times).record(timed_from_ns as u64);
                 }
-                bytes.fetch_add(record.payload().map_or(0, <[u8]>::len) as u64, Ordering::Relaxed);
+                bytes.fetch_add(
+                    record.payload().map_or(0, <[u8]>::len) as u64,
+                    Ordering::Relaxed,
+                );
                 records.fetch_add(1, Ordering::Release);
             }
-            // Keep only the code: librdkafka 2.16 has freed the text of `rd_kafka_message_produce_errstr` by now.
+            // Keep only the code: librdkafka 2.16 has freed the text of
+            // `rd_kafka_message_produce_errstr` by now.
             Err((error, _)) => {
                 failed.get_or_init(|| code_of(error));
             }
@@ -306,9 +382,11 @@ struct Times {
 
 impl Times {
     fn record(&mut self, sent_ns: u64) {
-        // Read the clock under the lock, so that this time isn't before the time of another client's report.
+        // Read the clock under the lock, so that this time isn't before the time of another
+        // client's report.
         let now_ns = monotonic_ns();
-        self.latencies.record(((now_ns - sent_ns) / 1_000) as i64, 1);
+        self.latencies
+            .record(((now_ns - sent_ns) / 1_000) as i64, 1);
         let silence = Duration::from_nanos(now_ns - sent_ns.max(self.last_ns));
         self.last_ns = now_ns;
         if silence >= StoreStalls::threshold(Duration::ZERO) {

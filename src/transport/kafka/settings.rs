@@ -16,7 +16,8 @@ const VARIABLE: &str = "S3MQ_KAFKA_CONNECTION";
 pub(super) const BOOTSTRAP: &str = "bootstrap.servers";
 const CA_LOCATION: &str = "ssl.ca.location";
 
-/// Our defaults, together with [`LATER_DEFAULTS`]. They match Kafka's Java client, except for these:
+/// Our defaults, together with [`LATER_DEFAULTS`]. They match Kafka's Java client, except for
+/// these:
 ///
 /// | property | why |
 /// |---|---|
@@ -41,8 +42,8 @@ const DEFAULTS: [(&str, &str); 13] = [
     ("socket.nagle.disable", "true"),
 ];
 
-/// The properties that users can't set, since counting messages depends on them. Each comes with our value if that differs
-/// from librdkafka's default.
+/// The properties that users can't set, since counting messages depends on them. Each comes with
+/// our value if that differs from librdkafka's default.
 const RESERVED: [(&str, Option<&str>); 13] = [
     ("allow.auto.create.topics", Some("false")),
     ("auto.offset.reset", Some("earliest")),
@@ -68,31 +69,59 @@ impl Settings {
         let mut given = Vec::new();
         if let Some(path) = &args.kafka_properties {
             // The file may serve other programs too.
-            given.extend(properties::from_file(path)?.into_iter().filter(|entry| !is_reserved(&entry.key)));
+            given.extend(
+                properties::from_file(path)?
+                    .into_iter()
+                    .filter(|entry| !is_reserved(&entry.key)),
+            );
         }
         for entry in properties::from_flags(&args.kafka_config)? {
             if is_reserved(&entry.key) {
-                return Err(entry.invalid(format!("s3mq decides {} itself; leave it out", entry.key)));
+                return Err(
+                    entry.invalid(format!("s3mq decides {} itself; leave it out", entry.key))
+                );
             }
             given.push(entry);
         }
         let defaults = DEFAULTS.iter().chain(&LATER_DEFAULTS);
-        let mut all: Properties = defaults.map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
-        all.extend(given.iter().map(|entry| (entry.key.clone(), entry.value.clone())));
+        let mut all: Properties = defaults
+            .map(|&(key, value)| (key.to_owned(), value.to_owned()))
+            .collect();
+        all.extend(
+            given
+                .iter()
+                .map(|entry| (entry.key.clone(), entry.value.clone())),
+        );
         // Check the mechanism first, since correcting anything else would be in vain.
         properties::check_mechanism(&all)?;
         given.iter().try_for_each(Entry::check)?;
-        all.extend(args.kafka_bootstrap.clone().map(|brokers| (BOOTSTRAP.to_owned(), brokers)));
+        all.extend(
+            args.kafka_bootstrap
+                .clone()
+                .map(|brokers| (BOOTSTRAP.to_owned(), brokers)),
+        );
         let mut settings = Self(all);
         let is_idempotent = settings.waits_for_replicas().to_string();
-        settings.0.entry("enable.idempotence".to_owned()).or_insert(is_idempotent);
-        settings.0.insert(STICKY_MS.to_owned(), settings.sticky_time().as_millis().to_string());
+        settings
+            .0
+            .entry("enable.idempotence".to_owned())
+            .or_insert(is_idempotent);
+        settings.0.insert(
+            STICKY_MS.to_owned(),
+            settings.sticky_time().as_millis().to_string(),
+        );
         match settings.bootstrap().trim() {
-            "" => Err(Failure::usage("Kafka needs an address: give --kafka-bootstrap HOST:PORT")),
+            "" => Err(Failure::usage(
+                "Kafka needs an address: give --kafka-bootstrap HOST:PORT",
+            )),
             brokers if brokers.contains('@') => Err(Failure::usage(
                 "--kafka-bootstrap takes HOST:PORT; put sasl.username and sasl.password into --kafka-properties",
             )),
-            brokers if ["http://", "https://"].iter().any(|web| brokers.to_lowercase().contains(web)) => {
+            brokers
+                if ["http://", "https://"]
+                    .iter()
+                    .any(|web| brokers.to_lowercase().contains(web)) =>
+            {
                 Err(Failure::usage(
                     "--kafka-bootstrap takes HOST:PORT, not a URL; for TLS, add --kafka-config security.protocol=ssl",
                 ))
@@ -101,50 +130,82 @@ impl Settings {
         }
     }
 
-    /// The settings of a child process. The connection's properties come from this host, whatever was `recorded`.
+    /// The settings of a child process. The connection's properties come from this host, whatever
+    /// was `recorded`.
     pub(super) fn for_child(recorded: &Properties) -> Result<Self, Failure> {
-        let connection = std::env::var(VARIABLE).ok().and_then(|text| serde_json::from_str(&text).ok());
-        let mut all: Properties = connection
-            .ok_or_else(|| Failure::usage("this host has no address of Kafka; give it --kafka-bootstrap"))?;
+        let connection = std::env::var(VARIABLE)
+            .ok()
+            .and_then(|text| serde_json::from_str(&text).ok());
+        let mut all: Properties = connection.ok_or_else(|| {
+            Failure::usage("this host has no address of Kafka; give it --kafka-bootstrap")
+        })?;
         all.extend(
-            recorded.clone().into_iter().filter(|(key, _)| !is_of_connection(key) && !is_reserved(key)),
+            recorded
+                .clone()
+                .into_iter()
+                .filter(|(key, _)| !is_of_connection(key) && !is_reserved(key)),
         );
         Ok(Self(all))
     }
 
     pub(super) fn connection_variable(&self) -> (String, String) {
-        let connection = self.0.clone().into_iter().filter(|(key, _)| is_of_connection(key));
-        (VARIABLE.to_owned(), connection.collect::<serde_json::Value>().to_string())
+        let connection = self
+            .0
+            .clone()
+            .into_iter()
+            .filter(|(key, _)| is_of_connection(key));
+        (
+            VARIABLE.to_owned(),
+            connection.collect::<serde_json::Value>().to_string(),
+        )
     }
 
-    /// Adds a batch size, unless the user gave one. It is librdkafka's default if the `configuration` of the topic or its
-    /// broker is known to allow that, and otherwise the Java client's default. librdkafka needs larger batches, since a
-    /// request has only one.
+    /// Adds a batch size, unless the user gave one. It is librdkafka's default if the
+    /// `configuration` of the topic or its broker is known to allow that, and otherwise the Java
+    /// client's default. librdkafka needs larger batches, since a request has only one.
     pub(super) fn for_topic_config(&self, configuration: &Properties) -> Self {
-        let limit = ["max.message.bytes", "message.max.bytes"].iter().find_map(|key| configuration.get(*key));
+        let limit = ["max.message.bytes", "message.max.bytes"]
+            .iter()
+            .find_map(|key| configuration.get(*key));
         let limit = limit.and_then(|bytes| bytes.parse().ok());
         let [of_librdkafka, of_java] = BATCH_SIZES;
-        let bytes = limit
-            .map_or(of_java, |limit| if limit >= of_librdkafka { of_librdkafka } else { of_java.min(limit) });
+        let bytes = limit.map_or(of_java, |limit| {
+            if limit >= of_librdkafka {
+                of_librdkafka
+            } else {
+                of_java.min(limit)
+            }
+        });
         let mut fitted = self.clone();
-        fitted.0.entry("batch.size".to_owned()).or_insert(bytes.to_string());
+        fitted
+            .0
+            .entry("batch.size".to_owned())
+            .or_insert(bytes.to_string());
         fitted
     }
 
     /// The setting by which the client or the broker with this `configuration` compresses messages.
     pub(super) fn compression(&self, configuration: &Properties) -> Option<String> {
-        let codecs = [&self.0, configuration].into_iter().filter_map(|one| one.get("compression.type"));
+        let codecs = [&self.0, configuration]
+            .into_iter()
+            .filter_map(|one| one.get("compression.type"));
         let mut codecs = codecs.map(|codec| codec.to_lowercase());
-        let codec = codecs
-            .find(|codec| !["none", "inherit", "producer", "uncompressed"].contains(&codec.as_str()))?;
+        let codec = codecs.find(|codec| {
+            !["none", "inherit", "producer", "uncompressed"].contains(&codec.as_str())
+        })?;
         Some(format!("Kafka's compression.type={codec}"))
     }
 
     /// The properties that results may show.
     pub(super) fn recorded(&self) -> Properties {
-        let is_shown =
-            |key: &str| !is_of_connection(key) || ["security.protocol", "sasl.mechanism"].contains(&key);
-        self.0.clone().into_iter().filter(|(key, _)| is_shown(key)).collect()
+        let is_shown = |key: &str| {
+            !is_of_connection(key) || ["security.protocol", "sasl.mechanism"].contains(&key)
+        };
+        self.0
+            .clone()
+            .into_iter()
+            .filter(|(key, _)| is_shown(key))
+            .collect()
     }
 
     pub(super) fn get(&self, key: &str) -> &str {
@@ -156,10 +217,13 @@ impl Settings {
     }
 
     pub(super) fn waits_for_replicas(&self) -> bool {
-        ["all", "-1"].iter().any(|all| self.get("acks").eq_ignore_ascii_case(all))
+        ["all", "-1"]
+            .iter()
+            .any(|all| self.get("acks").eq_ignore_ascii_case(all))
     }
 
-    /// How long messages without a key go to one partition: twice the linger, as with librdkafka's partitioner.
+    /// How long messages without a key go to one partition: twice the linger, as with librdkafka's
+    /// partitioner.
     pub(super) fn sticky_time(&self) -> Duration {
         let linger_ms: f64 = self.get("linger.ms").parse().unwrap_or(0.0);
         Duration::from_millis(((2.0 * linger_ms) as u64).min(900_000))
@@ -170,12 +234,17 @@ impl Settings {
     }
 
     fn config_with(&self, has_variable: impl Fn(&str) -> bool) -> ClientConfig {
-        let ours = RESERVED.iter().filter_map(|&(key, value)| Some((key.to_owned(), value?.to_owned())));
+        let ours = RESERVED
+            .iter()
+            .filter_map(|&(key, value)| Some((key.to_owned(), value?.to_owned())));
         let mut config: ClientConfig = self.0.clone().into_iter().chain(ours).collect();
-        // OpenSSL looks for certificates where the machine that built it has them, unless its variables say where.
-        // librdkafka can search the places of all systems, but then ignores those variables.
+        // OpenSSL looks for certificates where the machine that built it has them, unless its
+        // variables say where. librdkafka can search the places of all systems, but then ignores
+        // those variables.
         if self.get(CA_LOCATION).is_empty()
-            && !["SSL_CERT_FILE", "SSL_CERT_DIR"].into_iter().any(has_variable)
+            && !["SSL_CERT_FILE", "SSL_CERT_DIR"]
+                .into_iter()
+                .any(has_variable)
         {
             config.set(CA_LOCATION, "probe");
         }
@@ -187,9 +256,19 @@ fn is_reserved(key: &str) -> bool {
     RESERVED.iter().any(|(reserved, _)| key == *reserved)
 }
 
-/// Whether a property belongs to a host and not to a run: an address, a credential, a file or a program.
+/// Whether a property belongs to a host and not to a run: an address, a credential, a file or a
+/// program.
 pub(super) fn is_of_connection(key: &str) -> bool {
-    let words = [BOOTSTRAP, "broker.list", "client.rack", "https", "path", "sasl", "security", "ssl"];
+    let words = [
+        BOOTSTRAP,
+        "broker.list",
+        "client.rack",
+        "https",
+        "path",
+        "sasl",
+        "security",
+        "ssl",
+    ];
     is_secret(key) || words.iter().any(|word| key.contains(word))
 }
 
@@ -220,7 +299,12 @@ mod tests {
             ("", ("", ""), "16384"),
             ("batch.size=70000", ("max.message.bytes", "65536"), "70000"),
         ] {
-            assert_eq!(settings(flags).for_topic_config(&with(key, limit)).recorded()["batch.size"], bytes);
+            assert_eq!(
+                settings(flags)
+                    .for_topic_config(&with(key, limit))
+                    .recorded()["batch.size"],
+                bytes
+            );
         }
     }
 
@@ -228,7 +312,10 @@ mod tests {
     fn the_client_or_the_topic_may_compress() {
         let by = |flags, of_topic| settings(flags).compression(&with("compression.type", of_topic));
         assert_eq!(by("", "producer"), None);
-        assert_eq!(by("compression.codec=lz4", "producer").unwrap(), "Kafka's compression.type=lz4");
+        assert_eq!(
+            by("compression.codec=lz4", "producer").unwrap(),
+            "Kafka's compression.type=lz4"
+        );
         assert_eq!(by("", "zstd").unwrap(), "Kafka's compression.type=zstd");
     }
 
@@ -241,7 +328,11 @@ mod tests {
 
     #[test]
     fn the_time_on_a_partition_follows_the_linger() {
-        for (flags, ms) in [("linger.ms=100", 200), ("queue.buffering.max.ms=2.5", 5), ("linger.ms=0", 0)] {
+        for (flags, ms) in [
+            ("linger.ms=100", 200),
+            ("queue.buffering.max.ms=2.5", 5),
+            ("linger.ms=0", 0),
+        ] {
             assert_eq!(settings(flags).sticky_time(), Duration::from_millis(ms));
             assert_eq!(settings(flags).recorded()[STICKY_MS], ms.to_string());
         }
@@ -255,7 +346,12 @@ mod tests {
             ("", "SSL_CERT_FILE", None),
             ("", "SSL_CERT_DIR", None),
         ] {
-            assert_eq!(settings(flags).config_with(|name| name == variable).get(CA_LOCATION), location);
+            assert_eq!(
+                settings(flags)
+                    .config_with(|name| name == variable)
+                    .get(CA_LOCATION),
+                location
+            );
         }
     }
 }

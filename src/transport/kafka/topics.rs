@@ -37,7 +37,8 @@ pub(super) struct Topics {
     probe: Probe,
     admin: Admin,
     existing: Option<String>,
-    /// The topics that no rate uses yet. Each is noted before it is created, since an interruption may come in between.
+    /// The topics that no rate uses yet. Each is noted before it is created, since an interruption
+    /// may come in between.
     unused: Mutex<Vec<Address>>,
     rate_table: Mutex<BTreeMap<Rate, Vec<Address>>>,
 }
@@ -51,17 +52,26 @@ impl Topics {
         let (partitions, replicas, resource) = match &args.kafka_topic {
             Some(topic) => {
                 let layout = probe.layout(topic).await?;
-                (layout.leaders.len(), layout.replicas, ResourceSpecifier::Topic(topic))
+                (
+                    layout.leaders.len(),
+                    layout.replicas,
+                    ResourceSpecifier::Topic(topic),
+                )
             }
             None => (
-                args.kafka_partitions.unwrap_or(PARTITIONS.max(members)).into(),
-                args.kafka_replication_factor.map_or(REPLICAS.min(brokers.len()), usize::from),
+                args.kafka_partitions
+                    .unwrap_or(PARTITIONS.max(members))
+                    .into(),
+                args.kafka_replication_factor
+                    .map_or(REPLICAS.min(brokers.len()), usize::from),
                 ResourceSpecifier::Broker(brokers.first().copied().unwrap_or(0)),
             ),
         };
         let configuration = admin.configuration(resource).await;
-        let (settings, compression) =
-            (settings.for_topic_config(&configuration), settings.compression(&configuration));
+        let (settings, compression) = (
+            settings.for_topic_config(&configuration),
+            settings.compression(&configuration),
+        );
         let (durability, is_durable) = durability(&settings, replicas, &configuration);
         let info = KafkaInfo {
             librdkafka_version: rdkafka::util::get_rdkafka_version().1,
@@ -86,34 +96,57 @@ impl Topics {
             );
         }
         let (unused, rate_table) = Default::default();
-        Ok(Self { info, compression, settings, probe, admin, existing, unused, rate_table })
+        Ok(Self {
+            info,
+            compression,
+            settings,
+            probe,
+            admin,
+            existing,
+            unused,
+            rate_table,
+        })
     }
 
-    /// Fails with this `advice` if a new topic could never be deleted. Finds out by asking to delete a topic that doesn't
-    /// exist.
+    /// Fails with this `advice` if a new topic could never be deleted. Finds out by asking to
+    /// delete a topic that doesn't exist.
     pub(super) async fn check_deletion(&self, advice: &str) -> Result<(), Failure> {
         if self.existing.is_some() {
             return Ok(());
         }
         let why = match self.admin.delete_topic(&Address::random(None).topic).await {
-            Err(Code::TopicDeletionDisabled) => "the cluster has delete.topic.enable=false".to_owned(),
-            Err(code @ (Code::TopicAuthorizationFailed | Code::PolicyViolation)) => code.to_string(),
+            Err(Code::TopicDeletionDisabled) => {
+                "the cluster has delete.topic.enable=false".to_owned()
+            }
+            Err(code @ (Code::TopicAuthorizationFailed | Code::PolicyViolation)) => {
+                code.to_string()
+            }
             _ => return Ok(()),
         };
-        Err(Failure::runtime(format!("s3mq wouldn't be able to delete its topics: {why}; {advice}")))
+        Err(Failure::runtime(format!(
+            "s3mq wouldn't be able to delete its topics: {why}; {advice}"
+        )))
     }
 
-    /// Writes a stream to each partition of an unused topic, and lets each consumer read it back. The stream is empty, or
-    /// has one message of the given size.
+    /// Writes a stream to each partition of an unused topic, and lets each consumer read it back.
+    /// The stream is empty, or has one message of the given size.
     pub(super) async fn write_and_read(
         &self,
         consumers: &[ConsumerArgs],
         bytes: Option<usize>,
     ) -> Result<(), Failure> {
-        let topic = KafkaTopic { settings: self.settings.clone(), address: self.ensure_topic().await? };
+        let topic = KafkaTopic {
+            settings: self.settings.clone(),
+            address: self.ensure_topic().await?,
+        };
         let anchor = Anchor::now();
         // All consumers are awaited, so that none joins a group after it was deleted.
-        let opened = join_all(consumers.iter().map(|args| TopicReceiver::open(&topic, args, &anchor))).await;
+        let opened = join_all(
+            consumers
+                .iter()
+                .map(|args| TopicReceiver::open(&topic, args, &anchor)),
+        )
+        .await;
         let receivers = opened.into_iter().collect::<Result<Vec<_>, _>>()?;
         let (mut sender, mut batch) = (TopicSender::open(&topic, 1).await?, Batch::default());
         bytes.inspect(|bytes| batch.push(&vec![b'x'; *bytes]));
@@ -123,7 +156,9 @@ impl Topics {
             let mut open = self.info.partitions;
             while open > 0 {
                 let received = tokio::time::timeout(TIMEOUT, receiver.next()).await;
-                match received.map_err(|_| cannot("read what was written", Code::OperationTimedOut))?? {
+                match received
+                    .map_err(|_| cannot("read what was written", Code::OperationTimedOut))??
+                {
                     Received::Batch(records) => receiver.acknowledge(records),
                     Received::End(_) => open -= 1,
                     _ => {}
@@ -138,7 +173,10 @@ impl Topics {
         let address = Address::random(self.existing.as_deref());
         lock(&self.unused).push(address.clone());
         if self.existing.is_none()
-            && let Err(refusal) = self.admin.create_topic(&address.topic, &self.info, false).await
+            && let Err(refusal) = self
+                .admin
+                .create_topic(&address.topic, &self.info, false)
+                .await
         {
             if refusal.code == Code::TopicAlreadyExists {
                 lock(&self.unused).pop();
@@ -154,16 +192,22 @@ impl Topics {
         self.delete(&unused).await
     }
 
-    /// Whether a group may exist. A failed deletion doesn't tell: a user who may not join a group may not delete it either,
-    /// even if it doesn't exist.
+    /// Whether a group may exist. A failed deletion doesn't tell: a user who may not join a group
+    /// may not delete it either, even if it doesn't exist.
     async fn may_exist(&self, group: &str) -> bool {
-        self.probe.groups().await.map_or(true, |groups| groups.iter().any(|(name, _)| name == group))
+        self.probe
+            .groups()
+            .await
+            .map_or(true, |groups| groups.iter().any(|(name, _)| name == group))
     }
 
     async fn delete(&self, addresses: &[Address]) -> Result<(), Failure> {
         let own = addresses.iter().filter(|_| self.existing.is_none());
         let deletions = own.map(|Address { topic, .. }| async move {
-            self.admin.delete_topic(topic).await.map_err(|code| cannot_delete(topic, code))
+            self.admin
+                .delete_topic(topic)
+                .await
+                .map_err(|code| cannot_delete(topic, code))
         });
         join_all(deletions).await.into_iter().collect()
     }
@@ -180,7 +224,10 @@ impl Topics {
             if let Err(failure) = self.admin.delete_group(&group).await
                 && self.may_exist(&group).await
             {
-                warn(&format!("{}; Kafka removes it when its offsets expire", failure.message));
+                warn(&format!(
+                    "{}; Kafka removes it when its offsets expire",
+                    failure.message
+                ));
             }
         }
         deleted
@@ -200,17 +247,26 @@ impl Transport for Topics {
 
     async fn rehearse(&self, info: &RunInfo, keeps_data: bool) -> Result<(), Failure> {
         // Each group may have permissions of its own.
-        let of_group = |subscription| ConsumerArgs { subscription, ..defaults() };
+        let of_group = |subscription| ConsumerArgs {
+            subscription,
+            ..defaults()
+        };
         let mut consumers: Vec<_> = info.run.subscription.each().map(of_group).collect();
         if consumers.is_empty() {
             consumers.push(defaults());
         }
-        let tried = self.write_and_read(&consumers, Some(info.message.bytes())).await;
+        let tried = self
+            .write_and_read(&consumers, Some(info.message.bytes()))
+            .await;
         let used = lock(&self.unused).clone();
         let removed = self.remove(&info.run, &used).await;
         lock(&self.unused).clear();
         // Whoever keeps the data needn't be able to delete it.
-        if keeps_data { tried } else { tried.and(removed) }
+        if keeps_data {
+            tried
+        } else {
+            tried.and(removed)
+        }
     }
 
     async fn prepare(&self, run: &RunArgs, rate: Rate) -> Result<Vec<String>, Failure> {
@@ -223,7 +279,10 @@ impl Transport for Topics {
     }
 
     async fn clean_up(&self, run: &RunArgs, rate: Rate) -> Result<(), Failure> {
-        let addresses = lock(&self.rate_table).get(&rate).cloned().unwrap_or_default();
+        let addresses = lock(&self.rate_table)
+            .get(&rate)
+            .cloned()
+            .unwrap_or_default();
         self.remove(run, &addresses).await
     }
 
@@ -248,14 +307,16 @@ fn cannot_create(topic: &str, refusal: Refusal) -> Failure {
     cannot(&format!("create the topic `{topic}`"), refusal)
 }
 
-/// [`KafkaInfo::durability`] and [`KafkaInfo::is_durable`], given the `configuration` of a topic or a broker.
+/// [`KafkaInfo::durability`] and [`KafkaInfo::is_durable`], given the `configuration` of a topic or
+/// a broker.
 fn durability(
     settings: &Settings,
     replicas: usize,
     configuration: &BTreeMap<String, String>,
 ) -> (String, bool) {
-    let flush =
-        ["flush.messages", "log.flush.interval.messages"].iter().find_map(|key| configuration.get(*key));
+    let flush = ["flush.messages", "log.flush.interval.messages"]
+        .iter()
+        .find_map(|key| configuration.get(*key));
     let is_synced = flush.map(|messages| messages == "1");
     let fsync = match is_synced {
         Some(true) => "with fsync",
@@ -266,11 +327,14 @@ fn durability(
         _ if settings.get("acks") == "0" => ("no acknowledgement (acks=0)".to_owned(), false),
         1 => (format!("one replica {fsync}"), is_synced == Some(true)),
         // A follower that lacks the message may become the leader.
-        _ if !settings.waits_for_replicas() => {
-            (format!("one of {replicas} replicas (acks=1) {fsync}"), false)
-        }
+        _ if !settings.waits_for_replicas() => (
+            format!("one of {replicas} replicas (acks=1) {fsync}"),
+            false,
+        ),
         _ => {
-            let least = configuration.get("min.insync.replicas").map_or("unknown", String::as_str);
+            let least = configuration
+                .get("min.insync.replicas")
+                .map_or("unknown", String::as_str);
             let is_replicated = least.parse().is_ok_and(|least: u16| least > 1);
             (
                 format!("{replicas} replicas (min.insync.replicas {least}) {fsync}"),
@@ -296,9 +360,16 @@ mod tests {
             ("acks=0", 1, ("flush.messages", "1"), false),
         ] {
             let kafka_config = vec![acks.into(), "bootstrap.servers=unused".into()];
-            let settings = Settings::new(&KafkaArgs { kafka_config, ..KafkaArgs::default() }).unwrap();
-            let (words, found) =
-                durability(&settings, replicas, &[(key.to_owned(), value.to_owned())].into());
+            let settings = Settings::new(&KafkaArgs {
+                kafka_config,
+                ..KafkaArgs::default()
+            })
+            .unwrap();
+            let (words, found) = durability(
+                &settings,
+                replicas,
+                &[(key.to_owned(), value.to_owned())].into(),
+            );
             assert_eq!(found, is_durable, "{words}");
         }
     }

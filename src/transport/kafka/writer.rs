@@ -1,7 +1,8 @@
 //! A producer's client with a handle of its topic.
 //!
-//! rdkafka's `send` takes a topic by its name. For each record, it copies that name, and librdkafka looks it up under the
-//! write lock of the whole client, for which the client's other threads then wait.
+//! rdkafka's `send` takes a topic by its name. For each record, it copies that name, and librdkafka
+//! looks it up under the write lock of the whole client, for which the client's other threads then
+//! wait.
 
 #![allow(unsafe_code, reason = "rdkafka can't send to a topic's handle")]
 
@@ -26,7 +27,8 @@ pub(super) struct Content<'a> {
     pub(super) due_us: Option<i64>,
     /// The record's timestamp. With 0, librdkafka reads the clock.
     pub(super) created_ms: i64,
-    /// When the timing of the acknowledgement began; 0 if it isn't timed. The delivery report returns this value.
+    /// When the timing of the acknowledgement began; 0 if it isn't timed. The delivery report
+    /// returns this value.
     pub(super) timed_from_ns: u64,
 }
 
@@ -44,16 +46,28 @@ impl<C: ProducerContext<DeliveryOpaque = usize>> Writer<C> {
     pub(super) fn new(client: Arc<Client<ThreadedProducer<C>>>, topic: &str) -> Result<Self, Code> {
         let name = CString::new(topic).map_err(|_| Code::InvalidTopic)?;
         // SAFETY: the name is copied, and a topic without a configuration gets that of the client.
-        let topic = unsafe { c::rd_kafka_topic_new(client.client().native_ptr(), name.as_ptr(), null_mut()) };
-        Ok(Self { topic: NonNull::new(topic).ok_or(Code::InvalidArgument)?, client })
+        let topic = unsafe {
+            c::rd_kafka_topic_new(client.client().native_ptr(), name.as_ptr(), null_mut())
+        };
+        Ok(Self {
+            topic: NonNull::new(topic).ok_or(Code::InvalidArgument)?,
+            client,
+        })
     }
 
     /// Puts a record into the client's queue.
-    pub(super) fn write(&self, partition: i32, tag: RecordHeader, content: Content<'_>) -> Result<(), Code> {
-        let (key, key_bytes) = content.key.map_or((null(), 0), |key| (key.as_ptr(), key.len()));
+    pub(super) fn write(
+        &self,
+        partition: i32,
+        tag: RecordHeader,
+        content: Content<'_>,
+    ) -> Result<(), Code> {
+        let (key, key_bytes) = content
+            .key
+            .map_or((null(), 0), |key| (key.as_ptr(), key.len()));
         let (header, header_bytes) = tag.encode();
-        // SAFETY: each field is followed by the types that rdkafka.h gives for it, and all bytes are copied. The context
-        // takes the opaque pointer as a number.
+        // SAFETY: each field is followed by the types that rdkafka.h gives for it, and all bytes
+        // are copied. The context takes the opaque pointer as a number.
         check(unsafe {
             c::rd_kafka_producev(
                 self.client.client().native_ptr(),

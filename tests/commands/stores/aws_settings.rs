@@ -22,7 +22,10 @@ fn with_variables(command: &str, endpoint: &str) -> S3mq {
 #[track_caller]
 fn every_request_has(gateway: &Gateway, text: &str) {
     let heads = gateway.heads();
-    assert!(!heads.is_empty() && heads.iter().all(|head| head.contains(text)), "{heads:?}");
+    assert!(
+        !heads.is_empty() && heads.iter().all(|head| head.contains(text)),
+        "{heads:?}"
+    );
 }
 
 #[test]
@@ -58,7 +61,8 @@ const SESSION: &str = "arn:aws:iam::111122223333:user/test";
 const CACHED_TOKEN: &str =
     ".aws/login/cache/391415829ce525390e6727bed1693b2805df087f33c9283b457dc7808455f5ce.json";
 
-/// A producer with a profile of `aws login`, whose keys are good until `expiry` if it has any, and renewed by `sign_in`.
+/// A producer with a profile of `aws login`, whose keys are good until `expiry` if it has any, and
+/// renewed by `sign_in`.
 fn logged_in(endpoint: &str, sign_in: &Gateway, expiry: Option<&str>) -> S3mq {
     let producer = s3mq("producer --lake-path s3://s3mq/queue --rate max --messages 1");
     fs::create_dir_all(producer.path(".aws/login/cache")).unwrap();
@@ -95,11 +99,14 @@ fn renewing(time: Duration) -> Gateway {
 #[test]
 fn the_keys_of_aws_login_are_used_and_renewed() {
     let (store, sign_in) = (Store::start(), renewing(Duration::ZERO));
-    for (expiry, token, renewals) in
-        [("2999-01-01T00:00:00Z", "cached", 0), ("2020-01-01T00:00:00Z", "renewed", 1)]
-    {
+    for (expiry, token, renewals) in [
+        ("2999-01-01T00:00:00Z", "cached", 0),
+        ("2020-01-01T00:00:00Z", "renewed", 1),
+    ] {
         let gateway = Gateway::before(store.endpoint(), |_| None);
-        logged_in(&gateway.endpoint(), &sign_in, Some(expiry)).run().exits(0);
+        logged_in(&gateway.endpoint(), &sign_in, Some(expiry))
+            .run()
+            .exits(0);
         every_request_has(&gateway, &format!("x-amz-security-token: {token}"));
         assert_eq!(sign_in.heads().len(), renewals);
     }
@@ -108,12 +115,16 @@ fn the_keys_of_aws_login_are_used_and_renewed() {
 #[test]
 fn processes_that_share_a_login_renew_it_once() {
     let (store, sign_in) = (Store::start(), renewing(Duration::from_secs(1)));
-    let producers = [(); 3].map(|()| logged_in(store.endpoint(), &sign_in, Some("2020-01-01T00:00:00Z")));
+    let producers =
+        [(); 3].map(|()| logged_in(store.endpoint(), &sign_in, Some("2020-01-01T00:00:00Z")));
     let cache = producers[0].path(".aws/login/cache").display().to_string();
     let mut number = 0;
     let running = producers.map(|producer| {
         number += 1;
-        producer.arg(format!("--producer-id={number}")).env("AWS_LOGIN_CACHE_DIRECTORY", &cache).spawn()
+        producer
+            .arg(format!("--producer-id={number}"))
+            .env("AWS_LOGIN_CACHE_DIRECTORY", &cache)
+            .spawn()
     });
     // The directory of the first producer has to outlive the others.
     for finished in &running.map(|producer| producer.finish()) {
@@ -131,7 +142,11 @@ fn a_login_stays_in_its_own_region() {
         ("another session", "", "us-west-2"),
     ] {
         let services = Gateway::alone(|_| answer("403 Forbidden", "", ""));
-        let producer = logged_in(&services.endpoint(), &services, Some("2999-01-01T00:00:00Z"));
+        let producer = logged_in(
+            &services.endpoint(),
+            &services,
+            Some("2999-01-01T00:00:00Z"),
+        );
         let profiles = format!(
             "[profile own]\nrole_arn = arn:aws:iam::111122223333:role/test\nsource_profile = person\n\
              [profile person]\nlogin_session = {SESSION}\n{of_profile}\n"
@@ -139,9 +154,9 @@ fn a_login_stays_in_its_own_region() {
         fs::write(producer.path(".aws/config"), profiles).unwrap();
         let mut cached: serde_json::Value =
             serde_json::from_slice(&fs::read(producer.path(CACHED_TOKEN)).unwrap()).unwrap();
-        let claims =
-            serde_json::json!({ "iss": "https://ap-south-1.signin.aws.amazon.com/signin", "sub": issued_to });
-        cached["idToken"] = format!("e30.{}.", BASE64_URL_SAFE_NO_PAD.encode(claims.to_string())).into();
+        let claims = serde_json::json!({ "iss": "https://ap-south-1.signin.aws.amazon.com/signin", "sub": issued_to });
+        cached["idToken"] =
+            format!("e30.{}.", BASE64_URL_SAFE_NO_PAD.encode(claims.to_string())).into();
         fs::write(producer.path(CACHED_TOKEN), cached.to_string()).unwrap();
         producer.env("AWS_REGION", "us-west-2").run().exits(1);
         every_request_has(&services, &format!("/{region}/sts/"));
@@ -175,7 +190,13 @@ fn a_token_goes_with_its_own_key() {
     snapshot!([producer("own\r").failure(1)]);
     every_request_has(&gateway, "x-amz-security-token: own");
     producer("").exits(0);
-    assert!(!gateway.heads().last().unwrap().contains("x-amz-security-token"));
+    assert!(
+        !gateway
+            .heads()
+            .last()
+            .unwrap()
+            .contains("x-amz-security-token")
+    );
 }
 
 #[test]

@@ -15,11 +15,18 @@ fn carries_a_queue(store: &Store, gateway: &Gateway) {
     run("producer --lake-path queue --rate 100 --messages 30 --autocommit-duration-ms 50 --checkpoint-interval 2 --group-commit").exits(0);
     assert_eq!(run(ROLES[1]).exits(0).event("consumed")["received"], 30);
     assert_eq!(
-        run("consumer --lake-path queue --subscription one --lease-seconds 60").exits(0).event("consumed")["received"],
+        run("consumer --lake-path queue --subscription one --lease-seconds 60")
+            .exits(0)
+            .event("consumed")["received"],
         30
     );
     run("maintain --lake-path queue --retention 1d").exits(0);
-    assert_eq!(run(&format!("{BENCH} --producers 2")).exits(0).received("100"), 100);
+    assert_eq!(
+        run(&format!("{BENCH} --producers 2"))
+            .exits(0)
+            .received("100"),
+        100
+    );
 }
 
 #[test]
@@ -29,7 +36,11 @@ fn a_directory_bucket_carries_a_queue() {
     let gateway = Gateway::before(store.endpoint(), |_| None);
     carries_a_queue(&store, &gateway);
     for head in gateway.heads() {
-        assert_ne!(head.contains("?session "), has_header(&head, "x-amz-s3session-token"), "{head}");
+        assert_ne!(
+            head.contains("?session "),
+            has_header(&head, "x-amz-s3session-token"),
+            "{head}"
+        );
         assert!(!head.contains("start-after"), "{head}");
     }
 }
@@ -39,7 +50,8 @@ fn a_directory_bucket_carries_a_queue() {
 fn any_store_may_lack_start_after() {
     let store = Store::start();
     let gateway = Gateway::before(store.endpoint(), |head| {
-        head.contains("start-after=").then(|| refusal("501 Not Implemented", "NotImplemented", "No."))
+        head.contains("start-after=")
+            .then(|| refusal("501 Not Implemented", "NotImplemented", "No."))
     });
     carries_a_queue(&store, &gateway);
 }
@@ -48,13 +60,19 @@ fn any_store_may_lack_start_after() {
 fn a_session_that_is_throttled_or_ends_early_is_created_again() {
     let store = Store::with(DIRECTORY_BUCKET);
     let requests = AtomicUsize::new(0);
-    let gateway = Gateway::before(store.endpoint(), move |_| match requests.fetch_add(1, Relaxed) {
-        0 => Some(refusal("503 Slow Down", "SlowDown", "Later.")),
-        3 => Some(refusal("400 Bad Request", "ExpiredToken", "Ended.")),
-        _ => None,
+    let gateway = Gateway::before(store.endpoint(), move |_| {
+        match requests.fetch_add(1, Relaxed) {
+            0 => Some(refusal("503 Slow Down", "SlowDown", "Later.")),
+            3 => Some(refusal("400 Bad Request", "ExpiredToken", "Ended.")),
+            _ => None,
+        }
     });
     at(store.s3mq(ROLES[0]), &gateway).run().exits(0);
-    let creates: Vec<_> = gateway.heads().iter().map(|head| head.contains("?session ")).collect();
+    let creates: Vec<_> = gateway
+        .heads()
+        .iter()
+        .map(|head| head.contains("?session "))
+        .collect();
     assert_eq!(creates[..6], [true, true, false, false, true, false]);
 }
 
@@ -62,9 +80,10 @@ fn a_session_that_is_throttled_or_ends_early_is_created_again() {
 fn the_reason_for_getting_no_session_is_named() {
     let mut texts = Vec::new();
     let store = Store::with(DIRECTORY_BUCKET);
-    for answer in
-        [refusal("403 Forbidden", "AccessDenied", "Not you."), answer("200 OK", "", "<ListBucketResult/>")]
-    {
+    for answer in [
+        refusal("403 Forbidden", "AccessDenied", "Not you."),
+        answer("200 OK", "", "<ListBucketResult/>"),
+    ] {
         let gateway = Gateway::alone(move |_| answer.clone());
         texts.push(at(store.s3mq("check"), &gateway).run().failure(1));
     }

@@ -15,22 +15,32 @@ use crate::support::store::Store;
 
 fn free_address() -> SocketAddr {
     // Not the address of the other tests' servers, which might take the port meanwhile.
-    TcpListener::bind("127.0.0.4:0").unwrap().local_addr().unwrap()
+    TcpListener::bind("127.0.0.4:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
 }
 
 fn serving(role: S3mq) -> (Running, SocketAddr) {
     let address = free_address();
-    (role.arg(format!("--metrics-listen={address}")).spawn(), address)
+    (
+        role.arg(format!("--metrics-listen={address}")).spawn(),
+        address,
+    )
 }
 
 /// Waits until a series has a wanted value, and returns all metrics.
 fn scrape_until(address: SocketAddr, series: &str, is_wanted: fn(f64) -> bool) -> String {
     wait_for(series, || {
         let (mut connection, mut answer) = (TcpStream::connect(address).ok()?, String::new());
-        connection.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+        connection
+            .write_all(b"GET /metrics HTTP/1.0\r\n\r\n")
+            .unwrap();
         connection.read_to_string(&mut answer).unwrap();
         let (_, metrics) = answer.split_once("\r\n\r\n")?;
-        let value = metrics.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())?;
+        let value = metrics
+            .lines()
+            .find_map(|line| line.strip_prefix(series)?.trim().parse().ok())?;
         is_wanted(value).then(|| metrics.to_owned())
     })
 }
@@ -39,25 +49,40 @@ fn scrape_until(address: SocketAddr, series: &str, is_wanted: fn(f64) -> bool) -
 #[ignore = "needs promtool"]
 fn promtool_accepts_the_metrics_of_both_roles() {
     let store = Store::start();
-    let producer =
-        serving(store.s3mq(
-            "producer --lake-path queue --rate 100 --seconds-to-stream 1h --autocommit-duration-ms 100",
-        ));
-    let consumer = serving(
-        store.s3mq("consumer --lake-path queue --subscription one --lease-seconds 60 --warmup-seconds 0"),
+    let producer = serving(store.s3mq(
+        "producer --lake-path queue --rate 100 --seconds-to-stream 1h --autocommit-duration-ms 100",
+    ));
+    let consumer = serving(store.s3mq(
+        "consumer --lake-path queue --subscription one --lease-seconds 60 --warmup-seconds 0",
+    ));
+    scrape_until(
+        consumer.1,
+        "s3mq_subscription_acknowledged_total",
+        |count| count > 0.0,
     );
-    scrape_until(consumer.1, "s3mq_subscription_acknowledged_total", |count| count > 0.0);
-    for ((_, address), name) in [(&producer, "s3mq_commit_seconds"), (&consumer, "s3mq_latency_seconds")] {
-        let metrics =
-            scrape_until(*address, &format!("{name}{{quantile=\"0.99\"}}"), |seconds| seconds > 0.0);
+    for ((_, address), name) in [
+        (&producer, "s3mq_commit_seconds"),
+        (&consumer, "s3mq_latency_seconds"),
+    ] {
+        let metrics = scrape_until(
+            *address,
+            &format!("{name}{{quantile=\"0.99\"}}"),
+            |seconds| seconds > 0.0,
+        );
         check_by_promtool(&metrics);
     }
 }
 
 fn check_by_promtool(metrics: &str) {
     let mut file = tempfile::tempfile().unwrap();
-    file.write_all(metrics.as_bytes()).and_then(|()| file.rewind()).unwrap();
-    let output = Command::new("promtool").args(["check", "metrics"]).stdin(file).output().unwrap();
+    file.write_all(metrics.as_bytes())
+        .and_then(|()| file.rewind())
+        .unwrap();
+    let output = Command::new("promtool")
+        .args(["check", "metrics"])
+        .stdin(file)
+        .output()
+        .unwrap();
     assert!(output.status.success(), "{output:?}\n{metrics}");
 }
 
@@ -70,16 +95,37 @@ fn pages_of_send_and_receive() -> [String; 3] {
         follower.wait_for_warning("there is no table at s3://s3mq/t yet");
     }
     let (mut sender, address) = (Command::new(env!("CARGO_BIN_EXE_s3mq")), free_address());
-    sender.args(["send", "--lake-path=t", "--quiet", &format!("--metrics-listen={address}")]);
-    let mut sender = sender.env_clear().envs(store.variables()).stdin(Stdio::piped()).spawn().unwrap();
-    sender.stdin.as_ref().unwrap().write_all(b"first message\nsecond message\n").unwrap();
+    sender.args([
+        "send",
+        "--lake-path=t",
+        "--quiet",
+        &format!("--metrics-listen={address}"),
+    ]);
+    let mut sender = sender
+        .env_clear()
+        .envs(store.variables())
+        .stdin(Stdio::piped())
+        .spawn()
+        .unwrap();
+    sender
+        .stdin
+        .as_ref()
+        .unwrap()
+        .write_all(b"first message\nsecond message\n")
+        .unwrap();
     let messages = |role| format!("s3mq_messages_total{{{table},role=\"{role}\"}}");
     let of_subscription = |name| format!("s3mq_subscription_{name}{{{table},subscription=\"s\"}}");
-    scrape_until(followers[1].1, &of_subscription("acknowledged_total"), |count| count == 2.0);
+    scrape_until(
+        followers[1].1,
+        &of_subscription("acknowledged_total"),
+        |count| count == 2.0,
+    );
     let pages = [
         scrape_until(address, &messages("producer"), |count| count == 2.0),
         scrape_until(followers[0].1, &messages("consumer"), |count| count == 2.0),
-        scrape_until(followers[1].1, &of_subscription("backlog"), |count| count == 0.0),
+        scrape_until(followers[1].1, &of_subscription("backlog"), |count| {
+            count == 0.0
+        }),
     ];
     assert!(sender.wait().unwrap().success());
     pages
@@ -88,18 +134,37 @@ fn pages_of_send_and_receive() -> [String; 3] {
 #[test]
 #[ignore = "needs promtool"]
 fn promtool_accepts_the_metrics_of_send_and_receive() {
-    pages_of_send_and_receive().iter().for_each(|page| check_by_promtool(page));
+    pages_of_send_and_receive()
+        .iter()
+        .for_each(|page| check_by_promtool(page));
 }
 
 #[test]
 fn send_has_the_series_of_a_producer_before_its_first_message() {
     let (store, address) = (Store::start(), free_address());
     let mut sender = Command::new(env!("CARGO_BIN_EXE_s3mq"));
-    sender.args(["send", "--lake-path=t", "--quiet", &format!("--metrics-listen={address}")]);
-    let mut sender = sender.env_clear().envs(store.variables()).stdin(Stdio::piped()).spawn().unwrap();
-    let page = scrape_until(address, "s3mq_producer_pending{table=\"s3://s3mq/t\"}", |count| count == 0.0);
+    sender.args([
+        "send",
+        "--lake-path=t",
+        "--quiet",
+        &format!("--metrics-listen={address}"),
+    ]);
+    let mut sender = sender
+        .env_clear()
+        .envs(store.variables())
+        .stdin(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let page = scrape_until(
+        address,
+        "s3mq_producer_pending{table=\"s3://s3mq/t\"}",
+        |count| count == 0.0,
+    );
     assert!(sender.wait().unwrap().success());
-    assert!(page.contains("s3mq_producer_failed_total{table=\"s3://s3mq/t\"} 0\n"), "{page}");
+    assert!(
+        page.contains("s3mq_producer_failed_total{table=\"s3://s3mq/t\"} 0\n"),
+        "{page}"
+    );
 }
 
 #[test]
@@ -109,8 +174,16 @@ fn send_and_receive_refuse_an_address_in_use_unless_it_is_a_roles_variable() {
     let address = taken.local_addr().unwrap().to_string();
     for command in ["send --lake-path t", "receive --lake-path t"] {
         let command = || store.s3mq(command).stdin_of("");
-        command().env("S3MQ_METRICS_LISTEN", &address).run().exits(0);
-        texts.push(command().args(["--metrics-listen", &address]).run().failure(2));
+        command()
+            .env("S3MQ_METRICS_LISTEN", &address)
+            .run()
+            .exits(0);
+        texts.push(
+            command()
+                .args(["--metrics-listen", &address])
+                .run()
+                .failure(2),
+        );
     }
     snapshot!(grouped(texts));
 }
@@ -118,7 +191,11 @@ fn send_and_receive_refuse_an_address_in_use_unless_it_is_a_roles_variable() {
 #[test]
 fn a_name_in_place_of_an_address_is_refused_with_an_example() {
     let mut texts = Vec::new();
-    for option in ["send --metrics-listen", "consumer --metrics-listen", "serve --listen"] {
+    for option in [
+        "send --metrics-listen",
+        "consumer --metrics-listen",
+        "serve --listen",
+    ] {
         texts.push(s3mq(option).arg("localhost:9100").run().refusal());
     }
     snapshot!(grouped(texts));

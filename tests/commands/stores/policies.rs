@@ -20,8 +20,9 @@ fn unique_name() -> String {
 }
 
 fn documented(title: &str) -> Value {
-    let (_, rest) =
-        include_str!("../../../docs/stores.md").split_once(&format!("### {title}\n\n```json")).unwrap();
+    let (_, rest) = include_str!("../../../docs/stores.md")
+        .split_once(&format!("### {title}\n\n```json"))
+        .unwrap();
     serde_json::from_str(rest.split_once("```").unwrap().0).unwrap()
 }
 
@@ -36,7 +37,10 @@ impl User {
         let (name, prefix) = (unique_name(), format!("teams/{team}/orders"));
         let [endpoint, bucket, key, secret] = minio();
         let directory = tempfile::tempdir().unwrap();
-        let policy = policy.to_string().replace("BUCKET", &bucket).replace("PREFIX", &prefix);
+        let policy = policy
+            .to_string()
+            .replace("BUCKET", &bucket)
+            .replace("PREFIX", &prefix);
         std::fs::write(directory.path().join("policy.json"), policy).unwrap();
         for arguments in [
             format!("user add test {name} {SECRET_KEY}"),
@@ -46,7 +50,10 @@ impl User {
             let output = Command::new("mc")
                 .args(["--config-dir", "config", "admin"])
                 .args(arguments.split(' '))
-                .env("MC_HOST_test", endpoint.replace("://", &format!("://{key}:{secret}@")))
+                .env(
+                    "MC_HOST_test",
+                    endpoint.replace("://", &format!("://{key}:{secret}@")),
+                )
                 .current_dir(&directory)
                 .output()
                 .expect("mc must be on the PATH");
@@ -57,10 +64,20 @@ impl User {
 
     fn s3mq(&self, arguments: &str) -> S3mq {
         let [endpoint, bucket, ..] = minio();
-        let place =
-            if arguments.starts_with("check ") || arguments == BENCH { "--prefix" } else { "--lake-path" };
+        let place = if arguments.starts_with("check ") || arguments == BENCH {
+            "--prefix"
+        } else {
+            "--lake-path"
+        };
         s3mq(arguments)
-            .args([place, &self.prefix, "--bucket", &bucket, "--endpoint", &endpoint])
+            .args([
+                place,
+                &self.prefix,
+                "--bucket",
+                &bucket,
+                "--endpoint",
+                &endpoint,
+            ])
             .env("AWS_ACCESS_KEY_ID", &self.name)
             .env("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
     }
@@ -69,13 +86,19 @@ impl User {
     #[track_caller]
     fn may(&self, arguments: &str) -> Finished {
         let finished = self.s3mq(arguments).run();
-        finished.exits(0).check(!finished.stderr.contains("denied"), "something was denied");
+        finished
+            .exits(0)
+            .check(!finished.stderr.contains("denied"), "something was denied");
         finished
     }
 
     #[track_caller]
     fn lacks(&self, arguments: &str, permission: &str) {
-        self.s3mq(arguments).run().exits(1).complains(&["access denied", "AccessDenied", permission]);
+        self.s3mq(arguments).run().exits(1).complains(&[
+            "access denied",
+            "AccessDenied",
+            permission,
+        ]);
     }
 }
 
@@ -83,15 +106,21 @@ impl User {
 #[ignore = "needs MinIO and mc"]
 fn each_role_works_with_its_policy() {
     let team = unique_name();
-    let [reader, subscriber, writer, owner] =
-        ["Reader", "Subscriber", "Writer", "Owner"].map(|title| User::new(&documented(title), &team));
+    let [reader, subscriber, writer, owner] = ["Reader", "Subscriber", "Writer", "Owner"]
+        .map(|title| User::new(&documented(title), &team));
     writer.may("preload --versions 3");
     writer.may("checkpoint --at-version 2");
     writer.may(&format!("{PRODUCER} --group-commit"));
     for (user, command) in [
         (&reader, "consumer"),
-        (&subscriber, "consumer --subscription one --lease-seconds 60"),
-        (&subscriber, "consumer --subscription many --subscription-type shared --lease-seconds 60"),
+        (
+            &subscriber,
+            "consumer --subscription one --lease-seconds 60",
+        ),
+        (
+            &subscriber,
+            "consumer --subscription many --subscription-type shared --lease-seconds 60",
+        ),
     ] {
         assert_eq!(user.may(command).event("consumed")["received"], 33);
     }
@@ -113,7 +142,11 @@ fn an_owner_benches_within_its_prefix() {
     let owner = User::new(&documented("Owner"), &unique_name());
     owner.may("check --round-trips 1");
     assert_eq!(owner.may(BENCH).received("100"), 100);
-    User { prefix: "elsewhere".to_owned(), ..owner }.lacks(BENCH, "s3:ListBucket");
+    User {
+        prefix: "elsewhere".to_owned(),
+        ..owner
+    }
+    .lacks(BENCH, "s3:ListBucket");
 }
 
 #[test]
@@ -126,7 +159,9 @@ fn a_writer_need_not_delete_and_a_reader_must_get() {
         User::new(&policy, &team)
     });
     let produced = writer.s3mq(PRODUCER).run();
-    produced.exits(0).check(produced.stderr.contains("5 objects are left"), "no warning");
+    produced
+        .exits(0)
+        .check(produced.stderr.contains("5 objects are left"), "no warning");
     writer.lacks("check --round-trips 1", "s3:DeleteObject");
     reader.lacks("consumer", "s3:GetObject");
     reader.lacks("consumer --start 1", "s3:GetObject");
@@ -149,9 +184,14 @@ fn a_policy_may_demand_encryption() {
                 .env("AWS_CHECKSUM_ALGORITHM", "SHA256")
                 .run()
         };
-        assert_eq!(run(PRODUCER).exits(0).event("produced")["checkpoints"]["failed"], 0);
         assert_eq!(
-            run("consumer --subscription one --lease-seconds 60").exits(0).event("consumed")["received"],
+            run(PRODUCER).exits(0).event("produced")["checkpoints"]["failed"],
+            0
+        );
+        assert_eq!(
+            run("consumer --subscription one --lease-seconds 60")
+                .exits(0)
+                .event("consumed")["received"],
             30
         );
     }

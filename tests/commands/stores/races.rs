@@ -20,9 +20,18 @@ fn a_store_that_lets_two_create_one_object_is_refused() {
             false => of_store,
         }
     });
-    for command in [CHECK, BENCH, "send --lake-path t", "receive --lake-path t --subscription s"] {
+    for command in [
+        CHECK,
+        BENCH,
+        "send --lake-path t",
+        "receive --lake-path t --subscription s",
+    ] {
         let finished = at(store.s3mq(command), &gateway).run();
-        texts.push(finished.failure(1).replace(&gateway.endpoint(), "[ENDPOINT]"));
+        texts.push(
+            finished
+                .failure(1)
+                .replace(&gateway.endpoint(), "[ENDPOINT]"),
+        );
         leaves_nothing(&store, &finished);
     }
     snapshot!(grouped(texts));

@@ -4,8 +4,8 @@ use super::{BENCH, ROLES, at};
 use crate::support::gateway::{Gateway, answer, refusal};
 use crate::support::store::Store;
 
-/// A store refuses PUTs without `header`. Checks that no PUT of a bench lacks the header if the variable is set, and
-/// returns the errors of two commands without the variable.
+/// A store refuses PUTs without `header`. Checks that no PUT of a bench lacks the header if the
+/// variable is set, and returns the errors of two commands without the variable.
 fn demands(
     header: &'static str,
     [status, code, message]: [&'static str; 3],
@@ -14,8 +14,9 @@ fn demands(
 ) -> [String; 2] {
     let store = Store::start();
     let lacks = move |head: &str| head.starts_with("PUT ") && !head.contains(header);
-    let gateway =
-        Gateway::before(store.endpoint(), move |head| lacks(head).then(|| refusal(status, code, message)));
+    let gateway = Gateway::before(store.endpoint(), move |head| {
+        lacks(head).then(|| refusal(status, code, message))
+    });
     let bench = at(store.s3mq(BENCH), &gateway).env(variable, value).run();
     assert_eq!(bench.exits(0).received("100"), 100);
     assert!(!gateway.heads().iter().any(|head| lacks(head)));
@@ -47,18 +48,37 @@ fn a_bucket_may_demand_a_kms_key() {
 
 #[test]
 fn a_bucket_may_demand_checksums() {
-    let invalid = ["400 Bad Request", "InvalidRequest", "Send Content-MD5 or a checksum"];
-    snapshot!(demands("x-amz-checksum-sha256: ", invalid, "AWS_CHECKSUM_ALGORITHM", "SHA256"));
+    let invalid = [
+        "400 Bad Request",
+        "InvalidRequest",
+        "Send Content-MD5 or a checksum",
+    ];
+    snapshot!(demands(
+        "x-amz-checksum-sha256: ",
+        invalid,
+        "AWS_CHECKSUM_ALGORITHM",
+        "SHA256"
+    ));
 }
 
 #[test]
 fn wrong_settings_are_refused_by_name() {
     let store = Store::start();
-    let check = |encryption| store.s3mq("check").env("AWS_SERVER_SIDE_ENCRYPTION", encryption);
+    let check = |encryption| {
+        store
+            .s3mq("check")
+            .env("AWS_SERVER_SIDE_ENCRYPTION", encryption)
+    };
     snapshot!([
         check("yes").run().refusal(),
-        check("AES256").env("AWS_SSE_KMS_KEY_ID", "key").run().refusal(),
-        check("").env("AWS_CHECKSUM_ALGORITHM", "MD4").run().refusal()
+        check("AES256")
+            .env("AWS_SSE_KMS_KEY_ID", "key")
+            .run()
+            .refusal(),
+        check("")
+            .env("AWS_CHECKSUM_ALGORITHM", "MD4")
+            .run()
+            .refusal()
     ]);
 }
 
@@ -74,12 +94,17 @@ async fn the_answers_of_a_store_show_whether_it_calls_kms_for_each_object() {
         ("AES256", false, false),
     ] {
         let name = "x-amz-server-side-encryption";
-        let headers =
-            format!("ETag: 1\r\n{name}: {encryption}\r\n{name}-bucket-key-enabled: {bucket_key}\r\n");
+        let headers = format!(
+            "ETag: 1\r\n{name}: {encryption}\r\n{name}-bucket-key-enabled: {bucket_key}\r\n"
+        );
         let gateway = Gateway::alone(move |_| answer("200 OK", &headers, ""));
         let config = Config::of_server(&gateway.endpoint(), "s3mq", "key", "secret").unwrap();
         let store = storage::Store::connect(config).await.unwrap();
-        store.objects().put(&"key".into(), "x".into()).await.unwrap();
+        store
+            .objects()
+            .put(&"key".into(), "x".into())
+            .await
+            .unwrap();
         assert_eq!(store.calls_kms(), calls_kms, "{encryption}, {bucket_key}");
     }
 }

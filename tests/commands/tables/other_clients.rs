@@ -1,5 +1,5 @@
-//! Other people's readers and writers as the oracle, and the examples: what s3mq writes, the `deltalake`
-//! Python package reads, and the other way round.
+//! Other people's readers and writers as the oracle, and the examples: what s3mq writes, the
+//! `deltalake` Python package reads, and the other way round.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -56,15 +56,23 @@ assert table.protocol().min_reader_version == 1 and table.protocol().min_writer_
 assert table.metadata().configuration["delta.appendOnly"] == "false"
 print(len(rows), sum(n or 0 for n in table.get_add_actions(flatten=True).column("num_records").to_pylist()), len(list(table.history())) == table.version() + 1)
 "#;
-        assert_eq!(run_python(store, &path, script).trim(), "2345 2345 True", "{flags:?}");
+        assert_eq!(
+            run_python(store, &path, script).trim(),
+            "2345 2345 True",
+            "{flags:?}"
+        );
     }
 }
 
 async fn python_reads_the_keys_of_messages(store: &TestStore) {
     let path = fresh_path("keys-read-by-python");
     let produce = |flags: &str| {
-        let line = format!("producer --lake-path {path} --rate 5000 --autocommit-duration-ms 50 {flags}");
-        run(&mut s3mq(store, &line.split_whitespace().collect::<Vec<_>>()))
+        let line =
+            format!("producer --lake-path {path} --rate 5000 --autocommit-duration-ms 50 {flags}");
+        run(&mut s3mq(
+            store,
+            &line.split_whitespace().collect::<Vec<_>>(),
+        ))
     };
     let keys = "--messages 2345 --keys 20 --key-distribution zipf --partition-by key --seed 3";
     for number in [1, 2] {
@@ -92,29 +100,56 @@ async fn python_and_a_consumer_read_the_records_of_a_file(store: &TestStore) {
     let file = files.path().join("records");
     // The last two would be taken for stamps if they were looked at.
     for (format, text) in [
-        ("lines", b"{\"id\": 1}\n\xff\n5\n1724403133.066217\n".as_slice()),
-        ("length-prefixed", b"\0\0\0\x02a\n\0\0\0\0\0\0\0\x015\0\0\0\x111724403133.066217"),
+        (
+            "lines",
+            b"{\"id\": 1}\n\xff\n5\n1724403133.066217\n".as_slice(),
+        ),
+        (
+            "length-prefixed",
+            b"\0\0\0\x02a\n\0\0\0\0\0\0\0\x015\0\0\0\x111724403133.066217",
+        ),
     ] {
         std::fs::write(&file, text).unwrap();
         let path = fresh_path("records");
-        let produce = ["producer", "--lake-path", &path, "--rate", "1000", "--messages", "500"];
+        let produce = [
+            "producer",
+            "--lake-path",
+            &path,
+            "--rate",
+            "1000",
+            "--messages",
+            "500",
+        ];
         let mut command = s3mq(store, &produce);
         command
-            .args(["--autocommit-duration-ms", "50", "--payload-format", format, "--payload-file"])
+            .args([
+                "--autocommit-duration-ms",
+                "50",
+                "--payload-format",
+                format,
+                "--payload-file",
+            ])
             .arg(&file);
         stdout(run(&mut command), 0);
         // Messages that say themselves when they were due may follow.
         stdout(run(&mut s3mq(store, &produce)), 0);
         let consume = ["consumer", "--lake-path", &path, "--producers", "2"];
         let event = last_event(&stdout(run(&mut s3mq(store, &consume)), 0));
-        assert_eq!((&event["received"], &event["unreadable"]), (&1_000.into(), &0.into()), "{event}");
+        assert_eq!(
+            (&event["received"], &event["unreadable"]),
+            (&1_000.into(), &0.into()),
+            "{event}"
+        );
         assert_eq!(
             (&event["latency"]["count"], &event["negative_latencies"]),
             (&1_000.into(), &0.into()),
             "{event}"
         );
         // If the stamps of 2024 counted, the latency would be years.
-        assert!(event["latency"]["max_us"].as_u64() < Some(60_000_000), "{event}");
+        assert!(
+            event["latency"]["max_us"].as_u64() < Some(60_000_000),
+            "{event}"
+        );
         let script = r#"
 rows = DeltaTable(uri, storage_options=options).to_pyarrow_table().sort_by("seq").to_pylist()
 sent = [row for row in rows if row["due_us"] is not None]
@@ -127,42 +162,95 @@ print(len(rows), len(sent))
             "lines" => r#"[b'{"id": 1}', b"\xff", b"5", b"1724403133.066217"]"#,
             _ => r#"[b"a\n", b"", b"5", b"1724403133.066217"]"#,
         };
-        assert_eq!(run_python(store, &path, &script.replace("RECORDS", records)).trim(), "1000 500");
+        assert_eq!(
+            run_python(store, &path, &script.replace("RECORDS", records)).trim(),
+            "1000 500"
+        );
     }
 }
 
 async fn a_table_without_a_column_is_refused_to_a_producer_that_needs_it(store: &TestStore) {
     let path = fresh_path("without-columns");
-    let produce = ["producer", "--lake-path", &path, "--rate", "10", "--messages", "1"];
+    let produce = [
+        "producer",
+        "--lake-path",
+        &path,
+        "--rate",
+        "10",
+        "--messages",
+        "1",
+    ];
     stdout(run(&mut s3mq(store, &produce)), 0);
-    let flags = [["--keys", "5"], ["--payload-file", &format!("{}/Cargo.toml", crate::ROOT)]];
-    snapshot_of_every_store!(
-        flags.map(|flags| s3mq_on(store, "").args(produce).args(flags).run().failure(1))
-    );
+    let flags = [
+        ["--keys", "5"],
+        ["--payload-file", &format!("{}/Cargo.toml", crate::ROOT)],
+    ];
+    snapshot_of_every_store!(flags.map(|flags| {
+        s3mq_on(store, "")
+            .args(produce)
+            .args(flags)
+            .run()
+            .failure(1)
+    }));
 }
 
 async fn python_reads_a_preloaded_table_with_its_checkpoints(store: &TestStore) {
     let path = fresh_path("preloaded-for-python");
-    let preload = ["preload", "--lake-path", &path, "--versions", "30", "--checkpoint-interval", "10"];
+    let preload = [
+        "preload",
+        "--lake-path",
+        &path,
+        "--versions",
+        "30",
+        "--checkpoint-interval",
+        "10",
+    ];
     let event = last_event(&stdout(run(&mut s3mq(store, &preload)), 0));
-    assert_eq!((event["last_version"].as_u64(), event["checkpoints"].as_u64()), (Some(30), Some(3)));
-    // The producer runs until it has made a checkpoint, since a producer that has finished doesn't wait for
-    // checkpoints.
-    let produce = ["producer", "--lake-path", &path, "--rate", "100", "--seconds-to-stream", "300"];
-    let flags = ["--autocommit-duration-ms", "100", "--checkpoint-interval", "8"];
-    let mut producer =
-        s3mq(store, &[produce.as_slice(), &flags].concat()).stdout(Stdio::piped()).spawn().unwrap();
-    let mut events =
-        BufReader::new(producer.stdout.take().unwrap()).lines().map(|line| last_event(&line.unwrap()));
+    assert_eq!(
+        (
+            event["last_version"].as_u64(),
+            event["checkpoints"].as_u64()
+        ),
+        (Some(30), Some(3))
+    );
+    // The producer runs until it has made a checkpoint, since a producer that has finished doesn't
+    // wait for checkpoints.
+    let produce = [
+        "producer",
+        "--lake-path",
+        &path,
+        "--rate",
+        "100",
+        "--seconds-to-stream",
+        "300",
+    ];
+    let flags = [
+        "--autocommit-duration-ms",
+        "100",
+        "--checkpoint-interval",
+        "8",
+    ];
+    let mut producer = s3mq(store, &[produce.as_slice(), &flags].concat())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut events = BufReader::new(producer.stdout.take().unwrap())
+        .lines()
+        .map(|line| last_event(&line.unwrap()));
     assert!(events.any(|event| event["event"] == "mark" && event["outcome"] == "made"));
     kill_process(Pid::from_child(&producer), Signal::TERM).unwrap();
-    let committed = events.find(|event| event["event"] == "produced").unwrap()["committed"].as_u64().unwrap();
+    let committed = events.find(|event| event["event"] == "produced").unwrap()["committed"]
+        .as_u64()
+        .unwrap();
     producer.wait().unwrap();
     let script = r#"
 table = DeltaTable(uri, storage_options=options)
 print(table.version() > 31, len(table.to_pyarrow_table()), len(DeltaTable(uri, version=30, storage_options=options).to_pyarrow_table()))
 "#;
-    assert_eq!(run_python(store, &path, script).trim(), format!("True {} 30", 30 + committed));
+    assert_eq!(
+        run_python(store, &path, script).trim(),
+        format!("True {} 30", 30 + committed)
+    );
 }
 
 async fn a_consumer_reads_what_python_wrote(store: &TestStore) {
@@ -186,13 +274,24 @@ for extra in (0, 0, 7):
             run_python(store, &path, &script);
             let expected: u64 = if with_diff { 143 } else { 150 };
             let count = expected.to_string();
-            let out =
-                run(&mut s3mq(store, &["consumer", "--lake-path", &path, "--expected-messages", &count]));
+            let out = run(&mut s3mq(
+                store,
+                &[
+                    "consumer",
+                    "--lake-path",
+                    &path,
+                    "--expected-messages",
+                    &count,
+                ],
+            ));
             let event = last_event(&stdout(out, 0));
             assert_eq!(event["event"], "consumed");
             assert_eq!(event["received"], expected);
             assert_eq!(event["retractions"], if with_diff { 7 } else { 0 });
-            assert_eq!((event["unreadable"].as_u64(), event["lost_files"].as_u64()), (Some(0), Some(0)));
+            assert_eq!(
+                (event["unreadable"].as_u64(), event["lost_files"].as_u64()),
+                (Some(0), Some(0))
+            );
         }
     }
 }
@@ -217,25 +316,40 @@ async fn a_table_that_python_optimizes_is_delivered_once(store: &TestStore) {
         let arguments = produce(messages);
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         stdout(run(&mut s3mq(store, &arguments)), 0);
-        let script = "print(DeltaTable(uri, storage_options=options).optimize.compact()['numFilesAdded'])";
+        let script =
+            "print(DeltaTable(uri, storage_options=options).optimize.compact()['numFilesAdded'])";
         assert_eq!(run_python(store, &path, script).trim(), "1");
     }
     snapshot_of_every_store!([s3mq_on(store, "maintain --retention 1h --lake-path")
         .arg(&path)
         .run()
         .errors()]);
-    let out = run(&mut s3mq(store, &["consumer", "--lake-path", &path, "--producers", "2"]));
+    let out = run(&mut s3mq(
+        store,
+        &["consumer", "--lake-path", &path, "--producers", "2"],
+    ));
     let event = last_event(&stdout(out, 0));
     assert_eq!(event["received"], 300);
 }
 
-async fn a_table_that_is_compacted_and_vacuumed_while_read_is_delivered_once_or_counted(store: &TestStore) {
+async fn a_table_that_is_compacted_and_vacuumed_while_read_is_delivered_once_or_counted(
+    store: &TestStore,
+) {
     let lake = lake(store, "vacuumed");
     let first = send_each(&lake, 6).await;
-    let mut slow =
-        Consumer::open(&lake, ConsumerOptions { max_inflight_messages: 10, ..options() }).await.unwrap();
+    let mut slow = Consumer::open(
+        &lake,
+        ConsumerOptions {
+            max_inflight_messages: 10,
+            ..options()
+        },
+    )
+    .await
+    .unwrap();
     // While this batch is held, no other file is fetched.
-    let Received::Batch(held) = next(&mut slow).await.unwrap() else { panic!("a batch") };
+    let Received::Batch(held) = next(&mut slow).await.unwrap() else {
+        panic!("a batch")
+    };
     let script = r#"
 table = DeltaTable(uri, storage_options=options)
 added = table.optimize.compact()["numFilesAdded"]
@@ -253,11 +367,20 @@ print(added, len(gone), len(DeltaTable(uri, storage_options=options).to_pyarrow_
             Received::End(end) => ends.push(end.by),
         }
     }
-    assert_eq!((lost, came), ((1..6).map(|batch| (batch * 10, 10)).collect(), 20));
+    assert_eq!(
+        (lost, came),
+        ((1..6).map(|batch| (batch * 10, 10)).collect(), 20)
+    );
     assert_eq!(ends, [first, second]);
 
     // Whoever comes later begins with a snapshot, and gets everything once.
-    let arguments = ["consumer", "--lake-path", &prefix(&lake), "--producers", "2"];
+    let arguments = [
+        "consumer",
+        "--lake-path",
+        &prefix(&lake),
+        "--producers",
+        "2",
+    ];
     for more in [&["--subscription", "late"][..], &[]] {
         let event = last_event(&stdout(run(s3mq(store, &arguments).args(more)), 0));
         assert_eq!(
@@ -267,12 +390,19 @@ print(added, len(gone), len(DeltaTable(uri, storage_options=options).to_pyarrow_
         );
     }
     // The log's own files are still lost to whoever asks for them.
-    let event = last_event(&stdout(run(s3mq(store, &arguments).args(["--start", "0"])), 3));
-    assert_eq!((event["received"].as_u64(), event["lost_files"].as_u64()), (Some(20), Some(6)), "{event}");
+    let event = last_event(&stdout(
+        run(s3mq(store, &arguments).args(["--start", "0"])),
+        3,
+    ));
+    assert_eq!(
+        (event["received"].as_u64(), event["lost_files"].as_u64()),
+        (Some(20), Some(6)),
+        "{event}"
+    );
 }
 
-/// Compacts and vacuums again and again while the roles stream, at this endpoint. What is compacted is gone once
-/// the consumer has it: a reader that is slower is another test.
+/// Compacts and vacuums again and again while the roles stream, at this endpoint. What is compacted
+/// is gone once the consumer has it: a reader that is slower is another test.
 async fn is_compacted_and_vacuumed_while_streaming(store: &TestStore, endpoint: &str) {
     const MESSAGES: &str = "4000";
     let path = fresh_path("streaming-optimized");
@@ -281,12 +411,17 @@ async fn is_compacted_and_vacuumed_while_streaming(store: &TestStore, endpoint: 
     let start = |arguments: &str, out: &std::path::Path| {
         let mut command = s3mq(store, &arguments.split(' ').collect::<Vec<_>>());
         let errors = std::fs::File::create(out.with_extension("err")).unwrap();
-        command.env("MINIO_S3_ENDPOINT", endpoint).stdout(std::fs::File::create(out).unwrap()).stderr(errors);
+        command
+            .env("MINIO_S3_ENDPOINT", endpoint)
+            .stdout(std::fs::File::create(out).unwrap())
+            .stderr(errors);
         command.spawn().unwrap()
     };
-    let flags = format!("--lake-path {path} --autocommit-duration-ms 100 --request-timeout-seconds 5");
+    let flags =
+        format!("--lake-path {path} --autocommit-duration-ms 100 --request-timeout-seconds 5");
     let mut consumer = start(&format!("consumer {flags}"), &told);
-    let produce = format!("producer {flags} --rate 500 --messages {MESSAGES} --checkpoint-interval 20");
+    let produce =
+        format!("producer {flags} --rate 500 --messages {MESSAGES} --checkpoint-interval 20");
     let mut producer = start(&produce, &files.path().join("producer.out"));
     let script = format!(
         r#"
@@ -324,7 +459,8 @@ print(compacted > 0 and vacuumed > 0)
     assert_eq!(done.trim(), "True", "nothing was compacted and vacuumed");
     for (role, name) in [(&mut producer, "producer"), (&mut consumer, "consumer")] {
         let status = role.wait().unwrap();
-        let errors = std::fs::read_to_string(files.path().join(name).with_extension("err")).unwrap();
+        let errors =
+            std::fs::read_to_string(files.path().join(name).with_extension("err")).unwrap();
         assert!(status.success(), "the {name} ends with {status}: {errors}");
     }
     let event = last_event(&std::fs::read_to_string(&told).unwrap());
@@ -332,21 +468,42 @@ print(compacted > 0 and vacuumed > 0)
     let script = format!(
         r#"print(sorted(DeltaTable(uri, storage_options=options).to_pyarrow_table()["seq"].to_pylist()) == list(range({MESSAGES})))"#
     );
-    assert_eq!(run_python(store, &path, &script).trim(), "True", "the table doesn't hold each message once");
+    assert_eq!(
+        run_python(store, &path, &script).trim(),
+        "True",
+        "the table doesn't hold each message once"
+    );
 }
 
-async fn a_table_that_python_compacts_and_vacuums_while_it_streams_loses_nothing(store: &TestStore) {
-    let bare = store.store.config().endpoint.as_ref().unwrap().as_str().trim_end_matches('/').to_owned();
+async fn a_table_that_python_compacts_and_vacuums_while_it_streams_loses_nothing(
+    store: &TestStore,
+) {
+    let bare = store
+        .store
+        .config()
+        .endpoint
+        .as_ref()
+        .unwrap()
+        .as_str()
+        .trim_end_matches('/')
+        .to_owned();
     is_compacted_and_vacuumed_while_streaming(store, &bare).await;
 
     let rules = "[[rule]]\nmethod = 'PUT'\nkey = '*_delta_log/*.json'\nevery = 10\naction = 'apply-then-reset'\n\
                  [[rule]]\nmethod = ['GET', 'PUT']\nevery = 31\naction = 'status'\nstatus = 503\n\
                  [[rule]]\nmethod = 'GET'\nevery = 37\naction = 'reset'";
     let faults = Some(Faults::parse(rules).unwrap());
-    let config = Config { faults, ..Config::proxy(bare.parse().unwrap()) };
+    let config = Config {
+        faults,
+        ..Config::proxy(bare.parse().unwrap())
+    };
     let proxy = Server::start(config).await.unwrap();
     is_compacted_and_vacuumed_while_streaming(store, &proxy.endpoint()).await;
-    assert!(proxy.fault_counts().iter().all(|rule| rule.fired > 0), "{:?}", proxy.fault_counts());
+    assert!(
+        proxy.fault_counts().iter().all(|rule| rule.fired > 0),
+        "{:?}",
+        proxy.fault_counts()
+    );
 }
 
 async fn what_python_partitions_compresses_and_widens_is_read(store: &TestStore) {
@@ -365,12 +522,24 @@ write_deltalake(uri, wider, mode="append", schema_mode="merge", storage_options=
 print(len(DeltaTable(uri, storage_options=options).to_pyarrow_table()))
 "#;
     assert_eq!(run_python(store, &path, script).trim(), "30");
-    let arguments = ["consumer", "--lake-path", &path, "--expected-messages", "30"];
+    let arguments = [
+        "consumer",
+        "--lake-path",
+        &path,
+        "--expected-messages",
+        "30",
+    ];
     let event = last_event(&stdout(run(&mut s3mq(store, &arguments)), 0));
-    assert_eq!((event["received"].as_u64(), event["unreadable"].as_u64()), (Some(30), Some(0)), "{event}");
+    assert_eq!(
+        (event["received"].as_u64(), event["unreadable"].as_u64()),
+        (Some(30), Some(0)),
+        "{event}"
+    );
 }
 
-async fn a_table_that_python_overwrites_stops_the_consumer_unless_told_otherwise(store: &TestStore) {
+async fn a_table_that_python_overwrites_stops_the_consumer_unless_told_otherwise(
+    store: &TestStore,
+) {
     let path = fresh_path("overwritten");
     let script = r#"
 for n in (3, 4):
@@ -379,28 +548,64 @@ for n in (3, 4):
     run_python(store, &path, script);
     let arguments = ["consumer", "--lake-path", &path, "--expected-messages", "7"];
     snapshot_of_every_store!([s3mq_on(store, "").args(arguments).run().exits(1).errors()]);
-    let event = last_event(&stdout(run(s3mq(store, &arguments).arg("--ignore-removes")), 0));
+    let event = last_event(&stdout(
+        run(s3mq(store, &arguments).arg("--ignore-removes")),
+        0,
+    ));
     assert_eq!(event["received"], 7);
-    let snapshot = ["consumer", "--lake-path", &path, "--start", "snapshot", "--expected-messages", "4"];
-    assert_eq!(last_event(&stdout(run(&mut s3mq(store, &snapshot)), 0))["received"], 4);
+    let snapshot = [
+        "consumer",
+        "--lake-path",
+        &path,
+        "--start",
+        "snapshot",
+        "--expected-messages",
+        "4",
+    ];
+    assert_eq!(
+        last_event(&stdout(run(&mut s3mq(store, &snapshot)), 0))["received"],
+        4
+    );
 }
 
 async fn a_producer_does_not_write_to_a_table_that_is_not_its_own(store: &TestStore) {
     let path = fresh_path("not-ours");
     let script = r#"write_deltalake(uri, pa.table({"data": pa.array([b"x"]), "other": pa.array([1])}), storage_options=options)"#;
     run_python(store, &path, script);
-    let producer = s3mq_on(store, "producer --rate 10 --messages 1 --lake-path").arg(path).run();
+    let producer = s3mq_on(store, "producer --rate 10 --messages 1 --lake-path")
+        .arg(path)
+        .run();
     snapshot_of_every_store!([producer.exits(1).errors()]);
 }
 
 async fn a_subscription_outlives_a_vacuum_by_python(store: &TestStore) {
     let path = fresh_path("subscribed-and-vacuumed");
     stdout(
-        run(&mut s3mq(store, &["producer", "--lake-path", &path, "--rate", "max", "--messages", "50"])),
+        run(&mut s3mq(
+            store,
+            &[
+                "producer",
+                "--lake-path",
+                &path,
+                "--rate",
+                "max",
+                "--messages",
+                "50",
+            ],
+        )),
         0,
     );
-    let consume = ["consumer", "--lake-path", &path, "--subscription", "billing"];
-    assert_eq!(last_event(&stdout(run(&mut s3mq(store, &consume)), 0))["received"], 50);
+    let consume = [
+        "consumer",
+        "--lake-path",
+        &path,
+        "--subscription",
+        "billing",
+    ];
+    assert_eq!(
+        last_event(&stdout(run(&mut s3mq(store, &consume)), 0))["received"],
+        50
+    );
     let script = r#"
 table = DeltaTable(uri, storage_options=options)
 table.optimize.compact()
@@ -411,8 +616,15 @@ write_deltalake(uri, pa.table({"data": pa.array([b"1724403100.5"]), "producer": 
 "#;
     run_python(store, &path, script);
     // The subscription's acknowledgements hold, although the data files are gone.
-    let event = last_event(&stdout(run(s3mq(store, &consume).args(["--expected-messages", "1"])), 0));
-    assert_eq!((&event["received"], &event["lost_files"]), (&1.into(), &0.into()), "{event}");
+    let event = last_event(&stdout(
+        run(s3mq(store, &consume).args(["--expected-messages", "1"])),
+        0,
+    ));
+    assert_eq!(
+        (&event["received"], &event["lost_files"]),
+        (&1.into(), &0.into()),
+        "{event}"
+    );
 }
 
 async fn producers_and_retention_go_on_with_a_change_data_feed(store: &TestStore) {
@@ -427,7 +639,19 @@ async fn producers_and_retention_go_on_with_a_change_data_feed(store: &TestStore
     append_one_by_one(&mut producer, &mut told, 2).await;
     producer.finish().await.unwrap();
     send(&lake, 1, 1).await;
-    stdout(run(&mut s3mq(store, &["maintain", "--lake-path", &prefix(&lake), "--retention", "1h"])), 0);
+    stdout(
+        run(&mut s3mq(
+            store,
+            &[
+                "maintain",
+                "--lake-path",
+                &prefix(&lake),
+                "--retention",
+                "1h",
+            ],
+        )),
+        0,
+    );
     let inserts = format!(
         "print(pa.table({table}.load_cdf(1).read_all())['_change_type'].to_pylist().count('insert'))"
     );
@@ -436,11 +660,31 @@ async fn producers_and_retention_go_on_with_a_change_data_feed(store: &TestStore
 
 async fn the_example_of_a_subscription_works(store: &TestStore) {
     let path = fresh_path("examples");
-    let program = std::path::Path::new(env!("CARGO_BIN_EXE_s3mq")).with_file_name("examples/subscription");
-    assert!(program.exists(), "the examples are built only when all tests are; leave out `--test`");
-    let example = || stdout(run(Command::new(&program).arg(&path).envs(store.environment())), 0);
+    let program =
+        std::path::Path::new(env!("CARGO_BIN_EXE_s3mq")).with_file_name("examples/subscription");
+    assert!(
+        program.exists(),
+        "the examples are built only when all tests are; leave out `--test`"
+    );
+    let example = || {
+        stdout(
+            run(Command::new(&program).arg(&path).envs(store.environment())),
+            0,
+        )
+    };
     stdout(
-        run(&mut s3mq(store, &["producer", "--lake-path", &path, "--rate", "max", "--messages", "10"])),
+        run(&mut s3mq(
+            store,
+            &[
+                "producer",
+                "--lake-path",
+                &path,
+                "--rate",
+                "max",
+                "--messages",
+                "10",
+            ],
+        )),
         0,
     );
     assert_eq!(example().lines().count(), 10);

@@ -1,4 +1,5 @@
-//! What belongs to others stays as it is: no command deletes or writes over an object that s3mq didn't make.
+//! What belongs to others stays as it is: no command deletes or writes over an object that s3mq
+//! didn't make.
 
 use std::collections::BTreeMap;
 
@@ -46,8 +47,8 @@ fn run(command: S3mq, expected: i32) -> String {
     command.run().exits(expected).errors()
 }
 
-/// The objects below a prefix, without the lock. A bench that is held up at its end doesn't wait to release its lock, so a
-/// simulated test checks the release.
+/// The objects below a prefix, without the lock. A bench that is held up at its end doesn't wait to
+/// release its lock, so a simulated test checks the release.
 async fn left_by_a_bench(store: &TestStore, prefix: &str) -> BTreeMap<String, Option<String>> {
     let mut left = objects(store, prefix).await;
     left.remove(&format!("{prefix}/.s3mq-bench.lock"));
@@ -64,7 +65,12 @@ async fn foreign_table(store: &TestStore, prefix: &str) -> Vec<String> {
     let file = format!("part-{}.parquet", Uuid::new_v4());
     let entries = [table(PLAIN_PROTOCOL, &columns, "[]", "{}"), add(&file, 1)];
     for (version, entry) in entries.iter().enumerate() {
-        put(store, &Path::from(format!("{prefix}/_delta_log/{version:020}.json")), entry).await;
+        put(
+            store,
+            &Path::from(format!("{prefix}/_delta_log/{version:020}.json")),
+            entry,
+        )
+        .await;
     }
     put(store, &Path::from(format!("{prefix}/{file}")), "PAR1").await;
     objects(store, prefix).await.into_keys().collect()
@@ -74,10 +80,20 @@ async fn a_bench_ends_before_it_touches_what_others_have_below_its_prefix(store:
     let partition = "part-00000-3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52-c000.snappy.parquet";
     let mut said = Vec::new();
     for (rate, keys) in [
-        ("2024", vec![format!("2024/{partition}"), format!("2023/{partition}")]),
+        (
+            "2024",
+            vec![format!("2024/{partition}"), format!("2023/{partition}")],
+        ),
         ("500", vec!["500/report.txt".to_owned()]),
         // Beside the tables, not in one.
-        ("500", vec!["notes.txt".to_owned(), "600/a/b.csv".to_owned(), "700/c".to_owned()]),
+        (
+            "500",
+            vec![
+                "notes.txt".to_owned(),
+                "600/a/b.csv".to_owned(),
+                "700/c".to_owned(),
+            ],
+        ),
         // A file that is named like s3mq's, in a directory that s3mq didn't make.
         ("500", vec![format!("500/part-{}.parquet", Uuid::new_v4())]),
     ] {
@@ -92,8 +108,14 @@ async fn a_bench_ends_before_it_touches_what_others_have_below_its_prefix(store:
     // A table of s3mq beside it stays too: the bench ends before its first rate.
     send(&lake(store, &format!("{prefix}/500")), 0, 2).await;
     let before = objects(store, &prefix).await;
-    let sweep = s3mq_on(store, "bench --range-start 500 --range-end 1000 --range-step 500");
-    said.push(run(sweep.args(["--seconds-to-stream", "1", "--quiet", "--prefix", &prefix]), 2));
+    let sweep = s3mq_on(
+        store,
+        "bench --range-start 500 --range-end 1000 --range-step 500",
+    );
+    said.push(run(
+        sweep.args(["--seconds-to-stream", "1", "--quiet", "--prefix", &prefix]),
+        2,
+    ));
     assert_eq!(objects(store, &prefix).await, before);
     snapshot_of_every_store!(said);
 }
@@ -103,13 +125,25 @@ async fn tables_of_older_builds_are_emptied(store: &TestStore) {
     let table_prefix = format!("{prefix}/200");
     let columns = [("data", "binary"), ("producer", "integer"), ("seq", "long")];
     let properties = r#"{"delta.appendOnly":"true","delta.enableExpiredLogCleanup":"false"}"#;
-    let first = Path::from(format!("{table_prefix}/_delta_log/00000000000000000000.json"));
-    let created = format!(r#""createdTime":{},"format""#, s3mq_clock::wall_us() / 1_000);
-    put(store, &first, &table(PLAIN_PROTOCOL, &columns, "[]", properties).replace(r#""format""#, &created))
-        .await;
+    let first = Path::from(format!(
+        "{table_prefix}/_delta_log/00000000000000000000.json"
+    ));
+    let created = format!(
+        r#""createdTime":{},"format""#,
+        s3mq_clock::wall_us() / 1_000
+    );
+    put(
+        store,
+        &first,
+        &table(PLAIN_PROTOCOL, &columns, "[]", properties).replace(r#""format""#, &created),
+    )
+    .await;
     let mut producer = producer(&lake(store, &table_prefix), 0).await;
     let test_message = format!("{}.000000", s3mq_clock::wall_us() / 1_000_000);
-    producer.append(Batch::from_iter([test_message])).await.unwrap();
+    producer
+        .append(Batch::from_iter([test_message]))
+        .await
+        .unwrap();
     producer.finish().await.unwrap();
     run(bench(store, &prefix, "200"), 0);
     assert_eq!(left_by_a_bench(store, &prefix).await, BTreeMap::new());
@@ -119,24 +153,37 @@ async fn what_emptying_left_half_done_is_emptied_by_the_next(store: &TestStore) 
     let prefix = fresh_path("half");
     let place = lake(store, &prefix);
     send(&place, 0, 3).await;
-    // A deletion writes its marker first and removes it last, so the deletion may have stopped at any key.
+    // A deletion writes its marker first and removes it last, so the deletion may have stopped at
+    // any key.
     mark_directory(&place).await.unwrap();
-    let keys: Vec<_> =
-        objects(store, &prefix).await.into_keys().filter(|key| !key.contains("_s3mq/")).collect();
+    let keys: Vec<_> = objects(store, &prefix)
+        .await
+        .into_keys()
+        .filter(|key| !key.contains("_s3mq/"))
+        .collect();
     for key in &keys[..keys.len() - 1] {
-        store.store.objects().delete(&Path::from(key.as_str())).await.unwrap();
+        store
+            .store
+            .objects()
+            .delete(&Path::from(key.as_str()))
+            .await
+            .unwrap();
     }
     assert_eq!(empty_directory(&place).await.unwrap(), None);
     assert_eq!(objects(store, &prefix).await, BTreeMap::new());
     // The same holds for a directory that was no table.
     mark_directory(&place).await.unwrap();
-    put_all(store, [format!("{prefix}/_s3mq/index/00000000000000000000")]).await;
+    put_all(
+        store,
+        [format!("{prefix}/_s3mq/index/00000000000000000000")],
+    )
+    .await;
     assert_eq!(empty_directory(&place).await.unwrap(), None);
     assert_eq!(objects(store, &prefix).await, BTreeMap::new());
 }
 
-/// The marker of a run that was killed says nothing of a table that somebody made there since, even if its log was
-/// cleaned.
+/// The marker of a run that was killed says nothing of a table that somebody made there since, even
+/// if its log was cleaned.
 async fn a_marker_does_not_outlive_a_table_of_somebody_else(store: &TestStore) {
     let prefix = fresh_path("marker");
     let place = lake(store, &prefix);
@@ -144,9 +191,17 @@ async fn a_marker_does_not_outlive_a_table_of_somebody_else(store: &TestStore) {
     foreign_table(store, &prefix).await;
     let checkpoint = format!("checkpoint --at-version 1 --append-to-existing --lake-path {prefix}");
     run(s3mq_on(store, &checkpoint), 0);
-    store.store.objects().delete(&Path::from(format!("{prefix}/_delta_log/{:020}.json", 0))).await.unwrap();
+    store
+        .store
+        .objects()
+        .delete(&Path::from(format!("{prefix}/_delta_log/{:020}.json", 0)))
+        .await
+        .unwrap();
     let before = objects(store, &prefix).await;
-    assert!(matches!(empty_directory(&place).await, Err(QueueError::Foreign { .. })));
+    assert!(matches!(
+        empty_directory(&place).await,
+        Err(QueueError::Foreign { .. })
+    ));
     assert_eq!(objects(store, &prefix).await, before);
 }
 
@@ -155,18 +210,34 @@ async fn folders_of_a_console_are_no_hindrance(store: &TestStore) {
     let prefix = fresh_path("folders");
     let (client, bucket) = (store.store.admin().client(), &store.store.config().bucket);
     for folder in ["", "200/"] {
-        client.put_object().bucket(bucket).key(format!("{prefix}/{folder}")).send().await.unwrap();
+        client
+            .put_object()
+            .bucket(bucket)
+            .key(format!("{prefix}/{folder}"))
+            .send()
+            .await
+            .unwrap();
     }
     run(bench(store, &prefix, "200"), 0);
-    run(s3mq_on(store, &format!("producer --rate max --messages 5 --quiet --lake-path {prefix}")), 0);
+    run(
+        s3mq_on(
+            store,
+            &format!("producer --rate max --messages 5 --quiet --lake-path {prefix}"),
+        ),
+        0,
+    );
 }
 
 /// Other clients' VACUUM deletes the files of a table that is within another one's directory.
 async fn tables_within_each_other_end_a_bench_before_it_starts(store: &TestStore) {
     let prefix = fresh_path("nested");
     for path in ["500", "500/1000", "600"] {
-        let producer = format!("producer --rate max --messages 5 --quiet --lake-path {prefix}/{path}");
-        run(s3mq_on(store, &format!("{producer} --append-to-existing")), 0);
+        let producer =
+            format!("producer --rate max --messages 5 --quiet --lake-path {prefix}/{path}");
+        run(
+            s3mq_on(store, &format!("{producer} --append-to-existing")),
+            0,
+        );
     }
     let before = objects(store, &prefix).await;
     let two_tables = bench(store, &prefix, "600").args(["--producers", "2", "--tables", "2"]);
@@ -186,28 +257,61 @@ async fn a_foreign_table_is_written_to_only_by_its_owners_leave(store: &TestStor
     );
     assert_eq!(objects(store, &path).await, before);
     for command in [&producer, &preload, &checkpoint] {
-        run(s3mq_on(store, &format!("{command} --append-to-existing")), 0);
+        run(
+            s3mq_on(store, &format!("{command} --append-to-existing")),
+            0,
+        );
     }
     let after = objects(store, &path).await;
-    assert!(before.iter().all(|(key, e_tag)| after.get(key) == Some(e_tag)), "{after:?}");
-    assert!(after.keys().any(|key| key.ends_with("1.checkpoint.parquet")), "{after:?}");
+    assert!(
+        before
+            .iter()
+            .all(|(key, e_tag)| after.get(key) == Some(e_tag)),
+        "{after:?}"
+    );
+    assert!(
+        after
+            .keys()
+            .any(|key| key.ends_with("1.checkpoint.parquet")),
+        "{after:?}"
+    );
 }
 
 async fn no_table_is_created_among_files_of_others(store: &TestStore) {
     let path = fresh_path("among");
-    put_all(store, [format!("{path}/part-00000.parquet"), format!("{path}/sub/x.csv")]).await;
+    put_all(
+        store,
+        [
+            format!("{path}/part-00000.parquet"),
+            format!("{path}/sub/x.csv"),
+        ],
+    )
+    .await;
     let before = objects(store, &path).await;
     let producer = format!("producer --rate max --messages 5 --quiet --lake-path {path}");
     snapshot_of_every_store!([run(s3mq_on(store, &producer), 2)]);
     assert_eq!(objects(store, &path).await, before);
-    run(s3mq_on(store, &format!("{producer} --append-to-existing")), 0);
+    run(
+        s3mq_on(store, &format!("{producer} --append-to-existing")),
+        0,
+    );
 }
 
 async fn a_check_leaves_what_others_have(store: &TestStore) {
     let prefix = fresh_path("check");
-    put_all(store, [format!("{prefix}/raw/data-0"), format!("{prefix}/queue/x.parquet")]).await;
+    put_all(
+        store,
+        [
+            format!("{prefix}/raw/data-0"),
+            format!("{prefix}/queue/x.parquet"),
+        ],
+    )
+    .await;
     let before = objects(store, &prefix).await;
-    run(s3mq_on(store, &format!("check --round-trips 2 --prefix {prefix}")), 0);
+    run(
+        s3mq_on(store, &format!("check --round-trips 2 --prefix {prefix}")),
+        0,
+    );
     assert_eq!(objects(store, &prefix).await, before);
 }
 
@@ -216,17 +320,40 @@ async fn a_check_leaves_what_others_have(store: &TestStore) {
 async fn what_stays_behind_in_a_versioned_bucket_is_said() {
     use aws_sdk_s3::types::{BucketVersioningStatus, VersioningConfiguration};
     let store = TestStore::of_minio().await;
-    let (client, bucket) = (store.store.admin().client(), format!("versioned-{}", Uuid::new_v4()));
+    let (client, bucket) = (
+        store.store.admin().client(),
+        format!("versioned-{}", Uuid::new_v4()),
+    );
     client.create_bucket().bucket(&bucket).send().await.unwrap();
     let said = |store: &TestStore| {
-        run(bench(store, &fresh_path("versioned"), "200").env("MINIO_S3_BUCKET", &bucket), 0)
+        run(
+            bench(store, &fresh_path("versioned"), "200").env("MINIO_S3_BUCKET", &bucket),
+            0,
+        )
     };
     assert!(!said(&store).contains("versioned:"));
-    let versioning = VersioningConfiguration::builder().status(BucketVersioningStatus::Enabled).build();
-    client.put_bucket_versioning().bucket(&bucket).versioning_configuration(versioning).send().await.unwrap();
-    snapshot!(said(&store).lines().filter(|line| line.contains("versioned:")));
+    let versioning = VersioningConfiguration::builder()
+        .status(BucketVersioningStatus::Enabled)
+        .build();
+    client
+        .put_bucket_versioning()
+        .bucket(&bucket)
+        .versioning_configuration(versioning)
+        .send()
+        .await
+        .unwrap();
+    snapshot!(
+        said(&store)
+            .lines()
+            .filter(|line| line.contains("versioned:"))
+    );
     // The bucket really has the old versions.
-    let versions = client.list_object_versions().bucket(&bucket).send().await.unwrap();
+    let versions = client
+        .list_object_versions()
+        .bucket(&bucket)
+        .send()
+        .await
+        .unwrap();
     assert!(!versions.delete_markers().is_empty() && !versions.versions().is_empty());
 }
 
@@ -238,13 +365,22 @@ fn lease(holder: &str) -> String {
 
 async fn whoever_takes_a_lock_over_asks_the_same(store: &TestStore) {
     let prefix = fresh_path("lock");
-    put(store, &Path::from(format!("{prefix}/.s3mq-bench.lock")), &lease("process 1 since 1 s Unix time"))
-        .await;
+    put(
+        store,
+        &Path::from(format!("{prefix}/.s3mq-bench.lock")),
+        &lease("process 1 since 1 s Unix time"),
+    )
+    .await;
     put_all(store, [format!("{prefix}/500/report.txt")]).await;
     let before = objects(store, &prefix).await;
     let refused = run(bench(store, &prefix, "500"), 2);
     assert_eq!(objects(store, &prefix).await, before);
-    store.store.objects().delete(&Path::from(format!("{prefix}/500/report.txt"))).await.unwrap();
+    store
+        .store
+        .objects()
+        .delete(&Path::from(format!("{prefix}/500/report.txt")))
+        .await
+        .unwrap();
     let taken = run(bench(store, &prefix, "500"), 0);
     // On a busy machine, the bench has other warnings too.
     snapshot_of_every_store!(
@@ -286,19 +422,30 @@ fn foreign_key() -> impl Strategy<Value = String> {
     (directory, name).prop_map(|(directory, name)| directory + &name)
 }
 
-/// What a prefix has: keys of others, whether somebody's table is at 1000, whether one of ours is at 500.
+/// What a prefix has: keys of others, whether somebody's table is at 1000, whether one of ours is
+/// at 500.
 fn contents() -> impl Strategy<Value = (Vec<String>, bool, bool)> {
-    (prop::collection::vec(foreign_key(), 0..6), any::<bool>(), any::<bool>())
+    (
+        prop::collection::vec(foreign_key(), 0..6),
+        any::<bool>(),
+        any::<bool>(),
+    )
 }
 
 fn samples(count: usize, seed: u8) -> Vec<(Vec<String>, bool, bool)> {
     let rng = TestRng::from_seed(proptest::test_runner::RngAlgorithm::ChaCha, &[seed; 32]);
     let mut runner = TestRunner::new_with_rng(Config::default(), rng);
-    (0..count).map(|_| contents().new_tree(&mut runner).unwrap().current()).collect()
+    (0..count)
+        .map(|_| contents().new_tree(&mut runner).unwrap().current())
+        .collect()
 }
 
 /// Stores the sample's objects, and returns the keys that aren't s3mq's.
-async fn lay_out(store: &TestStore, prefix: &str, sample: &(Vec<String>, bool, bool)) -> Vec<String> {
+async fn lay_out(
+    store: &TestStore,
+    prefix: &str,
+    sample: &(Vec<String>, bool, bool),
+) -> Vec<String> {
     let (keys, theirs, ours) = sample;
     let mut foreign: Vec<_> = keys.iter().map(|key| format!("{prefix}/{key}")).collect();
     if *ours {
@@ -317,10 +464,17 @@ async fn nothing_foreign_is_emptied_whatever_lies_together(store: &TestStore) {
     for sample in samples(24, 1) {
         let prefix = fresh_path("random");
         let foreign = lay_out(store, &prefix, &sample).await;
-        match (refuse_foreign(&lake(store, &prefix), &[]).await, foreign.first()) {
+        match (
+            refuse_foreign(&lake(store, &prefix), &[]).await,
+            foreign.first(),
+        ) {
             (Ok(()), None) => {}
             (Err(QueueError::Foreign { foreign: found, .. }), Some(first)) => {
-                assert_eq!((&found.first, found.count), (first, foreign.len() as u64), "{sample:?}");
+                assert_eq!(
+                    (&found.first, found.count),
+                    (first, foreign.len() as u64),
+                    "{sample:?}"
+                );
             }
             (refused, _) => panic!("{refused:?} {sample:?}"),
         }
@@ -344,15 +498,30 @@ async fn no_command_removes_anything_foreign(store: &TestStore) {
         run(bench(store, &prefix, "500"), refused);
         for (command, may_exit) in [
             (format!("check --round-trips 2 --prefix {prefix}"), [0, 0]),
-            (format!("check --round-trips 2 --prefix {prefix}/500"), [0, 0]),
-            (format!("preload --versions 2 --quiet --lake-path {prefix}/1000"), [0, 2]),
-            (format!("producer --rate max --messages 5 --quiet --lake-path {prefix}/500"), [0, 2]),
-            (format!("checkpoint --at-version 1 --lake-path {prefix}/1000"), [1, 2]),
+            (
+                format!("check --round-trips 2 --prefix {prefix}/500"),
+                [0, 0],
+            ),
+            (
+                format!("preload --versions 2 --quiet --lake-path {prefix}/1000"),
+                [0, 2],
+            ),
+            (
+                format!("producer --rate max --messages 5 --quiet --lake-path {prefix}/500"),
+                [0, 2],
+            ),
+            (
+                format!("checkpoint --at-version 1 --lake-path {prefix}/1000"),
+                [1, 2],
+            ),
             (format!("clean --yes --lake-path {prefix}/500"), [0, 2]),
             (format!("clean --yes --prefix {prefix}"), [0, 2]),
         ] {
             let ended = s3mq_on(store, &command).run();
-            ended.check(may_exit.contains(&ended.status.code().unwrap()), format_args!("{sample:?}"));
+            ended.check(
+                may_exit.contains(&ended.status.code().unwrap()),
+                format_args!("{sample:?}"),
+            );
         }
         let after = objects(store, &prefix).await;
         for key in &foreign {
@@ -365,7 +534,13 @@ async fn clean_deletes_tables_of_ours_and_leaves_the_rest(store: &TestStore) {
     let prefix = fresh_path("clean");
     let beside = fresh_path("beside");
     for path in [format!("{prefix}/a"), format!("{prefix}/b"), beside.clone()] {
-        run(s3mq_on(store, &format!("producer --rate max --messages 5 --quiet --lake-path {path}")), 0);
+        run(
+            s3mq_on(
+                store,
+                &format!("producer --rate max --messages 5 --quiet --lake-path {path}"),
+            ),
+            0,
+        );
     }
     let mut foreign = foreign_table(store, &format!("{prefix}/theirs")).await;
     put_all(store, [format!("{prefix}/a/report.txt")]).await;
@@ -373,11 +548,23 @@ async fn clean_deletes_tables_of_ours_and_leaves_the_rest(store: &TestStore) {
     foreign.sort();
     let neighbours = objects(store, &beside).await;
 
-    run(s3mq_on(store, &format!("clean --yes --lake-path {prefix}/b")), 0);
+    run(
+        s3mq_on(store, &format!("clean --yes --lake-path {prefix}/b")),
+        0,
+    );
     assert!(objects(store, &format!("{prefix}/b")).await.is_empty());
     let left = run(s3mq_on(store, &format!("clean --yes --prefix {prefix}")), 0);
     snapshot_of_every_store!([left]);
-    assert_eq!(objects(store, &prefix).await.into_keys().collect::<Vec<_>>(), foreign);
-    run(s3mq_on(store, &format!("clean --yes --lake-path {prefix}/theirs")), 2);
+    assert_eq!(
+        objects(store, &prefix)
+            .await
+            .into_keys()
+            .collect::<Vec<_>>(),
+        foreign
+    );
+    run(
+        s3mq_on(store, &format!("clean --yes --lake-path {prefix}/theirs")),
+        2,
+    );
     assert_eq!(objects(store, &beside).await, neighbours);
 }

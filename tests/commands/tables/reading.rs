@@ -1,4 +1,5 @@
-//! What `s3mq consumer` makes of the tables of other writers: its counts, its errors and its memory.
+//! What `s3mq consumer` makes of the tables of other writers: its counts, its errors and its
+//! memory.
 
 use std::sync::Arc;
 
@@ -25,7 +26,11 @@ on_every_store!(
 );
 
 fn consumer(store: &TestStore, lake: &Lake, arguments: &str) -> Finished {
-    s3mq_on(store, &format!("consumer --lake-path {} {arguments}", prefix(lake))).run()
+    s3mq_on(
+        store,
+        &format!("consumer --lake-path {} {arguments}", prefix(lake)),
+    )
+    .run()
 }
 
 /// A consumer with these arguments ends only because it has received or lost ten messages.
@@ -39,7 +44,13 @@ async fn a_column_that_was_added_later_is_null_in_older_files(store: &TestStore)
     // `data` is there from the beginning, or comes with version 2.
     for fields in [&FIELDS[..], &FIELDS[..1]] {
         let lake = foreign(store, "column-added", fields).await;
-        put_file(store, &lake, "old.parquet", parquet(vec![numbers(50)], Compression::UNCOMPRESSED)).await;
+        put_file(
+            store,
+            &lake,
+            "old.parquet",
+            parquet(vec![numbers(50)], Compression::UNCOMPRESSED),
+        )
+        .await;
         put(store, &entry(&lake, 1), &add("old.parquet", 50)).await;
         let wider = table(PLAIN_PROTOCOL, &FIELDS, "[]", "{}");
         put(store, &entry(&lake, 2), wider.lines().nth(1).unwrap()).await;
@@ -48,24 +59,42 @@ async fn a_column_that_was_added_later_is_null_in_older_files(store: &TestStore)
         let mut reader = Consumer::open(&lake, options()).await.unwrap();
         assert_eq!(batch(&mut reader).await, (Vec::new(), 50));
         assert_eq!(batch(&mut reader).await, (messages(3), 0));
-        let summary = consumer(store, &lake, "--expected-messages 3").exits(0).event("consumed");
-        assert_eq!((&summary["received"], &summary["lost_files"]), (&3.into(), &0.into()), "{summary}");
+        let summary = consumer(store, &lake, "--expected-messages 3")
+            .exits(0)
+            .event("consumed");
+        assert_eq!(
+            (&summary["received"], &summary["lost_files"]),
+            (&3.into(), &0.into()),
+            "{summary}"
+        );
     }
 }
 
 /// Messages that carry no stamp, and nulls, are counted and said. They are no loss.
 async fn a_foreign_table_read_to_its_end_is_no_loss(store: &TestStore) {
     let lake = foreign(store, "foreign-whole", &FIELDS).await;
-    let texts: ArrayRef = Arc::new(StringArray::from_iter((0..56).map(|n| (n < 6).then_some("no stamp"))));
-    put_file(store, &lake, "there.parquet", parquet(vec![("data", texts)], Compression::UNCOMPRESSED)).await;
+    let texts: ArrayRef = Arc::new(StringArray::from_iter(
+        (0..56).map(|n| (n < 6).then_some("no stamp")),
+    ));
+    put_file(
+        store,
+        &lake,
+        "there.parquet",
+        parquet(vec![("data", texts)], Compression::UNCOMPRESSED),
+    )
+    .await;
     put(store, &entry(&lake, 1), &add("there.parquet", 56)).await;
     let consumed = consumer(store, &lake, "--expected-messages 6");
-    assert_eq!(consumed.exits(0).event("consumed")["received"], 6, "{consumed}");
+    assert_eq!(
+        consumed.exits(0).event("consumed")["received"],
+        6,
+        "{consumed}"
+    );
     snapshot_of_every_store!([consumed.errors()]);
 }
 
-/// Delta allows a log to name files by absolute URIs. Files that this reader can't reach are refused, and their
-/// messages aren't reported as lost.
+/// Delta allows a log to name files by absolute URIs. Files that this reader can't reach are
+/// refused, and their messages aren't reported as lost.
 async fn files_elsewhere_are_refused_by_name(store: &TestStore) {
     let mut said = Vec::new();
     for path in [
@@ -84,7 +113,10 @@ async fn files_elsewhere_are_refused_by_name(store: &TestStore) {
         put(store, &entry(&lake, 1), &add(path, 7)).await;
         let mut reader = Consumer::open(&lake, options()).await.unwrap();
         let error = error_of(&mut reader).await;
-        assert!(matches!(error, QueueError::Unsupported { .. }), "{path}: {error:?}");
+        assert!(
+            matches!(error, QueueError::Unsupported { .. }),
+            "{path}: {error:?}"
+        );
         assert!(error.to_string().contains(path), "{error}");
         let refused = consumer(store, &lake, "");
         refused.check(!refused.stderr.contains("lost"), "nothing is lost");
@@ -96,15 +128,29 @@ async fn files_elsewhere_are_refused_by_name(store: &TestStore) {
 async fn lost_files_count_towards_the_expected_messages(store: &TestStore) {
     let lake = foreign(store, "lost-and-expected", &FIELDS).await;
     put_file(store, &lake, "there.parquet", plain(&messages(3))).await;
-    put(store, &entry(&lake, 1), &[add("gone.parquet", 7), add("there.parquet", 3)].join("\n")).await;
-    // Nobody ends this stream, and nothing more comes. Without counting what is lost it would wait a minute.
-    let summary = consumer(store, &lake, EXPECTS_TEN).exits(3).event("consumed");
+    put(
+        store,
+        &entry(&lake, 1),
+        &[add("gone.parquet", 7), add("there.parquet", 3)].join("\n"),
+    )
+    .await;
+    // Nobody ends this stream, and nothing more comes. Without counting what is lost it would wait
+    // a minute.
+    let summary = consumer(store, &lake, EXPECTS_TEN)
+        .exits(3)
+        .event("consumed");
     assert_eq!(
-        (summary["received"].as_u64(), summary["lost_untracked"].as_u64()),
+        (
+            summary["received"].as_u64(),
+            summary["lost_untracked"].as_u64()
+        ),
         (Some(3), Some(7)),
         "{summary}"
     );
-    assert_eq!((summary["ended"].as_str(), summary["lost_files"].as_u64()), (Some("expected"), Some(1)));
+    assert_eq!(
+        (summary["ended"].as_str(), summary["lost_files"].as_u64()),
+        (Some("expected"), Some(1))
+    );
 }
 
 async fn absurd_counts_and_paths_are_not_repeated(store: &TestStore) {
@@ -123,7 +169,10 @@ async fn absurd_counts_and_paths_are_not_repeated(store: &TestStore) {
         let lost = lost(&mut consumer).await;
         assert_eq!(lost.rows, rows, "{lost}");
         let said = lost.to_string();
-        assert!(said.len() < 800 && !said.contains(char::is_control), "{said}");
+        assert!(
+            said.len() < 800 && !said.contains(char::is_control),
+            "{said}"
+        );
         assert!(
             said.ends_with(": 7 messages") || said.ends_with(": an unknown number of messages"),
             "{said}"
@@ -134,10 +183,16 @@ async fn absurd_counts_and_paths_are_not_repeated(store: &TestStore) {
     // A key that no client can ask for isn't lost, and can't be read.
     put(store, &entry(&lake, 2), &add(&long, 3)).await;
     let said = next(&mut consumer).await.unwrap_err().to_string();
-    assert!(said.len() < 800 && !said.contains(char::is_control) && said.contains("version 2"), "{said}");
+    assert!(
+        said.len() < 800 && !said.contains(char::is_control) && said.contains("version 2"),
+        "{said}"
+    );
     // What can be counted is, and nothing overflows; the command ends before it comes to that key.
     let lossy = self::consumer(store, &lake, EXPECTS_TEN);
-    lossy.check(lossy.stderr.lines().all(|line| line.len() < 1_000), "a line is too long");
+    lossy.check(
+        lossy.stderr.lines().all(|line| line.len() < 1_000),
+        "a line is too long",
+    );
     snapshot_of_every_store!([lossy.exits(3).errors()]);
 }
 
@@ -147,15 +202,25 @@ async fn what_is_decoded_and_not_delivered_yet_is_bounded() {
     let store = &TestStore::embedded().await;
     const ROWS: usize = 64;
     let lake = foreign(store, "decoded", &FIELDS).await;
-    let large: ArrayRef = Arc::new(StringArray::from_iter_values((0..ROWS).map(|_| "x".repeat(1 << 20))));
-    let file = parquet(vec![("data", large)], Compression::ZSTD(ZstdLevel::default()));
+    let large: ArrayRef = Arc::new(StringArray::from_iter_values(
+        (0..ROWS).map(|_| "x".repeat(1 << 20)),
+    ));
+    let file = parquet(
+        vec![("data", large)],
+        Compression::ZSTD(ZstdLevel::default()),
+    );
     assert!(file.len() < 1 << 18, "{} bytes", file.len());
     put_file(store, &lake, "large.parquet", file).await;
     let adds: Vec<_> = (0..24).map(|_| add("large.parquet", ROWS as u64)).collect();
     // The statistics say nothing, or nothing of use.
     put(store, &entry(&lake, 1), &adds.join("\n")).await;
-    let arguments = format!("--expected-messages {} --max-inflight-bytes 67108864", 24 * ROWS);
-    let summary = consumer(store, &lake, &arguments).exits(0).event("consumed");
+    let arguments = format!(
+        "--expected-messages {} --max-inflight-bytes 67108864",
+        24 * ROWS
+    );
+    let summary = consumer(store, &lake, &arguments)
+        .exits(0)
+        .event("consumed");
     assert_eq!(summary["received"], 24 * ROWS, "{summary}");
     // Two files of 64 MiB, and what decoding one takes besides; 24 would be 1.5 GiB.
     let peak = summary["resources"]["peak_rss_bytes"].as_u64().unwrap();
@@ -184,7 +249,9 @@ async fn what_one_large_file_takes_is_bounded() {
     put_file(store, &lake, "large.parquet", writer.into_inner().unwrap()).await;
     put(store, &entry(&lake, 1), &add("large.parquet", ROWS as u64)).await;
     let arguments = format!("--expected-messages {ROWS} --max-inflight-bytes 33554432");
-    let summary = consumer(store, &lake, &arguments).exits(0).event("consumed");
+    let summary = consumer(store, &lake, &arguments)
+        .exits(0)
+        .event("consumed");
     assert_eq!(summary["received"], ROWS, "{summary}");
     let peak = summary["resources"]["peak_rss_bytes"].as_u64().unwrap();
     assert!(peak < 400 << 20, "{} MiB", peak >> 20);

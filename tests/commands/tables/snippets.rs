@@ -15,16 +15,35 @@ on_every_store!(
 
 /// The first snippet below a heading, for this table.
 fn snippet(heading: &str, store: &TestStore, lake: &Lake) -> String {
-    let section = include_str!("../../../docs/rows.md").split_once(&format!("## {heading}\n")).unwrap().1;
-    let code = section.split("```").nth(1).unwrap().split_once('\n').unwrap().1;
+    let section = include_str!("../../../docs/rows.md")
+        .split_once(&format!("## {heading}\n"))
+        .unwrap()
+        .1;
+    let code = section
+        .split("```")
+        .nth(1)
+        .unwrap()
+        .split_once('\n')
+        .unwrap()
+        .1;
     for_table(code, store, lake)
 }
 
 /// Code of the manual, with this table and its store in place of the example's.
 pub(crate) fn for_table(code: &str, store: &TestStore, lake: &Lake) -> String {
-    let variable = |name| store.environment().into_iter().find(|(is, _)| *is == name).unwrap().1;
+    let variable = |name| {
+        store
+            .environment()
+            .into_iter()
+            .find(|(is, _)| *is == name)
+            .unwrap()
+            .1
+    };
     code.replace("s3://my-bucket/orders", &lake.describe())
-        .replace("localhost:9000", variable("MINIO_S3_ENDPOINT").trim_start_matches("http://"))
+        .replace(
+            "localhost:9000",
+            variable("MINIO_S3_ENDPOINT").trim_start_matches("http://"),
+        )
         .replace("ACCESS_KEY", &variable("MINIO_S3_ACCESS_KEY"))
         .replace("SECRET_KEY", &variable("MINIO_S3_SECRET_ACCESS_KEY"))
 }
@@ -33,8 +52,16 @@ pub(crate) fn for_table(code: &str, store: &TestStore, lake: &Lake) -> String {
 async fn queue(store: &TestStore) -> (Lake, String) {
     let lake = lake(store, "snippet");
     send_each(&lake, 2).await;
-    make_checkpoint(&lake, 1, Default::default()).await.1.unwrap();
-    (lake, (0..20).map(|n| format!("{}.{}\n", n / 10, n % 10)).collect())
+    make_checkpoint(&lake, 1, Default::default())
+        .await
+        .1
+        .unwrap();
+    (
+        lake,
+        (0..20)
+            .map(|n| format!("{}.{}\n", n / 10, n % 10))
+            .collect(),
+    )
 }
 
 /// A query returns rows in any order.
@@ -46,17 +73,30 @@ fn sorted(lines: &str) -> String {
 
 async fn python_appends_and_reads(store: &TestStore) {
     let (lake, sent) = queue(store).await;
-    let mut consumer =
-        Consumer::open(&lake, ConsumerOptions { start: Start::Latest, ..options() }).await.unwrap();
-    assert_eq!(sorted(&run_python(store, "", &snippet("Python", store, &lake))), sent + "hello\n");
-    let Received::Batch(batch) = next(&mut consumer).await.unwrap() else { panic!("a batch") };
+    let mut consumer = Consumer::open(
+        &lake,
+        ConsumerOptions {
+            start: Start::Latest,
+            ..options()
+        },
+    )
+    .await
+    .unwrap();
+    assert_eq!(
+        sorted(&run_python(store, "", &snippet("Python", store, &lake))),
+        sent + "hello\n"
+    );
+    let Received::Batch(batch) = next(&mut consumer).await.unwrap() else {
+        panic!("a batch")
+    };
     assert_eq!(batch.messages().collect::<Vec<_>>(), [b"hello"]);
 }
 
 async fn duckdb_reads(store: &TestStore) {
     let (lake, sent) = queue(store).await;
     let sql = snippet("DuckDB", store, &lake);
-    // The extensions come from Python packages, so that the test downloads nothing. DuckDB checks their signatures.
+    // The extensions come from Python packages, so that the test downloads nothing. DuckDB checks
+    // their signatures.
     let script = format!(
         r#"
 import duckdb, importlib.resources

@@ -9,15 +9,28 @@ use crate::support::tables::s3mq_on;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bench_empties_it_only_if_each_message_is_a_test_message() {
     let now = format!("{}.000000 abc", s3mq_clock::wall_us() / 1_000_000);
-    for (last, code, files_left) in [(&*now, 0, 0), ("an order", 2, 1), ("1000000000.000000 long ago", 2, 1)]
-    {
+    for (last, code, files_left) in [
+        (&*now, 0, 0),
+        ("an order", 2, 1),
+        ("1000000000.000000 long ago", 2, 1),
+    ] {
         let store = TestStore::embedded().await;
-        let lake = Lake::new(&store.store.clone().with_hedging(false), "runs/100".parse().unwrap()).unwrap();
+        let lake = Lake::new(
+            &store.store.clone().with_hedging(false),
+            "runs/100".parse().unwrap(),
+        )
+        .unwrap();
         let mut producer = producer(&lake, 0).await;
-        producer.append(Batch::from_iter([&*now, last])).await.unwrap();
+        producer
+            .append(Batch::from_iter([&*now, last]))
+            .await
+            .unwrap();
         producer.finish().await.unwrap();
-        let bench =
-            s3mq_on(&store, "bench --prefix runs --rate 100 --duration 1s --commit-interval 100ms").run();
+        let bench = s3mq_on(
+            &store,
+            "bench --prefix runs --rate 100 --duration 1s --commit-interval 100ms",
+        )
+        .run();
         bench.exits(code);
         assert_eq!(data_files(&store, &lake).await.len(), files_left, "{bench}");
     }

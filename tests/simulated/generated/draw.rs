@@ -30,7 +30,8 @@ pub(super) struct Bench {
 }
 
 impl Bench {
-    /// Benches that few seeds resemble: idle consumers, a backlog on a hot key, and requests that overlap.
+    /// Benches that few seeds resemble: idle consumers, a backlog on a hot key, and requests that
+    /// overlap.
     pub(super) fn rare() -> [Self; 3] {
         let plain = Self {
             rate: 200.0,
@@ -47,7 +48,13 @@ impl Bench {
             drain_seconds: 5,
         };
         [
-            Self { seconds: 36.0, interval: 3.0, consumers: 6, subscription: Some("shared"), ..plain },
+            Self {
+                seconds: 36.0,
+                interval: 3.0,
+                consumers: 6,
+                subscription: Some("shared"),
+                ..plain
+            },
             Self {
                 consumers: 4,
                 subscription: Some("key_shared"),
@@ -55,7 +62,10 @@ impl Bench {
                 load: 1.2,
                 ..plain
             },
-            Self { latency_ms: 150, ..plain },
+            Self {
+                latency_ms: 150,
+                ..plain
+            },
         ]
     }
 
@@ -66,14 +76,27 @@ impl Bench {
             *choices.choose(random).unwrap()
         }
         let limit = pick(random, &[Latency, Uploads, Downloads, Requests, Handlers]);
-        let types =
-            [Some("exclusive"), Some("failover"), Some("shared"), Some("key_shared"), None, None, None];
+        let types = [
+            Some("exclusive"),
+            Some("failover"),
+            Some("shared"),
+            Some("key_shared"),
+            None,
+            None,
+            None,
+        ];
         let subscription = pick(random, &types[..if limit == Handlers { 4 } else { 7 }]);
         let rate: f64 = pick(random, &[0.5, 1.0, 1.1, 2.0, 5.0, 20.0, 60.0, 200.0]);
         let interval: f64 = pick(random, &[0.1, 0.4, 0.5, 1.0, 1.0, 2.0, 5.0]);
-        let seconds = (pick(random, &[12.0, 30.0]) * interval.max(1.0 / rate)).clamp(12.0, 60.0).round();
+        let seconds = (pick(random, &[12.0, 30.0]) * interval.max(1.0 / rate))
+            .clamp(12.0, 60.0)
+            .round();
         let producers = pick(random, &[1, 1, 1, 2, 4]);
-        let load = if limit == Latency { 0.0 } else { pick(random, &[0.1, 0.3, 0.6, 1.2, 3.0, 10.0]) };
+        let load = if limit == Latency {
+            0.0
+        } else {
+            pick(random, &[0.1, 0.3, 0.6, 1.2, 3.0, 10.0])
+        };
         let bytes = match limit {
             // The manual asks for a line of 50 kB/s for each producer.
             Uploads | Downloads => {
@@ -96,7 +119,14 @@ impl Bench {
             bytes,
             arrival: pick(random, &["uniform", "uniform", "poisson", "burst"]),
             load,
-            latency_ms: pick(random, if limit == Latency { &[2, 30, 150, 400] } else { &[2, 30] }),
+            latency_ms: pick(
+                random,
+                if limit == Latency {
+                    &[2, 30, 150, 400]
+                } else {
+                    &[2, 30]
+                },
+            ),
             producers,
             drain_seconds: pick(random, &[15, 60]),
         }
@@ -104,25 +134,41 @@ impl Bench {
 
     /// How many consumers get each message.
     pub(super) fn copies(&self) -> u32 {
-        if self.subscription.is_some() { 1 } else { self.consumers }
+        if self.subscription.is_some() {
+            1
+        } else {
+            self.consumers
+        }
     }
 
-    /// The bytes a second that a limited line carries. Each consumer of `key_shared` fetches all files.
+    /// The bytes a second that a limited line carries. Each consumer of `key_shared` fetches all
+    /// files.
     pub(super) fn bandwidth(&self) -> f64 {
-        let all_fetch =
-            self.limit == Limit::Downloads && matches!(self.subscription, None | Some("key_shared"));
+        let all_fetch = self.limit == Limit::Downloads
+            && matches!(self.subscription, None | Some("key_shared"));
         self.rate * f64::from(self.bytes * if all_fetch { self.consumers } else { 1 }) / self.load
     }
 
     pub(super) fn options(&self) -> String {
-        let Self { rate, seconds, interval, arrival, consumers, producers, bytes, drain_seconds, .. } = self;
+        let Self {
+            rate,
+            seconds,
+            interval,
+            arrival,
+            consumers,
+            producers,
+            bytes,
+            drain_seconds,
+            ..
+        } = self;
         let mut options = format!(
             "--rate {rate} --duration {seconds}s --commit-interval {interval}s --arrival {arrival} --message-size {bytes} \
              --producers {producers} --consumers {consumers} --drain-timeout-seconds {drain_seconds}"
         );
         if let Some(kind) = self.subscription {
-            options +=
-                &format!(" --subscription a --subscription-type {kind} --keys 4 --key-distribution zipf");
+            options += &format!(
+                " --subscription a --subscription-type {kind} --keys 4 --key-distribution zipf"
+            );
         }
         if self.limit == Limit::Handlers {
             let handlers = match self.subscription {
@@ -131,8 +177,10 @@ impl Bench {
                 Some("key_shared") => 2.min(*consumers),
                 _ => 1,
             };
-            options +=
-                &format!(" --work-time-us {:.0}", (1e6 * self.load * f64::from(handlers) / rate).min(6e7));
+            options += &format!(
+                " --work-time-us {:.0}",
+                (1e6 * self.load * f64::from(handlers) / rate).min(6e7)
+            );
         }
         options
     }
@@ -140,15 +188,28 @@ impl Bench {
     /// The file for `--store-model`.
     pub(super) fn model(&self) -> String {
         let (p50, p99) = (self.latency_ms, 3 * self.latency_ms / 2);
-        let operations = ["get", "get-absent", "head", "put", "put-conditional", "list", "delete"];
-        let times = operations.map(|name| format!("{name}={{p50_ms={p50}, p99_ms={p99}}}")).join(", ");
+        let operations = [
+            "get",
+            "get-absent",
+            "head",
+            "put",
+            "put-conditional",
+            "list",
+            "delete",
+        ];
+        let times = operations
+            .map(|name| format!("{name}={{p50_ms={p50}, p99_ms={p99}}}"))
+            .join(", ");
         format!("name=\"drawn\"\noperations={{{times}}}")
     }
 
     /// The file for `--faults`.
     pub(super) fn faults(&self) -> Option<String> {
         let line = |method| {
-            format!(r#"{{method="{method}", action="bandwidth", bytes_per_second={:.0}}}"#, self.bandwidth())
+            format!(
+                r#"{{method="{method}", action="bandwidth", bytes_per_second={:.0}}}"#,
+                self.bandwidth()
+            )
         };
         let limit = match self.limit {
             Limit::Latency | Limit::Handlers => return None,
@@ -169,7 +230,10 @@ impl Bench {
 
     /// The same bench for Bash, in real time.
     pub(super) fn command(&self) -> String {
-        let faults = self.faults().map(|rules| format!(" --faults <(echo '{rules}')")).unwrap_or_default();
+        let faults = self
+            .faults()
+            .map(|rules| format!(" --faults <(echo '{rules}')"))
+            .unwrap_or_default();
         let model = self.model().replace('\n', "\\n");
         format!(
             "s3mq bench --s3-backend embedded {}{faults} --store-model <(printf '{model}')",

@@ -15,7 +15,12 @@ use crate::support::common::TestStore;
 async fn objections(bench: &Bench) -> Vec<String> {
     let faults = bench.faults().map(|rules| Faults::parse(&rules).unwrap());
     let model = Some(Model::parse(&bench.model()).unwrap());
-    let store = TestStore::of(Config { faults, model, ..Config::in_memory("s3mq") }).await;
+    let store = TestStore::of(Config {
+        faults,
+        model,
+        ..Config::in_memory("s3mq")
+    })
+    .await;
     let results = tempfile::tempdir().unwrap();
     let directory = results.path().display();
     let command = format!(
@@ -24,9 +29,15 @@ async fn objections(bench: &Bench) -> Vec<String> {
     );
     let finished = store.run(&command).await;
     if !finished.status.success() {
-        return vec![format!("no verdict: {}", finished.stderr.lines().last().unwrap_or_default())];
+        return vec![format!(
+            "no verdict: {}",
+            finished.stderr.lines().last().unwrap_or_default()
+        )];
     }
-    judge::objections(bench, &Evidence::gather(bench, &store, results.path(), finished.stdout).await)
+    judge::objections(
+        bench,
+        &Evidence::gather(bench, &store, results.path(), finished.stdout).await,
+    )
 }
 
 #[test]
@@ -36,7 +47,9 @@ fn seeds_a_bench_says_what_happened() {
         // The command comes first, since the product may panic.
         println!("seed {seed}: {}", bench.command());
         let objections = run_seeded(seed, objections(&bench));
-        objections.iter().for_each(|objection| println!("  FAILS: {objection}"));
+        objections
+            .iter()
+            .for_each(|objection| println!("  FAILS: {objection}"));
         !objections.is_empty()
     }));
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
@@ -46,6 +59,11 @@ fn seeds_a_bench_says_what_happened() {
 #[ignore = "slow"]
 fn rare_benches_say_what_happened() {
     for bench in Bench::rare() {
-        assert_eq!(run_seeded(0, objections(&bench)), [""; 0], "{}", bench.command());
+        assert_eq!(
+            run_seeded(0, objections(&bench)),
+            [""; 0],
+            "{}",
+            bench.command()
+        );
     }
 }

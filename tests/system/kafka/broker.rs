@@ -28,8 +28,12 @@ pub(crate) fn file(name: &str) -> String {
 
 pub(crate) fn config() -> ClientConfig {
     let mut config = ClientConfig::new();
-    config.set("bootstrap.servers", variable("KAFKA_BOOTSTRAP")).set("allow.auto.create.topics", "false");
-    config.set("reconnect.backoff.max.ms", "200").set("isolation.level", "read_uncommitted");
+    config
+        .set("bootstrap.servers", variable("KAFKA_BOOTSTRAP"))
+        .set("allow.auto.create.topics", "false");
+    config
+        .set("reconnect.backoff.max.ms", "200")
+        .set("isolation.level", "read_uncommitted");
     config
 }
 
@@ -56,8 +60,12 @@ pub(crate) fn as_user(user: &str, arguments: &str) -> S3mq {
 /// The messages that a consumer's summary has as received, lost, duplicated and out of order.
 pub(crate) fn account(consumer: &Value) -> [u64; 4] {
     let streams = consumer["integrity"]["streams"].as_array().unwrap();
-    ["received", "lost", "duplicated", "out_of_order"]
-        .map(|count| streams.iter().map(|stream| stream[count].as_u64().unwrap()).sum())
+    ["received", "lost", "duplicated", "out_of_order"].map(|count| {
+        streams
+            .iter()
+            .map(|stream| stream[count].as_u64().unwrap())
+            .sum()
+    })
 }
 
 /// The broker, for one test at a time: tests freeze it, restart it, and look at what is left on it.
@@ -71,14 +79,25 @@ impl Broker {
     pub(crate) fn take() -> Self {
         static TURN: Mutex<()> = Mutex::new(());
         let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-        let broker = Self { admin: config().create().unwrap(), before: BTreeSet::new(), _turn };
-        Self { before: broker.new_names(), ..broker }
+        let broker = Self {
+            admin: config().create().unwrap(),
+            before: BTreeSet::new(),
+            _turn,
+        };
+        Self {
+            before: broker.new_names(),
+            ..broker
+        }
     }
 
     /// The topics and groups that weren't there when the test began.
     pub(crate) fn new_names(&self) -> BTreeSet<String> {
-        let metadata = wait_for("topics", || self.admin.inner().fetch_metadata(None, TIMEOUT).ok());
-        let groups = wait_for("groups", || self.admin.inner().fetch_group_list(None, TIMEOUT).ok());
+        let metadata = wait_for("topics", || {
+            self.admin.inner().fetch_metadata(None, TIMEOUT).ok()
+        });
+        let groups = wait_for("groups", || {
+            self.admin.inner().fetch_group_list(None, TIMEOUT).ok()
+        });
         let topics = metadata.topics().iter().map(|topic| topic.name());
         let names = topics.chain(groups.groups().iter().map(|group| group.name()));
         names
@@ -100,17 +119,33 @@ impl Broker {
         self.create_topic_with(prefix, partitions, &[])
     }
 
-    pub(crate) fn create_topic_with(&self, prefix: &str, partitions: i32, config: &[(&str, &str)]) -> String {
+    pub(crate) fn create_topic_with(
+        &self,
+        prefix: &str,
+        partitions: i32,
+        config: &[(&str, &str)],
+    ) -> String {
         let name = format!("{prefix}-{}", rand::random::<u32>());
         let topic = NewTopic {
             config: config.to_vec(),
             ..NewTopic::new(&name, partitions, TopicReplication::Fixed(1))
         };
-        block_on(self.admin.create_topics([&topic], &AdminOptions::new())).unwrap().remove(0).unwrap();
-        // The broker learns of the topic later, and leads it later still. A batch that is sent before may be overtaken.
-        wait_for("the topic", || self.new_names().contains(&name).then_some(()));
+        block_on(self.admin.create_topics([&topic], &AdminOptions::new()))
+            .unwrap()
+            .remove(0)
+            .unwrap();
+        // The broker learns of the topic later, and leads it later still. A batch that is sent
+        // before may be overtaken.
+        wait_for("the topic", || {
+            self.new_names().contains(&name).then_some(())
+        });
         for partition in 0..partitions {
-            wait_for("a leader", || self.admin.inner().fetch_watermarks(&name, partition, TIMEOUT).ok());
+            wait_for("a leader", || {
+                self.admin
+                    .inner()
+                    .fetch_watermarks(&name, partition, TIMEOUT)
+                    .ok()
+            });
         }
         name
     }
@@ -125,16 +160,29 @@ impl Broker {
             "--topic",
             topic,
         ]);
-        grant.args(["--allow-principal", "User:guest", "--bootstrap-server", &variable("KAFKA_BOOTSTRAP")]);
-        grant.args(operations.iter().flat_map(|operation| ["--operation", operation]));
+        grant.args([
+            "--allow-principal",
+            "User:guest",
+            "--bootstrap-server",
+            &variable("KAFKA_BOOTSTRAP"),
+        ]);
+        grant.args(
+            operations
+                .iter()
+                .flat_map(|operation| ["--operation", operation]),
+        );
         assert!(grant.output().unwrap().status.success());
 
         let mut guest = config();
         guest
             .set("bootstrap.servers", variable("KAFKA_SECURE_BOOTSTRAP"))
             .set("ssl.ca.location", file("ca.pem"));
-        guest.set("security.protocol", "SASL_SSL").set("sasl.mechanism", "PLAIN");
-        guest.set("sasl.username", "guest").set("sasl.password", "guest-secret");
+        guest
+            .set("security.protocol", "SASL_SSL")
+            .set("sasl.mechanism", "PLAIN");
+        guest
+            .set("sasl.username", "guest")
+            .set("sasl.password", "guest-secret");
         let guest: AdminClient<DefaultClientContext> = guest.create().unwrap();
         wait_for("the permission", || {
             let metadata = guest.inner().fetch_metadata(Some(topic), TIMEOUT).ok()?;
@@ -144,13 +192,19 @@ impl Broker {
 
     /// The end of the first partition.
     pub(crate) fn end(&self, topic: &str) -> i64 {
-        wait_for("offsets", || self.admin.inner().fetch_watermarks(topic, 0, TIMEOUT).ok()).1
+        wait_for("offsets", || {
+            self.admin.inner().fetch_watermarks(topic, 0, TIMEOUT).ok()
+        })
+        .1
     }
 
     /// Waits until a bench is sending, and returns its topic.
     pub(crate) fn wait_for_messages(&self) -> String {
-        let topic =
-            wait_for("a topic", || self.new_names().into_iter().find(|name| name.starts_with("s3mq-")));
+        let topic = wait_for("a topic", || {
+            self.new_names()
+                .into_iter()
+                .find(|name| name.starts_with("s3mq-"))
+        });
         wait_for("messages", || (self.end(&topic) > 100).then_some(()));
         topic
     }
@@ -173,7 +227,12 @@ impl Broker {
         let _thaw = Thaw;
         // The other threads go on until the one that takes the signal gets a processor.
         let status = format!("/proc/{}/status", pid());
-        wait_for("the freeze", || fs::read_to_string(&status).unwrap().contains("State:\tT").then_some(()));
+        wait_for("the freeze", || {
+            fs::read_to_string(&status)
+                .unwrap()
+                .contains("State:\tT")
+                .then_some(())
+        });
         work()
     }
 
@@ -184,7 +243,14 @@ impl Broker {
 }
 
 fn pid() -> Pid {
-    Pid::from_raw(fs::read_to_string(file("broker.pid")).unwrap().trim().parse().unwrap()).unwrap()
+    Pid::from_raw(
+        fs::read_to_string(file("broker.pid"))
+            .unwrap()
+            .trim()
+            .parse()
+            .unwrap(),
+    )
+    .unwrap()
 }
 
 fn signal(signal: Signal) {

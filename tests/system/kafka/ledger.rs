@@ -15,7 +15,10 @@ fn a_group_of_three_gets_each_message_of_four_producers_once() {
     assert_eq!(account(&result["consumer"]), [4000, 0, 0, 0]);
     // Each member had its four partitions from the first message on, and no others.
     for member in result["consumers"].as_array().unwrap() {
-        assert_eq!(member["integrity"]["streams"].as_array().unwrap().len(), 4 * 4);
+        assert_eq!(
+            member["integrity"]["streams"].as_array().unwrap().len(),
+            4 * 4
+        );
     }
     broker.has_only(&[]);
 }
@@ -42,7 +45,10 @@ fn a_consumer_with_several_clients_goes_on_after_its_pause() {
     let _broker = Broker::take();
     let bench = "bench --rate 500 --seconds-to-stream 3 --warmup-seconds 0 --consumer-pause 1";
     let bench = kafka(&format!("{bench} --kafka-partitions 50 --keys 1000")).run();
-    assert_eq!(account(&bench.exits(0).result(500)["result"]["consumer"]), [1500, 0, 0, 0]);
+    assert_eq!(
+        account(&bench.exits(0).result(500)["result"]["consumer"]),
+        [1500, 0, 0, 0]
+    );
 }
 
 #[test]
@@ -52,16 +58,29 @@ fn nothing_is_lost_in_any_shape_of_a_bench() {
     let shapes = [
         ("--consumers 2 --payload-file events", 1000),
         ("--payload-file events --schema schema --keys 5", 500),
-        ("--consumers 2 --subscription spare --kafka-partitions 1", 500),
-        ("--consumers 2 --subscription billing --subscription search", 1000),
-        ("--tables 2 --producers 2 --kafka-config acks=1 --kafka-config compression.codec=zstd", 500),
-        ("--kafka-config queue.buffering.max.messages=1 --kafka-config linger.ms=0", 500),
+        (
+            "--consumers 2 --subscription spare --kafka-partitions 1",
+            500,
+        ),
+        (
+            "--consumers 2 --subscription billing --subscription search",
+            1000,
+        ),
+        (
+            "--tables 2 --producers 2 --kafka-config acks=1 --kafka-config compression.codec=zstd",
+            500,
+        ),
+        (
+            "--kafka-config queue.buffering.max.messages=1 --kafka-config linger.ms=0",
+            500,
+        ),
     ];
     at_once(shapes, |(flags, received)| {
-        let bench = kafka(&format!("bench --rate 500 --seconds-to-stream 1 --warmup-seconds 0 {flags}"));
+        let bench = kafka(&format!(
+            "bench --rate 500 --seconds-to-stream 1 --warmup-seconds 0 {flags}"
+        ));
         std::fs::write(bench.path("events"), "{\"id\":1}\n{}\n").unwrap();
-        let schema =
-            r#"{"type":"struct","fields":[{"name":"id","type":"long","nullable":true,"metadata":{}}]}"#;
+        let schema = r#"{"type":"struct","fields":[{"name":"id","type":"long","nullable":true,"metadata":{}}]}"#;
         std::fs::write(bench.path("schema"), schema).unwrap();
         let result = bench.run().exits(0).result(500);
         let consumer = &result["result"]["consumer"];

@@ -19,8 +19,8 @@ pub enum StorageError {
     /// The store answers with a temporary error.
     #[error("{0}")]
     Failing(String),
-    /// The store refuses the credentials or, because of a wrong clock, the signature. No request succeeds until that is
-    /// fixed.
+    /// The store refuses the credentials or, because of a wrong clock, the signature. No request
+    /// succeeds until that is fixed.
     #[error("{0}")]
     Credentials(String),
     /// Anything else.
@@ -55,7 +55,9 @@ pub enum QueueError {
         detail: String,
     },
     /// A commit was refused or could not be completed.
-    #[error("the commit of version {version} failed after {attempts} attempts in {seconds:.1} s: {detail}")]
+    #[error(
+        "the commit of version {version} failed after {attempts} attempts in {seconds:.1} s: {detail}"
+    )]
     Commit {
         /// The version that was to be committed.
         version: u64,
@@ -132,7 +134,9 @@ pub enum QueueError {
         known: u64,
     },
     /// Another writer has set the version of the same application.
-    #[error("another writer has set the version of the application `{app_id}` in {place} meanwhile")]
+    #[error(
+        "another writer has set the version of the application `{app_id}` in {place} meanwhile"
+    )]
     TxnConflict {
         /// Which table.
         place: String,
@@ -160,7 +164,8 @@ pub enum QueueError {
     /// A checkpoint could not be made.
     #[error("{0}")]
     Checkpoint(String),
-    /// A batch was refused, for example because it is too large for one data file, or could not be encoded.
+    /// A batch was refused, for example because it is too large for one data file, or could not be
+    /// encoded.
     #[error("a batch {0}")]
     Batch(String),
     /// A writer changed existing rows, which a queue can't deliver.
@@ -188,8 +193,8 @@ impl QueueError {
         matches!(self, Self::Foreign { .. } | Self::ForeignTable(_))
     }
 
-    /// Whether a consumer can't deliver committed messages because they are missing or unreadable. After other errors of a
-    /// consumer, they are still in the table.
+    /// Whether a consumer can't deliver committed messages because they are missing or unreadable.
+    /// After other errors of a consumer, they are still in the table.
     pub fn is_loss(&self) -> bool {
         matches!(
             self,
@@ -204,12 +209,19 @@ impl QueueError {
     /// What stands in the way, where the variant alone doesn't tell.
     pub fn obstacle(&self) -> Option<Obstacle> {
         // These two variants can't gain a field, so only their text names the obstacle.
-        let (Self::Unsupported { reason: text, .. } | Self::Storage(StorageError::Other(text))) = self else {
+        let (Self::Unsupported { reason: text, .. } | Self::Storage(StorageError::Other(text))) =
+            self
+        else {
             return None;
         };
         let columns = [OptionalColumn::Key, OptionalColumn::DueUs].map(Obstacle::MissingColumn);
-        let mut all =
-            [Obstacle::AppendOnly, Obstacle::LockHeld, Obstacle::LockUnusable].into_iter().chain(columns);
+        let mut all = [
+            Obstacle::AppendOnly,
+            Obstacle::LockHeld,
+            Obstacle::LockUnusable,
+        ]
+        .into_iter()
+        .chain(columns);
         all.find(|obstacle| {
             text.ends_with(&obstacle.with_remedy(Remedy::default_words))
                 || text.ends_with(&obstacle.to_string())
@@ -280,7 +292,9 @@ pub enum SubscriptionError {
         holder: String,
     },
     /// The subscription was created with another type.
-    #[error("the subscription `{name}` is {existing}; open it with that type, or choose another name")]
+    #[error(
+        "the subscription `{name}` is {existing}; open it with that type, or choose another name"
+    )]
     OtherType {
         /// The subscription.
         name: SubscriptionName,
@@ -323,22 +337,67 @@ impl From<CoreError> for QueueError {
         match error {
             Core::Storage(error) => Self::Storage(error.into()),
             Core::Request { what, detail, .. } => Self::Request { what, detail },
-            Core::Stalled { place, answer, seconds, detail } => {
-                Self::Stalled { place, answer, seconds, detail }
+            Core::Stalled {
+                place,
+                answer,
+                seconds,
+                detail,
+            } => Self::Stalled {
+                place,
+                answer,
+                seconds,
+                detail,
+            },
+            Core::Commit {
+                version,
+                attempts,
+                seconds,
+                detail,
+            } => Self::Commit {
+                version,
+                attempts,
+                seconds,
+                detail,
+            },
+            Core::CommitUnknown { place, detail } => Self::Table {
+                action: "commit to",
+                place,
+                detail,
+            },
+            Core::Table {
+                action,
+                place,
+                detail,
             }
-            Core::Commit { version, attempts, seconds, detail } => {
-                Self::Commit { version, attempts, seconds, detail }
+            | Core::OutsideLog {
+                action,
+                place,
+                detail,
+            } => Self::Table {
+                action,
+                place,
+                detail,
+            },
+            Core::NoTable(place) => Self::Table {
+                action: "open",
+                place,
+                detail: "it doesn't exist".to_owned(),
+            },
+            Core::Unsupported {
+                action,
+                place,
+                reason,
             }
-            Core::CommitUnknown { place, detail } => Self::Table { action: "commit to", place, detail },
-            Core::Table { action, place, detail } | Core::OutsideLog { action, place, detail } => {
-                Self::Table { action, place, detail }
-            }
-            Core::NoTable(place) => {
-                Self::Table { action: "open", place, detail: "it doesn't exist".to_owned() }
-            }
-            Core::Unsupported { action, place, reason } | Core::Obstructed { action, place, reason, .. } => {
-                Self::Unsupported { action, place, reason }
-            }
+            | Core::Obstructed {
+                action,
+                place,
+                reason,
+                ..
+            } => Self::Unsupported {
+                action,
+                place,
+                reason,
+            },
             Core::ForeignTable(place) => Self::ForeignTable(place),
             Core::Foreign { place, foreign } => Self::Foreign { place, foreign },
             Core::Gap { missing, next } => Self::Gap { missing, next },
@@ -361,12 +420,26 @@ impl From<CoreError> for LeaseError {
     fn from(error: CoreError) -> Self {
         match error {
             CoreError::LeaseHeld { key, holder } => Self::Held { key, holder },
-            CoreError::Superseded { key, generation, holder } => Self::Superseded { key, generation, holder },
+            CoreError::Superseded {
+                key,
+                generation,
+                holder,
+            } => Self::Superseded {
+                key,
+                generation,
+                holder,
+            },
             CoreError::LeaseForeign(key) => Self::Foreign(key),
             CoreError::LeaseEnded(key) => Self::Ended(key),
             CoreError::NoConditions(key) => Self::NoConditions(key),
-            CoreError::LeaseStore { key, error } => Self::Store { key, detail: error.message },
-            newer => Self::Store { key: Path::default(), detail: newer.to_string() },
+            CoreError::LeaseStore { key, error } => Self::Store {
+                key,
+                detail: error.message,
+            },
+            newer => Self::Store {
+                key: Path::default(),
+                detail: newer.to_string(),
+            },
         }
     }
 }
@@ -376,9 +449,13 @@ impl From<CoreError> for SubscriptionError {
         match error {
             CoreError::Held { name, holder, .. } => Self::Held { name, holder },
             CoreError::OtherType { name, existing } => Self::OtherType { name, existing },
-            CoreError::NotCumulative { name, subscription_type } => {
-                Self::NotCumulative { name, subscription_type }
-            }
+            CoreError::NotCumulative {
+                name,
+                subscription_type,
+            } => Self::NotCumulative {
+                name,
+                subscription_type,
+            },
             CoreError::Missing { name, place } => Self::Missing { name, place },
             error if error.is_lease_error() => Self::Lease(error.into()),
             error => Self::Queue(error.into()),
@@ -387,8 +464,8 @@ impl From<CoreError> for SubscriptionError {
 }
 
 impl Error {
-    /// Converts to the released error type, for the released functions of the crate `s3mq`, which are built
-    /// on `Queue`.
+    /// Converts to the released error type, for the released functions of the crate `s3mq`, which
+    /// are built on `Queue`.
     #[doc(hidden)]
     pub fn into_released(self) -> SubscriptionError {
         match self.core {
@@ -429,7 +506,9 @@ mod tests {
                 matches!(released, SubscriptionError::Queue(QueueError::Storage(_))),
                 matches!(
                     error,
-                    CoreError::Storage(_) | CoreError::OtherKey { .. } | CoreError::OtherContent { .. }
+                    CoreError::Storage(_)
+                        | CoreError::OtherKey { .. }
+                        | CoreError::OtherContent { .. }
                 ),
                 "{error:?} has no variant"
             );

@@ -1,5 +1,6 @@
-//! The low-level API as it was released: frozen options and errors, and wrappers that convert to and from the private ones.
-//! ARCHITECTURE.md names the two places where the rest of the crate depends on it.
+//! The low-level API as it was released: frozen options and errors, and wrappers that convert to
+//! and from the private ones. ARCHITECTURE.md names the two places where the rest of the crate
+//! depends on it.
 
 /// Makes `Self` of the listed fields of a struct, and of what follows the semicolon.
 macro_rules! with_fields {
@@ -35,14 +36,17 @@ use crate::storage::remedy::{Remedy, Wording};
 static WORDING: OnceLock<Wording> = OnceLock::new();
 
 impl Remedy {
-    /// Makes the errors of this process name the program's own settings, such as its command-line options. An
-    /// error is worded when it arises, so call this first. Only the first call counts.
+    /// Makes the errors of this process name the program's own settings, such as its command-line
+    /// options. An error is worded when it arises, so call this first. Only the first call counts.
     pub fn set_wording(wording: fn(Remedy) -> Option<&'static str>) {
         let _ = WORDING.set(wording);
     }
 
     /// The remedy's wording for a connection that has no wording of its own.
     pub(crate) fn default_words(self) -> &'static str {
-        WORDING.get().and_then(|wording| wording(self)).unwrap_or(self.library_words())
+        WORDING
+            .get()
+            .and_then(|wording| wording(self))
+            .unwrap_or(self.library_words())
     }
 }

@@ -35,22 +35,24 @@ pub struct ProducerOptions {
     pub data_format: DataFormat,
     /// The optional columns that the producer's messages have.
     pub columns: Vec<OptionalColumn>,
-    /// How many batches may be encoding, uploading or waiting for their commit. [`Producer::append`] waits if there are
-    /// more.
+    /// How many batches may be encoding, uploading or waiting for their commit.
+    /// [`Producer::append`] waits if there are more.
     pub max_inflight_batches: usize,
     /// The clock of the stamps.
     pub anchor: Anchor,
-    /// The least number of versions from one checkpoint to the next; in an old table it is a twentieth of its versions.
-    /// With 0, none are made. The producer that commits such a version makes the checkpoint.
+    /// The least number of versions from one checkpoint to the next; in an old table it is a
+    /// twentieth of its versions. With 0, none are made. The producer that commits such a version
+    /// makes the checkpoint.
     pub checkpoint_interval: u64,
     /// Where checkpoints are made.
     pub checkpoint_by: CheckpointBy,
-    /// Turns group commit on: the producers of the table that use it share commits, and one of them commits
-    /// the data files of all. The value is their commit interval. Each producer should append about once per
-    /// interval, best when Unix time is a multiple of the interval. After a producer has failed or was
-    /// killed, another producer may still commit its stored data files.
+    /// Turns group commit on: the producers of the table that use it share commits, and one of them
+    /// commits the data files of all. The value is their commit interval. Each producer should
+    /// append about once per interval, best when Unix time is a multiple of the interval. After a
+    /// producer has failed or was killed, another producer may still commit its stored data files.
     pub group_commit: Option<Duration>,
-    /// Whether to write to a table that s3mq didn't create, and to create a table where there are files of others.
+    /// Whether to write to a table that s3mq didn't create, and to create a table where there are
+    /// files of others.
     pub append_to_existing: bool,
     /// Where each commit and each checkpoint is reported.
     pub notices: Option<mpsc::UnboundedSender<Notice>>,
@@ -80,7 +82,11 @@ impl From<ProducerOptions> for producer::ProducerOptions {
 
 impl ProducerOptions {
     fn with_schema(self, schema: &Schema, key: Option<&str>) -> producer::ProducerOptions {
-        producer::ProducerOptions { schema: Some(schema.clone()), key: key.map(str::to_owned), ..self.into() }
+        producer::ProducerOptions {
+            schema: Some(schema.clone()),
+            key: key.map(str::to_owned),
+            ..self.into()
+        }
     }
 }
 
@@ -90,9 +96,11 @@ pub enum CheckpointBy {
     /// On a thread of this process, whose memory use grows by what that takes.
     #[default]
     Thread,
-    /// By this function, which does the same as [`make_checkpoint`](crate::make_checkpoint), in a process of its own for example. Its future may be
-    /// dropped before it is finished.
-    Other(Arc<dyn Fn(u64, CheckpointOptions) -> BoxFuture<'static, CheckpointAnswer> + Send + Sync>),
+    /// By this function, which does the same as [`make_checkpoint`](crate::make_checkpoint), in a
+    /// process of its own for example. Its future may be dropped before it is finished.
+    Other(
+        Arc<dyn Fn(u64, CheckpointOptions) -> BoxFuture<'static, CheckpointAnswer> + Send + Sync>,
+    ),
 }
 
 impl fmt::Debug for CheckpointBy {
@@ -105,9 +113,14 @@ impl CheckpointBy {
     fn into_hook(self) -> Option<CheckpointHook> {
         let Self::Other(make) = self else { return None };
         let convert = |(requests, made): CheckpointAnswer| {
-            (requests, made.map_err(|error| CoreError::Checkpoint(error.to_string())))
+            (
+                requests,
+                made.map_err(|error| CoreError::Checkpoint(error.to_string())),
+            )
         };
-        Some(CheckpointHook(Arc::new(move |version, options| make(version, options).map(convert).boxed())))
+        Some(CheckpointHook(Arc::new(move |version, options| {
+            make(version, options).map(convert).boxed()
+        })))
     }
 }
 
@@ -120,29 +133,34 @@ impl ProducerBuilder {
     }
 }
 
-/// Appends messages to a queue, as one epoch. Call [`Producer::finish`] at the end. If the producer is dropped instead, it
-/// commits the rest and the end of the stream in the background: errors go unnoticed, and the end of the runtime cuts it
-/// off.
+/// Appends messages to a queue, as one epoch. Call [`Producer::finish`] at the end. If the producer
+/// is dropped instead, it commits the rest and the end of the stream in the background: errors go
+/// unnoticed, and the end of the runtime cuts it off.
 #[derive(Debug)]
 pub struct Producer(producer::Producer);
 
 impl Producer {
-    /// Opens the table for appending, and creates it if it doesn't exist. Fails if the store fails or we may not write to
-    /// the table.
+    /// Opens the table for appending, and creates it if it doesn't exist. Fails if the store fails
+    /// or we may not write to the table.
     pub async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, QueueError> {
-        Ok(Self(producer::Producer::open(&lake.inner, options.into()).await?))
+        Ok(Self(
+            producer::Producer::open(&lake.inner, options.into()).await?,
+        ))
     }
 
-    /// Like [`open`](Self::open) for a table of rows, whose batches are made [with the same schema](Batch::with_schema). `key`
-    /// is the column with their keys; `options.columns` doesn't apply. An existing table must have these columns and this
-    /// key, and may have more columns that are nullable.
+    /// Like [`open`](Self::open) for a table of rows, whose batches are made [with the same
+    /// schema](Batch::with_schema). `key` is the column with their keys; `options.columns` doesn't
+    /// apply. An existing table must have these columns and this key, and may have more columns
+    /// that are nullable.
     pub async fn open_with_schema(
         lake: &Lake,
         options: ProducerOptions,
         schema: &Schema,
         key: Option<&str>,
     ) -> Result<Self, QueueError> {
-        Ok(Self(producer::Producer::open(&lake.inner, options.with_schema(schema, key)).await?))
+        Ok(Self(
+            producer::Producer::open(&lake.inner, options.with_schema(schema, key)).await?,
+        ))
     }
 
     /// The producer's id and its epoch.
@@ -155,9 +173,9 @@ impl Producer {
         self.0.cold_open()
     }
 
-    /// How many of the producer's batches are committed or being committed; with group commit, how many are
-    /// stored. Append a batch once all earlier ones are counted here. Otherwise it only waits for them, while
-    /// messages that it could have included wait for the next batch.
+    /// How many of the producer's batches are committed or being committed; with group commit, how
+    /// many are stored. Append a batch once all earlier ones are counted here. Otherwise it only
+    /// waits for them, while messages that it could have included wait for the next batch.
     pub fn committing(&self) -> watch::Receiver<u64> {
         self.0.committing()
     }
@@ -167,43 +185,53 @@ impl Producer {
         self.0.committed()
     }
 
-    /// Hands a batch over, which becomes one data file. Returns once the pipeline has taken it, before it is committed. If
-    /// an earlier batch failed, returns the error that ended the pipeline. Cancel safe: a call that is dropped appends
-    /// nothing.
+    /// Hands a batch over, which becomes one data file. Returns once the pipeline has taken it,
+    /// before it is committed. If an earlier batch failed, returns the error that ended the
+    /// pipeline. Cancel safe: a call that is dropped appends nothing.
     pub async fn append(&mut self, batch: Batch) -> Result<(), QueueError> {
         Ok(self.0.append(batch).await?)
     }
 
-    /// Commits what was appended and the end of the stream, checks that the log still has these commits, and returns the
-    /// totals. Fails with the error that ended the pipeline, or with [`QueueError::Vanished`] if the log was deleted
-    /// meanwhile.
+    /// Commits what was appended and the end of the stream, checks that the log still has these
+    /// commits, and returns the totals. Fails with the error that ended the pipeline, or with
+    /// [`QueueError::Vanished`] if the log was deleted meanwhile.
     pub async fn finish(self) -> Result<Appended, QueueError> {
         Ok(self.0.finish().await?)
     }
 }
 
 impl Cadence {
-    /// How many of a producer's batches are near enough to their commit for the next batch to be closed.
-    pub fn far_enough(producer: &Producer, interval: Duration, is_in_group: bool) -> watch::Receiver<u64> {
+    /// How many of a producer's batches are near enough to their commit for the next batch to be
+    /// closed.
+    pub fn far_enough(
+        producer: &Producer,
+        interval: Duration,
+        is_in_group: bool,
+    ) -> watch::Receiver<u64> {
         Self::progress(&producer.0, interval, is_in_group)
     }
 }
 
 /// Appends batches one after the other, each with transaction identifiers.
 ///
-/// If two programs use the same `app_id`, the second to commit gets [`QueueError::TxnConflict`] and adds nothing to the
-/// table. So a program that was frozen while another took its work over does no harm.
+/// If two programs use the same `app_id`, the second to commit gets [`QueueError::TxnConflict`] and
+/// adds nothing to the table. So a program that was frozen while another took its work over does no
+/// harm.
 #[derive(Debug)]
 pub struct TransactionalProducer(transactional_producer::TransactionalProducer);
 
 impl TransactionalProducer {
-    /// Opens the table for appending, and creates it if there is none. Each append is one commit: `max_inflight_batches`,
-    /// `group_commit` and [`Notice::Committed`](crate::Notice::Committed) don't apply.
+    /// Opens the table for appending, and creates it if there is none. Each append is one commit:
+    /// `max_inflight_batches`, `group_commit` and [`Notice::Committed`](crate::Notice::Committed)
+    /// don't apply.
     ///
     /// # Errors
     /// When the store fails, or we may not write to the table.
     pub async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, QueueError> {
-        Ok(Self(transactional_producer::TransactionalProducer::open(&lake.inner, options.into()).await?))
+        Ok(Self(
+            transactional_producer::TransactionalProducer::open(&lake.inner, options.into())
+                .await?,
+        ))
     }
 
     /// Like [`open`](Self::open) for a table of rows; see [`Producer::open_with_schema`].
@@ -217,11 +245,13 @@ impl TransactionalProducer {
         key: Option<&str>,
     ) -> Result<Self, QueueError> {
         let options = options.with_schema(schema, key);
-        Ok(Self(transactional_producer::TransactionalProducer::open(&lake.inner, options).await?))
+        Ok(Self(
+            transactional_producer::TransactionalProducer::open(&lake.inner, options).await?,
+        ))
     }
 
-    /// The current versions of these transaction identifiers; `None` for one that was never set. Reads the log, unless they
-    /// are known.
+    /// The current versions of these transaction identifiers; `None` for one that was never set.
+    /// Reads the log, unless they are known.
     ///
     /// # Errors
     /// When the store fails.
@@ -232,13 +262,13 @@ impl TransactionalProducer {
         Ok(self.0.last_txns(app_ids).await?)
     }
 
-    /// Commits a batch as one data file, together with these transaction identifiers. Returns the version, which is durable
-    /// by then. With an empty batch, it only sets the identifiers.
+    /// Commits a batch as one data file, together with these transaction identifiers. Returns the
+    /// version, which is durable by then. With an empty batch, it only sets the identifiers.
     ///
     /// # Errors
-    /// [`QueueError::TxnConflict`] if an identifier isn't at the expected version, or another program sets it meanwhile; nothing
-    /// is committed then. After any other error, the batch may be committed or not: [`TransactionalProducer::last_txns`] says
-    /// which.
+    /// [`QueueError::TxnConflict`] if an identifier isn't at the expected version, or another
+    /// program sets it meanwhile; nothing is committed then. After any other error, the batch may
+    /// be committed or not: [`TransactionalProducer::last_txns`] says which.
     pub async fn append(
         &mut self,
         batch: Batch,
@@ -256,17 +286,27 @@ impl TransactionalProducer {
     }
 }
 
-/// Adds versions to a table, which is created if it doesn't exist. `message` returns the message of each version, or `None`
-/// to end early; versions in flight are finished then. `report` gets the number of versions added so far. Fails if the
-/// store fails, we may not write to the table, another writer does, or a checkpoint can't be made.
+/// Adds versions to a table, which is created if it doesn't exist. `message` returns the message of
+/// each version, or `None` to end early; versions in flight are finished then. `report` gets the
+/// number of versions added so far. Fails if the store fails, we may not write to the table,
+/// another writer does, or a checkpoint can't be made.
 pub async fn preload(
     lake: &Lake,
     options: PreloadOptions,
     message: impl FnMut() -> Option<Vec<u8>>,
     report: impl FnMut(u64),
 ) -> Result<Preloaded, QueueError> {
-    preload_as(lake, options, Writers { producers: NonZeroU16::MIN, group_commit: false }, message, report)
-        .await
+    preload_as(
+        lake,
+        options,
+        Writers {
+            producers: NonZeroU16::MIN,
+            group_commit: false,
+        },
+        message,
+        report,
+    )
+    .await
 }
 
 /// Like [`preload`], but leaves the files and entries that these writers would write.

@@ -12,22 +12,26 @@ use crate::storage::remedy::Wording;
 use crate::storage::{self, Admin, Config, Needs, Prefix, RoundTrip, Settings, Store, Trip};
 
 impl Store {
-    /// Builds the clients. Sends nothing to the store, but may ask the AWS default chain for credentials. Fails if no
-    /// credentials can be found, or if a client refuses the configuration.
+    /// Builds the clients. Sends nothing to the store, but may ask the AWS default chain for
+    /// credentials. Fails if no credentials can be found, or if a client refuses the configuration.
     pub async fn connect(config: Config) -> Result<Self, StorageError> {
         Self::connect_with_wording(config, |_| None).await
     }
 
     /// Connects with this wording of errors, for the `s3mq` command, whose errors name its flags.
     #[doc(hidden)]
-    pub async fn connect_with_wording(config: Config, wording: Wording) -> Result<Self, StorageError> {
+    pub async fn connect_with_wording(
+        config: Config,
+        wording: Wording,
+    ) -> Result<Self, StorageError> {
         Ok(Self::connect_with(Settings { config, wording }, Arc::default(), None).await?)
     }
 }
 
 impl Admin {
-    /// Lists one key below `prefix` to check that the store answers, accepts the credentials and has the bucket; the error
-    /// says what to do. A HEAD of the bucket wouldn't do: its answer has no body that says what is wrong.
+    /// Lists one key below `prefix` to check that the store answers, accepts the credentials and
+    /// has the bucket; the error says what to do. A HEAD of the bucket wouldn't do: its answer has
+    /// no body that says what is wrong.
     pub async fn probe(&self, prefix: &Prefix) -> Result<(), StorageError> {
         Ok(self.diagnose(prefix).await?)
     }
@@ -39,8 +43,8 @@ impl Admin {
 }
 
 impl Lease {
-    /// Takes the lease at `key` for `duration`; `holder` is shown to others. If another process holds it,
-    /// waits for it to run out, and fails if that process renews it.
+    /// Takes the lease at `key` for `duration`; `holder` is shown to others. If another process
+    /// holds it, waits for it to run out, and fails if that process renews it.
     ///
     /// # Errors
     /// See [`LeaseError`]; never [`LeaseError::Superseded`].
@@ -54,9 +58,9 @@ impl Lease {
     }
 }
 
-/// Checks with objects below `prefix` that the store does what the queue depends on. Reports each check that succeeds, and
-/// fails at the first one that doesn't. Returns whether the bucket is versioned: deleted objects then stay as old versions
-/// behind delete markers.
+/// Checks with objects below `prefix` that the store does what the queue depends on. Reports each
+/// check that succeeds, and fails at the first one that doesn't. Returns whether the bucket is
+/// versioned: deleted objects then stay as old versions behind delete markers.
 pub async fn preflight(
     store: &Store,
     prefix: &Prefix,
@@ -75,15 +79,17 @@ pub async fn preflight_for(
     Ok(check_reporting(needs, store, prefix, report).await?)
 }
 
-/// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before September 2025. Deleting an object
-/// then doesn't keep its last writer from writing it again. Fails if the object can't be deleted again.
+/// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before
+/// September 2025. Deleting an object then doesn't keep its last writer from writing it again.
+/// Fails if the object can't be deleted again.
 pub async fn if_match_creates(store: &Store, prefix: &Prefix) -> Result<bool, StorageError> {
     Ok(storage::check_if_match(store, prefix).await?)
 }
 
-/// Measures `count` round trips of each request the queue makes, one after the other over warm connections, with bodies of
-/// `body_bytes` (the conditional PUT's is a single byte). Returns `None` if `stop` completes first. Deletes what it wrote.
-/// Fails if the store refuses any of the requests.
+/// Measures `count` round trips of each request the queue makes, one after the other over warm
+/// connections, with bodies of `body_bytes` (the conditional PUT's is a single byte). Returns
+/// `None` if `stop` completes first. Deletes what it wrote. Fails if the store refuses any of the
+/// requests.
 pub async fn round_trips(
     store: &Store,
     prefix: &Prefix,
@@ -91,7 +97,13 @@ pub async fn round_trips(
     body_bytes: usize,
     stop: impl Future<Output = ()>,
 ) -> Result<Option<Vec<RoundTrip>>, StorageError> {
-    let trips = [Trip::Put, Trip::ConditionalPut, Trip::Get, Trip::AbsentGet, Trip::List];
+    let trips = [
+        Trip::Put,
+        Trip::ConditionalPut,
+        Trip::Get,
+        Trip::AbsentGet,
+        Trip::List,
+    ];
     round_trips_of(&trips, store, prefix, count, body_bytes, stop).await
 }
 

@@ -23,9 +23,11 @@ pub struct SubscriptionOptions {
     pub ack_interval: Duration,
     /// When refused messages are delivered again.
     pub nack_delay: Duration,
-    /// How long a handler may keep a message before it is delivered again; `None` is until another consumer takes over.
+    /// How long a handler may keep a message before it is delivered again; `None` is until another
+    /// consumer takes over.
     pub ack_timeout: Option<Duration>,
-    /// How often a message is delivered again before it goes to the table `{table}-dead-letter`; `None` is for ever.
+    /// How often a message is delivered again before it goes to the table `{table}-dead-letter`;
+    /// `None` is for ever.
     pub max_redeliveries: Option<u32>,
     /// With more gaps than this between acknowledged messages, no new ones are delivered.
     pub max_ack_holes: usize,
@@ -47,12 +49,22 @@ impl Default for SubscriptionOptions {
 }
 
 impl SubscriptionOptions {
-    /// PUTs, GETs and LISTs a second for the state of a subscription with this many consumers, while messages
-    /// come. They don't depend on the number of messages.
+    /// PUTs, GETs and LISTs a second for the state of a subscription with this many consumers,
+    /// while messages come. They don't depend on the number of messages.
     pub fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
-        let &Self { subscription_type, lease, ack_interval, .. } = self;
-        subscription::SubscriptionOptions { subscription_type, lease, ack_interval, ..Default::default() }
-            .requests_a_second(consumers)
+        let &Self {
+            subscription_type,
+            lease,
+            ack_interval,
+            ..
+        } = self;
+        subscription::SubscriptionOptions {
+            subscription_type,
+            lease,
+            ack_interval,
+            ..Default::default()
+        }
+        .requests_a_second(consumers)
     }
 }
 
@@ -67,8 +79,8 @@ impl From<(SubscriptionOptions, &Lake)> for subscription::SubscriptionOptions {
     }
 }
 
-/// A consumer of a subscription. [`Subscription::close`] gives the subscription back; dropping it is like a crash: others
-/// take over when its lease has ended.
+/// A consumer of a subscription. [`Subscription::close`] gives the subscription back; dropping it
+/// is like a crash: others take over when its lease has ended.
 #[derive(Debug)]
 pub struct Subscription(subscription::Subscription);
 
@@ -81,9 +93,9 @@ impl Deref for Subscription {
 }
 
 impl Subscription {
-    /// Consumes a subscription, and creates it if there is none of this name. If another consumer has it, an
-    /// `exclusive` consumer is refused as soon as the holder renews its lease, and a `failover` consumer
-    /// waits. With `shared` and `key_shared`, it joins the others.
+    /// Consumes a subscription, and creates it if there is none of this name. If another consumer
+    /// has it, an `exclusive` consumer is refused as soon as the holder renews its lease, and a
+    /// `failover` consumer waits. With `shared` and `key_shared`, it joins the others.
     ///
     /// # Errors
     /// See [`SubscriptionError`].
@@ -92,7 +104,9 @@ impl Subscription {
         name: SubscriptionName,
         options: SubscriptionOptions,
     ) -> Result<Self, SubscriptionError> {
-        Ok(Self(subscription::Subscription::open(&lake.inner, name, (options, lake).into()).await?))
+        Ok(Self(
+            subscription::Subscription::open(&lake.inner, name, (options, lake).into()).await?,
+        ))
     }
 
     /// What the handlers share. It stays usable after [`Subscription::dispatch`].
@@ -100,8 +114,8 @@ impl Subscription {
         self.0.handle()
     }
 
-    /// Waits for the next messages, and returns at most `max`. Redeliveries come before new messages, and take turns with
-    /// them after a second. Cancel safe.
+    /// Waits for the next messages, and returns at most `max`. Redeliveries come before new
+    /// messages, and take turns with them after a second. Cancel safe.
     ///
     /// # Errors
     /// When the queue fails, or another consumer has taken over. Nothing is delivered after that.
@@ -109,15 +123,18 @@ impl Subscription {
         Ok(self.0.receive(max).await?)
     }
 
-    /// Dispatches messages to this many receivers, each with a queue of `queue_size` messages. Types other
-    /// than `shared` and `key_shared` always have one receiver.
+    /// Dispatches messages to this many receivers, each with a queue of `queue_size` messages.
+    /// Types other than `shared` and `key_shared` always have one receiver.
     pub fn dispatch(self, receivers: usize, queue_size: usize) -> (Dispatcher, Vec<Receiver>) {
         let (dispatcher, receivers) = self.0.dispatch(receivers, queue_size);
-        (Dispatcher(dispatcher), receivers.into_iter().map(Receiver).collect())
+        (
+            Dispatcher(dispatcher),
+            receivers.into_iter().map(Receiver).collect(),
+        )
     }
 
-    /// Saves all acknowledgements, whatever has failed before, and gives the subscription back. Other consumers get what
-    /// isn't acknowledged.
+    /// Saves all acknowledgements, whatever has failed before, and gives the subscription back.
+    /// Other consumers get what isn't acknowledged.
     ///
     /// # Errors
     /// As [`SubscriptionHandle::flush`], and if dead letters can't be added.
@@ -125,7 +142,8 @@ impl Subscription {
         Ok(self.0.close().await?)
     }
 
-    /// Like [`Subscription::close`], for a consumer that has seen all streams end: the next one counts ends from 0.
+    /// Like [`Subscription::close`], for a consumer that has seen all streams end: the next one
+    /// counts ends from 0.
     ///
     /// # Errors
     /// As [`SubscriptionHandle::flush`].
@@ -135,7 +153,8 @@ impl Subscription {
 }
 
 impl SubscriptionHandle {
-    /// Acknowledges all messages up to the last of these, in table order. Returns how many were not acknowledged before.
+    /// Acknowledges all messages up to the last of these, in table order. Returns how many were not
+    /// acknowledged before.
     ///
     /// # Errors
     /// For the types `shared` and `key_shared`: other consumers have some of these messages.
@@ -159,8 +178,8 @@ impl SubscriptionHandle {
         Ok(self.saved_mark_delete().await?)
     }
 
-    /// Whether a stream has ended, and consumers have acknowledged everything in the table. Sends requests, unless this
-    /// consumer knows of something unacknowledged.
+    /// Whether a stream has ended, and consumers have acknowledged everything in the table. Sends
+    /// requests, unless this consumer knows of something unacknowledged.
     ///
     /// # Errors
     /// When the store fails.
@@ -174,7 +193,8 @@ impl SubscriptionHandle {
 pub struct Dispatcher(subscription::Dispatcher);
 
 impl Dispatcher {
-    /// Stops dispatching. Receivers may be dropped after that; the next consumer gets what they didn't acknowledge.
+    /// Stops dispatching. Receivers may be dropped after that; the next consumer gets what they
+    /// didn't acknowledge.
     ///
     /// # Errors
     /// The error that stopped the dispatcher before, if any.
@@ -199,8 +219,8 @@ impl Receiver {
     /// Waits for the next messages, and returns at most `max`. Cancel safe.
     ///
     /// # Errors
-    /// When the queue fails, or another consumer has taken over. If the error says that the dispatcher has ended,
-    /// [`Dispatcher::end`] returns the reason.
+    /// When the queue fails, or another consumer has taken over. If the error says that the
+    /// dispatcher has ended, [`Dispatcher::end`] returns the reason.
     pub async fn receive(&mut self, max: usize) -> Result<Delivery, SubscriptionError> {
         Ok(self.0.receive(max).await?)
     }
@@ -211,7 +231,8 @@ impl Receiver {
     }
 }
 
-/// Follows the state of a subscription. It remembers what it has counted, and reads only what has changed since.
+/// Follows the state of a subscription. It remembers what it has counted, and reads only what has
+/// changed since.
 #[derive(Debug)]
 pub struct SubscriptionMonitor(subscription::SubscriptionMonitor);
 
@@ -265,6 +286,9 @@ pub async fn seek_subscription(
 ///
 /// # Errors
 /// When there is no such subscription, it has a consumer, or the store fails.
-pub async fn delete_subscription(lake: &Lake, name: &SubscriptionName) -> Result<(), SubscriptionError> {
+pub async fn delete_subscription(
+    lake: &Lake,
+    name: &SubscriptionName,
+) -> Result<(), SubscriptionError> {
     Ok(subscription::delete_subscription(&lake.inner, name).await?)
 }

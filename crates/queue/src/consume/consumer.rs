@@ -1,8 +1,9 @@
 //! Receiving: versions become batches of messages, delivered in the order of the log.
 //!
-//! The data files of several versions are fetched and decoded at once, within bounds (`inflight`). A data file that is
-//! gone, damaged or missing from its entry is reported as [`Received::Lost`] and the queue goes on: what is missing is known
-//! and can be counted. A version that is gone or can't be read is an error: what it held isn't known.
+//! The data files of several versions are fetched and decoded at once, within bounds (`inflight`).
+//! A data file that is gone, damaged or missing from its entry is reported as [`Received::Lost`]
+//! and the queue goes on: what is missing is known and can be counted. A version that is gone or
+//! can't be read is an error: what it held isn't known.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -38,8 +39,8 @@ use s3mq_clock::Anchor;
 /// Where in the log a consumer begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Start {
-    /// The oldest version that the log still has, or a [snapshot](crate::Consumer::snapshot) if the log can't deliver the table's
-    /// rows, as after another client's OPTIMIZE and VACUUM.
+    /// The oldest version that the log still has, or a [snapshot](crate::Consumer::snapshot) if the
+    /// log can't deliver the table's rows, as after another client's OPTIMIZE and VACUUM.
     #[default]
     Earliest,
     /// After the version that is the latest now.
@@ -53,12 +54,13 @@ pub enum Start {
 #[doc(hidden)]
 pub struct ConsumerOptions {
     pub start: Start,
-    /// Whether to begin with the rows that the table has at `start`, instead of those that the version adds.
+    /// Whether to begin with the rows that the table has at `start`, instead of those that the
+    /// version adds.
     pub from_snapshot: bool,
     /// The order of a snapshot that was begun before.
     pub(crate) resumed_order: Option<Order>,
-    /// Whether to deliver the ends of streams that precede the snapshot. Finding them takes a GET for each version in the
-    /// log.
+    /// Whether to deliver the ends of streams that precede the snapshot. Finding them takes a GET
+    /// for each version in the log.
     pub with_earlier_ends: bool,
     pub poll: Poll,
     pub max_inflight_messages: usize,
@@ -82,7 +84,9 @@ impl Default for ConsumerOptions {
             from_snapshot: false,
             resumed_order: None,
             with_earlier_ends: true,
-            poll: Poll::Adaptive { expected: Duration::from_secs(1) },
+            poll: Poll::Adaptive {
+                expected: Duration::from_secs(1),
+            },
             max_inflight_messages: 2_000_000,
             max_inflight_bytes: 64 << 20,
             widens: true,
@@ -123,13 +127,17 @@ pub(crate) struct Consumer {
     failed: bool,
 }
 
-/// The most items that are queued for delivery. [`Bounds`] limits their messages and bytes. This limit is far above the
-/// number of GETs in flight, so that one slow answer doesn't hold up the rest.
+/// The most items that are queued for delivery. [`Bounds`] limits their messages and bytes. This
+/// limit is far above the number of GETs in flight, so that one slow answer doesn't hold up the
+/// rest.
 const MOST_AHEAD: usize = 1024;
 
 impl Consumer {
     /// Opens the queue.
-    pub(crate) fn open(lake: &Lake, options: ConsumerOptions) -> BoxFuture<'_, Result<Self, CoreError>> {
+    pub(crate) fn open(
+        lake: &Lake,
+        options: ConsumerOptions,
+    ) -> BoxFuture<'_, Result<Self, CoreError>> {
         Box::pin(Self::open_with(lake, options, None))
     }
 
@@ -151,15 +159,26 @@ impl Consumer {
         let has_existed = lake.table_id().is_some();
         let mut oldest = lake.oldest_version().await?;
         if oldest.is_none() && has_existed {
-            oldest = Some(lake.oldest_version().await?.ok_or_else(|| lake.made_anew(0))?);
+            oldest = Some(
+                lake.oldest_version()
+                    .await?
+                    .ok_or_else(|| lake.made_anew(0))?,
+            );
         }
         let keeping = &lake.keeping_log();
-        let opened = if oldest.is_some() { Some(open(keeping).await?) } else { None };
+        let opened = if oldest.is_some() {
+            Some(open(keeping).await?)
+        } else {
+            None
+        };
         if let Some(opened) = &opened {
-            options.reading.clone().layout(lake, &opened.protocol, &opened.metadata)?;
+            options
+                .reading
+                .clone()
+                .layout(lake, &opened.protocol, &opened.metadata)?;
         }
-        // Opening may have shown that the store doesn't list keys in order. Then the first version listed above need not be
-        // the oldest.
+        // Opening may have shown that the store doesn't list keys in order. Then the first version
+        // listed above need not be the oldest.
         let oldest = match lake.store().lists_in_order() {
             true => oldest,
             false => lake.oldest_version().await?,
@@ -172,7 +191,8 @@ impl Consumer {
             (Start::Latest, latest) => latest.map_or(0, |latest| latest + 1),
             (Start::Version(version), _) if version < oldest => {
                 let gone = version..=oldest - 1;
-                // Retention expires rows before it cleans the log. Another client keeps them, so they must not be skipped.
+                // Retention expires rows before it cleans the log. Another client keeps them, so
+                // they must not be skipped.
                 if let Some(table) = opened.as_ref().filter(|_| options.resumed_order.is_some())
                     && History::unless_replayable(keeping, oldest, table)
                         .await?
@@ -208,19 +228,25 @@ impl Consumer {
             Some(_) if options.from_snapshot && !options.with_earlier_ends => {
                 Some((first_version, History::default()))
             }
-            Some(_) if options.from_snapshot => {
-                Some((first_version, History::read(keeping, oldest..=first_version).await?))
-            }
+            Some(_) if options.from_snapshot => Some((
+                first_version,
+                History::read(keeping, oldest..=first_version).await?,
+            )),
             _ => None,
         };
         let (first, next_entry, snapshot) = match snapshot {
             Some((version, history)) => {
                 let files = timed_live_files(lake, version).await?;
-                let order = options.resumed_order.unwrap_or_else(|| Order::for_new(&files));
+                let order = options
+                    .resumed_order
+                    .unwrap_or_else(|| Order::for_new(&files));
                 (
                     Position::of_snapshot(version, order),
                     version + 1,
-                    Some(Snapshot { files: order.sort(files), ends: history.ends }),
+                    Some(Snapshot {
+                        files: order.sort(files),
+                        ends: history.ends,
+                    }),
                 )
             }
             None => (Position::of_version(first_version), first_version, None),
@@ -230,12 +256,23 @@ impl Consumer {
         let cold_open = opened.as_ref().map(|opened| opened.took);
         let (sender, coming) = mpsc::channel(MOST_AHEAD);
         let (asked, is_full) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
-        let prefetches = selection.as_ref().is_none_or(|selection| selection.wants_all);
+        let prefetches = selection
+            .as_ref()
+            .is_none_or(|selection| selection.wants_all);
         let wants_versions = selection.is_some();
-        let window = lake.store().window(Direction::Down, options.max_inflight_bytes, options.widens);
+        let window =
+            lake.store()
+                .window(Direction::Down, options.max_inflight_bytes, options.widens);
         let (bounds, read_ahead) = Bounds::new(options.max_inflight_messages, window);
         let mut follower = Follower {
-            tail: Tail::from(lake.clone(), latest, next_entry, &options, prefetches, asked.clone()),
+            tail: Tail::from(
+                lake.clone(),
+                latest,
+                next_entry,
+                &options,
+                prefetches,
+                asked.clone(),
+            ),
             lake: lake.clone(),
             anchor: options.anchor,
             bounds,
@@ -298,7 +335,8 @@ impl Consumer {
         matches!(self.head, Some(Next::Fetching(_)))
     }
 
-    /// Whether delivered messages use up the in-flight limits, so that nothing is fetched until they are dropped.
+    /// Whether delivered messages use up the in-flight limits, so that nothing is fetched until
+    /// they are dropped.
     pub(crate) fn is_full(&self) -> bool {
         self.is_full.load(Relaxed) && !self.is_fetching()
     }
@@ -347,8 +385,8 @@ impl Consumer {
         self.asked.notify_one();
     }
 
-    /// Like [`Consumer::next`], but returns `None` if [`Consumer::ask`] was called and everything in the log was
-    /// delivered.
+    /// Like [`Consumer::next`], but returns `None` if [`Consumer::ask`] was called and everything
+    /// in the log was delivered.
     pub(crate) async fn next_or_nothing(&mut self) -> Result<Option<Received>, CoreError> {
         loop {
             match self.follow().await? {
@@ -372,7 +410,8 @@ impl Consumer {
         followed
     }
 
-    /// Waits until the next item is known, or the queue has stopped. Its data file may still have to be fetched. Cancel safe.
+    /// Waits until the next item is known, or the queue has stopped. Its data file may still have
+    /// to be fetched. Cancel safe.
     pub(crate) async fn find_next(&mut self) {
         while self.head.is_none() {
             let next = tokio::select! {
@@ -382,7 +421,8 @@ impl Consumer {
             };
             let Some(next) = next else { return };
             if let Next::Ready(Ok(Followed::Skipped { version, files })) = &next {
-                // Warn on delivery, because the follower may read far ahead of what is ever delivered.
+                // Warn on delivery, because the follower may read far ahead of what is ever
+                // delivered.
                 warn_of_skipped(&self.lake, *version, *files);
                 if !self.wants_versions {
                     continue;
@@ -394,11 +434,16 @@ impl Consumer {
 
     async fn following(&mut self) -> Result<Followed, CoreError> {
         self.find_next().await;
-        // A fetch stays in `head` until it is complete, so that it isn't lost if this call is dropped.
+        // A fetch stays in `head` until it is complete, so that it isn't lost if this call is
+        // dropped.
         if let Some(Next::Fetching(FetchTask(fetch))) = &mut self.head {
             let since = *self.fetching.0.get_or_insert_with(Instant::now);
-            let Fetched { received, layout, download, rest } =
-                fetch.await.map_err(CoreError::from).flatten()?;
+            let Fetched {
+                received,
+                layout,
+                download,
+                rest,
+            } = fetch.await.map_err(CoreError::from).flatten()?;
             if let Some(download) = download {
                 self.read_ahead.delivered(download, since.elapsed());
             }

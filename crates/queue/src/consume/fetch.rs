@@ -1,8 +1,8 @@
 //! Fetching a data file and decoding it, in parts if it is large.
 //!
-//! A subscription skips a lost file for good, and a store or a proxy may give wrong answers for a while. So a file that is
-//! absent or damaged is requested as often as a missing log entry, and a listing has to agree with the answers. An error
-//! of the store never makes a file lost.
+//! A subscription skips a lost file for good, and a store or a proxy may give wrong answers for a
+//! while. So a file that is absent or damaged is requested as often as a missing log entry, and a
+//! listing has to agree with the answers. An error of the store never makes a file lost.
 
 use std::fmt;
 use std::sync::Arc;
@@ -35,7 +35,8 @@ const MAX_TRIES: u32 = 4 * LISTED_TRIES;
 /// The timeout of the request that shows whether the store fails for one file only.
 const LAST_LOOK: Duration = Duration::from_secs(2);
 
-/// No data file has more rows. If the log says more, or none at all, the number of lost rows is unknown.
+/// No data file has more rows. If the log says more, or none at all, the number of lost rows is
+/// unknown.
 const MAX_ROWS: u64 = 1 << 40;
 
 /// A data file that is to be fetched and decoded.
@@ -74,7 +75,9 @@ pub(crate) struct Fetched {
 
 impl fmt::Debug for Fetched {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Fetched").field("received", &self.received).finish_non_exhaustive()
+        f.debug_struct("Fetched")
+            .field("received", &self.received)
+            .finish_non_exhaustive()
     }
 }
 
@@ -84,12 +87,13 @@ pub(crate) struct Decoding {
     /// About how many bytes are processed to decode a part.
     part_bytes: usize,
     fetched_us: i64,
-    /// The CPU time of decoding so far, in microseconds. Waiting for a thread or the CPU counts as waiting for delivery
-    /// instead.
+    /// The CPU time of decoding so far, in microseconds. Waiting for a thread or the CPU counts as
+    /// waiting for delivery instead.
     took_us: i64,
 }
 
-/// Runs `work`, and returns its result and the CPU time that it took on this thread, in microseconds.
+/// Runs `work`, and returns its result and the CPU time that it took on this thread, in
+/// microseconds.
 fn timed<T>(work: impl FnOnce() -> T) -> (T, i64) {
     let begun_us = thread_cpu_us();
     let done = work();
@@ -99,7 +103,8 @@ fn timed<T>(work: impl FnOnce() -> T) -> (T, i64) {
 /// The inner error is what is wrong with the file.
 type Attempt<T> = Result<Result<T, String>, CoreError>;
 
-/// Reads an entry again before messages are skipped because of what it says. Entries have no checksum.
+/// Reads an entry again before messages are skipped because of what it says. Entries have no
+/// checksum.
 pub(super) async fn confirm_entry(
     lake: &Lake,
     version: u64,
@@ -119,24 +124,31 @@ pub(super) async fn confirm_entry(
 impl Fetch {
     /// Returns the messages of the file, or as many as there is room for.
     pub(crate) async fn run(mut self) -> Result<Fetched, CoreError> {
-        let key = self.lake.data_key(&self.add.path).map_err(|place| CoreError::Unsupported {
-            action: "read",
-            place: self.lake.describe(),
-            reason: format!(
-                "version {} has the data file {}, {place}",
-                self.next.version,
-                shortened(&self.add.path)
-            ),
-        })?;
+        let key = self
+            .lake
+            .data_key(&self.add.path)
+            .map_err(|place| CoreError::Unsupported {
+                action: "read",
+                place: self.lake.describe(),
+                reason: format!(
+                    "version {} has the data file {}, {place}",
+                    self.next.version,
+                    shortened(&self.add.path)
+                ),
+            })?;
         let mut part = self.part(&key, Some(self.add.size)).await?;
         for tries in 1.. {
             let Err(reason) = &part else { break };
             if tries % LISTED_TRIES == 0 && Box::pin(self.is_lost(&key, tries)).await? {
-                let Self { lake, add, next, .. } = &self;
+                let Self {
+                    lake, add, next, ..
+                } = &self;
                 let is_ours = |other: &Add| (&other.path, other.rows) == (&add.path, add.rows);
                 if !next.is_in_snapshot() {
-                    Box::pin(confirm_entry(lake, next.version, |entry| entry.adds.iter().any(is_ours)))
-                        .await?;
+                    Box::pin(confirm_entry(lake, next.version, |entry| {
+                        entry.adds.iter().any(is_ours)
+                    }))
+                    .await?;
                 }
                 break;
             }
@@ -149,7 +161,9 @@ impl Fetch {
         // A lost file must take its turn to decode too, or the next file would never get a turn.
         self.room.decode(Some(0)).await;
         match part {
-            Ok((decoded, fetched_us, decoded_us)) => Ok(self.received(decoded, fetched_us, decoded_us)),
+            Ok((decoded, fetched_us, decoded_us)) => {
+                Ok(self.received(decoded, fetched_us, decoded_us))
+            }
             Err(reason) => Ok(Fetched {
                 layout: self.layout.clone(),
                 received: self.lost(reason),
@@ -163,10 +177,14 @@ impl Fetch {
     async fn is_lost(&mut self, key: &Path, tries: u32) -> Result<bool, CoreError> {
         let what = |method| format!("{method} of data file {}", self.lake.describe_key(key));
         let listed = self.lake.store().listed_size(key).await;
-        match (listed.map_err(|error| self.lake.failed(what("LIST"), &error))?, self.fetched_bytes) {
+        match (
+            listed.map_err(|error| self.lake.failed(what("LIST"), &error))?,
+            self.fetched_bytes,
+        ) {
             (listed, fetched) if listed == fetched => Ok(true),
             _ if tries < MAX_TRIES => Ok(false),
-            // Believe the GETs: they keep saying that the file is absent, and a listing can have stale keys.
+            // Believe the GETs: they keep saying that the file is absent, and a listing can have
+            // stale keys.
             (_, None) => Ok(true),
             (_, Some(bytes)) => Err(CoreError::Request {
                 cause: Cause::Other,
@@ -178,7 +196,8 @@ impl Fetch {
         }
     }
 
-    /// Decodes the next part. Returns it, when the file was fetched, and when the part was decoded, in Unix microseconds.
+    /// Decodes the next part. Returns it, when the file was fetched, and when the part was decoded,
+    /// in Unix microseconds.
     async fn part(&mut self, key: &Path, size: Option<u64>) -> Attempt<(Decoded, i64, i64)> {
         let mut decoding = match self.decoding.take() {
             Some(decoding) => decoding,
@@ -194,21 +213,32 @@ impl Fetch {
             (part, decoding)
         };
         let (part, decoding) = offload(part_bytes, decode).await?;
-        let (fetched_us, decoded_us) = (decoding.fetched_us, decoding.fetched_us + decoding.took_us);
+        let (fetched_us, decoded_us) =
+            (decoding.fetched_us, decoding.fetched_us + decoding.took_us);
         self.decoding = Some(decoding);
-        if let Ok(Decoded { mismatch: Some(mismatch), .. }) = &part {
+        if let Ok(Decoded {
+            mismatch: Some(mismatch),
+            ..
+        }) = &part
+        {
             let (version, path) = (self.next.version, shortened(&self.add.path));
             let reason = format!(
                 "the data file {path} of version {version} doesn't fit the table's schema ({mismatch}); start after that version"
             );
             return Err(Access::Read.refused(&self.lake, reason));
         }
-        let Some(origin) = self.add.origin.map(|origin| origin.skip(self.rows_delivered)) else {
+        let Some(origin) = self
+            .add
+            .origin
+            .map(|origin| origin.skip(self.rows_delivered))
+        else {
             return Ok(part.map(|part| (part, fetched_us, decoded_us)));
         };
         Ok(part.and_then(|part| {
-            let first_seq =
-                part.chunks.first().and_then(|chunk| chunk.seq.as_ref()?.values().first().copied());
+            let first_seq = part
+                .chunks
+                .first()
+                .and_then(|chunk| chunk.seq.as_ref()?.values().first().copied());
             match (part.nulls, first_seq) {
                 // s3mq's producers write no such rows.
                 (1.., _) => Err(format!("{} of its rows have no data", part.nulls)),
@@ -237,15 +267,23 @@ impl Fetch {
         if let Some(size) = size.filter(|size| *size != file_bytes as u64) {
             return Ok(Err(format!("it has {file_bytes} bytes instead of {size}")));
         }
-        let (opening_bytes, rows, layout) =
-            (parquet_file::opening_bytes(&file), self.add.rows, self.layout.clone());
+        let (opening_bytes, rows, layout) = (
+            parquet_file::opening_bytes(&file),
+            self.add.rows,
+            self.layout.clone(),
+        );
         let open = move || timed(|| parquet_file::open(file, rows, &layout));
         let (opened, took_us) = offload(opening_bytes, open).await?;
         let opened = match opened {
             Ok(opened) => opened.in_partition(&self.add.partition_values),
             Err(problem) => return Ok(Err(problem)),
         };
-        if let Some(stamps) = self.add.stamps.as_mut().filter(|stamps| stamps.handed_over.is_empty()) {
+        if let Some(stamps) = self
+            .add
+            .stamps
+            .as_mut()
+            .filter(|stamps| stamps.handed_over.is_empty())
+        {
             stamps.handed_over = opened.handed_over(stamps.sealed_us);
         }
         let deleted = deleted_rows(&self.lake, &self.add).await?;
@@ -253,9 +291,17 @@ impl Fetch {
         let bytes = file_bytes.max(decoded_bytes.unwrap_or(0).min(u32::MAX.into()) as usize);
         self.download = Some(Download { bytes, took });
         let max_part_bytes = self.room.decode(decoded_bytes).await;
-        let part_bytes = decoded_bytes.map_or(max_part_bytes, |bytes| max_part_bytes.min(bytes as usize));
-        let decoder = opened.decoder(self.rows_delivered, max_part_bytes).without(deleted);
-        Ok(Ok(Decoding { decoder, part_bytes: part_bytes.max(file_bytes), fetched_us, took_us }))
+        let part_bytes =
+            decoded_bytes.map_or(max_part_bytes, |bytes| max_part_bytes.min(bytes as usize));
+        let decoder = opened
+            .decoder(self.rows_delivered, max_part_bytes)
+            .without(deleted);
+        Ok(Ok(Decoding {
+            decoder,
+            part_bytes: part_bytes.max(file_bytes),
+            fetched_us,
+            took_us,
+        }))
     }
 
     async fn get(&mut self, key: &Path) -> Result<Option<Bytes>, CoreError> {
@@ -269,11 +315,14 @@ impl Fetch {
         }
     }
 
-    /// The error for a GET that failed. MinIO answers 503 for ever for an object that has rotted on its disks, but also for
-    /// an intact object whose drives are offline. So the error must not advise deleting the file.
+    /// The error for a GET that failed. MinIO answers 503 for ever for an object that has rotted on
+    /// its disks, but also for an intact object whose drives are offline. So the error must not
+    /// advise deleting the file.
     async fn explain(&mut self, key: &Path, error: object_store::Error) -> CoreError {
         let is_refused = RequestFailed::among_causes(&error).is_some_and(|failed| {
-            failed.is_retryable && failed.outcome.status >= Some(500) && !failed.outcome.is_throttled()
+            failed.is_retryable
+                && failed.outcome.status >= Some(500)
+                && !failed.outcome.is_throttled()
         });
         let entry = tokio::time::timeout(LAST_LOOK, self.lake.read_entry(self.next.version));
         if !is_refused || !matches!(entry.await, Ok(Ok(_))) {
@@ -292,18 +341,27 @@ impl Fetch {
 
     fn received(mut self, decoded: Decoded, fetched_us: i64, decoded_us: i64) -> Fetched {
         let first = self.rows_delivered;
-        let stamps = if decoded.is_last { self.add.stamps.take() } else { self.add.stamps.clone() };
-        let stamps = stamps.zip(self.commit_sent_us).map(|(producer, commit_sent_us)| Stamps {
-            producer: producer.skip(first),
-            commit_sent_us,
-            discovered_us: self.discovered_us,
-            fetched_us,
-            decoded_us,
-        });
+        let stamps = if decoded.is_last {
+            self.add.stamps.take()
+        } else {
+            self.add.stamps.clone()
+        };
+        let stamps = stamps
+            .zip(self.commit_sent_us)
+            .map(|(producer, commit_sent_us)| Stamps {
+                producer: producer.skip(first),
+                commit_sent_us,
+                discovered_us: self.discovered_us,
+                fetched_us,
+                decoded_us,
+            });
         let batch = ReceivedBatch {
             version: self.next.version,
             position: self.next,
-            origin: self.add.origin.map(|origin| Origin { rows: decoded.rows, ..origin.skip(first) }),
+            origin: self.add.origin.map(|origin| Origin {
+                rows: decoded.rows,
+                ..origin.skip(first)
+            }),
             retractions: decoded.retractions,
             nulls: decoded.nulls,
             stamps,
@@ -316,7 +374,12 @@ impl Fetch {
         self.next = self.next.skip(batch.len() as u64);
         let (layout, download) = (self.layout.clone(), self.download.take());
         let rest = (!decoded.is_last).then(|| Box::new(self));
-        Fetched { received: Received::Batch(batch), layout, download, rest }
+        Fetched {
+            received: Received::Batch(batch),
+            layout,
+            download,
+            rest,
+        }
     }
 
     fn lost(self, mut reason: String) -> Received {
@@ -324,10 +387,22 @@ impl Fetch {
         if self.fetched_bytes == Some(self.add.size) && !is_data_file(&self.add.path) {
             reason += "; it may be intact, so try another Parquet reader";
         }
-        let rows = self.add.live_rows().filter(|rows| (1..=MAX_ROWS).contains(rows));
-        let Add { path, origin, deletion_vector, .. } = self.add;
+        let rows = self
+            .add
+            .live_rows()
+            .filter(|rows| (1..=MAX_ROWS).contains(rows));
+        let Add {
+            path,
+            origin,
+            deletion_vector,
+            ..
+        } = self.add;
         // `rows_delivered` counts deleted rows too.
-        let delivered = if deletion_vector.is_some() { self.next.message } else { self.rows_delivered };
+        let delivered = if deletion_vector.is_some() {
+            self.next.message
+        } else {
+            self.rows_delivered
+        };
         let rows = rows.map(|rows| rows.saturating_sub(delivered));
         let origin = origin.filter(|origin: &Origin| origin.rows <= MAX_ROWS);
         let origin = origin.map(|origin| origin.skip(self.rows_delivered));

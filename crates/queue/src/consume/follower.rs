@@ -1,4 +1,5 @@
-//! The task behind a consumer. It follows the log, starts the fetches of the data files, and queues them in the log's order.
+//! The task behind a consumer. It follows the log, starts the fetches of the data files, and queues
+//! them in the log's order.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -25,7 +26,8 @@ const MANY_FILES: u32 = 64;
 pub(crate) struct Selection {
     /// Whether to fetch the data file at this position.
     pub wants: Box<dyn Fn(Position) -> bool + Send + Sync>,
-    /// Whether `wants` is true for every new file, so that files can be fetched before their position is known.
+    /// Whether `wants` is true for every new file, so that files can be fetched before their
+    /// position is known.
     pub wants_all: bool,
 }
 
@@ -39,7 +41,8 @@ pub(crate) enum Followed {
     Received(Received),
     /// Everything in this version was received. Only subscriptions get this.
     Version(u64),
-    /// This version removes rows, and was passed over with the data files that it adds. Only subscriptions get this.
+    /// This version removes rows, and was passed over with the data files that it adds. Only
+    /// subscriptions get this.
     Skipped {
         version: u64,
         files: usize,
@@ -64,7 +67,8 @@ pub(super) enum Next {
 pub(super) struct FetchTask(pub JoinHandle<Result<Fetched, CoreError>>);
 
 impl FetchTask {
-    /// Starts the fetch. Spawning it in an `async fn` would compile it again in each crate that uses a consumer.
+    /// Starts the fetch. Spawning it in an `async fn` would compile it again in each crate that
+    /// uses a consumer.
     pub(super) fn spawn(fetch: Fetch) -> Self {
         Self(tokio::spawn(fetch.run()))
     }
@@ -86,7 +90,8 @@ pub(super) struct Follower {
     pub selection: Option<Selection>,
     pub skip_change_commits: bool,
     pub sequences: Sequences,
-    /// Tracks the schemas of earlier versions. Set if the table's messages were rows when it was opened.
+    /// Tracks the schemas of earlier versions. Set if the table's messages were rows when it was
+    /// opened.
     pub replay: Option<Replay>,
     pub coming: mpsc::Sender<Next>,
 }
@@ -103,7 +108,10 @@ impl Follower {
     /// `keeping` has the entries that were read to open the table.
     pub(super) async fn run(mut self, keeping: Lake, first: Position, snapshot: Option<Snapshot>) {
         // The first entry of a log has its schema.
-        if let Some(replay) = self.replay.as_mut().filter(|_| first != Position::of_version(0))
+        if let Some(replay) = self
+            .replay
+            .as_mut()
+            .filter(|_| first != Position::of_version(0))
             && let Err(error) = Box::pin(replay.begin(&keeping, first.version)).await
         {
             let _ = self.coming.send(Next::Ready(Err(error))).await;
@@ -130,23 +138,37 @@ impl Follower {
     }
 
     fn wants(&self, file: Position) -> bool {
-        self.selection.as_ref().is_none_or(|selection| (selection.wants)(file))
+        self.selection
+            .as_ref()
+            .is_none_or(|selection| (selection.wants)(file))
     }
 
     async fn send(&self, followed: Followed) -> Sent {
         self.coming.send(Next::Ready(Ok(followed))).await
     }
 
-    async fn dispatch_snapshot(&mut self, first: Position, Snapshot { files, ends }: Snapshot) -> Sent {
+    async fn dispatch_snapshot(
+        &mut self,
+        first: Position,
+        Snapshot { files, ends }: Snapshot,
+    ) -> Sent {
         let version = first.version;
         tracing::info!(
             "{}: beginning with the {} data files of version {version}",
             self.lake.describe(),
             files.len()
         );
-        // Compacted files don't say whose messages they hold, so the sequence numbers of the other files would seem to have
-        // gaps.
-        let files = files.into_iter().map(|(ms, add)| (add.origin.map(|_| ms), Add { origin: None, ..add }));
+        // Compacted files don't say whose messages they hold, so the sequence numbers of the other
+        // files would seem to have gaps.
+        let files = files.into_iter().map(|(ms, add)| {
+            (
+                add.origin.map(|_| ms),
+                Add {
+                    origin: None,
+                    ..add
+                },
+            )
+        });
         self.fetch(first, files.collect(), None).await?;
         self.finish(version, ends).await
     }
@@ -156,7 +178,12 @@ impl Follower {
             replay.pass(version, entry.protocol.as_ref(), entry.metadata.as_ref());
         }
         if entry.is_change() && self.skip_change_commits {
-            return self.send(Followed::Skipped { version, files: entry.adds.len() }).await;
+            return self
+                .send(Followed::Skipped {
+                    version,
+                    files: entry.adds.len(),
+                })
+                .await;
         }
         if entry.is_restore && !entry.adds.is_empty() {
             tracing::warn!(
@@ -165,27 +192,42 @@ impl Follower {
             );
         }
         if entry.is_foreign {
-            // Another client may add our files again with their tags, which then say nothing about a producer's stream.
+            // Another client may add our files again with their tags, which then say nothing about
+            // a producer's stream.
             entry.adds.iter_mut().for_each(|add| add.origin = None);
         }
         let (holes, after_files) = (self.sequences.holes(&entry), entry.adds.len() as u32);
         if !holes.is_empty()
-            && let Err(error) =
-                Box::pin(confirm_entry(&self.lake, version, |again| again.adds == entry.adds)).await
+            && let Err(error) = Box::pin(confirm_entry(&self.lake, version, |again| {
+                again.adds == entry.adds
+            }))
+            .await
         {
             return self.coming.send(Next::Ready(Err(error))).await;
         }
-        let files = entry.adds.into_iter().map(|add| (entry.committed_ms, add)).collect();
-        self.fetch(Position::of_version(version), files, entry.commit_sent_us).await?;
+        let files = entry
+            .adds
+            .into_iter()
+            .map(|add| (entry.committed_ms, add))
+            .collect();
+        self.fetch(Position::of_version(version), files, entry.commit_sent_us)
+            .await?;
         // A hole has a position of its own, so that a subscription can acknowledge it.
         for (file, origin) in (after_files..).zip(holes) {
-            let position = Position { version, file, message: 0 };
+            let position = Position {
+                version,
+                file,
+                message: 0,
+            };
             if self.wants(position) {
-                self.send(Followed::Received(Received::Lost(LostFile::missing_from_log(position, origin))))
-                    .await?;
+                self.send(Followed::Received(Received::Lost(
+                    LostFile::missing_from_log(position, origin),
+                )))
+                .await?;
             }
         }
-        self.finish(version, entry.end.map(|end| EndOfStream { version, ..end })).await
+        self.finish(version, entry.end.map(|end| EndOfStream { version, ..end }))
+            .await
     }
 
     /// Fetches files, each given with the time of its commit.
@@ -220,13 +262,18 @@ impl Follower {
                 is_backlog: self.tail.is_behind() || file >= MANY_FILES,
                 room,
                 prefetched: self.tail.prefetched(&add.path),
-                add: Add { origin: add.whole_origin(), ..add },
+                add: Add {
+                    origin: add.whole_origin(),
+                    ..add
+                },
                 rows_delivered: 0,
                 fetched_bytes: None,
                 download: None,
                 decoding: None,
             };
-            self.coming.send(Next::Fetching(FetchTask::spawn(fetch))).await?;
+            self.coming
+                .send(Next::Fetching(FetchTask::spawn(fetch)))
+                .await?;
         }
         Ok(())
     }

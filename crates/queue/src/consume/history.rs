@@ -1,5 +1,6 @@
-//! Decides whether a consumer that wants everything can replay the log, or has to begin with a snapshot of the table. The log
-//! is preferred: it has the order of the messages, and their sequence numbers show any loss.
+//! Decides whether a consumer that wants everything can replay the log, or has to begin with a
+//! snapshot of the table. The log is preferred: it has the order of the messages, and their
+//! sequence numbers show any loss.
 
 use std::collections::HashSet;
 use std::ops::{Range, RangeInclusive};
@@ -15,7 +16,8 @@ use crate::table::live_files::{Survey, survey};
 use crate::table::open::Opened;
 
 const HEADS_AT_ONCE: usize = 32;
-/// The most versions that are read in search of a compacted file. The consumer reports any later loss when it gets there.
+/// The most versions that are read in search of a compacted file. The consumer reports any later
+/// loss when it gets there.
 const MAX_LOOKED_AT: usize = 32;
 /// Retention doesn't compact larger files.
 const MAX_COMPACTED_BYTES: u64 = 4 << 20;
@@ -38,25 +40,37 @@ pub(super) struct History {
 
 impl History {
     /// Reads up to the first entry that is missing or broken.
-    pub(super) async fn read(lake: &Lake, versions: RangeInclusive<u64>) -> Result<Self, CoreError> {
+    pub(super) async fn read(
+        lake: &Lake,
+        versions: RangeInclusive<u64>,
+    ) -> Result<Self, CoreError> {
         let mut history = Self::default();
         let mut entries = Entries::new(lake, versions);
         while let Some(read) = entries.next().await? {
             let Ok(Some(entry)) = read.parse() else { break };
-            history.ends.extend(entry.end.map(|end| EndOfStream { version: read.version, ..end }));
+            history.ends.extend(entry.end.map(|end| EndOfStream {
+                version: read.version,
+                ..end
+            }));
             for path in &entry.removes {
                 match history.added.take(path) {
                     Some(path) => history.removed.push(path),
-                    None => history.has_compacted_older |= entry.commit_id.is_none() && !entry.removes_rows,
+                    None => {
+                        history.has_compacted_older |=
+                            entry.commit_id.is_none() && !entry.removes_rows
+                    }
                 }
             }
             history.has_deletion_vectors |= entry.has_deletion_vectors;
-            history.added.extend(entry.adds.into_iter().map(|add| add.path));
+            history
+                .added
+                .extend(entry.adds.into_iter().map(|add| add.path));
         }
         Ok(history)
     }
 
-    /// Reads the history from `oldest` on if replaying the log can't deliver the table's rows; `None` if a replay can.
+    /// Reads the history from `oldest` on if replaying the log can't deliver the table's rows;
+    /// `None` if a replay can.
     pub(super) async fn unless_replayable(
         lake: &Lake,
         oldest: u64,
@@ -64,16 +78,22 @@ impl History {
     ) -> Result<Option<Self>, CoreError> {
         let is_ours = is_created_by_s3mq(&table.metadata);
         let mut old = Vec::new();
-        // A queue's log is long, and retention keeps the files of all its entries. So the log is read twice only if the
-        // table's files show that another client may have been at work.
+        // A queue's log is long, and retention keeps the files of all its entries. So the log is
+        // read twice only if the table's files show that another client may have been at work.
         if is_ours {
-            let first = if oldest > 0 { first_commit(lake, oldest).await? } else { None };
+            let first = if oldest > 0 {
+                first_commit(lake, oldest).await?
+            } else {
+                None
+            };
             let (began_ms, adds) = first.unzip();
             let mut files = survey(lake, table, began_ms).await?;
-            // Retention expires messages before it cleans their entries, so it leaves no file that is older than the log.
+            // Retention expires messages before it cleans their entries, so it leaves no file that
+            // is older than the log.
             old = std::mem::take(&mut files.old);
             old.retain(|path| adds.iter().flatten().all(|add| add.path != *path));
-            // If a request fails here, the replay runs into the same failure, and reports what is undelivered.
+            // If a request fails here, the replay runs into the same failure, and reports what is
+            // undelivered.
             let is_vacuumed = is_first_file_gone(lake, oldest..table.version, &files);
             if old.is_empty() && !files.has_foreign && !is_vacuumed.await.unwrap_or(false) {
                 return Ok(None);
@@ -82,33 +102,54 @@ impl History {
         let mut history = Self::read(lake, oldest..=table.version).await?;
         // A file may only seem old, by its writer's clock.
         let added = std::mem::take(&mut history.added);
-        let has_older_rows = history.has_compacted_older || old.iter().any(|path| !added.contains(path));
+        let has_older_rows =
+            history.has_compacted_older || old.iter().any(|path| !added.contains(path));
         // Other writers clean their log and keep the rows.
         history.is_cut = oldest > 0 && (!is_ours || has_older_rows);
         let removed = stream::iter(std::mem::take(&mut history.removed));
-        let is_vacuumed =
-            removed.map(|path| is_gone(lake, path)).buffered(HEADS_AT_ONCE).try_any(future::ready);
-        Ok((history.is_cut || history.has_deletion_vectors || is_vacuumed.await?).then_some(history))
+        let is_vacuumed = removed
+            .map(|path| is_gone(lake, path))
+            .buffered(HEADS_AT_ONCE)
+            .try_any(future::ready);
+        Ok(
+            (history.is_cut || history.has_deletion_vectors || is_vacuumed.await?)
+                .then_some(history),
+        )
     }
 }
 
 /// When the log's first version was committed, in Unix milliseconds, and the files that it adds.
 async fn first_commit(lake: &Lake, oldest: u64) -> Result<Option<(i64, Vec<Add>)>, CoreError> {
-    let Some(read) = Entries::new(lake, [oldest]).next().await? else { return Ok(None) };
-    // Take the later of the two times. A file that only seems old costs time, but overlooking an old file loses its rows.
+    let Some(read) = Entries::new(lake, [oldest]).next().await? else {
+        return Ok(None);
+    };
+    // Take the later of the two times. A file that only seems old costs time, but overlooking an
+    // old file loses its rows.
     let of_entry = |entry: Entry| {
-        (entry.committed_ms.map_or(read.written_ms + 999, |ms| ms.max(read.written_ms)), entry.adds)
+        (
+            entry
+                .committed_ms
+                .map_or(read.written_ms + 999, |ms| ms.max(read.written_ms)),
+            entry.adds,
+        )
     };
     Ok(read.parse().ok().flatten().map(of_entry))
 }
 
-/// Whether VACUUM has deleted the first file that retention would have expired, or the first that it would have compacted.
-/// What the latest version adds is still in the table, so `versions` ends before it.
-async fn is_first_file_gone(lake: &Lake, versions: Range<u64>, files: &Survey) -> Result<bool, CoreError> {
+/// Whether VACUUM has deleted the first file that retention would have expired, or the first that
+/// it would have compacted. What the latest version adds is still in the table, so `versions` ends
+/// before it.
+async fn is_first_file_gone(
+    lake: &Lake,
+    versions: Range<u64>,
+    files: &Survey,
+) -> Result<bool, CoreError> {
     let mut is_first = true;
     // Version 0 of a queue adds nothing.
     for version in (versions.start.max(1)..versions.end).take(MAX_LOOKED_AT) {
-        let Ok(Some(entry)) = lake.read_backlog_entry(version).await?.parse() else { break };
+        let Ok(Some(entry)) = lake.read_backlog_entry(version).await?.parse() else {
+            break;
+        };
         for add in entry.adds {
             let is_last = !files.has_compacted || add.size <= MAX_COMPACTED_BYTES;
             if (std::mem::take(&mut is_first) || is_last) && is_gone(lake, add.path).await? {
@@ -123,6 +164,8 @@ async fn is_first_file_gone(lake: &Lake, versions: Range<u64>, files: &Survey) -
 }
 
 async fn is_gone(lake: &Lake, path: String) -> Result<bool, CoreError> {
-    let Ok(key) = lake.data_key(&path) else { return Ok(false) };
+    let Ok(key) = lake.data_key(&path) else {
+        return Ok(false);
+    };
     Ok(lake.written_ms(&key).await?.is_none())
 }

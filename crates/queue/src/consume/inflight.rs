@@ -8,12 +8,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::storage::Window;
 
-/// The permits of a file for messages, bytes and decoded bytes, held until all its messages are dropped. `None` if the file
-/// wasn't fetched within [`Bounds`]; the semaphores are never closed.
+/// The permits of a file for messages, bytes and decoded bytes, held until all its messages are
+/// dropped. `None` if the file wasn't fetched within [`Bounds`]; the semaphores are never closed.
 pub(crate) type InFlight = Arc<[Option<OwnedSemaphorePermit>; 3]>;
 
-/// Added to twice the decoded size that the footer says, so that the whole file is decoded as one part: its buffers have
-/// spare capacity.
+/// Added to twice the decoded size that the footer says, so that the whole file is decoded as one
+/// part: its buffers have spare capacity.
 const SPARE_BYTES: usize = 1 << 20;
 
 /// Bounds on what is in flight: messages, bytes of data files, and bytes that these decode to.
@@ -32,17 +32,36 @@ impl Bounds {
         let (_, last) = oneshot::channel();
         let pools = [window.bytes(); 2].map(Pool::new);
         let [bytes, decoded_bytes] = pools.clone();
-        (Self { messages: Pool::new(messages), bytes, decoded_bytes, last }, ReadAhead { window, pools })
+        (
+            Self {
+                messages: Pool::new(messages),
+                bytes,
+                decoded_bytes,
+                last,
+            },
+            ReadAhead { window, pools },
+        )
     }
 
-    /// Waits until there is room to fetch a file. A file that is larger than a bound takes all of it, so no other is in
-    /// flight.
+    /// Waits until there is room to fetch a file. A file that is larger than a bound takes all of
+    /// it, so no other is in flight.
     pub(crate) async fn take(&mut self, messages: u64, bytes: u64) -> Room {
-        let fetched = [self.messages.take(messages).await, self.bytes.take(bytes).await];
+        let fetched = [
+            self.messages.take(messages).await,
+            self.bytes.take(bytes).await,
+        ];
         let (next, last) = oneshot::channel();
         let before = std::mem::replace(&mut self.last, last);
         let pool = self.decoded_bytes.clone();
-        Room { fetched, decoded: None, part_bytes: 0, pool, in_flight: None, before, next: Some(next) }
+        Room {
+            fetched,
+            decoded: None,
+            part_bytes: 0,
+            pool,
+            in_flight: None,
+            before,
+            next: Some(next),
+        }
     }
 }
 
@@ -72,12 +91,15 @@ impl ReadAhead {
     }
 
     fn resize(&self) {
-        self.pools.iter().for_each(|pool| pool.resize(self.window.bytes()));
+        self.pools
+            .iter()
+            .for_each(|pool| pool.resize(self.window.bytes()));
     }
 }
 
-/// The permits of a file that is fetched, and its turn to get room for decoding. Files get this room in the order of
-/// delivery: a later file could otherwise hold room that an earlier one needs before anything can be delivered.
+/// The permits of a file that is fetched, and its turn to get room for decoding. Files get this
+/// room in the order of delivery: a later file could otherwise hold room that an earlier one needs
+/// before anything can be delivered.
 #[derive(Debug)]
 pub(crate) struct Room {
     fetched: [Option<OwnedSemaphorePermit>; 2],
@@ -90,14 +112,18 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    /// Waits for the file's turn, and for room for `bytes` decoded bytes, or for all room if `bytes` is `None`. Returns how
-    /// many bytes to decode at a time: the whole file if it fits, otherwise half of the room, since one part is decoded
-    /// while another is delivered. Later calls return the same number at once.
+    /// Waits for the file's turn, and for room for `bytes` decoded bytes, or for all room if
+    /// `bytes` is `None`. Returns how many bytes to decode at a time: the whole file if it fits,
+    /// otherwise half of the room, since one part is decoded while another is delivered. Later
+    /// calls return the same number at once.
     pub(crate) async fn decode(&mut self, bytes: Option<u64>) -> usize {
         if let Some(_passed_on) = self.next.take() {
             let _ = (&mut self.before).await;
             self.decoded = self.pool.take(bytes.unwrap_or(u64::MAX)).await;
-            let room = self.decoded.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+            let room = self
+                .decoded
+                .as_ref()
+                .map_or(0, OwnedSemaphorePermit::num_permits);
             self.part_bytes = match bytes.filter(|bytes| *bytes <= room as u64) {
                 Some(bytes) => 2 * bytes as usize + SPARE_BYTES,
                 None => (room / 2).max(1),
@@ -132,23 +158,34 @@ struct Size {
 
 impl Pool {
     fn new(size: usize) -> Self {
-        let pool = Self { semaphore: Arc::new(Semaphore::new(0)), size: Arc::default() };
+        let pool = Self {
+            semaphore: Arc::new(Semaphore::new(0)),
+            size: Arc::default(),
+        };
         pool.resize(size);
         pool
     }
 
     fn resize(&self, wanted: usize) {
         let (mut size, wanted) = (self.size.lock(), wanted.clamp(1, u32::MAX as usize));
-        self.semaphore.add_permits(wanted.saturating_sub(size.issued));
-        *size = Size { wanted, issued: size.issued.max(wanted) };
+        self.semaphore
+            .add_permits(wanted.saturating_sub(size.issued));
+        *size = Size {
+            wanted,
+            issued: size.issued.max(wanted),
+        };
     }
 
     /// Only one call may wait at a time.
     async fn take(&self, amount: u64) -> Option<OwnedSemaphorePermit> {
         let Size { wanted, issued } = *self.size.lock();
         let amount = amount.min(wanted as u64) as usize;
-        let mut taken =
-            self.semaphore.clone().acquire_many_owned((amount + issued - wanted) as u32).await.ok()?;
+        let mut taken = self
+            .semaphore
+            .clone()
+            .acquire_many_owned((amount + issued - wanted) as u32)
+            .await
+            .ok()?;
         let mut size = self.size.lock();
         // The pool may have grown again meanwhile.
         let surplus = (issued - wanted).min(size.issued - size.wanted);

@@ -1,4 +1,5 @@
-//! Warnings about what a consumer leaves out: the other columns of a table of bytes, and versions that change rows.
+//! Warnings about what a consumer leaves out: the other columns of a table of bytes, and versions
+//! that change rows.
 
 use std::sync::{Arc, Once};
 
@@ -7,8 +8,8 @@ use crate::error::shortened;
 use crate::log::lake::Lake;
 use crate::storage::remedy::Remedy;
 
-/// Reports a version that was skipped with its `files` data files. The log doesn't tell new rows in them from rewritten
-/// rows.
+/// Reports a version that was skipped with its `files` data files. The log doesn't tell new rows in
+/// them from rewritten rows.
 pub(super) fn warn_of_skipped(lake: &Lake, version: u64, files: usize) {
     let added = match files {
         0 => "it adds no rows".to_owned(),
@@ -21,7 +22,8 @@ pub(super) fn warn_of_skipped(lake: &Lake, version: u64, files: usize) {
     );
 }
 
-/// A warning that is given only once across all clones, because a subscription reopens its table many times.
+/// A warning that is given only once across all clones, because a subscription reopens its table
+/// many times.
 #[derive(Clone, Debug)]
 pub(crate) struct LeftOutWarning(Arc<Once>);
 
@@ -32,7 +34,9 @@ impl LeftOutWarning {
 
     /// Warns if a batch lacks columns of its table, or `nulls` rows of its data file.
     pub(super) fn check(&self, lake: &Lake, layout: &Layout, nulls: u64) {
-        let Layout::Bytes(layout) = layout else { return };
+        let Layout::Bytes(layout) = layout else {
+            return;
+        };
         if layout.left_out.is_empty() && nulls == 0 {
             return;
         }

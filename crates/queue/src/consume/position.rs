@@ -24,10 +24,11 @@ use crate::table::live_files::Order;
 pub struct Position {
     /// The version that committed the message's data file.
     pub version: u64,
-    /// The index of the data file within the version, from 0. The files of a snapshot count from 2^30 or 2^31.
+    /// The index of the data file within the version, from 0. The files of a snapshot count from
+    /// 2^30 or 2^31.
     pub file: u32,
-    /// The index of the message within the file, from 0. Retractions, rows without data and rows in the file's deletion
-    /// vector don't count.
+    /// The index of the message within the file, from 0. Retractions, rows without data and rows in
+    /// the file's deletion vector don't count.
     pub message: u64,
 }
 
@@ -43,16 +44,22 @@ impl FromStr for Position {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let parts: Vec<_> = text.trim().split('/').collect();
-        let [version, file, message] = parts[..] else { return Err(ParsePositionError) };
+        let [version, file, message] = parts[..] else {
+            return Err(ParsePositionError);
+        };
         match (version.parse(), file.parse(), message.parse()) {
-            (Ok(version), Ok(file), Ok(message)) => Ok(Self { version, file, message }),
+            (Ok(version), Ok(file), Ok(message)) => Ok(Self {
+                version,
+                file,
+                message,
+            }),
             _ => Err(ParsePositionError),
         }
     }
 }
 
-/// The number of a snapshot's first file. No commit has this many files, so a saved position shows whether it lies in a
-/// snapshot.
+/// The number of a snapshot's first file. No commit has this many files, so a saved position shows
+/// whether it lies in a snapshot.
 const FIRST_OF_SNAPSHOT: u32 = 1 << 30;
 
 const FIRST_OF_SNAPSHOT_BY_TIME: u32 = 1 << 31;
@@ -60,13 +67,24 @@ const FIRST_OF_SNAPSHOT_BY_TIME: u32 = 1 << 31;
 impl Position {
     /// The beginning of a version.
     pub(crate) fn of_version(version: u64) -> Self {
-        Self { version, ..Self::default() }
+        Self {
+            version,
+            ..Self::default()
+        }
     }
 
     /// The beginning of the snapshot of a version.
     pub(crate) fn of_snapshot(version: u64, order: Order) -> Self {
-        let file = if order == Order::ByTime { FIRST_OF_SNAPSHOT_BY_TIME } else { FIRST_OF_SNAPSHOT };
-        Self { version, file, message: 0 }
+        let file = if order == Order::ByTime {
+            FIRST_OF_SNAPSHOT_BY_TIME
+        } else {
+            FIRST_OF_SNAPSHOT
+        };
+        Self {
+            version,
+            file,
+            message: 0,
+        }
     }
 
     /// The order of the snapshot that this position is in.
@@ -84,6 +102,9 @@ impl Position {
 
     /// The position `messages` messages further on in the same file.
     pub(crate) fn skip(self, messages: u64) -> Self {
-        Self { message: self.message + messages, ..self }
+        Self {
+            message: self.message + messages,
+            ..self
+        }
     }
 }

@@ -24,7 +24,8 @@ pub enum Received {
     Batch(ReceivedBatch),
     /// A producer epoch ended; nothing more comes from it.
     End(EndOfStream),
-    /// A committed data file that can't be read, at least not to its end. Its messages that were not delivered are lost.
+    /// A committed data file that can't be read, at least not to its end. Its messages that were
+    /// not delivered are lost.
     Lost(LostFile),
 }
 
@@ -37,7 +38,8 @@ pub struct ReceivedBatch {
     pub position: Position,
     /// The messages' sequence numbers, if the writer is a [`crate::Producer`].
     pub origin: Option<Origin>,
-    /// How many retractions were left out. These are the rows with `diff < 0` of a table in Pathway's layout.
+    /// How many retractions were left out. These are the rows with `diff < 0` of a table in
+    /// Pathway's layout.
     pub retractions: u64,
     /// How many rows were left out because their `data` is null.
     pub nulls: u64,
@@ -53,7 +55,10 @@ pub struct ReceivedBatch {
 impl ReceivedBatch {
     /// The number of messages.
     pub fn len(&self) -> usize {
-        self.chunks.0.last().map_or(0, |(first, chunk)| first + chunk.len())
+        self.chunks
+            .0
+            .last()
+            .map_or(0, |(first, chunk)| first + chunk.len())
     }
 
     /// Whether the batch has no messages.
@@ -66,8 +71,8 @@ impl ReceivedBatch {
         self.part(0..self.len()).messages()
     }
 
-    /// When the messages were committed, to the millisecond, by their writer's clock. `None` if the log doesn't say, as for
-    /// compacted files in a snapshot.
+    /// When the messages were committed, to the millisecond, by their writer's clock. `None` if the
+    /// log doesn't say, as for compacted files in a snapshot.
     pub fn commit_time(&self) -> Option<SystemTime> {
         self.committed_ms.and_then(system_time)
     }
@@ -102,14 +107,20 @@ impl ReceivedBatch {
         let mut stamps = self.stamps;
         if let Some(stamps) = &mut stamps {
             let runs = &mut stamps.producer.handed_over;
-            runs.iter_mut()
-                .for_each(|run| run.0 = numbers.partition_point(|number| u64::from(*number) < run.0) as u64);
+            runs.iter_mut().for_each(|run| {
+                run.0 = numbers.partition_point(|number| u64::from(*number) < run.0) as u64
+            });
             // If several runs now begin with the same message, it belongs to the last one.
             runs.reverse();
             runs.dedup_by_key(|run| run.0);
             runs.reverse();
         }
-        Ok(Self { chunks: chunks.into_iter().collect(), stamps, numbers: Some(numbers), ..self })
+        Ok(Self {
+            chunks: chunks.into_iter().collect(),
+            stamps,
+            numbers: Some(numbers),
+            ..self
+        })
     }
 
     /// The position of a message, given by its index in this batch.
@@ -121,14 +132,28 @@ impl ReceivedBatch {
         self.position.skip(number)
     }
 
-    /// The bytes and the key of one message, more cheaply than through a [`BatchPart`]. A row has no bytes.
+    /// The bytes and the key of one message, more cheaply than through a [`BatchPart`]. A row has
+    /// no bytes.
     #[inline]
     pub(crate) fn bytes_and_key(&self, message: usize) -> (&[u8], Option<&str>) {
-        let (first, chunk) =
-            &self.chunks.0[self.chunks.0.partition_point(|(first, _)| *first <= message) - 1];
+        let (first, chunk) = &self.chunks.0[self
+            .chunks
+            .0
+            .partition_point(|(first, _)| *first <= message)
+            - 1];
         let row = message - first;
-        let key = chunk.key.as_ref().filter(|keys| keys.is_valid(row)).map(|keys| keys.value(row));
-        (chunk.bytes().map(|data| data.value(row)).unwrap_or_default(), key)
+        let key = chunk
+            .key
+            .as_ref()
+            .filter(|keys| keys.is_valid(row))
+            .map(|keys| keys.value(row));
+        (
+            chunk
+                .bytes()
+                .map(|data| data.value(row))
+                .unwrap_or_default(),
+            key,
+        )
     }
 
     /// The origin and reason of a message, if it is a dead letter.
@@ -141,7 +166,10 @@ impl ReceivedBatch {
 
     /// Some of the messages, given by their indexes in this batch.
     pub fn part(&self, messages: Range<usize>) -> BatchPart<'_> {
-        BatchPart { batch: self, messages }
+        BatchPart {
+            batch: self,
+            messages,
+        }
     }
 }
 
@@ -157,15 +185,23 @@ pub struct BatchPart<'a> {
 impl<'a> BatchPart<'a> {
     /// The messages without a copy, if they are rows ([`crate::Lake::with_rows`]).
     pub fn record_batch(&self) -> Option<RecordBatch> {
-        self.rows().map(|(rows, range)| rows.0.slice(range.start, range.len()))
+        self.rows()
+            .map(|(rows, range)| rows.0.slice(range.start, range.len()))
     }
 
     /// The bytes of each message, in order; nothing for [rows](Self::record_batch).
     pub fn messages(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        self.chunks().filter_map(|(chunk, rows)| Some((chunk.bytes()?, rows))).flat_map(|(data, rows)| {
-            let (offsets, bytes) = (&data.value_offsets()[rows.start..=rows.end], data.value_data());
-            offsets.windows(2).map(|ends| &bytes[ends[0] as usize..ends[1] as usize])
-        })
+        self.chunks()
+            .filter_map(|(chunk, rows)| Some((chunk.bytes()?, rows)))
+            .flat_map(|(data, rows)| {
+                let (offsets, bytes) = (
+                    &data.value_offsets()[rows.start..=rows.end],
+                    data.value_data(),
+                );
+                offsets
+                    .windows(2)
+                    .map(|ends| &bytes[ends[0] as usize..ends[1] as usize])
+            })
     }
 
     /// The chunk of the rows and their range in it; `None` if the messages are bytes.
@@ -188,39 +224,60 @@ impl<'a> BatchPart<'a> {
             self.chunks().flat_map(|(chunk, rows)| {
                 let due_us = chunk.due_us.as_ref();
                 rows.map(move |row| {
-                    due_us.filter(|due_us| due_us.is_valid(row)).map(|due_us| due_us.value(row))
+                    due_us
+                        .filter(|due_us| due_us.is_valid(row))
+                        .map(|due_us| due_us.value(row))
                 })
             })
         })
     }
 
-    /// The messages' sequence numbers within their producer epoch, one slice for each chunk that has them.
+    /// The messages' sequence numbers within their producer epoch, one slice for each chunk that
+    /// has them.
     pub fn sequences(&self) -> impl Iterator<Item = &'a [i64]> + use<'a> {
-        self.chunks().filter_map(|(chunk, rows)| Some(&chunk.seq.as_ref()?.values()[rows]))
+        self.chunks()
+            .filter_map(|(chunk, rows)| Some(&chunk.seq.as_ref()?.values()[rows]))
     }
 
-    /// The key of each message; `None` if it has none or keys weren't read ([`crate::Lake::with_keys`]).
+    /// The key of each message; `None` if it has none or keys weren't read
+    /// ([`crate::Lake::with_keys`]).
     pub fn keys(&self) -> impl Iterator<Item = Option<&'a str>> + use<'a> {
         self.chunks().flat_map(|(chunk, rows)| {
             let keys = chunk.key.as_ref();
-            rows.map(move |row| keys.filter(|keys| keys.is_valid(row)).map(|keys| keys.value(row)))
+            rows.map(move |row| {
+                keys.filter(|keys| keys.is_valid(row))
+                    .map(|keys| keys.value(row))
+            })
         })
     }
 
-    /// Copies the messages into a batch that holds `permit` and keeps nothing of their file in memory.
+    /// Copies the messages into a batch that holds `permit` and keeps nothing of their file in
+    /// memory.
     pub(crate) fn copy(&self, permit: OwnedSemaphorePermit) -> Result<ReceivedBatch, String> {
         let position = self.batch.position_of(self.messages.start);
         let before = position.message - self.batch.position.message;
-        let chunks = self.chunks().map(|(chunk, rows)| chunk.copy(rows)).collect::<Result<_, _>>()?;
-        let numbers: Option<Vec<u32>> = (self.batch.numbers.as_ref())
-            .map(|all| all[self.messages.clone()].iter().map(|number| number - before as u32).collect());
+        let chunks = self
+            .chunks()
+            .map(|(chunk, rows)| chunk.copy(rows))
+            .collect::<Result<_, _>>()?;
+        let numbers: Option<Vec<u32>> = (self.batch.numbers.as_ref()).map(|all| {
+            all[self.messages.clone()]
+                .iter()
+                .map(|number| number - before as u32)
+                .collect()
+        });
         let last = numbers.as_ref().and_then(|numbers| numbers.last());
         let rows = last.map_or(self.messages.len() as u64, |last| u64::from(*last) + 1);
         Ok(ReceivedBatch {
-            origin: self.batch.origin.map(|origin| Origin { rows, ..origin.skip(before) }),
+            origin: self.batch.origin.map(|origin| Origin {
+                rows,
+                ..origin.skip(before)
+            }),
             numbers,
-            stamps: (self.batch.stamps.clone())
-                .map(|stamps| Stamps { producer: stamps.producer.skip(before), ..stamps }),
+            stamps: (self.batch.stamps.clone()).map(|stamps| Stamps {
+                producer: stamps.producer.skip(before),
+                ..stamps
+            }),
             committed_ms: self.batch.committed_ms,
             _in_flight: InFlight::new([None, Some(permit), None]),
             ..ReceivedBatch::of_chunks(position, chunks)
@@ -231,16 +288,23 @@ impl<'a> BatchPart<'a> {
     fn chunks(&self) -> impl Iterator<Item = (&'a Chunk, Range<usize>)> + use<'a> {
         let (Range { start, end }, chunks) = (self.messages.clone(), &self.batch.chunks.0);
         // Binary search, because a part may be one message in a batch of thousands of chunks.
-        let begins_in = chunks.partition_point(|(first, _)| *first <= start).saturating_sub(1);
-        let chunks = chunks[begins_in..].iter().take_while(move |(first, _)| *first < end);
+        let begins_in = chunks
+            .partition_point(|(first, _)| *first <= start)
+            .saturating_sub(1);
+        let chunks = chunks[begins_in..]
+            .iter()
+            .take_while(move |(first, _)| *first < end);
         chunks.map(move |(first, chunk)| {
-            (chunk, start.max(*first) - first..end.min(first + chunk.len()) - first)
+            (
+                chunk,
+                start.max(*first) - first..end.min(first + chunk.len()) - first,
+            )
         })
     }
 }
 
-/// The decoded chunks of a data file, each with the index of its first message. No chunk is empty. If the messages are rows,
-/// there is at most one chunk.
+/// The decoded chunks of a data file, each with the index of its first message. No chunk is empty.
+/// If the messages are rows, there is at most one chunk.
 #[derive(Debug, Default)]
 pub(crate) struct Chunks(Vec<(usize, Chunk)>);
 
@@ -252,7 +316,13 @@ impl FromIterator<Chunk> for Chunks {
             next += chunk.len();
             (first, chunk)
         };
-        Self(chunks.into_iter().filter(|chunk| chunk.len() > 0).map(with_first).collect())
+        Self(
+            chunks
+                .into_iter()
+                .filter(|chunk| chunk.len() > 0)
+                .map(with_first)
+                .collect(),
+        )
     }
 }
 
@@ -283,21 +353,35 @@ impl LostFile {
             None => "the entry has lost a line".to_owned(),
         };
         let rows = origin.map(|origin| origin.rows);
-        Self { version: position.version, position, path: String::new(), rows, origin, reason }
+        Self {
+            version: position.version,
+            position,
+            path: String::new(),
+            rows,
+            origin,
+            reason,
+        }
     }
 }
 
 impl fmt::Display for LostFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (path, version, reason) = (shortened(&self.path), self.version, shortened(&self.reason));
+        let (path, version, reason) =
+            (shortened(&self.path), self.version, shortened(&self.reason));
         let rows = match self.rows {
             None => "an unknown number of messages".to_owned(),
             Some(1) => "1 message".to_owned(),
             Some(rows) => format!("{rows} messages"),
         };
         match path.is_empty() {
-            true => write!(f, "version {version} shows that a data file is lost ({reason}): {rows}"),
-            false => write!(f, "data file {path} of version {version} is lost ({reason}): {rows}"),
+            true => write!(
+                f,
+                "version {version} shows that a data file is lost ({reason}): {rows}"
+            ),
+            false => write!(
+                f,
+                "data file {path} of version {version} is lost ({reason}): {rows}"
+            ),
         }
     }
 }

@@ -1,7 +1,9 @@
-//! Finds messages that were committed and that the log no longer adds, as after an entry has lost a line.
+//! Finds messages that were committed and that the log no longer adds, as after an entry has lost a
+//! line.
 //!
-//! An entry of ours says how many files it has, so it shows its own damage to a consumer that begins with it. Any other hole
-//! shows in a producer's sequence numbers, from the first of its files that the consumer has seen.
+//! An entry of ours says how many files it has, so it shows its own damage to a consumer that
+//! begins with it. Any other hole shows in a producer's sequence numbers, from the first of its
+//! files that the consumer has seen.
 
 use std::collections::HashMap;
 
@@ -15,17 +17,29 @@ impl Sequences {
     /// The holes that the next entry shows, each with its messages if these are known.
     pub(super) fn holes(&mut self, entry: &Entry) -> Vec<Option<Origin>> {
         let origins = entry.adds.iter().filter_map(|add| add.origin);
-        let mut holes: Vec<_> = origins.filter_map(|file| self.pass(file)).map(Some).collect();
+        let mut holes: Vec<_> = origins
+            .filter_map(|file| self.pass(file))
+            .map(Some)
+            .collect();
         if entry.missing_adds > 0 {
-            let counts = entry.transactions.iter().filter_map(Txn::committed_messages);
+            let counts = entry
+                .transactions
+                .iter()
+                .filter_map(Txn::committed_messages);
             holes.extend(
                 counts
-                    .filter_map(|(by, count)| self.pass(Origin { by, first_seq: count, rows: 0 }))
+                    .filter_map(|(by, count)| {
+                        self.pass(Origin {
+                            by,
+                            first_seq: count,
+                            rows: 0,
+                        })
+                    })
                     .map(Some),
             );
             if entry.transactions.is_empty() {
-                // The lost file's producer is unknown. Forget all producers, or that producer's next file would report the
-                // hole again.
+                // The lost file's producer is unknown. Forget all producers, or that producer's
+                // next file would report the hole again.
                 self.0.clear();
             }
             if holes.is_empty() {
@@ -33,16 +47,34 @@ impl Sequences {
             }
         }
         if let Some(end) = entry.end {
-            holes.extend(self.pass(Origin { by: end.by, first_seq: end.count, rows: 0 }).map(Some));
+            holes.extend(
+                self.pass(Origin {
+                    by: end.by,
+                    first_seq: end.count,
+                    rows: 0,
+                })
+                .map(Some),
+            );
             self.0.remove(&end.by);
         }
         holes
     }
 
     /// Notes these messages, and returns those that are missing before them.
-    fn pass(&mut self, Origin { by, first_seq, rows }: Origin) -> Option<Origin> {
+    fn pass(
+        &mut self,
+        Origin {
+            by,
+            first_seq,
+            rows,
+        }: Origin,
+    ) -> Option<Origin> {
         let next = self.0.entry(by).or_insert(first_seq);
-        let hole = (*next < first_seq).then(|| Origin { by, first_seq: *next, rows: first_seq - *next });
+        let hole = (*next < first_seq).then(|| Origin {
+            by,
+            first_seq: *next,
+            rows: first_seq - *next,
+        });
         *next = first_seq.saturating_add(rows).max(*next);
         hole
     }
@@ -58,19 +90,39 @@ mod tests {
     use crate::data::stamps::ProducerStamps;
     use crate::log::entry::{EndOfStream, StoredFile, commit_of_end, commit_of_files};
 
-    const BY: ProducerEpoch = ProducerEpoch { producer: 1, epoch: Uuid::nil() };
+    const BY: ProducerEpoch = ProducerEpoch {
+        producer: 1,
+        epoch: Uuid::nil(),
+    };
 
     /// The commit of these messages, without its last `cut` lines.
     fn commit(messages: Range<u64>, cut: usize) -> String {
-        let origin = Origin { by: BY, first_seq: messages.start, rows: messages.end - messages.start };
+        let origin = Origin {
+            by: BY,
+            first_seq: messages.start,
+            rows: messages.end - messages.start,
+        };
         let (path, stamps) = ("part".to_owned(), ProducerStamps::parse("0 0 0 0").unwrap());
-        let file = StoredFile { path, size: 1, data_bytes: 1, origin, stamps, upload: None, stats: None };
+        let file = StoredFile {
+            path,
+            size: 1,
+            data_bytes: 1,
+            origin,
+            stamps,
+            upload: None,
+            stats: None,
+        };
         let entry = String::from_utf8(commit_of_files(Uuid::nil(), 0, &[file])).unwrap();
         entry.lines().take(3 - cut).collect::<Vec<_>>().join("\n")
     }
 
     fn end(count: u64) -> String {
-        let end = EndOfStream { by: BY, count, committed_us: None, version: 0 };
+        let end = EndOfStream {
+            by: BY,
+            count,
+            committed_us: None,
+            version: 0,
+        };
         String::from_utf8(commit_of_end(Uuid::nil(), end, 0)).unwrap()
     }
 
@@ -78,22 +130,44 @@ mod tests {
     fn each_hole_is_found_once() {
         let other = || r#"{"commitInfo":{}}"#.to_owned();
         for (log, expected) in [
-            (vec![commit(0..2, 0), commit(2..5, 1), commit(5..6, 0), end(6)], vec![Some(2..5)]),
-            (vec![commit(0..2, 0), commit(2..5, 2), commit(5..6, 0), end(6)], vec![None]),
-            (vec![commit(0..2, 0), other(), commit(5..6, 0), end(6)], vec![Some(2..5)]),
+            (
+                vec![commit(0..2, 0), commit(2..5, 1), commit(5..6, 0), end(6)],
+                vec![Some(2..5)],
+            ),
+            (
+                vec![commit(0..2, 0), commit(2..5, 2), commit(5..6, 0), end(6)],
+                vec![None],
+            ),
+            (
+                vec![commit(0..2, 0), other(), commit(5..6, 0), end(6)],
+                vec![Some(2..5)],
+            ),
             (vec![commit(0..2, 0), other(), end(5)], vec![Some(2..5)]),
             // A start at the damaged entry, and after it.
             (vec![commit(2..5, 1), commit(5..6, 0), end(6)], vec![None]),
             (vec![commit(5..6, 0), end(6)], vec![]),
             (vec![end(6)], vec![]),
             // A file that is added again is no hole.
-            (vec![commit(0..2, 0), commit(2..5, 0), commit(0..2, 0), commit(5..6, 0)], vec![]),
+            (
+                vec![
+                    commit(0..2, 0),
+                    commit(2..5, 0),
+                    commit(0..2, 0),
+                    commit(5..6, 0),
+                ],
+                vec![],
+            ),
         ] {
             let mut sequences = Sequences::default();
-            let holes =
-                log.iter().flat_map(|entry| sequences.holes(&Entry::parse(entry.as_bytes()).unwrap()));
+            let holes = log
+                .iter()
+                .flat_map(|entry| sequences.holes(&Entry::parse(entry.as_bytes()).unwrap()));
             let numbers = |hole: Origin| hole.first_seq..hole.first_seq + hole.rows;
-            assert_eq!(holes.map(|hole| hole.map(numbers)).collect::<Vec<_>>(), expected, "{log:#?}");
+            assert_eq!(
+                holes.map(|hole| hole.map(numbers)).collect::<Vec<_>>(),
+                expected,
+                "{log:#?}"
+            );
         }
     }
 }

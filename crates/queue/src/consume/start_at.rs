@@ -23,8 +23,9 @@ const UNITS: [(&[&str], f64); 6] = [
 
 /// Where in a queue to begin.
 ///
-/// A `StartAt` parses from `earliest`, `latest`, `snapshot`, a version (`17`), a time (`2026-12-24T08:00:00Z`,
-/// `2026-12-24T09:00:00+01:00`), a date (`2026-12-24`, from midnight UTC) or an age (`2h`, `1h30m`).
+/// A `StartAt` parses from `earliest`, `latest`, `snapshot`, a version (`17`), a time
+/// (`2026-12-24T08:00:00Z`, `2026-12-24T09:00:00+01:00`), a date (`2026-12-24`, from midnight UTC)
+/// or an age (`2h`, `1h30m`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StartAt {
@@ -35,12 +36,14 @@ pub enum StartAt {
     Latest,
     /// Begin with this version.
     Version(u64),
-    /// Begin with the first version that was committed at this time or later, or after the latest version if there is none
-    /// yet. Delivery may begin too early, by up to two seconds plus the difference between the clocks.
+    /// Begin with the first version that was committed at this time or later, or after the latest
+    /// version if there is none yet. Delivery may begin too early, by up to two seconds plus the
+    /// difference between the clocks.
     Time(SystemTime),
     /// Like `Time`, for the time this long ago by the store's clock.
     Age(Duration),
-    /// Begin with the rows that the table has now, each once and without deleted rows, and continue with the next version.
+    /// Begin with the rows that the table has now, each once and without deleted rows, and continue
+    /// with the next version.
     Snapshot,
 }
 
@@ -77,16 +80,21 @@ fn millis(duration: Duration) -> i64 {
 }
 
 fn unix_ms(time: SystemTime) -> i64 {
-    time.duration_since(UNIX_EPOCH).map_or_else(|before| -millis(before.duration()), millis)
+    time.duration_since(UNIX_EPOCH)
+        .map_or_else(|before| -millis(before.duration()), millis)
 }
 
-/// Converts Unix milliseconds; `None` outside the years 1970 to 9999: other writers may put anything into the log.
+/// Converts Unix milliseconds; `None` outside the years 1970 to 9999: other writers may put
+/// anything into the log.
 pub(crate) fn system_time(unix_ms: i64) -> Option<SystemTime> {
-    (0..253_402_300_800_000).contains(&unix_ms).then(|| UNIX_EPOCH + Duration::from_millis(unix_ms as u64))
+    (0..253_402_300_800_000)
+        .contains(&unix_ms)
+        .then(|| UNIX_EPOCH + Duration::from_millis(unix_ms as u64))
 }
 
 fn rfc_3339(time: SystemTime) -> String {
-    let time = DateTime::from_timestamp_millis(unix_ms(time)).unwrap_or(DateTime::<chrono::Utc>::MAX_UTC);
+    let time =
+        DateTime::from_timestamp_millis(unix_ms(time)).unwrap_or(DateTime::<chrono::Utc>::MAX_UTC);
     time.to_rfc3339_opts(SecondsFormat::AutoSi, true)
 }
 
@@ -105,9 +113,15 @@ impl FromStr for StartAt {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let word = text.trim();
-        let named = [("earliest", Self::Earliest), ("latest", Self::Latest), ("snapshot", Self::Snapshot)];
-        let named =
-            named.into_iter().find(|(name, _)| word.eq_ignore_ascii_case(name)).map(|(_, start)| start);
+        let named = [
+            ("earliest", Self::Earliest),
+            ("latest", Self::Latest),
+            ("snapshot", Self::Snapshot),
+        ];
+        let named = named
+            .into_iter()
+            .find(|(name, _)| word.eq_ignore_ascii_case(name))
+            .map(|(_, start)| start);
         let start = named.or(word.parse().ok().map(Self::Version));
         start.or(time(word).map(Self::Time)).or(age(word).map(Self::Age)).ok_or_else(|| ParseStartError {
             text: shortened(text),
@@ -124,13 +138,17 @@ impl FromStr for StartAt {
 
 fn time(text: &str) -> Option<SystemTime> {
     // The year has four digits, so that 24-12-26 isn't a day in the year 24.
-    text.get(..4).filter(|year| year.bytes().all(|byte| byte.is_ascii_digit()))?;
+    text.get(..4)
+        .filter(|year| year.bytes().all(|byte| byte.is_ascii_digit()))?;
     if let Ok(date) = NaiveDate::parse_from_str(text, "%Y-%m-%d") {
         return Some(date.and_time(NaiveTime::MIN).and_utc().into());
     }
     let text = text.to_ascii_uppercase().replacen(' ', "T", 1);
     let formats = ["%Y-%m-%dT%H:%M:%S%.f%#z", "%Y-%m-%dT%H:%M%#z"];
-    formats.into_iter().find_map(|format| DateTime::parse_from_str(&text, format).ok()).map(Into::into)
+    formats
+        .into_iter()
+        .find_map(|format| DateTime::parse_from_str(&text, format).ok())
+        .map(Into::into)
 }
 
 /// Parses an age such as `1h30m`. The units must descend.
@@ -139,15 +157,26 @@ fn age(text: &str) -> Option<Duration> {
     while !rest.is_empty() {
         let (number, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
         let after = after.trim_start();
-        let (unit, after) =
-            after.split_at(after.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(after.len()));
+        let (unit, after) = after.split_at(
+            after
+                .find(|c: char| !c.is_ascii_alphabetic())
+                .unwrap_or(after.len()),
+        );
         // On its own, `1M` may be a month.
-        let is_it = |name: &&str| unit.eq_ignore_ascii_case(name) && (unit != "M" || larger.is_finite());
-        let (_, factor) = UNITS.iter().find(|(names, factor)| *factor < larger && names.iter().any(is_it))?;
-        (rest, seconds, larger) =
-            (after.trim_start(), seconds + number.parse::<f64>().ok()? * factor, *factor);
+        let is_it =
+            |name: &&str| unit.eq_ignore_ascii_case(name) && (unit != "M" || larger.is_finite());
+        let (_, factor) = UNITS
+            .iter()
+            .find(|(names, factor)| *factor < larger && names.iter().any(is_it))?;
+        (rest, seconds, larger) = (
+            after.trim_start(),
+            seconds + number.parse::<f64>().ok()? * factor,
+            *factor,
+        );
     }
-    Duration::try_from_secs_f64(seconds).ok().filter(|_| larger.is_finite())
+    Duration::try_from_secs_f64(seconds)
+        .ok()
+        .filter(|_| larger.is_finite())
 }
 
 impl fmt::Display for StartAt {

@@ -1,8 +1,9 @@
-//! Follows the log with one GET per version. If an entry isn't there, there is nothing new. While nothing comes, an
-//! occasional check distinguishes an idle table from a gap, a log that was cleaned and another log in its place. A message
-//! may be late, never skipped.
+//! Follows the log with one GET per version. If an entry isn't there, there is nothing new. While
+//! nothing comes, an occasional check distinguishes an idle table from a gap, a log that was
+//! cleaned and another log in its place. A message may be late, never skipped.
 //!
-//! A consumer that is behind reads ahead (`log::backlog`). The schedule of the polls only hears that those versions passed.
+//! A consumer that is behind reads ahead (`log::backlog`). The schedule of the polls only hears
+//! that those versions passed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,8 +51,8 @@ pub(crate) struct Tail {
     confirmed_at: BootInstant,
     /// Versions in a row that were there at once, without a wait or a miss.
     found_at_once: u64,
-    /// The value of `found_at_once` at which the consumer looks for a backlog. It grows while no backlog is found, since
-    /// each look delays a message.
+    /// The value of `found_at_once` at which the consumer looks for a backlog. It grows while no
+    /// backlog is found, since each look delays a message.
     look_after: u64,
     /// How long to wait for a new entry before the log is checked.
     idle_after: Duration,
@@ -67,14 +68,15 @@ pub(crate) struct Tail {
     stops_at_removes: bool,
 }
 
-/// How often a consumer checks a log that has long been idle. A short log takes one LIST, and a longer log takes GETs that
-/// cost as much as 1.5 LISTs.
+/// How often a consumer checks a log that has long been idle. A short log takes one LIST, and a
+/// longer log takes GETs that cost as much as 1.5 LISTs.
 pub const IDLE_LIST_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The shortest pause between two checks. It grows with the time since the last entry.
 const MIN_CHECK_PAUSE: Duration = Duration::from_secs(5);
 
-/// An idle log is listed only up to this version: for each LIST, MinIO reads all names in the directory.
+/// An idle log is listed only up to this version: for each LIST, MinIO reads all names in the
+/// directory.
 const SHORT_LOG: u64 = 1_000;
 
 const MAX_LOOK_AFTER: u64 = 64;
@@ -82,8 +84,8 @@ const MAX_LOOK_AFTER: u64 = 64;
 /// The timeout of the listing that shows whether an unreadable entry exists.
 const LAST_LOOK: Duration = Duration::from_secs(2);
 
-/// How many versions after the awaited one are requested if a listing would read the whole log. Each is about twice as far
-/// ahead as the one before.
+/// How many versions after the awaited one are requested if a listing would read the whole log.
+/// Each is about twice as far ahead as the one before.
 const PROBES: u32 = 16;
 const PROBES_AT_ONCE: usize = 4;
 
@@ -91,7 +93,8 @@ const PROBES_AT_ONCE: usize = 4;
 enum LogProbe {
     Nothing,
     Awaited(Bytes),
-    /// The next version has to be requested again: the store doesn't return it yet, or it is a later one now.
+    /// The next version has to be requested again: the store doesn't return it yet, or it is a
+    /// later one now.
     Late,
 }
 
@@ -104,13 +107,22 @@ impl Tail {
         prefetches: bool,
         asked: Arc<Notify>,
     ) -> Self {
-        let &ConsumerOptions { poll, max_inflight_bytes, with_keys, .. } = options;
+        let &ConsumerOptions {
+            poll,
+            max_inflight_bytes,
+            with_keys,
+            ..
+        } = options;
         let idle_after = (poll.interval() * 10).max(Duration::from_secs(1));
         Self {
             schedule: Schedule::new(
                 &lake,
                 poll,
-                if prefetches { max_inflight_bytes as u64 } else { 0 },
+                if prefetches {
+                    max_inflight_bytes as u64
+                } else {
+                    0
+                },
                 &options.anchor,
             ),
             lake,
@@ -139,7 +151,11 @@ impl Tail {
     /// Reads all later files with this schema. Fails if the schema isn't supported.
     pub(crate) fn use_schema(&mut self, metadata: &Metadata) -> Result<(), CoreError> {
         let layout = self.reading.layout(&self.lake, &self.protocol, metadata)?;
-        self.layout = Arc::new(if self.with_keys { layout } else { layout.without_keys() });
+        self.layout = Arc::new(if self.with_keys {
+            layout
+        } else {
+            layout.without_keys()
+        });
         Ok(())
     }
 
@@ -155,8 +171,8 @@ impl Tail {
         self.backlog.is_some()
     }
 
-    /// Waits for the next version, and returns it with its entry. Returns `None` if `asked` was notified and the log has
-    /// nothing more.
+    /// Waits for the next version, and returns it with its entry. Returns `None` if `asked` was
+    /// notified and the log has nothing more.
     pub(crate) async fn next(&mut self) -> Result<Option<(u64, Entry)>, CoreError> {
         if let Some(bytes) = self.next_of_backlog().await? {
             let (version, entry) = self.found(self.next, bytes).await?;
@@ -179,7 +195,10 @@ impl Tail {
                 Ok(answer) => answer,
                 Err(error) => return Err(self.unreadable_error(version, error).await),
             };
-            let asked = RequestTimes { at_ns, answered_ns: monotonic_ns() };
+            let asked = RequestTimes {
+                at_ns,
+                answered_ns: monotonic_ns(),
+            };
             if let Some(bytes) = answer {
                 let (version, entry) = self.found(version, bytes).await?;
                 self.schedule.hit(version, &entry, asked, was_overtaken);
@@ -212,18 +231,27 @@ impl Tail {
             self.look_after = (2 * self.look_after).min(MAX_LOOK_AFTER);
             (self.backlog, self.found_at_once) = (Some(Backlog::from(&self.lake, self.next)), 0);
         }
-        let Some(backlog) = &mut self.backlog else { return Ok(None) };
+        let Some(backlog) = &mut self.backlog else {
+            return Ok(None);
+        };
         let (bytes, asked) = match backlog.next().await {
             Ok(Some(read)) => read,
             Ok(None) => return Ok(None),
             Err(error) => return Err(self.unreadable_error(self.next, error).await),
         };
         self.look_after = MIN_BACKLOG;
-        // While the entry was queued, the log may have been cleaned or replaced. Report that, instead of reporting each data
-        // file as lost. A cleanup begins with the oldest entries, so checking this entry covers the later ones.
+        // While the entry was queued, the log may have been cleaned or replaced. Report that,
+        // instead of reporting each data file as lost. A cleanup begins with the oldest entries, so
+        // checking this entry covers the later ones.
         if asked.max(self.confirmed_at).elapsed() > TIP_MAY_BE_STALE {
             self.confirmed_at = BootInstant::now();
-            return Ok(self.lake.read_entry(self.next).await.ok().flatten().filter(|now| *now == bytes));
+            return Ok(self
+                .lake
+                .read_entry(self.next)
+                .await
+                .ok()
+                .flatten()
+                .filter(|now| *now == bytes));
         }
         Ok(Some(bytes))
     }
@@ -236,12 +264,17 @@ impl Tail {
     async fn found(&mut self, version: u64, bytes: Bytes) -> Result<(u64, Entry), CoreError> {
         self.is_at_end.send_replace(false);
         (self.check_at, self.probed) = (Instant::now() + self.idle_after, 0);
-        let entry = Entry::parse(&bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
+        let entry =
+            Entry::parse(&bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
         self.check_table(version, &entry).await?;
-        // Only versions after `opened` are checked. The state at that version was checked when the table was opened, and
-        // older entries may have been without `data`. If the `metaData` has no schema yet, a later entry will bring it.
+        // Only versions after `opened` are checked. The state at that version was checked when the
+        // table was opened, and older entries may have been without `data`. If the `metaData` has
+        // no schema yet, a later entry will bring it.
         if self.opened.is_none_or(|opened| version > opened) {
-            let metadata = entry.metadata.as_ref().filter(|metadata| metadata.schema_string.is_some());
+            let metadata = entry
+                .metadata
+                .as_ref()
+                .filter(|metadata| metadata.schema_string.is_some());
             if let Some(protocol) = &entry.protocol {
                 self.protocol = protocol.clone();
             }
@@ -261,7 +294,10 @@ impl Tail {
         if self.lake.table_id().is_none() {
             // The table didn't exist when the consumer was opened.
             match &entry.metadata {
-                Some(table) => self.lake.found_table(&table.id, is_created_by_s3mq(table), version)?,
+                Some(table) => {
+                    self.lake
+                        .found_table(&table.id, is_created_by_s3mq(table), version)?
+                }
                 None => drop(crate::table::open::open(&self.lake).await),
             }
         } else if entry.table_id.is_none() && pause > TIP_MAY_BE_STALE {
@@ -270,23 +306,31 @@ impl Tail {
         check_entry(&self.lake, entry).await
     }
 
-    /// The error for an entry that can't be read. If the store lists the entry, the error has the versions that can't be
-    /// delivered.
+    /// The error for an entry that can't be read. If the store lists the entry, the error has the
+    /// versions that can't be delivered.
     async fn unreadable_error(&self, version: u64, error: CoreError) -> CoreError {
         let detail = match &error {
             CoreError::Request { what, detail, .. } => format!("{what} failed: {detail}"),
-            // If no other requests are sent, one entry that always fails looks like a store that doesn't answer.
-            CoreError::Stalled { answer, seconds, detail, .. } => format!(
+            // If no other requests are sent, one entry that always fails looks like a store that
+            // doesn't answer.
+            CoreError::Stalled {
+                answer,
+                seconds,
+                detail,
+                ..
+            } => format!(
                 "{detail} failed: the store {answer} to it for {seconds:.0} s, and answers other requests"
             ),
             _ => return error,
         };
-        // The timeout is short, so that we don't wait for a store that doesn't answer at all a second time.
+        // The timeout is short, so that we don't wait for a store that doesn't answer at all a
+        // second time.
         let listed = self.lake.list_versions(version.checked_sub(1), usize::MAX);
         match tokio::time::timeout(LAST_LOOK, listed).await {
-            Ok(Ok(versions)) if versions.first() == Some(&version) => {
-                CoreError::Unreadable { lost: version..=versions[versions.len() - 1], detail }
-            }
+            Ok(Ok(versions)) if versions.first() == Some(&version) => CoreError::Unreadable {
+                lost: version..=versions[versions.len() - 1],
+                detail,
+            },
             _ => error,
         }
     }
@@ -294,12 +338,21 @@ impl Tail {
     /// Looks for the awaited version and later ones in a listing of the log, or by requesting them.
     async fn probe_log(&mut self) -> Result<LogProbe, CoreError> {
         let awaited = self.next;
-        // The latest version that is known to have existed. It is there unless the log was cleaned or replaced.
+        // The latest version that is known to have existed. It is there unless the log was cleaned
+        // or replaced.
         let known = self.read.as_ref().map(|(read, _)| *read).max(self.opened);
         let from = known.map_or(awaited, |known| known.min(awaited.saturating_sub(1)));
         let lists = (self.is_asked || awaited <= SHORT_LOG) && self.lake.store().lists_in_order();
-        self.check_at = Instant::now() + self.read_at.elapsed().clamp(MIN_CHECK_PAUSE, IDLE_LIST_INTERVAL);
-        let mut found = if lists { Vec::new() } else { self.probe(known).await? };
+        self.check_at = Instant::now()
+            + self
+                .read_at
+                .elapsed()
+                .clamp(MIN_CHECK_PAUSE, IDLE_LIST_INTERVAL);
+        let mut found = if lists {
+            Vec::new()
+        } else {
+            self.probe(known).await?
+        };
         if lists || known.is_some_and(|known| !found.contains(&known)) {
             found = self.lake.list_versions(from.checked_sub(1), 3).await?;
         }
@@ -320,16 +373,29 @@ impl Tail {
             if !self.is_asked {
                 return Ok(LogProbe::Late);
             }
-            let detail =
-                format!("GET of version {awaited} failed: the store lists it and says that it isn't there");
-            return Err(CoreError::Unreadable { lost: awaited..=awaited, detail });
+            let detail = format!(
+                "GET of version {awaited} failed: the store lists it and says that it isn't there"
+            );
+            return Err(CoreError::Unreadable {
+                lost: awaited..=awaited,
+                detail,
+            });
         };
         refuse_replaced(&self.lake).await?;
-        // If the store doesn't list in order, a listing is read to its end anyway, so use all of it: the first version that
-        // `probe` found need not be the first after the gap.
-        let most = if self.lake.store().lists_in_order() { 1 } else { usize::MAX };
+        // If the store doesn't list in order, a listing is read to its end anyway, so use all of
+        // it: the first version that `probe` found need not be the first after the gap.
+        let most = if self.lake.store().lists_in_order() {
+            1
+        } else {
+            usize::MAX
+        };
         let listed = self.lake.list_versions(None, most).await?;
-        let later = listed.iter().copied().find(|&version| version > awaited).unwrap_or(later).min(later);
+        let later = listed
+            .iter()
+            .copied()
+            .find(|&version| version > awaited)
+            .unwrap_or(later)
+            .min(later);
         let later = self.lake.first_of_run(later).await?;
         if later <= awaited {
             return Ok(LogProbe::Late);
@@ -337,39 +403,53 @@ impl Tail {
         match listed.first() {
             // A log without a first entry or a checkpoint is the remains of a deleted table.
             Some(&oldest)
-                if oldest > awaited && (self.lake.table_id().is_some() || has_table(&self.lake).await?) =>
+                if oldest > awaited
+                    && (self.lake.table_id().is_some() || has_table(&self.lake).await?) =>
             {
                 let gone = awaited..=later - 1;
                 if !held_no_message(&self.lake, &gone).await? {
-                    return Err(CoreError::CleanedAway { gone, oldest: later });
+                    return Err(CoreError::CleanedAway {
+                        gone,
+                        oldest: later,
+                    });
                 }
                 self.next = later;
                 Ok(LogProbe::Late)
             }
-            _ => Err(CoreError::Gap { missing: awaited..=later - 1, next: later }),
+            _ => Err(CoreError::Gap {
+                missing: awaited..=later - 1,
+                next: later,
+            }),
         }
     }
 
-    /// Requests `known` and some versions from the awaited one on, and returns those that exist. A gap of up to 2^15
-    /// versions is found once as many versions follow it. Each call tries other versions, so a gap with fewer versions after
-    /// it is found eventually.
+    /// Requests `known` and some versions from the awaited one on, and returns those that exist. A
+    /// gap of up to 2^15 versions is found once as many versions follow it. Each call tries other
+    /// versions, so a gap with fewer versions after it is found eventually.
     async fn probe(&mut self, known: Option<u64>) -> Result<Vec<u64>, CoreError> {
         let (lake, next, turn) = (&self.lake, self.next, self.probed);
         self.probed += 1;
-        let ahead =
-            (0..PROBES).map(|doublings| next.saturating_add((1 << doublings) + turn % (1 << doublings)));
+        let ahead = (0..PROBES)
+            .map(|doublings| next.saturating_add((1 << doublings) + turn % (1 << doublings)));
         let mut versions: Vec<_> = known.into_iter().chain([next]).chain(ahead).collect();
         versions.sort_unstable();
         versions.dedup();
-        let is_there =
-            |version| async move { Ok::<_, CoreError>(lake.poll_entry(version).await?.0.map(|_| version)) };
-        let found = stream::iter(versions).map(is_there).buffered(PROBES_AT_ONCE).try_collect::<Vec<_>>();
+        let is_there = |version| async move {
+            Ok::<_, CoreError>(lake.poll_entry(version).await?.0.map(|_| version))
+        };
+        let found = stream::iter(versions)
+            .map(is_there)
+            .buffered(PROBES_AT_ONCE)
+            .try_collect::<Vec<_>>();
         Ok(found.await?.into_iter().flatten().collect())
     }
 
-    /// Checks that the entry that was read last hasn't changed. A log that replaced this one may end at the same version.
+    /// Checks that the entry that was read last hasn't changed. A log that replaced this one may
+    /// end at the same version.
     async fn verify_last_entry(&self) -> Result<(), CoreError> {
-        let Some((known, bytes)) = &self.read else { return refuse_replaced(&self.lake).await };
+        let Some((known, bytes)) = &self.read else {
+            return refuse_replaced(&self.lake).await;
+        };
         match self.lake.read_entry(*known).await? {
             Some(now) if now != bytes => Err(self.lake.made_anew(*known)),
             Some(_) => Ok(()),

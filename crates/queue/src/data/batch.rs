@@ -1,4 +1,5 @@
-//! Messages to append: one buffer and the offsets into it, which Arrow and Parquet take over without a copy.
+//! Messages to append: one buffer and the offsets into it, which Arrow and Parquet take over
+//! without a copy.
 
 use std::fmt::{Display, Write};
 
@@ -12,8 +13,8 @@ pub struct Batch {
     pub(crate) keys: Option<Keys>,
     /// When each message was due, in Unix microseconds; empty if the batch has no column `due_us`.
     pub(crate) due_us: Vec<i64>,
-    /// Pairs of a message's index and the time, in Unix microseconds, at which the messages from that index on were handed
-    /// over.
+    /// Pairs of a message's index and the time, in Unix microseconds, at which the messages from
+    /// that index on were handed over.
     pub(crate) handed_over: Vec<(u64, i64)>,
     pub(crate) sealed_us: Option<i64>,
 }
@@ -28,7 +29,8 @@ pub(crate) enum Content {
     },
     Rows {
         rows: Box<RowBuilder>,
-        /// How many messages of bytes were pushed by mistake. `push` can't fail, so the producer refuses the batch.
+        /// How many messages of bytes were pushed by mistake. `push` can't fail, so the producer
+        /// refuses the batch.
         misplaced: usize,
     },
 }
@@ -46,23 +48,37 @@ pub(crate) struct Keys {
 impl Keys {
     /// The keys of a batch whose first `messages` messages have no key.
     fn after(messages: usize) -> Self {
-        Self { text: String::new(), offsets: vec![0; messages + 1], absent: (0..messages).collect() }
+        Self {
+            text: String::new(),
+            offsets: vec![0; messages + 1],
+            absent: (0..messages).collect(),
+        }
     }
 }
 
 impl Batch {
-    /// The most payload bytes of one batch: within the limit of a single PUT on every store, and of Arrow's 32-bit offsets.
+    /// The most payload bytes of one batch: within the limit of a single PUT on every store, and of
+    /// Arrow's 32-bit offsets.
     pub const MAX_BYTES: usize = 512 << 20;
 
     /// An empty batch with capacity for `messages` messages of `bytes` bytes in total.
     pub fn with_capacity(messages: usize, bytes: usize) -> Self {
         let mut offsets = Vec::with_capacity(messages + 1);
         offsets.push(0);
-        Self::of(Content::Bytes { values: Vec::with_capacity(bytes), offsets })
+        Self::of(Content::Bytes {
+            values: Vec::with_capacity(bytes),
+            offsets,
+        })
     }
 
     fn of(content: Content) -> Self {
-        Self { content, keys: None, due_us: Vec::new(), handed_over: Vec::new(), sealed_us: None }
+        Self {
+            content,
+            keys: None,
+            due_us: Vec::new(),
+            handed_over: Vec::new(),
+            sealed_us: None,
+        }
     }
 
     /// An empty batch for rows of this schema, or else for bytes.
@@ -70,10 +86,14 @@ impl Batch {
         schema.map_or_else(Self::default, Self::with_schema)
     }
 
-    /// An empty batch for a producer that was opened [with this schema](crate::Producer::open_with_schema). Rows are added
-    /// with [`try_push`](Self::try_push).
+    /// An empty batch for a producer that was opened [with this
+    /// schema](crate::Producer::open_with_schema). Rows are added with
+    /// [`try_push`](Self::try_push).
     pub fn with_schema(schema: &Schema) -> Self {
-        Self::of(Content::Rows { rows: Box::new(RowBuilder::new(schema)), misplaced: 0 })
+        Self::of(Content::Rows {
+            rows: Box::new(RowBuilder::new(schema)),
+            misplaced: 0,
+        })
     }
 
     /// The schema of the batch's rows; `None` if its messages are bytes.
@@ -116,8 +136,8 @@ impl Batch {
         self.push_with(|values| values.extend_from_slice(message));
     }
 
-    /// Adds a message: bytes as they are, or a row from its JSON. A row that doesn't fit the schema leaves the batch
-    /// unchanged.
+    /// Adds a message: bytes as they are, or a row from its JSON. A row that doesn't fit the schema
+    /// leaves the batch unchanged.
     pub fn try_push(&mut self, message: &[u8]) -> Result<(), RowError> {
         match self.rows_mut() {
             Some(rows) => rows.push_json(message)?,
@@ -131,15 +151,17 @@ impl Batch {
         match &mut self.content {
             Content::Bytes { values, offsets } => {
                 write(values);
-                // This overflows only beyond MAX_BYTES. Producers refuse such a batch before its offsets are used.
+                // This overflows only beyond MAX_BYTES. Producers refuse such a batch before its
+                // offsets are used.
                 offsets.push(values.len() as i32);
             }
             Content::Rows { misplaced, .. } => *misplaced += 1,
         }
     }
 
-    /// Sets the key of the message that was pushed last. Either all messages of a batch have a key, or none: the producer
-    /// refuses a mixture. The producer must be opened with [`OptionalColumn::Key`](crate::OptionalColumn::Key).
+    /// Sets the key of the message that was pushed last. Either all messages of a batch have a key,
+    /// or none: the producer refuses a mixture. The producer must be opened with
+    /// [`OptionalColumn::Key`](crate::OptionalColumn::Key).
     pub fn push_key(&mut self, key: impl Display) {
         let keys = self.keys.get_or_insert_with(|| Keys::after(0));
         // Writing to a `String` can't fail.
@@ -162,9 +184,9 @@ impl Batch {
         }
     }
 
-    /// Sets when the message that was pushed last was due, in Unix microseconds, for consumers that measure latency. As
-    /// with keys, either all messages of a batch have a due time, or none. The producer must be opened with
-    /// [`OptionalColumn::DueUs`](crate::OptionalColumn::DueUs).
+    /// Sets when the message that was pushed last was due, in Unix microseconds, for consumers that
+    /// measure latency. As with keys, either all messages of a batch have a due time, or none. The
+    /// producer must be opened with [`OptionalColumn::DueUs`](crate::OptionalColumn::DueUs).
     pub fn push_due_us(&mut self, us: i64) {
         self.due_us.push(us);
     }
@@ -178,12 +200,14 @@ impl Batch {
         }
     }
 
-    /// Notes that the batch was closed at `us`, in Unix microseconds; by default when it is appended.
+    /// Notes that the batch was closed at `us`, in Unix microseconds; by default when it is
+    /// appended.
     pub fn sealed_at(&mut self, us: i64) {
         self.sealed_us = Some(us);
     }
 
-    /// The bytes of the message at `index`. Panics unless `index` is below [`Batch::len`], and for a batch of rows.
+    /// The bytes of the message at `index`. Panics unless `index` is below [`Batch::len`], and for
+    /// a batch of rows.
     pub fn message(&self, index: usize) -> &[u8] {
         let (values, offsets): (&[u8], &[i32]) = match &self.content {
             Content::Bytes { values, offsets } => (values, offsets),
@@ -194,8 +218,10 @@ impl Batch {
 
     /// The key of a message, if it has one.
     pub fn key(&self, index: usize) -> Option<&str> {
-        let Keys { text, offsets, .. } =
-            self.keys.as_ref().filter(|keys| keys.absent.binary_search(&index).is_err())?;
+        let Keys { text, offsets, .. } = self
+            .keys
+            .as_ref()
+            .filter(|keys| keys.absent.binary_search(&index).is_err())?;
         text.get(*offsets.get(index)? as usize..*offsets.get(index + 1)? as usize)
     }
 
@@ -252,11 +278,17 @@ mod tests {
     #[test]
     fn what_was_pushed_is_read_back() {
         let mut batch = Batch::from_iter(["first", ""]);
-        assert_eq!((batch.message(0), batch.key(0), batch.due_us(0)), (&b"first"[..], None, None));
+        assert_eq!(
+            (batch.message(0), batch.key(0), batch.due_us(0)),
+            (&b"first"[..], None, None)
+        );
         for (key, us) in [("ä", 5), ("bc", 6)] {
             batch.push_key(key);
             batch.push_due_us(us);
         }
-        assert_eq!((batch.message(1), batch.key(1), batch.due_us(1)), (&b""[..], Some("bc"), Some(6)));
+        assert_eq!(
+            (batch.message(1), batch.key(1), batch.due_us(1)),
+            (&b""[..], Some("bc"), Some(6))
+        );
     }
 }

@@ -28,8 +28,8 @@ pub(crate) const DEAD_LETTER: [(&str, &str); 6] = [
     ("reason", "string"),
 ];
 
-/// A column that a table has only if it was requested when the table was created. Such a table also accepts messages without
-/// a value for the column.
+/// A column that a table has only if it was requested when the table was created. Such a table also
+/// accepts messages without a value for the column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 pub enum OptionalColumn {
@@ -79,7 +79,8 @@ pub(crate) struct RowLayout {
     pub key: Option<usize>,
 }
 
-/// The values that all rows of a data file have in the columns that partition its table, by their physical names.
+/// The values that all rows of a data file have in the columns that partition its table, by their
+/// physical names.
 pub(crate) type PartitionValues = Vec<(String, Option<String>)>;
 
 impl From<RowLayout> for Layout {
@@ -130,13 +131,19 @@ pub(crate) struct Physical {
 
 impl Physical {
     pub(crate) const fn named(name: &'static str) -> Self {
-        Self { name: Cow::Borrowed(name), id: None }
+        Self {
+            name: Cow::Borrowed(name),
+            id: None,
+        }
     }
 
     /// The column's index among the top-level columns of a file.
     pub(crate) fn find(&self, columns: &[TypePtr]) -> Option<usize> {
         let mut columns = columns.iter().map(|column| column.get_basic_info());
-        match self.id.filter(|_| columns.clone().any(|column| column.has_id())) {
+        match self
+            .id
+            .filter(|_| columns.clone().any(|column| column.has_id()))
+        {
             Some(id) => columns.position(|column| column.has_id() && i64::from(column.id()) == id),
             None => position_of(&self.name, columns.map(|column| column.name())),
         }
@@ -145,5 +152,8 @@ impl Physical {
 
 /// Finds a column by its name in any letter case, as Spark does. An exact match goes first.
 fn position_of<'a>(name: &str, mut names: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
-    names.clone().position(|is| is == name).or_else(|| names.position(|is| is.eq_ignore_ascii_case(name)))
+    names
+        .clone()
+        .position(|is| is == name)
+        .or_else(|| names.position(|is| is.eq_ignore_ascii_case(name)))
 }

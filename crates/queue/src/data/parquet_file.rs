@@ -31,10 +31,11 @@ pub(crate) use self::statistics::statistics_in;
 use super::columns::{DEAD_LETTER, Layout, PartitionValues, Physical};
 use super::stamps::parse_runs;
 
-/// The key in the footer's metadata for the size of the messages in bytes, written if their encoding doesn't tell it.
+/// The key in the footer's metadata for the size of the messages in bytes, written if their
+/// encoding doesn't tell it.
 const DATA_BYTES: &str = "s3mq.dataBytes";
-/// The key in the footer's metadata for when the messages were handed over, written if the log entry won't have that (group
-/// commit).
+/// The key in the footer's metadata for when the messages were handed over, written if the log
+/// entry won't have that (group commit).
 const HANDED_OVER: &str = "s3mq.handedOver";
 
 /// The `created_by` field of our files.
@@ -44,7 +45,8 @@ pub(crate) const CREATED_BY: &str = concat!("s3mq ", env!("CARGO_PKG_VERSION"));
 #[derive(Debug)]
 pub(crate) struct Encoded {
     pub body: Bytes,
-    /// The statistics for the file's `add` action; `None` for a file of bytes, whose `add` has only the number of rows.
+    /// The statistics for the file's `add` action; `None` for a file of bytes, whose `add` has only
+    /// the number of rows.
     pub stats: Option<String>,
 }
 
@@ -66,34 +68,41 @@ pub(crate) struct Opened {
     rows: u64,
 }
 
-/// The cost of `open`, as the number of bytes that take as long to decode. A checksum is many times quicker than decoding.
+/// The cost of `open`, as the number of bytes that take as long to decode. A checksum is many times
+/// quicker than decoding.
 pub(crate) fn opening_bytes(file: &[u8]) -> usize {
-    let footer =
-        file.split_last_chunk::<8>().map(|(_, [a, b, c, d, ..])| u32::from_le_bytes([*a, *b, *c, *d]));
+    let footer = file
+        .split_last_chunk::<8>()
+        .map(|(_, [a, b, c, d, ..])| u32::from_le_bytes([*a, *b, *c, *d]));
     footer.unwrap_or(0) as usize + file.len() / 16
 }
 
-/// Reads the footer of a data file and verifies its checksum. Says what is wrong if the file is damaged or doesn't have
-/// `rows` rows, the number in the log. Never panics.
+/// Reads the footer of a data file and verifies its checksum. Says what is wrong if the file is
+/// damaged or doesn't have `rows` rows, the number in the log. Never panics.
 pub(crate) fn open(file: Bytes, rows: Option<u64>, layout: &Layout) -> Result<Opened, String> {
     catch_panic(|| Opened::read(file, rows, layout))
 }
 
-/// Turns a panic into an error. The Parquet crate doesn't check everything in a broken file, and such a file should cost no
-/// more than its own messages.
+/// Turns a panic into an error. The Parquet crate doesn't check everything in a broken file, and
+/// such a file should cost no more than its own messages.
 fn catch_panic<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     panic::catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
         let said = panic.downcast_ref::<String>().map(String::as_str);
-        let said = said.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default();
-        Err(format!("the Parquet reader gave up on it: {}", said.lines().next().unwrap_or("no reason given")))
+        let said = said
+            .or_else(|| panic.downcast_ref::<&str>().copied())
+            .unwrap_or_default();
+        Err(format!(
+            "the Parquet reader gave up on it: {}",
+            said.lines().next().unwrap_or("no reason given")
+        ))
     })
 }
 
 impl Opened {
     fn read(file: Bytes, rows: Option<u64>, layout: &Layout) -> Result<Self, String> {
         guard::check_footer(&file)?;
-        // Without the embedded Arrow schema, byte arrays are read as binary or strings, never as Arrow's dictionaries or
-        // views.
+        // Without the embedded Arrow schema, byte arrays are read as binary or strings, never as
+        // Arrow's dictionaries or views.
         let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
         let footer = match ArrowReaderMetadata::load(&file, options) {
             Ok(footer) => footer,
@@ -106,12 +115,18 @@ impl Opened {
             }
         };
         checksum::verify(&file, footer.metadata().file_metadata())?;
-        // The number of rows is checked here before any row is decoded, and again for the decoded rows.
+        // The number of rows is checked here before any row is decoded, and again for the decoded
+        // rows.
         let of_the_file = footer.metadata().file_metadata().num_rows().max(0) as u64;
         let rows = rows.unwrap_or(of_the_file);
         expect_rows(of_the_file, rows).map_err(|problem| problem + ", the number in the log")?;
-        // The Parquet reader yields nothing if the footer's total is 0, whatever the row groups hold.
-        let groups = footer.metadata().row_groups().iter().map(|group| group.num_rows().max(0) as u64);
+        // The Parquet reader yields nothing if the footer's total is 0, whatever the row groups
+        // hold.
+        let groups = footer
+            .metadata()
+            .row_groups()
+            .iter()
+            .map(|group| group.num_rows().max(0) as u64);
         expect_rows(groups.fold(0, u64::saturating_add), rows)
             .map_err(|problem| problem + ", the number in its footer")?;
         let found = Found::of(layout, &footer);
@@ -128,7 +143,14 @@ impl Opened {
             partition_values: Vec::new(),
             calendar: LegacyCalendar::of(footer.metadata().file_metadata(), &columns),
         });
-        Ok(Self { file, footer, found, row_reader, columns, rows })
+        Ok(Self {
+            file,
+            footer,
+            found,
+            row_reader,
+            columns,
+            rows,
+        })
     }
 
     pub(crate) fn rows(&self) -> u64 {
@@ -137,25 +159,33 @@ impl Opened {
 
     /// Sets the partition values that are filled into the file's rows.
     pub(crate) fn in_partition(mut self, values: &PartitionValues) -> Self {
-        self.row_reader.iter_mut().for_each(|reader| reader.partition_values.clone_from(values));
+        self.row_reader
+            .iter_mut()
+            .for_each(|reader| reader.partition_values.clone_from(values));
         self
     }
 
     /// The value of a key in the footer's metadata.
     fn value_of(&self, key: &str) -> Option<&str> {
-        let pairs = self.footer.metadata().file_metadata().key_value_metadata()?;
+        let pairs = self
+            .footer
+            .metadata()
+            .file_metadata()
+            .key_value_metadata()?;
         pairs.iter().find(|pair| pair.key == key)?.value.as_deref()
     }
 
-    /// Runs of messages that were handed over at the same time: the index of a run's first message, and the time. Empty if
-    /// the file doesn't have them. `sealed_us` is when the batch was sealed.
+    /// Runs of messages that were handed over at the same time: the index of a run's first message,
+    /// and the time. Empty if the file doesn't have them. `sealed_us` is when the batch was sealed.
     pub(crate) fn handed_over(&self, sealed_us: i64) -> Vec<(u64, i64)> {
-        self.value_of(HANDED_OVER).and_then(|runs| parse_runs(runs, sealed_us)).unwrap_or_default()
+        self.value_of(HANDED_OVER)
+            .and_then(|runs| parse_runs(runs, sealed_us))
+            .unwrap_or_default()
     }
 
-    /// How many bytes the file's rows decode to; `None` if the footer doesn't tell. For byte arrays, this is their
-    /// `SizeStatistics`, or the size of their pages if these have neither a dictionary nor deltas, or the number that
-    /// [`encode`] wrote.
+    /// How many bytes the file's rows decode to; `None` if the footer doesn't tell. For byte
+    /// arrays, this is their `SizeStatistics`, or the size of their pages if these have neither a
+    /// dictionary nor deltas, or the number that [`encode`] wrote.
     pub(crate) fn decoded_bytes(&self) -> Option<u64> {
         let said_bytes = || self.value_of(DATA_BYTES)?.parse::<i64>().ok();
         let bytes = self.column_chunks().map(|chunk| {
@@ -164,16 +194,26 @@ impl Opened {
             let values = match (chunk.unencoded_byte_array_data_bytes(), chunk.column_type()) {
                 // A decimal, however it is stored.
                 _ if column.type_precision() > 0 => Some(each(16)),
-                (_, Type::FIXED_LEN_BYTE_ARRAY) => Some(each(column.type_length().saturating_add(4))),
+                (_, Type::FIXED_LEN_BYTE_ARRAY) => {
+                    Some(each(column.type_length().saturating_add(4)))
+                }
                 // Each value also has an offset of four bytes.
                 (Some(bytes), _) => Some(bytes.saturating_add(each(4))),
                 (None, Type::BYTE_ARRAY) => {
                     // Older writers list `BIT_PACKED` as the encoding of their levels.
                     #[allow(deprecated)]
-                    let is_plain =
-                        |encoding| matches!(encoding, Encoding::PLAIN | Encoding::RLE | Encoding::BIT_PACKED);
+                    let is_plain = |encoding| {
+                        matches!(
+                            encoding,
+                            Encoding::PLAIN | Encoding::RLE | Encoding::BIT_PACKED
+                        )
+                    };
                     let written = || Some(said_bytes()?.saturating_add(each(4)));
-                    chunk.encodings().all(is_plain).then(|| chunk.uncompressed_size()).or_else(written)
+                    chunk
+                        .encodings()
+                        .all(is_plain)
+                        .then(|| chunk.uncompressed_size())
+                        .or_else(written)
                 }
                 (None, _) => Some(each(8)),
             };
@@ -181,22 +221,32 @@ impl Opened {
             Some(values?.saturating_add(each(4 * i32::from(column.max_rep_level()))))
         });
         let mut bytes = bytes.map(|bytes| u64::try_from(bytes?).ok());
-        bytes.try_fold(self.filled_bytes(), |sum, bytes| Some(sum.saturating_add(bytes?)))
+        bytes.try_fold(self.filled_bytes(), |sum, bytes| {
+            Some(sum.saturating_add(bytes?))
+        })
     }
 
-    /// The size of the partition values, and of the columns that were added to the table after the file was written, in
-    /// bytes.
+    /// The size of the partition values, and of the columns that were added to the table after the
+    /// file was written, in bytes.
     fn filled_bytes(&self) -> u64 {
-        let Some(reader) = &self.row_reader else { return 0 };
+        let Some(reader) = &self.row_reader else {
+            return 0;
+        };
         let leaves = 0..self.footer.parquet_schema().num_columns();
         reader
-            .filled_bytes(leaves.filter(|leaf| self.columns.leaf_included(*leaf)).count())
+            .filled_bytes(
+                leaves
+                    .filter(|leaf| self.columns.leaf_included(*leaf))
+                    .count(),
+            )
             .saturating_mul(self.rows)
     }
 
     /// The size of the file's pages before compression, in bytes.
     fn uncompressed_bytes(&self) -> u64 {
-        let bytes = self.column_chunks().map(|chunk| chunk.uncompressed_size().max(0) as u64);
+        let bytes = self
+            .column_chunks()
+            .map(|chunk| chunk.uncompressed_size().max(0) as u64);
         bytes.fold(0, u64::saturating_add)
     }
 
@@ -204,7 +254,9 @@ impl Opened {
     fn column_chunks(&self) -> impl Iterator<Item = &ColumnChunkMetaData> {
         let groups = self.footer.metadata().row_groups().iter();
         let chunks = groups.flat_map(|group| group.columns().iter().enumerate());
-        chunks.filter(|(column, _)| self.columns.leaf_included(*column)).map(|(_, chunk)| chunk)
+        chunks
+            .filter(|(column, _)| self.columns.leaf_included(*column))
+            .map(|(_, chunk)| chunk)
     }
 }
 
@@ -221,13 +273,16 @@ struct Found {
 
 impl Found {
     fn of(layout: &Layout, footer: &ArrowReaderMetadata) -> Self {
-        let Layout::Bytes(layout) = layout else { return Self::default() };
+        let Layout::Bytes(layout) = layout else {
+            return Self::default();
+        };
         let columns = footer.parquet_schema().root_schema().get_fields();
         let find = |column: &Option<Physical>| column.as_ref()?.find(columns);
         // A column of another type comes from another writer and has another meaning.
         let typed = |column, wanted: DataType| {
             let field = |index: usize| footer.schema().field_with_name(columns[index].name());
-            find(column).filter(|index| field(*index).is_ok_and(|field| *field.data_type() == wanted))
+            find(column)
+                .filter(|index| field(*index).is_ok_and(|field| *field.data_type() == wanted))
         };
         Self {
             data: layout.data.find(columns),
@@ -241,18 +296,27 @@ impl Found {
     }
 
     fn all(self) -> impl Iterator<Item = usize> {
-        [self.data, self.seq, self.key, self.due_us, self.diff].into_iter().chain(self.dead_letter).flatten()
+        [self.data, self.seq, self.key, self.due_us, self.diff]
+            .into_iter()
+            .chain(self.dead_letter)
+            .flatten()
     }
 
-    /// Finds the file's column `index` in decoded rows, which have only the found columns, in the file's order.
+    /// Finds the file's column `index` in decoded rows, which have only the found columns, in the
+    /// file's order.
     fn column(self, rows: &RecordBatch, index: Option<usize>) -> Option<&ArrayRef> {
         let index = index?;
-        rows.columns().get(self.all().filter(|other| *other < index).count())
+        rows.columns()
+            .get(self.all().filter(|other| *other < index).count())
     }
 }
 
 fn expect_rows(found: u64, said: u64) -> Result<(), String> {
-    if found == said { Ok(()) } else { Err(format!("it has {found} rows instead of {said}")) }
+    if found == said {
+        Ok(())
+    } else {
+        Err(format!("it has {found} rows instead of {said}"))
+    }
 }
 
 #[cfg(test)]

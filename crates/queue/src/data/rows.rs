@@ -25,7 +25,10 @@ impl Rows {
     pub(crate) fn copy(&self, rows: Range<usize>) -> Self {
         let indexes = UInt32Array::from_iter_values(rows.start as u32..rows.end as u32);
         // This can't fail, since a subset of the rows can't overflow an array.
-        Self(take_record_batch(&self.0, &indexes).unwrap_or_else(|_| self.0.slice(rows.start, rows.len())))
+        Self(
+            take_record_batch(&self.0, &indexes)
+                .unwrap_or_else(|_| self.0.slice(rows.start, rows.len())),
+        )
     }
 
     pub(crate) fn json(&self, rows: Range<usize>) -> JsonRows {
@@ -39,7 +42,13 @@ impl Rows {
 
     /// The fixed memory cost of a copy in bytes, however few rows it has.
     pub(crate) fn overhead_bytes(&self) -> usize {
-        BYTES_AN_ARRAY * self.0.columns().iter().map(|column| leaves(column.data_type())).sum::<usize>()
+        BYTES_AN_ARRAY
+            * self
+                .0
+                .columns()
+                .iter()
+                .map(|column| leaves(column.data_type()))
+                .sum::<usize>()
     }
 }
 
@@ -52,16 +61,24 @@ pub(crate) fn leaves(data_type: &DataType) -> usize {
     }
 }
 
-/// How many leading messages, out of `count`, fit into `max_bytes`; at least one. `bytes(n)` is the size of the first `n`
-/// messages.
-pub(crate) fn count_within(count: usize, max_bytes: usize, bytes: impl Fn(usize) -> usize) -> usize {
+/// How many leading messages, out of `count`, fit into `max_bytes`; at least one. `bytes(n)` is the
+/// size of the first `n` messages.
+pub(crate) fn count_within(
+    count: usize,
+    max_bytes: usize,
+    bytes: impl Fn(usize) -> usize,
+) -> usize {
     if count <= 1 || bytes(count) <= max_bytes {
         return count;
     }
     let (mut fit, mut too_many) = (1, count);
     while fit + 1 < too_many {
         let middle = fit.midpoint(too_many);
-        if bytes(middle) <= max_bytes { fit = middle } else { too_many = middle }
+        if bytes(middle) <= max_bytes {
+            fit = middle
+        } else {
+            too_many = middle
+        }
     }
     fit
 }
@@ -76,7 +93,9 @@ pub(crate) struct JsonRows {
 
 impl JsonRows {
     pub(crate) fn iter(&self) -> impl Iterator<Item = &[u8]> {
-        self.offsets.windows(2).map(|ends| &self.text[ends[0]..ends[1]])
+        self.offsets
+            .windows(2)
+            .map(|ends| &self.text[ends[0]..ends[1]])
     }
 }
 
@@ -90,7 +109,11 @@ pub(crate) struct Row {
 
 impl Row {
     pub(crate) fn new(rows: Arc<Rows>, index: usize) -> Self {
-        Self { rows, index, json: OnceLock::new() }
+        Self {
+            rows,
+            index,
+            json: OnceLock::new(),
+        }
     }
 
     pub(crate) fn value(&self) -> Value<'_> {
@@ -114,7 +137,10 @@ mod tests {
     fn as_many_messages_as_fit_are_counted_and_at_least_one() {
         let sizes = [30, 0, 10, 10, 50];
         let within = |max| count_within(sizes.len(), max, |count| sizes[..count].iter().sum());
-        assert_eq!([0, 30, 39, 40, 50, 99, 100].map(within), [1, 2, 2, 3, 4, 4, 5]);
+        assert_eq!(
+            [0, 30, 39, 40, 50, 99, 100].map(within),
+            [1, 2, 2, 3, 4, 4, 5]
+        );
         assert_eq!(count_within(0, 0, |_| 0), 0);
     }
 }

@@ -1,17 +1,19 @@
-//! When each stage of a batch ended at the producer. The `commitInfo` of its commit has this as `SEALED QUEUED ENCODED
-//! STORED [INDEX:HANDED_OVER,…]`, the first in Unix microseconds, the others in microseconds after it.
+//! When each stage of a batch ended at the producer. The `commitInfo` of its commit has this as
+//! `SEALED QUEUED ENCODED STORED [INDEX:HANDED_OVER,…]`, the first in Unix microseconds, the others
+//! in microseconds after it.
 
 use std::fmt::Write;
 
 /// The producer's stamps of one data file, in Unix microseconds of its clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProducerStamps {
-    /// Runs of messages that were handed over at the same time: the index of a run's first message in the file, ascending
-    /// from 0, and the time.
+    /// Runs of messages that were handed over at the same time: the index of a run's first message
+    /// in the file, ascending from 0, and the time.
     pub handed_over: Vec<(u64, i64)>,
     /// When the batch was closed.
     pub sealed_us: i64,
-    /// When the encoding of the file began. Any wait for room, a thread or the processor lies before this.
+    /// When the encoding of the file began. Any wait for room, a thread or the processor lies
+    /// before this.
     pub queued_us: i64,
     /// When the file was encoded.
     pub encoded_us: i64,
@@ -30,7 +32,8 @@ pub struct Stamps {
     pub discovered_us: i64,
     /// When the consumer had the data file.
     pub fetched_us: i64,
-    /// When the file, or this part of it, was decoded. Waiting for a thread or the processor isn't included.
+    /// When the file, or this part of it, was decoded. Waiting for a thread or the processor isn't
+    /// included.
     pub decoded_us: i64,
 }
 
@@ -39,13 +42,19 @@ impl ProducerStamps {
     pub(crate) fn skip(mut self, first: u64) -> Self {
         let runs_before = self.handed_over.partition_point(|run| run.0 <= first);
         self.handed_over.drain(..runs_before.saturating_sub(1));
-        self.handed_over.iter_mut().for_each(|run| run.0 = run.0.saturating_sub(first));
+        self.handed_over
+            .iter_mut()
+            .for_each(|run| run.0 = run.0.saturating_sub(first));
         self
     }
 
     pub(crate) fn to_text(&self) -> String {
-        let stages = [self.queued_us, self.encoded_us, self.stored_us].map(|us| us - self.sealed_us);
-        let mut text = format!("{} {} {} {}", self.sealed_us, stages[0], stages[1], stages[2]);
+        let stages =
+            [self.queued_us, self.encoded_us, self.stored_us].map(|us| us - self.sealed_us);
+        let mut text = format!(
+            "{} {} {} {}",
+            self.sealed_us, stages[0], stages[1], stages[2]
+        );
         if !self.handed_over.is_empty() {
             text.push(' ');
             write_runs(&self.handed_over, self.sealed_us, &mut text);
@@ -62,14 +71,26 @@ impl ProducerStamps {
             None => Vec::new(),
             Some(runs) => parse_runs(runs, sealed_us)?,
         };
-        Some(Self { handed_over, sealed_us, queued_us, encoded_us, stored_us })
+        Some(Self {
+            handed_over,
+            sealed_us,
+            queued_us,
+            encoded_us,
+            stored_us,
+        })
     }
 }
 
-/// Writes [`ProducerStamps::handed_over`] as `INDEX:HANDED_OVER,…`, the times in microseconds after `sealed_us`.
+/// Writes [`ProducerStamps::handed_over`] as `INDEX:HANDED_OVER,…`, the times in microseconds after
+/// `sealed_us`.
 pub(crate) fn write_runs(runs: &[(u64, i64)], sealed_us: i64, text: &mut String) {
     for (run, &(index, us)) in runs.iter().enumerate() {
-        let _ = write!(text, "{}{index}:{}", if run == 0 { "" } else { "," }, us - sealed_us);
+        let _ = write!(
+            text,
+            "{}{index}:{}",
+            if run == 0 { "" } else { "," },
+            us - sealed_us
+        );
     }
 }
 
@@ -77,7 +98,10 @@ pub(crate) fn write_runs(runs: &[(u64, i64)], sealed_us: i64, text: &mut String)
 pub(crate) fn parse_runs(text: &str, sealed_us: i64) -> Option<Vec<(u64, i64)>> {
     let run = |run: &str| {
         let (index, us) = run.split_once(':')?;
-        Some((index.parse().ok()?, sealed_us.checked_add(us.parse().ok()?)?))
+        Some((
+            index.parse().ok()?,
+            sealed_us.checked_add(us.parse().ok()?)?,
+        ))
     };
     let runs: Vec<(u64, i64)> = text.split(',').map(run).collect::<Option<_>>()?;
     (runs[0].0 == 0 && runs.is_sorted_by(|a, b| a.0 < b.0)).then_some(runs)

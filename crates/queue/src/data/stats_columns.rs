@@ -1,5 +1,6 @@
-//! Which columns of a table have statistics in its log. A bound is a copy of a value that outlives its row, so owners exclude
-//! columns such as e-mail addresses. The rules are Spark's. A setting that can't be understood chooses no column.
+//! Which columns of a table have statistics in its log. A bound is a copy of a value that outlives
+//! its row, so owners exclude columns such as e-mail addresses. The rules are Spark's. A setting
+//! that can't be understood chooses no column.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -24,7 +25,9 @@ impl StatsColumns {
         let schema = Declared::parse(schema).unwrap_or_default();
         if let Some(names) = properties.get(NAMES) {
             let named = parse_paths(&names.to_lowercase());
-            return Self::choose(&schema, &[], &mut |path| named.iter().any(|named| path.starts_with(named)));
+            return Self::choose(&schema, &[], &mut |path| {
+                named.iter().any(|named| path.starts_with(named))
+            });
         }
         let mut left = 0..match properties.get(COUNT).map(|count| count.trim()) {
             None => Stats::DEFAULT_COLUMNS,
@@ -35,11 +38,16 @@ impl StatsColumns {
     }
 
     /// `is_chosen` gets the path of each column that isn't a struct, in lower case.
-    fn choose(of_struct: &Declared, parent: &[String], is_chosen: &mut dyn FnMut(&[String]) -> bool) -> Self {
+    fn choose(
+        of_struct: &Declared,
+        parent: &[String],
+        is_chosen: &mut dyn FnMut(&[String]) -> bool,
+    ) -> Self {
         let chosen = of_struct.fields.iter().filter_map(|field| {
             let path = [parent, &[field.name.to_lowercase()]].concat();
             let within = match field.type_name == "struct" {
-                true => Some(Self::choose(field, &path, is_chosen)).filter(|within| !within.0.is_empty()),
+                true => Some(Self::choose(field, &path, is_chosen))
+                    .filter(|within| !within.0.is_empty()),
                 false => is_chosen(&path).then(Self::default),
             };
             Some((field.name.clone(), within?))
@@ -48,15 +56,20 @@ impl StatsColumns {
     }
 
     pub(crate) fn contains(&self, path: &[&str]) -> bool {
-        path.iter().try_fold(self, |columns, name| columns.0.get(*name)).is_some()
+        path.iter()
+            .try_fold(self, |columns, name| columns.0.get(*name))
+            .is_some()
     }
 
-    /// The `stats` of an `add` without the excluded columns; `None` if `stats` can't be parsed. A file may have been encoded
-    /// before the table's choice changed, or by an earlier release.
+    /// The `stats` of an `add` without the excluded columns; `None` if `stats` can't be parsed. A
+    /// file may have been encoded before the table's choice changed, or by an earlier release.
     pub(crate) fn restrict(&self, stats: &str) -> Option<String> {
         let mut sections: Object = serde_json::from_str(stats).ok()?;
         for name in ["minValues", "maxValues", "nullCount"] {
-            if let Some(kept) = sections.remove(name).and_then(|section| self.restrict_struct(&section)) {
+            if let Some(kept) = sections
+                .remove(name)
+                .and_then(|section| self.restrict_struct(&section))
+            {
                 sections.insert(name.to_owned(), kept);
             }
         }
@@ -68,15 +81,24 @@ impl StatsColumns {
         let values: Object = serde_json::from_str(values.get()).ok()?;
         let kept = values.into_iter().filter_map(|(name, value)| {
             let within = self.0.get(&name)?;
-            Some((name, if within.0.is_empty() { value } else { within.restrict_struct(&value)? }))
+            Some((
+                name,
+                if within.0.is_empty() {
+                    value
+                } else {
+                    within.restrict_struct(&value)?
+                },
+            ))
         });
         to_raw_value(&Some(Object::from_iter(kept)).filter(|kept| !kept.is_empty())?).ok()
     }
 }
 
-/// Splits a list at commas and each path at dots. Backticks quote a name, and two of them within it stand for one.
+/// Splits a list at commas and each path at dots. Backticks quote a name, and two of them within it
+/// stand for one.
 fn parse_paths(list: &str) -> Vec<Vec<String>> {
-    let (mut paths, mut path, mut name, mut is_quoted) = (Vec::new(), Vec::new(), String::new(), false);
+    let (mut paths, mut path, mut name, mut is_quoted) =
+        (Vec::new(), Vec::new(), String::new(), false);
     let mut characters = list.chars().chain([',']).peekable();
     while let Some(character) = characters.next() {
         match character {
@@ -107,13 +129,24 @@ mod tests {
             long("a.`, b"),
         ];
         fields.extend((5..=33).map(|number| long(&format!("c{number}"))));
-        let properties = properties.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
-        StatsColumns::new(&json!({ "fields": fields }).to_string(), &properties.collect())
+        let properties = properties
+            .iter()
+            .map(|&(name, value)| (name.to_owned(), value.to_owned()));
+        StatsColumns::new(
+            &json!({ "fields": fields }).to_string(),
+            &properties.collect(),
+        )
     }
 
     #[test]
     fn columns_are_chosen_by_name_or_else_by_count() {
-        let paths = [&["To", "zip"][..], &["To", "mail"], &["a.`, b"], &["c32"], &["c33"]];
+        let paths = [
+            &["To", "zip"][..],
+            &["To", "mail"],
+            &["a.`, b"],
+            &["c32"],
+            &["c33"],
+        ];
         for (properties, expected) in [
             (&[][..], [1, 1, 1, 1, 0]),
             (&[(COUNT, "-1")], [1; 5]),
@@ -126,15 +159,21 @@ mod tests {
             (&[(NAMES, "`To")], [0; 5]),
         ] {
             let columns = columns(properties);
-            assert_eq!(paths.map(|path| u8::from(columns.contains(path))), expected, "{properties:?}");
+            assert_eq!(
+                paths.map(|path| u8::from(columns.contains(path))),
+                expected,
+                "{properties:?}"
+            );
         }
     }
 
     #[test]
     fn restricted_statistics_keep_every_digit() {
         let stats = r#"{"numRecords":1,"minValues":{"To":{"zip":1.000000000000000000001,"mail":2},"c5":3},"nullCount":{"To":{"mail":0}},"tightBounds":false}"#;
-        let expected =
-            r#"{"minValues":{"To":{"zip":1.000000000000000000001}},"numRecords":1,"tightBounds":false}"#;
-        assert_eq!(columns(&[(NAMES, "to.zip")]).restrict(stats).unwrap(), expected);
+        let expected = r#"{"minValues":{"To":{"zip":1.000000000000000000001}},"numRecords":1,"tightBounds":false}"#;
+        assert_eq!(
+            columns(&[(NAMES, "to.zip")]).restrict(stats).unwrap(),
+            expected
+        );
     }
 }

@@ -1,6 +1,7 @@
-//! Releases the leases of work that is cancelled, as by a signal or a timeout. Otherwise the next process would take the
-//! cancellation for a crash, and wait for the leases to run out. A destructor can't wait for the store, so a task does the
-//! writes, and a process waits for these tasks before it ends.
+//! Releases the leases of work that is cancelled, as by a signal or a timeout. Otherwise the next
+//! process would take the cancellation for a crash, and wait for the leases to run out. A
+//! destructor can't wait for the store, so a task does the writes, and a process waits for these
+//! tasks before it ends.
 
 use std::time::Duration;
 
@@ -13,12 +14,15 @@ use tokio::time::timeout;
 /// How long an ending process waits for releases. A lease that isn't released runs out.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// For each release, its runtime and a channel that closes when the release has ended or taken too long.
+/// For each release, its runtime and a channel that closes when the release has ended or taken too
+/// long.
 static RELEASES: Mutex<Vec<(Id, Sender<()>)>> = Mutex::new(Vec::new());
 
 /// Runs `release` as a task that [`leases_released`] waits for.
 pub(super) fn spawn_release(release: impl Future<Output: Send> + Send + 'static) {
-    let Ok(runtime) = Handle::try_current() else { return };
+    let Ok(runtime) = Handle::try_current() else {
+        return;
+    };
     let (ended, running) = tokio::sync::watch::channel(());
     let release = runtime.spawn(release);
     runtime.spawn(async move {
@@ -30,10 +34,16 @@ pub(super) fn spawn_release(release: impl Future<Output: Send> + Send + 'static)
     releases.push((runtime.id(), ended));
 }
 
-/// Waits until the work that was cancelled on this runtime has released its leases, but for a second at most.
+/// Waits until the work that was cancelled on this runtime has released its leases, but for a
+/// second at most.
 pub async fn leases_released() {
     let runtime = Handle::current().id();
-    let releases: Vec<_> = RELEASES.lock().iter().filter(|(id, _)| *id == runtime).cloned().collect();
+    let releases: Vec<_> = RELEASES
+        .lock()
+        .iter()
+        .filter(|(id, _)| *id == runtime)
+        .cloned()
+        .collect();
     join_all(releases.iter().map(|(_, ended)| ended.closed())).await;
 }
 

@@ -15,22 +15,34 @@ use super::{DELETER, LeaseObject, LeaseState, RENEWALS, Record, Taken, Watch};
 use crate::error::CoreError;
 use crate::storage::{MAX_BACKOFF, Store};
 
-/// The extra time for a holder's last writes. It is long enough for a retry that is in its longest pause, and
-/// the writes after it.
+/// The extra time for a holder's last writes. It is long enough for a retry that is in its longest
+/// pause, and the writes after it.
 const LAST_TRY: Duration = Duration::from_secs(2);
 
 impl<T: LeaseState> Taken<T> {
-    /// Renews the lease from now on. At each interval `every`, the result of `state` is saved if it has
-    /// changed.
+    /// Renews the lease from now on. At each interval `every`, the result of `state` is saved if it
+    /// has changed.
     pub(crate) fn keep(mut self, every: Duration, state: impl Fn() -> T + Send + 'static) -> Lease {
         self.guard.held = None;
         let ends_ns = AtomicU64::new(self.sent_ns + self.record.duration().as_nanos() as u64);
         let (has_ended, over, failure) = Default::default();
-        let held = Arc::new(LeaseStatus { ends_ns, has_ended, over, failure, writes: AtomicU64::new(1) });
+        let held = Arc::new(LeaseStatus {
+            ends_ns,
+            has_ended,
+            over,
+            failure,
+            writes: AtomicU64::new(1),
+        });
         let (generation, key) = (self.record.generation, self.object.key.clone());
         let (requests, requested) = mpsc::unbounded_channel();
         tokio::spawn(self.renew(every, state, held.clone(), requested));
-        Lease { key, generation, held, requests, is_released_on_drop: false }
+        Lease {
+            key,
+            generation,
+            held,
+            requests,
+            is_released_on_drop: false,
+        }
     }
 
     /// Renews the lease until it is given back, abandoned or taken over.
@@ -41,7 +53,12 @@ impl<T: LeaseState> Taken<T> {
         held: Arc<LeaseStatus>,
         mut requested: mpsc::UnboundedReceiver<Request>,
     ) {
-        let Self { object, mut record, mut version, .. } = self;
+        let Self {
+            object,
+            mut record,
+            mut version,
+            ..
+        } = self;
         let duration = record.duration();
         let every = every.min(duration / RENEWALS);
         let mut due = Instant::now() + duration / RENEWALS;
@@ -75,16 +92,21 @@ impl<T: LeaseState> Taken<T> {
                 continue;
             }
             let (sent_ns, unanswered) = (boottime_ns(), object.store.availability().unanswered());
-            // Once the lease has run out, the object may have been deleted, and some stores would let the PUT
-            // bring it back.
-            let is_gone = sent_ns >= held.ends_ns.load(SeqCst) && matches!(object.read().await, Ok(None));
+            // Once the lease has run out, the object may have been deleted, and some stores would
+            // let the PUT bring it back.
+            let is_gone =
+                sent_ns >= held.ends_ns.load(SeqCst) && matches!(object.read().await, Ok(None));
             let written = match is_gone {
-                true => Ok(Err(Record { holder: Some(DELETER.to_owned()), ..record.clone() })),
+                true => Ok(Err(Record {
+                    holder: Some(DELETER.to_owned()),
+                    ..record.clone()
+                })),
                 false => object.write(&next, version.clone()).await,
             };
             let written = match written {
                 Ok(Ok(written)) => {
-                    held.ends_ns.store(sent_ns + duration.as_nanos() as u64, SeqCst);
+                    held.ends_ns
+                        .store(sent_ns + duration.as_nanos() as u64, SeqCst);
                     held.writes.fetch_add(1, SeqCst);
                     (record, version) = (next, written);
                     if is_released {
@@ -93,9 +115,14 @@ impl<T: LeaseState> Taken<T> {
                     Ok(())
                 }
                 Ok(Err(current)) => {
-                    let (key, holder) = (object.key.clone(), object.successor(&current, unanswered));
+                    let (key, holder) =
+                        (object.key.clone(), object.successor(&current, unanswered));
                     tracing::error!("{key} was taken over by {holder}");
-                    let lost = CoreError::Superseded { key, generation: record.generation, holder };
+                    let lost = CoreError::Superseded {
+                        key,
+                        generation: record.generation,
+                        holder,
+                    };
                     held.end(lost.clone());
                     Err(lost)
                 }
@@ -103,13 +130,20 @@ impl<T: LeaseState> Taken<T> {
                     if held.failure.borrow().is_none() {
                         tracing::warn!("{} could not be renewed: {error}", object.key);
                     }
-                    // The PUT may have been applied. The next attempt must not take that write for its own.
+                    // The PUT may have been applied. The next attempt must not take that write for
+                    // its own.
                     record.renewal = next.renewal;
                     Err(error)
                 }
             };
-            // After an outage, a process that finds the lease expired waits only briefly for its renewal.
-            due = Instant::now() + if written.is_ok() { duration / RENEWALS } else { every.min(MAX_BACKOFF) };
+            // After an outage, a process that finds the lease expired waits only briefly for its
+            // renewal.
+            due = Instant::now()
+                + if written.is_ok() {
+                    duration / RENEWALS
+                } else {
+                    every.min(MAX_BACKOFF)
+                };
             held.failure.send_replace(written.clone().err());
             for answer in answers {
                 // The caller may have stopped waiting.
@@ -143,7 +177,15 @@ pub struct Lease {
 impl Drop for Lease {
     fn drop(&mut self) {
         let (answer, answered) = oneshot::channel();
-        if self.is_released_on_drop && self.requests.send(Request { is_release: true, answer }).is_ok() {
+        if self.is_released_on_drop
+            && self
+                .requests
+                .send(Request {
+                    is_release: true,
+                    answer,
+                })
+                .is_ok()
+        {
             spawn_release(answered);
         }
     }
@@ -178,7 +220,9 @@ impl Lease {
     pub(crate) fn warn_if_short(given: Duration) {
         let least = Self::MIN_DURATION;
         if given < least {
-            tracing::warn!("a lease of {given:?} may run out before it is renewed; give at least {least:?}");
+            tracing::warn!(
+                "a lease of {given:?} may run out before it is renewed; give at least {least:?}"
+            );
         }
     }
 
@@ -197,14 +241,15 @@ impl Lease {
         })
     }
 
-    /// Makes the lease release itself when it is dropped, for work that may be cancelled at any point.
+    /// Makes the lease release itself when it is dropped, for work that may be cancelled at any
+    /// point.
     pub(crate) fn released_on_drop(mut self) -> Self {
         self.is_released_on_drop = true;
         self
     }
 
-    /// A number that grows with each holder. Of two processes that believe they hold the lease, the one with
-    /// the lower generation is wrong.
+    /// A number that grows with each holder. Of two processes that believe they hold the lease, the
+    /// one with the lower generation is wrong.
     pub fn generation(&self) -> u64 {
         self.generation
     }
@@ -224,15 +269,20 @@ impl Lease {
         self.held.failure.borrow().clone()
     }
 
-    /// Runs the last writes of a holder. If renewals have failed already, the store has had its time, and the
-    /// writes get [`LAST_TRY`] more.
+    /// Runs the last writes of a holder. If renewals have failed already, the store has had its
+    /// time, and the writes get [`LAST_TRY`] more.
     pub(crate) async fn last_writes(
         &self,
         writes: impl Future<Output = Result<(), CoreError>>,
     ) -> Result<(), CoreError> {
         let given_up = async {
             loop {
-                let _ = self.held.failure.subscribe().wait_for(Option::is_some).await;
+                let _ = self
+                    .held
+                    .failure
+                    .subscribe()
+                    .wait_for(Option::is_some)
+                    .await;
                 sleep(LAST_TRY).await;
                 if let Some(failure) = self.failure() {
                     return failure;
@@ -267,7 +317,9 @@ impl Lease {
         match answered.await {
             Ok(written) => written,
             // The renewing task has ended.
-            Err(_) => Err(self.is_over().unwrap_or_else(|| CoreError::LeaseEnded(self.key.clone()))),
+            Err(_) => Err(self
+                .is_over()
+                .unwrap_or_else(|| CoreError::LeaseEnded(self.key.clone()))),
         }
     }
 
@@ -308,8 +360,8 @@ impl Lease {
         }
     }
 
-    /// Gives the lease back, unless another process has taken it over. The object stays: an unconditional DELETE might
-    /// remove another holder's lease.
+    /// Gives the lease back, unless another process has taken it over. The object stays: an
+    /// unconditional DELETE might remove another holder's lease.
     pub async fn release(self) {
         // An error was logged, and the lease runs out.
         let _ = self.end().await;

@@ -1,13 +1,14 @@
 //! Leases: an object says who may do something, and its holder renews it.
 //!
-//! A lease is taken, renewed, taken over and given back by conditional PUTs only. The clocks of two hosts are
-//! never compared: the holder counts from before it sent the last successful renewal, on a clock that goes on
-//! while the machine sleeps. A waiting process counts for how long the object has stayed the same, and asks
-//! the store's dates for the time before its first look.
+//! A lease is taken, renewed, taken over and given back by conditional PUTs only. The clocks of two
+//! hosts are never compared: the holder counts from before it sent the last successful renewal, on
+//! a clock that goes on while the machine sleeps. A waiting process counts for how long the object
+//! has stayed the same, and asks the store's dates for the time before its first look.
 //!
-//! A frozen process may still believe that it holds a lease that another has taken over. So the lease alone
-//! decides nothing that must happen once. That is decided by the commit that the lease protects, by the
-//! lease's generation, or by the state in its own object, which only the holder can write.
+//! A frozen process may still believe that it holds a lease that another has taken over. So the
+//! lease alone decides nothing that must happen once. That is decided by the commit that the lease
+//! protects, by the lease's generation, or by the state in its own object, which only the holder
+//! can write.
 
 mod cancelled;
 mod held;
@@ -38,9 +39,11 @@ pub(super) use watch::Watch;
 pub(super) const RENEWALS: u32 = 3;
 /// How often a waiting process reads a lease in its duration.
 const POLLS_PER_LEASE: u32 = 30;
-/// The longest pause of a process that waits for another to give something up. A long lease must only make a crash slow.
+/// The longest pause of a process that waits for another to give something up. A long lease must
+/// only make a crash slow.
 pub(super) const POLL: Duration = Duration::from_secs(1);
-/// The number of PUTs after which it is clear that the store ignores conditions, or refuses all of them.
+/// The number of PUTs after which it is clear that the store ignores conditions, or refuses all of
+/// them.
 const MAX_TRIES: u32 = 5;
 
 const DELETER: &str = "a process that deleted it";
@@ -50,7 +53,10 @@ pub(super) trait LeaseState:
     Clone + Default + PartialEq + Serialize + DeserializeOwned + Send + Sync + 'static
 {
 }
-impl<T: Clone + Default + PartialEq + Serialize + DeserializeOwned + Send + Sync + 'static> LeaseState for T {}
+impl<T: Clone + Default + PartialEq + Serialize + DeserializeOwned + Send + Sync + 'static>
+    LeaseState for T
+{
+}
 
 /// The contents of a lease's object.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -74,7 +80,14 @@ pub(super) struct Record<T> {
 impl<T> Record<T> {
     /// A unique record that nobody has ever held.
     fn unheld(state: T) -> Self {
-        Self { generation: 0, holder: None, id: random::id(), renewal: 0, duration_ms: 0, state }
+        Self {
+            generation: 0,
+            holder: None,
+            id: random::id(),
+            renewal: 0,
+            duration_ms: 0,
+            state,
+        }
     }
 
     pub(super) fn duration(&self) -> Duration {
@@ -103,14 +116,22 @@ pub(super) struct LeaseObject<T> {
     state: PhantomData<fn() -> T>,
 }
 
-/// Whether the condition of a PUT didn't hold: another writer was first, or an earlier PUT of ours was applied.
+/// Whether the condition of a PUT didn't hold: another writer was first, or an earlier PUT of ours
+/// was applied.
 fn is_refused(error: &Error) -> bool {
-    matches!(error, Error::Precondition { .. } | Error::AlreadyExists { .. })
+    matches!(
+        error,
+        Error::Precondition { .. } | Error::AlreadyExists { .. }
+    )
 }
 
 impl<T: LeaseState> LeaseObject<T> {
     pub(super) fn new(store: &Store, key: Path) -> Self {
-        Self { store: store.clone(), key, state: PhantomData }
+        Self {
+            store: store.clone(),
+            key,
+            state: PhantomData,
+        }
     }
 
     /// The record and its version; `None` if the store says twice that there is no object.
@@ -121,8 +142,9 @@ impl<T: LeaseState> LeaseObject<T> {
         }
     }
 
-    /// The record and its version. If there seems to be none, writes one with this state that nobody holds. Only that
-    /// write proves that the object was missing, and it makes later writes of a former holder fail.
+    /// The record and its version. If there seems to be none, writes one with this state that
+    /// nobody holds. Only that write proves that the object was missing, and it makes later writes
+    /// of a former holder fail.
     pub(super) async fn read_or_fence(&self, state: T) -> Result<(Record<T>, Version), CoreError> {
         let ended = Record::unheld(state);
         for _ in 0..MAX_TRIES {
@@ -130,23 +152,36 @@ impl<T: LeaseState> LeaseObject<T> {
                 return Ok(found);
             }
             match self.put(&ended, PutMode::Create).await {
-                Ok(tag) => return Ok((ended, Version { tag, age: Duration::ZERO })),
+                Ok(tag) => {
+                    return Ok((
+                        ended,
+                        Version {
+                            tag,
+                            age: Duration::ZERO,
+                        },
+                    ));
+                }
                 Err(error) if !is_refused(&error) => return Err(self.failed(&error)),
                 Err(_) => {}
             }
         }
         let detail = "the store says that it exists, but it can't be read".to_owned();
-        Err(CoreError::LeaseStore { key: self.key.clone(), error: StoreError::other(detail) })
+        Err(CoreError::LeaseStore {
+            key: self.key.clone(),
+            error: StoreError::other(detail),
+        })
     }
 
     /// Changes an object that is never held, and returns its new version.
     pub(super) async fn touch(&self) -> object_store::Result<UpdateVersion> {
-        self.put(&Record::unheld(T::default()), PutMode::Overwrite).await
+        self.put(&Record::unheld(T::default()), PutMode::Overwrite)
+            .await
     }
 
     /// The record and its version. `None` doesn't prove that there is no object.
     pub(super) async fn read_once(&self) -> Result<Option<(Record<T>, Version)>, CoreError> {
-        // Hedge the GET: the holder may be writing the object, and MinIO delays a GET that meets a PUT.
+        // Hedge the GET: the holder may be writing the object, and MinIO delays a GET that meets a
+        // PUT.
         let get = |_| {
             let (objects, key) = (self.store.objects().clone(), self.key.clone());
             async move { objects.get(&key).await }
@@ -156,7 +191,10 @@ impl<T: LeaseState> LeaseObject<T> {
             object => object.map_err(|error| self.failed(&error))?.0,
         };
         let age = self.store.age_of(&object.meta).unwrap_or_default();
-        let tag = UpdateVersion { e_tag: object.meta.e_tag.clone(), version: object.meta.version.clone() };
+        let tag = UpdateVersion {
+            e_tag: object.meta.e_tag.clone(),
+            version: object.meta.version.clone(),
+        };
         let bytes = object.bytes().await.map_err(|error| self.failed(&error))?;
         match serde_json::from_slice(&bytes) {
             Ok(record) => Ok(Some((record, Version { tag, age }))),
@@ -166,8 +204,15 @@ impl<T: LeaseState> LeaseObject<T> {
 
     async fn put(&self, record: &Record<T>, mode: PutMode) -> object_store::Result<UpdateVersion> {
         let body = PutPayload::from(serde_json::to_vec(record).unwrap_or_default());
-        let options = PutOptions { mode, ..PutOptions::default() };
-        self.store.objects().put_opts(&self.key, body, options).await.map(UpdateVersion::from)
+        let options = PutOptions {
+            mode,
+            ..PutOptions::default()
+        };
+        self.store
+            .objects()
+            .put_opts(&self.key, body, options)
+            .await
+            .map(UpdateVersion::from)
     }
 
     /// Replaces this version. The inner error is the record that another writer has put there.
@@ -183,7 +228,9 @@ impl<T: LeaseState> LeaseObject<T> {
                 Err(_) => {}
             }
             let current = self.read().await?;
-            if current.as_ref().is_some_and(|(_, current)| current.tag == version)
+            if current
+                .as_ref()
+                .is_some_and(|(_, current)| current.tag == version)
                 && self.store.switch_to_bare_etags(&self.key).await
             {
                 continue;
@@ -196,24 +243,36 @@ impl<T: LeaseState> LeaseObject<T> {
                 Some((current, _)) => return Ok(Err(current)),
                 None => {
                     let holder = Some(DELETER.to_owned());
-                    return Ok(Err(Record { holder, ..record.clone() }));
+                    return Ok(Err(Record {
+                        holder,
+                        ..record.clone()
+                    }));
                 }
             }
         }
         Err(CoreError::NoConditions(self.key.clone()))
     }
 
-    /// Ends the lease of a holder that doesn't renew it, so that its later writes fail. Returns `false` if it has renewed
-    /// the lease after all.
-    pub(super) async fn fence_holder(&self, record: Record<T>, version: Version) -> Result<bool, CoreError> {
+    /// Ends the lease of a holder that doesn't renew it, so that its later writes fail. Returns
+    /// `false` if it has renewed the lease after all.
+    pub(super) async fn fence_holder(
+        &self,
+        record: Record<T>,
+        version: Version,
+    ) -> Result<bool, CoreError> {
         let generation = record.generation + 1;
-        let ended = Record { generation, holder: None, id: random::id(), ..record };
+        let ended = Record {
+            generation,
+            holder: None,
+            id: random::id(),
+            ..record
+        };
         Ok(self.write(&ended, version.tag).await?.is_ok())
     }
 
-    /// Takes the lease for `duration`; `holder` is shown to others. If another process holds it, waits for it
-    /// to run out, and fails if that process renews it. `watch` knows for how long the object has stayed the
-    /// same. `next` returns the new state, given the old record.
+    /// Takes the lease for `duration`; `holder` is shown to others. If another process holds it,
+    /// waits for it to run out, and fails if that process renews it. `watch` knows for how long the
+    /// object has stayed the same. `next` returns the new state, given the old record.
     pub(super) async fn take(
         self,
         watch: &mut Watch,
@@ -222,7 +281,10 @@ impl<T: LeaseState> LeaseObject<T> {
         next: impl Fn(Option<&Record<T>>) -> Result<T, CoreError>,
     ) -> Result<Taken<T>, CoreError> {
         let id = random::id();
-        let mut guard = ReleaseGuard { held: None, release: Self::release_if_taken };
+        let mut guard = ReleaseGuard {
+            held: None,
+            release: Self::release_if_taken,
+        };
         let mut last_condition = None;
         let (mut refused, mut is_said, mut was_left, mut sent_ns) = (0, false, false, 0);
         loop {
@@ -244,10 +306,15 @@ impl<T: LeaseState> LeaseObject<T> {
                     if record.holder.is_some() {
                         let holder = record.holder();
                         let Some(left) = watch.time_left(&self, &record, &version).await? else {
-                            return Err(CoreError::LeaseHeld { key: self.key, holder });
+                            return Err(CoreError::LeaseHeld {
+                                key: self.key,
+                                holder,
+                            });
                         };
                         if !left.is_zero() {
-                            if left < record.duration() / 2 && !std::mem::replace(&mut is_said, true) {
+                            if left < record.duration() / 2
+                                && !std::mem::replace(&mut is_said, true)
+                            {
                                 let (key, left_s) = (&self.key, left.as_secs_f64());
                                 tracing::warn!(
                                     "{holder} doesn't renew the lease {key}; it ends in {left_s:.0} s"
@@ -282,7 +349,16 @@ impl<T: LeaseState> LeaseObject<T> {
             guard.held = (!was_left).then(|| (self.clone(), id));
             sent_ns = boottime_ns();
             match self.put(&record, mode).await {
-                Ok(version) => return Ok(Taken { object: self, record, version, sent_ns, was_left, guard }),
+                Ok(version) => {
+                    return Ok(Taken {
+                        object: self,
+                        record,
+                        version,
+                        sent_ns,
+                        was_left,
+                        guard,
+                    });
+                }
                 Err(error) if is_refused(&error) && refused < MAX_TRIES => refused += 1,
                 Err(error) if is_refused(&error) => return Err(CoreError::NoConditions(self.key)),
                 Err(error) => return Err(self.failed(&error)),
@@ -290,29 +366,52 @@ impl<T: LeaseState> LeaseObject<T> {
         }
     }
 
-    /// Gives the lease back if the holder with this id has it. That holder's PUT may have been cancelled before its answer.
+    /// Gives the lease back if the holder with this id has it. That holder's PUT may have been
+    /// cancelled before its answer.
     fn release_if_taken((object, id): (Self, Uuid)) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             if let Ok(Some((record, version))) = object.read().await
                 && record.id == id
             {
-                let _ = object.write(&Record { holder: None, ..record }, version.tag).await;
+                let _ = object
+                    .write(
+                        &Record {
+                            holder: None,
+                            ..record
+                        },
+                        version.tag,
+                    )
+                    .await;
             }
         })
     }
 
-    /// Who has ended our lease by writing `current`, and for how long the store has failed us beyond `unanswered`.
+    /// Who has ended our lease by writing `current`, and for how long the store has failed us
+    /// beyond `unanswered`.
     fn successor(&self, current: &Record<T>, unanswered: Duration) -> String {
-        let holder =
-            current.holder.as_deref().unwrap_or("a process that ended or deleted it after it had run out");
-        match self.store.availability().unanswered().saturating_sub(unanswered).as_secs() {
+        let holder = current
+            .holder
+            .as_deref()
+            .unwrap_or("a process that ended or deleted it after it had run out");
+        match self
+            .store
+            .availability()
+            .unanswered()
+            .saturating_sub(unanswered)
+            .as_secs()
+        {
             0 => holder.to_owned(),
-            seconds => format!("{holder}, while this process had no answer from the store for {seconds} s"),
+            seconds => {
+                format!("{holder}, while this process had no answer from the store for {seconds} s")
+            }
         }
     }
 
     fn failed(&self, error: &Error) -> CoreError {
-        CoreError::LeaseStore { key: self.key.clone(), error: self.store.request_error("the lease", error) }
+        CoreError::LeaseStore {
+            key: self.key.clone(),
+            error: self.store.request_error("the lease", error),
+        }
     }
 }
 
@@ -340,13 +439,29 @@ impl<T: LeaseState> Taken<T> {
 
     /// Checks with two PUTs that the store respects conditions.
     pub(super) async fn with_conditions(mut self) -> Result<Self, CoreError> {
-        let Self { object, record, version, .. } = &mut self;
-        let (before, renewed) = (version.clone(), Record { renewal: record.renewal + 1, ..record.clone() });
+        let Self {
+            object,
+            record,
+            version,
+            ..
+        } = &mut self;
+        let (before, renewed) = (
+            version.clone(),
+            Record {
+                renewal: record.renewal + 1,
+                ..record.clone()
+            },
+        );
         *version = match object.write(&renewed, before.clone()).await? {
             Ok(version) => version,
             Err(current) => {
-                let (key, generation, holder) = (object.key.clone(), record.generation, current.holder());
-                return Err(CoreError::Superseded { key, generation, holder });
+                let (key, generation, holder) =
+                    (object.key.clone(), record.generation, current.holder());
+                return Err(CoreError::Superseded {
+                    key,
+                    generation,
+                    holder,
+                });
             }
         };
         *record = renewed;

@@ -1,9 +1,11 @@
-//! Decides when another process's lease has run out. Trouble of the store isn't the holder's failure, and reads may work
-//! while writes don't. So once a renewal is overdue, the watcher sends a write of its own that changes nothing. The holder
-//! has time to renew after the store has answered that, and again if there is more trouble meanwhile.
+//! Decides when another process's lease has run out. Trouble of the store isn't the holder's
+//! failure, and reads may work while writes don't. So once a renewal is overdue, the watcher sends
+//! a write of its own that changes nothing. The holder has time to renew after the store has
+//! answered that, and again if there is more trouble meanwhile.
 //!
-//! A process that lives for less than a lease would never see one run out. So the time before its first look counts too, as
-//! far as the store's dates show it beyond doubt. A wrong date can end a living holder's lease, but can't give it two holders.
+//! A process that lives for less than a lease would never see one run out. So the time before its
+//! first look counts too, as far as the store's dates show it beyond doubt. A wrong date can end a
+//! living holder's lease, but can't give it two holders.
 
 use std::time::Duration;
 
@@ -14,9 +16,11 @@ use super::{LeaseObject, LeaseState, RENEWALS, Record, Version, is_refused};
 use crate::error::CoreError;
 use crate::storage::{MAX_BACKOFF, counting_attempts};
 
-/// How much of a lease's age is disregarded: dates have whole seconds, and the clocks of the store's nodes may disagree.
+/// How much of a lease's age is disregarded: dates have whole seconds, and the clocks of the
+/// store's nodes may disagree.
 const DATE_TOLERANCE: Duration = Duration::from_secs(10);
-/// The time that a living holder needs to renew after an outage, since it may be in a pause between two attempts.
+/// The time that a living holder needs to renew after an outage, since it may be in a pause between
+/// two attempts.
 const LAST_CHANCE: Duration = MAX_BACKOFF.saturating_mul(2);
 
 /// What one process has seen of a lease's object, on its own clock.
@@ -39,24 +43,30 @@ struct Seen {
 
 impl Seen {
     fn now(e_tag: Option<String>) -> Self {
-        Self { e_tag, since_ns: boottime_ns(), ..Self::default() }
+        Self {
+            e_tag,
+            since_ns: boottime_ns(),
+            ..Self::default()
+        }
     }
 }
 
 impl Watch {
-    /// A watch for a lease that nobody holds now. Whoever is found to hold it next is alive, and isn't waited
-    /// for.
+    /// A watch for a lease that nobody holds now. Whoever is found to hold it next is alive, and
+    /// isn't waited for.
     pub(crate) fn from_free_lease() -> Self {
         Self(Some(Seen::now(None)))
     }
 
-    /// Whether the lease had run out at the first look, by the store's dates, and wasn't renewed since. If the store works,
-    /// it is then renewed or can be taken over within [`DATE_TOLERANCE`].
+    /// Whether the lease had run out at the first look, by the store's dates, and wasn't renewed
+    /// since. If the store works, it is then renewed or can be taken over within
+    /// [`DATE_TOLERANCE`].
     pub(crate) fn seems_expired(&self) -> bool {
         self.0.as_ref().is_some_and(|seen| seen.was_expired)
     }
 
-    /// How long the holder of `record`, which was just read, still has to renew it; `None` if it has just done so.
+    /// How long the holder of `record`, which was just read, still has to renew it; `None` if it
+    /// has just done so.
     pub(crate) async fn time_left<T: LeaseState>(
         &mut self,
         object: &LeaseObject<T>,
@@ -65,22 +75,35 @@ impl Watch {
     ) -> Result<Option<Duration>, CoreError> {
         let new = || Seen::now(tag.e_tag.clone());
         let duration = record.duration();
-        let seen = self.0.get_or_insert_with(|| Seen { age: *age, was_expired: *age >= duration, ..new() });
+        let seen = self.0.get_or_insert_with(|| Seen {
+            age: *age,
+            was_expired: *age >= duration,
+            ..new()
+        });
         if seen.e_tag != tag.e_tag {
             *seen = new();
             return Ok(None);
         }
         let (passed, since_ns) = (seen.age.saturating_sub(DATE_TOLERANCE), seen.since_ns);
-        let (until_overdue, rest) = ((duration / 2).saturating_sub(passed), duration.saturating_sub(passed));
+        let (until_overdue, rest) = (
+            (duration / 2).saturating_sub(passed),
+            duration.saturating_sub(passed),
+        );
         let unchanged = || Duration::from_nanos(boottime_ns() - since_ns);
         if unchanged() >= seen.lasts.unwrap_or(until_overdue) {
-            let no_such_version = UpdateVersion { e_tag: Some(format!("\"{:032}\"", 0)), version: None };
+            let no_such_version = UpdateVersion {
+                e_tag: Some(format!("\"{:032}\"", 0)),
+                version: None,
+            };
             let (put, attempts) =
                 counting_attempts(object.put(record, PutMode::Update(no_such_version))).await;
             if let Some(error) = put.err().filter(|error| !is_refused(error)) {
                 return Err(object.failed(&error));
             }
-            let before = std::mem::replace(&mut seen.unanswered, object.store.availability().unanswered());
+            let before = std::mem::replace(
+                &mut seen.unanswered,
+                object.store.availability().unanswered(),
+            );
             let was_away = match seen.lasts {
                 None => unchanged() > until_overdue + duration / 4,
                 Some(_) => seen.unanswered >= before + MAX_BACKOFF,

@@ -1,8 +1,9 @@
 //! The keys of data files that any producer may commit: `batches/LAST/VERSION_….parquet`.
 //!
-//! For a LIST, MinIO reads all names of a directory whatever the offset, and S3's directory buckets take no offset at all.
-//! So each directory has the files of a fixed number of versions. A directory is named after its last version: producers of
-//! table format 2, which keep their files in `batches/` itself and list it from a version on, then find these files too.
+//! For a LIST, MinIO reads all names of a directory whatever the offset, and S3's directory buckets
+//! take no offset at all. So each directory has the files of a fixed number of versions. A
+//! directory is named after its last version: producers of table format 2, which keep their files
+//! in `batches/` itself and list it from a version on, then find these files too.
 
 use std::ops::RangeInclusive;
 
@@ -13,11 +14,15 @@ use crate::log::entry::{Origin, ProducerEpoch};
 /// The directory of announced files within the table's directory.
 pub(crate) const DIRECTORY: &str = "batches";
 
-/// How many versions share a directory. With fewer, more commits would need a LIST of two directories.
+/// How many versions share a directory. With fewer, more commits would need a LIST of two
+/// directories.
 const VERSIONS_A_DIRECTORY: u64 = 128;
 
 fn directory(version: u64) -> String {
-    format!("{DIRECTORY}/{:020}", version - version % VERSIONS_A_DIRECTORY + (VERSIONS_A_DIRECTORY - 1))
+    format!(
+        "{DIRECTORY}/{:020}",
+        version - version % VERSIONS_A_DIRECTORY + (VERSIONS_A_DIRECTORY - 1)
+    )
 }
 
 /// The directories of the files that were announced after these versions.
@@ -30,8 +35,14 @@ pub(crate) fn directories(versions: &RangeInclusive<u64>) -> impl Iterator<Item 
 pub(crate) fn table_of_announced(key: &str) -> Option<&str> {
     let (place, name) = key.rsplit_once('/')?;
     let version = Announcement::parse(name)?.after.version;
-    let table = place.strip_suffix(&directory(version)).or_else(|| place.strip_suffix(DIRECTORY))?;
-    if table.is_empty() { Some(table) } else { table.strip_suffix('/') }
+    let table = place
+        .strip_suffix(&directory(version))
+        .or_else(|| place.strip_suffix(DIRECTORY))?;
+    if table.is_empty() {
+        Some(table)
+    } else {
+        table.strip_suffix('/')
+    }
 }
 
 /// A version that existed before a data file was stored.
@@ -44,11 +55,14 @@ pub(crate) struct After {
 
 impl After {
     pub(crate) fn new(table_id: &str, version: u64) -> Self {
-        Self { table: Uuid::try_parse(table_id).map_or(0, |id| id.as_fields().0), version }
+        Self {
+            table: Uuid::try_parse(table_id).map_or(0, |id| id.as_fields().0),
+            version,
+        }
     }
 
-    /// How a producer names its table if its files must not be committed after its end of stream. Releases that don't know
-    /// that rule take such files for files of another table.
+    /// How a producer names its table if its files must not be committed after its end of stream.
+    /// Releases that don't know that rule take such files for files of another table.
     pub(crate) fn fenceable(table: u32) -> u32 {
         !table
     }
@@ -60,16 +74,27 @@ pub(crate) struct Announcement {
     /// The latest version that the producer knew of when it named the file.
     pub after: After,
     pub origin: Origin,
-    /// Size of the file in bytes. If its producer was killed, a store may list a file of which it has only a part.
+    /// Size of the file in bytes. If its producer was killed, a store may list a file of which it
+    /// has only a part.
     pub size: u64,
-    /// When the batch was sealed, queued and encoded, in Unix microseconds. The hand-over times of its messages are in the
-    /// file.
+    /// When the batch was sealed, queued and encoded, in Unix microseconds. The hand-over times of
+    /// its messages are in the file.
     pub stamps_us: [i64; 3],
 }
 
 impl Announcement {
     pub(crate) fn path(&self) -> String {
-        let Self { after, origin: Origin { by, first_seq, rows }, size, stamps_us } = self;
+        let Self {
+            after,
+            origin:
+                Origin {
+                    by,
+                    first_seq,
+                    rows,
+                },
+            size,
+            stamps_us,
+        } = self;
         let [sealed, queued, encoded] = stamps_us;
         let After { table, version } = after;
         let ProducerEpoch { producer, epoch } = by;
@@ -82,15 +107,45 @@ impl Announcement {
     /// Parses a key's last segment; `None` if it isn't an announcement.
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let fields: Vec<_> = name.strip_suffix(".parquet")?.split('_').collect();
-        let [version, table, producer, epoch, first_seq, rows, size, sealed, queued, encoded] = fields[..]
+        let [
+            version,
+            table,
+            producer,
+            epoch,
+            first_seq,
+            rows,
+            size,
+            sealed,
+            queued,
+            encoded,
+        ] = fields[..]
         else {
             return None;
         };
-        let by = ProducerEpoch { producer: producer.parse().ok()?, epoch: epoch.parse().ok()? };
-        let origin = Origin { by, first_seq: first_seq.parse().ok()?, rows: rows.parse().ok()? };
-        let stamps_us = [sealed.parse().ok()?, queued.parse().ok()?, encoded.parse().ok()?];
-        let after = After { table: u32::from_str_radix(table, 16).ok()?, version: version.parse().ok()? };
-        Some(Self { after, origin, size: size.parse().ok()?, stamps_us })
+        let by = ProducerEpoch {
+            producer: producer.parse().ok()?,
+            epoch: epoch.parse().ok()?,
+        };
+        let origin = Origin {
+            by,
+            first_seq: first_seq.parse().ok()?,
+            rows: rows.parse().ok()?,
+        };
+        let stamps_us = [
+            sealed.parse().ok()?,
+            queued.parse().ok()?,
+            encoded.parse().ok()?,
+        ];
+        let after = After {
+            table: u32::from_str_radix(table, 16).ok()?,
+            version: version.parse().ok()?,
+        };
+        Some(Self {
+            after,
+            origin,
+            size: size.parse().ok()?,
+            stamps_us,
+        })
     }
 }
 

@@ -1,9 +1,9 @@
-//! Reads ahead for a consumer or a producer that is behind. Only versions that exist are read ahead: a GET of a key that is
-//! being written costs a request, and on MinIO it delays the commit.
+//! Reads ahead for a consumer or a producer that is behind. Only versions that exist are read
+//! ahead: a GET of a key that is being written costs a request, and on MinIO it delays the commit.
 //!
-//! If the end of the log isn't known, single GETs far ahead look for it while the entries are read. Each GET that finds its
-//! entry shows that all versions before it exist. These GETs stop a few versions before the end, which the caller reads
-//! itself.
+//! If the end of the log isn't known, single GETs far ahead look for it while the entries are read.
+//! Each GET that finds its entry shows that all versions before it exist. These GETs stop a few
+//! versions before the end, which the caller reads itself.
 
 use std::ops::Range;
 
@@ -31,18 +31,26 @@ impl Backlog {
     /// A backlog of these versions, which must exist.
     pub(crate) fn of(lake: &Lake, versions: Range<u64>) -> Self {
         let (_, end) = watch::channel(versions.end);
-        Self { entries: Entries::new(lake, versions), end, _looking: JoinSet::new() }
+        Self {
+            entries: Entries::new(lake, versions),
+            end,
+            _looking: JoinSet::new(),
+        }
     }
 
     /// A backlog of the versions from `first` to about the end of the log.
     pub(crate) fn from(lake: &Lake, first: u64) -> Self {
         let (found, end) = watch::channel(first);
         let _looking = JoinSet::from_iter([look_for_the_end(lake.clone(), first, found)]);
-        Self { entries: Entries::new(lake, first..first), end, _looking }
+        Self {
+            entries: Entries::new(lake, first..first),
+            end,
+            _looking,
+        }
     }
 
-    /// The next entry, and when its GET was sent. Don't call it again after `None`: the backlog has ended, or its next entry
-    /// is missing, and the caller has to find out why.
+    /// The next entry, and when its GET was sent. Don't call it again after `None`: the backlog has
+    /// ended, or its next entry is missing, and the caller has to find out why.
     pub(crate) async fn next(&mut self) -> Result<Option<(Bytes, BootInstant)>, CoreError> {
         loop {
             self.entries.extend_to(*self.end.borrow_and_update());
@@ -56,7 +64,8 @@ impl Backlog {
     }
 }
 
-/// The stride grows until a GET misses, and is halved from then on. A GET that fails counts as a miss.
+/// The stride grows until a GET misses, and is halved from then on. A GET that fails counts as a
+/// miss.
 async fn look_for_the_end(lake: Lake, mut end: u64, found: watch::Sender<u64>) {
     let (mut stride, mut has_missed) = (MIN_BACKLOG, false);
     while stride >= MIN_BACKLOG
@@ -68,6 +77,10 @@ async fn look_for_the_end(lake: Lake, mut end: u64, found: watch::Sender<u64>) {
         } else {
             has_missed = true;
         }
-        stride = if has_missed { stride / 2 } else { stride.saturating_mul(4) };
+        stride = if has_missed {
+            stride / 2
+        } else {
+            stride.saturating_mul(4)
+        };
     }
 }

@@ -1,6 +1,7 @@
-//! What is known of versions that retention has deleted. A consumer that has every message may still be some versions
-//! behind: ends of streams, expiries and compactions hold no messages. So before the log is cut after such versions, a note
-//! beside the table names them. The note states a fact that never changes, so an outdated note hides no loss.
+//! What is known of versions that retention has deleted. A consumer that has every message may
+//! still be some versions behind: ends of streams, expiries and compactions hold no messages. So
+//! before the log is cut after such versions, a note beside the table names them. The note states a
+//! fact that never changes, so an outdated note hides no loss.
 
 use std::ops::RangeInclusive;
 
@@ -23,15 +24,23 @@ struct Note {
 async fn noted(lake: &Lake) -> Result<Option<RangeInclusive<u64>>, CoreError> {
     let bytes = lake.read_file_twice(&lake.prefix().join(CLEANED)).await?;
     let note = bytes.and_then(|bytes| serde_json::from_slice::<Note>(&bytes).ok());
-    Ok(note.filter(|note| Some(&*note.table) == lake.table_id()).map(|note| note.without_messages))
+    Ok(note
+        .filter(|note| Some(&*note.table) == lake.table_id())
+        .map(|note| note.without_messages))
 }
 
 /// Whether these deleted versions are known to have held no message.
-pub(crate) async fn held_no_message(lake: &Lake, gone: &RangeInclusive<u64>) -> Result<bool, CoreError> {
-    Ok(noted(lake).await?.is_some_and(|empty| empty.contains(gone.start()) && empty.contains(gone.end())))
+pub(crate) async fn held_no_message(
+    lake: &Lake,
+    gone: &RangeInclusive<u64>,
+) -> Result<bool, CoreError> {
+    Ok(noted(lake)
+        .await?
+        .is_some_and(|empty| empty.contains(gone.start()) && empty.contains(gone.end())))
 }
 
-/// Notes which versions right before `cut` hold no message. Call this before deleting the versions from `oldest` to `cut`.
+/// Notes which versions right before `cut` hold no message. Call this before deleting the versions
+/// from `oldest` to `cut`.
 pub(crate) async fn note_before(lake: &Lake, oldest: u64, cut: u64) -> Result<(), CoreError> {
     let (mut first, mut entries) = (cut, Entries::new(lake, (oldest..cut).rev()));
     while let Some(read) = entries.next().await?
@@ -41,12 +50,23 @@ pub(crate) async fn note_before(lake: &Lake, oldest: u64, cut: u64) -> Result<()
     {
         first = read.version;
     }
-    let Some(table) = lake.table_id().filter(|_| first < cut) else { return Ok(()) };
+    let Some(table) = lake.table_id().filter(|_| first < cut) else {
+        return Ok(());
+    };
     if first == oldest
-        && let Some(earlier) = noted(lake).await?.filter(|earlier| earlier.end() + 1 >= oldest)
+        && let Some(earlier) = noted(lake)
+            .await?
+            .filter(|earlier| earlier.end() + 1 >= oldest)
     {
         first = first.min(*earlier.start());
     }
-    let note = Note { table: table.to_owned(), without_messages: first..=cut - 1 };
-    lake.write_file(CLEANED, serde_json::to_vec(&note).unwrap_or_default().into()).await
+    let note = Note {
+        table: table.to_owned(),
+        without_messages: first..=cut - 1,
+    };
+    lake.write_file(
+        CLEANED,
+        serde_json::to_vec(&note).unwrap_or_default().into(),
+    )
+    .await
 }

@@ -12,23 +12,33 @@ use crate::data::parquet_file::statistics_in;
 use crate::error::CoreError;
 use s3mq_clock::boottime_ns;
 
-/// How much of a file's end is read for its statistics. This is enough for the footer of some hundreds of columns.
+/// How much of a file's end is read for its statistics. This is enough for the footer of some
+/// hundreds of columns.
 const END_BYTES: u64 = 64 << 10;
 
 /// The name of an epoch's file that begins with this sequence number.
 pub(crate) fn predictable_name(by: ProducerEpoch, first_seq: u64) -> String {
-    // An odd factor gives each number another start of the name, which spreads the keys over S3's partitions.
+    // An odd factor gives each number another start of the name, which spreads the keys over S3's
+    // partitions.
     let (high, low) = by.epoch.as_u64_pair();
-    name(Uuid::from_u64_pair(high ^ first_seq.wrapping_mul(0x9e37_79b9_7f4a_7c15), low))
+    name(Uuid::from_u64_pair(
+        high ^ first_seq.wrapping_mul(0x9e37_79b9_7f4a_7c15),
+        low,
+    ))
 }
 
 pub(crate) fn name(id: Uuid) -> String {
     format!("part-{id}.parquet")
 }
 
-/// Stores files again, under new names, if they have waited so long for their commit that retention may delete them.
-pub(crate) async fn store_again_if_old(lake: &Lake, files: &mut [StoredFile]) -> Result<(), CoreError> {
-    let is_old = |sent_ns| Duration::from_nanos(boottime_ns() - sent_ns) > MIN_DELETED_FILE_RETENTION / 2;
+/// Stores files again, under new names, if they have waited so long for their commit that retention
+/// may delete them.
+pub(crate) async fn store_again_if_old(
+    lake: &Lake,
+    files: &mut [StoredFile],
+) -> Result<(), CoreError> {
+    let is_old =
+        |sent_ns| Duration::from_nanos(boottime_ns() - sent_ns) > MIN_DELETED_FILE_RETENTION / 2;
     for StoredFile { path, upload, .. } in files {
         if let Some((body, sent_ns)) = upload.as_mut().filter(|(_, sent_ns)| is_old(*sent_ns)) {
             (*path, *sent_ns) = (name(random::id()), boottime_ns());
@@ -41,7 +51,9 @@ pub(crate) async fn store_again_if_old(lake: &Lake, files: &mut [StoredFile]) ->
 /// Drops the statistics of the columns that the table excludes.
 pub(crate) fn restrict_stats(lake: &Lake, files: &mut [StoredFile]) {
     for StoredFile { stats, .. } in files {
-        *stats = stats.as_ref().and_then(|stats| lake.stats_columns().restrict(stats));
+        *stats = stats
+            .as_ref()
+            .and_then(|stats| lake.stats_columns().restrict(stats));
     }
 }
 
@@ -51,9 +63,12 @@ pub(crate) async fn read_stats(lake: &Lake, path: &str, size: u64) -> Option<Str
     let end = lake.read_end_of_file(&key, size, END_BYTES).await.ok()??;
     match statistics_in(&end) {
         // The footer of hundreds of columns is longer than `END_BYTES`.
-        None if size > END_BYTES => {
-            statistics_in(&lake.read_end_of_file(&key, size, 64 * END_BYTES).await.ok()??)
-        }
+        None if size > END_BYTES => statistics_in(
+            &lake
+                .read_end_of_file(&key, size, 64 * END_BYTES)
+                .await
+                .ok()??,
+        ),
         stats => stats,
     }
 }

@@ -1,4 +1,5 @@
-//! Reads many log entries in order, with many GETs in flight, and searches the log with few round trips.
+//! Reads many log entries in order, with many GETs in flight, and searches the log with few round
+//! trips.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -13,8 +14,8 @@ use super::entry::Entry;
 use super::lake::Lake;
 use crate::error::CoreError;
 
-/// How many entries are requested ahead at first, and at most. That is more than are in flight, so that one slow answer
-/// doesn't hold up the rest.
+/// How many entries are requested ahead at first, and at most. That is more than are in flight, so
+/// that one slow answer doesn't hold up the rest.
 const FIRST_AHEAD: usize = 16;
 const MAX_AHEAD: usize = 1024;
 /// About the most bytes of entries that are held.
@@ -30,7 +31,8 @@ pub(crate) struct ReadEntry {
     pub version: u64,
     /// The entry's contents; `None` if it doesn't exist.
     pub bytes: Option<Bytes>,
-    /// When the entry was written, in Unix milliseconds of the store's clock, rounded down to seconds; 0 if it isn't there.
+    /// When the entry was written, in Unix milliseconds of the store's clock, rounded down to
+    /// seconds; 0 if it isn't there.
     pub written_ms: i64,
     /// When the GET was sent.
     pub asked: BootInstant,
@@ -39,12 +41,15 @@ pub(crate) struct ReadEntry {
 impl ReadEntry {
     pub(crate) fn parse(&self) -> Result<Option<Entry>, CoreError> {
         let entry = self.bytes.as_deref().map(Entry::parse).transpose();
-        entry.map_err(|detail| CoreError::BadEntry { version: self.version, detail })
+        entry.map_err(|detail| CoreError::BadEntry {
+            version: self.version,
+            detail,
+        })
     }
 }
 
-/// The entries of versions that should exist, in the given order. It reads about as far ahead as its caller gets in a
-/// second. Dropping it cancels its requests.
+/// The entries of versions that should exist, in the given order. It reads about as far ahead as
+/// its caller gets in a second. Dropping it cancels its requests.
 #[derive(Debug)]
 pub(crate) struct Entries<I = Range<u64>> {
     lake: Lake,
@@ -57,26 +62,38 @@ pub(crate) struct Entries<I = Range<u64>> {
 impl<I: Iterator<Item = u64>> Entries<I> {
     pub(crate) fn new(lake: &Lake, versions: impl IntoIterator<IntoIter = I>) -> Self {
         let (lake, versions) = (lake.clone(), versions.into_iter());
-        Self { lake, versions, requested: VecDeque::new(), ahead: FIRST_AHEAD }
+        Self {
+            lake,
+            versions,
+            requested: VecDeque::new(),
+            ahead: FIRST_AHEAD,
+        }
     }
 
-    /// The next entry; `None` after the last. An entry counts as missing after two GETs. Cancel safe.
+    /// The next entry; `None` after the last. An entry counts as missing after two GETs. Cancel
+    /// safe.
     pub(crate) async fn next(&mut self) -> Result<Option<ReadEntry>, CoreError> {
         while self.requested.len() <= self.ahead
             && let Some(version) = self.versions.next()
         {
             let lake = self.lake.clone();
-            self.requested.push_back(tokio::spawn(async move { read_twice(&lake, version).await }));
+            self.requested.push_back(tokio::spawn(
+                async move { read_twice(&lake, version).await },
+            ));
         }
-        let Some(first) = self.requested.front_mut() else { return Ok(None) };
+        let Some(first) = self.requested.front_mut() else {
+            return Ok(None);
+        };
         let was_waiting = first.is_finished();
         let read = first.await;
         self.requested.pop_front();
         let read = read??;
         let is_early = was_waiting && read.asked.elapsed() > TOO_EARLY;
         let fitting = MAX_AHEAD_BYTES / read.bytes.as_ref().map_or(1, |bytes| bytes.len().max(1));
-        self.ahead =
-            self.ahead.saturating_add_signed(if is_early { -1 } else { 1 }).min(MAX_AHEAD.min(fitting));
+        self.ahead = self
+            .ahead
+            .saturating_add_signed(if is_early { -1 } else { 1 })
+            .min(MAX_AHEAD.min(fitting));
         Ok(Some(read))
     }
 }
@@ -101,8 +118,9 @@ async fn read_twice(lake: &Lake, version: u64) -> Result<ReadEntry, CoreError> {
     }
 }
 
-/// Finds the first of `versions` whose entry satisfies `is_reached`; `versions.end` if there is none. If `is_reached` isn't
-/// monotonic, the result is some version at which it changes from false to true.
+/// Finds the first of `versions` whose entry satisfies `is_reached`; `versions.end` if there is
+/// none. If `is_reached` isn't monotonic, the result is some version at which it changes from false
+/// to true.
 pub(crate) async fn search(
     lake: &Lake,
     mut versions: Range<u64>,
@@ -125,8 +143,10 @@ pub(crate) async fn search(
 /// The latest version, given one that exists. Sends no LIST, and two GETs if `known` is the latest.
 pub(crate) async fn latest_version(lake: &Lake, mut known: u64) -> Result<u64, CoreError> {
     // Ask twice, since a single 404 may be wrong.
-    while lake.read_entry(known + 1).await?.is_some() || lake.read_entry(known + 1).await?.is_some() {
-        let probes = [1, 4, 8, 12, 16, 20, 24].map(|bits| lake.read_backlog_entry(known + 1 + (1 << bits)));
+    while lake.read_entry(known + 1).await?.is_some() || lake.read_entry(known + 1).await?.is_some()
+    {
+        let probes =
+            [1, 4, 8, 12, 16, 20, 24].map(|bits| lake.read_backlog_entry(known + 1 + (1 << bits)));
         let mut unknown = known + 2..known + 2;
         for read in try_join_all(probes).await? {
             match read.bytes {

@@ -1,7 +1,8 @@
-//! Log entries: files of JSON lines, one [action](https://github.com/delta-io/delta/blob/master/PROTOCOL.md#actions) per
-//! line. The parser ignores unknown actions and fields. A producer's commit has a `commitInfo`, one `txn` for each producer
-//! epoch and one `add` for each data file. An end of stream is a `commitInfo` alone. Expired data files leave the table by
-//! `remove`.
+//! Log entries: files of JSON lines, one
+//! [action](https://github.com/delta-io/delta/blob/master/PROTOCOL.md#actions) per line. The parser
+//! ignores unknown actions and fields. A producer's commit has a `commitInfo`, one `txn` for each
+//! producer epoch and one `add` for each data file. An end of stream is a `commitInfo` alone.
+//! Expired data files leave the table by `remove`.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -22,7 +23,17 @@ pub(crate) const ENGINE_INFO: &str = concat!("s3mq/", env!("CARGO_PKG_VERSION"))
 
 /// The writer of a batch: a producer and its current epoch. A restarted producer has a new epoch.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema,
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    Hash,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    schemars::JsonSchema,
 )]
 pub struct ProducerEpoch {
     /// The producer's id.
@@ -32,7 +43,8 @@ pub struct ProducerEpoch {
     pub epoch: Uuid,
 }
 
-/// The writer and the sequence numbers of one of our data files. The numbers are consecutive from `first_seq`.
+/// The writer and the sequence numbers of one of our data files. The numbers are consecutive from
+/// `first_seq`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
     /// The producer epoch that wrote the file.
@@ -46,8 +58,15 @@ pub struct Origin {
 impl Origin {
     /// The origin of the rows from `row` on.
     pub(crate) fn skip(self, row: u64) -> Self {
-        let (first_seq, rows) = (self.first_seq.saturating_add(row), self.rows.saturating_sub(row));
-        Self { first_seq, rows, ..self }
+        let (first_seq, rows) = (
+            self.first_seq.saturating_add(row),
+            self.rows.saturating_sub(row),
+        );
+        Self {
+            first_seq,
+            rows,
+            ..self
+        }
     }
 }
 
@@ -70,7 +89,8 @@ pub struct EndOfStream {
 /// A data file that a version adds. Not all writers set the optional fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Add {
-    /// The path in the log, percent-decoded once: relative to the table, or a URI (see [`split_uri`]).
+    /// The path in the log, percent-decoded once: relative to the table, or a URI (see
+    /// [`split_uri`]).
     pub path: String,
     pub size: u64,
     pub rows: Option<u64>,
@@ -83,7 +103,10 @@ pub(crate) struct Add {
 impl Add {
     /// How many of the file's rows are not deleted, if the log says so.
     pub(crate) fn live_rows(&self) -> Option<u64> {
-        let deleted = self.deletion_vector.as_ref().map_or(0, |vector| vector.cardinality);
+        let deleted = self
+            .deletion_vector
+            .as_ref()
+            .map_or(0, |vector| vector.cardinality);
         self.rows?.checked_sub(deleted.try_into().ok()?)
     }
 
@@ -93,7 +116,8 @@ impl Add {
     }
 }
 
-/// Where the list of a data file's deleted rows is. The fields are checked only when that list is read.
+/// Where the list of a data file's deleted rows is. The fields are checked only when that list is
+/// read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct DeletionVector {
@@ -116,11 +140,13 @@ pub(crate) struct Entry {
     pub end: Option<EndOfStream>,
     /// Data files with new rows. Files with `dataChange=false` (OPTIMIZE) are left out.
     pub adds: Vec<Add>,
-    /// How many data files the `commitInfo` describes beyond `adds`. If there are any, the entry has lost lines.
+    /// How many data files the `commitInfo` describes beyond `adds`. If there are any, the entry
+    /// has lost lines.
     pub missing_adds: usize,
     /// The application versions that the entry sets (Delta protocol, "Transaction Identifiers").
     pub transactions: Vec<Txn>,
-    /// The paths of the data files that the entry removes from the table, for any reason; decoded like [`Add::path`].
+    /// The paths of the data files that the entry removes from the table, for any reason; decoded
+    /// like [`Add::path`].
     pub removes: Vec<String>,
     /// Whether the entry removes rows (`remove` with `dataChange=true`) that haven't expired.
     pub removes_rows: bool,
@@ -128,7 +154,8 @@ pub(crate) struct Entry {
     pub is_restore: bool,
     /// Whether the entry has the `commitInfo` of another client.
     pub is_foreign: bool,
-    /// Whether the entry adds a file with a deletion vector, even if the table doesn't declare that feature.
+    /// Whether the entry adds a file with a deletion vector, even if the table doesn't declare that
+    /// feature.
     pub has_deletion_vectors: bool,
     pub protocol: Option<Protocol>,
     pub metadata: Option<Metadata>,
@@ -146,24 +173,50 @@ pub(crate) struct Protocol {
 impl Protocol {
     /// A protocol whose versions imply its features.
     pub(crate) const fn legacy(min_reader_version: i32, min_writer_version: i32) -> Self {
-        Self { min_reader_version, min_writer_version, reader_features: None, writer_features: None }
+        Self {
+            min_reader_version,
+            min_writer_version,
+            reader_features: None,
+            writer_features: None,
+        }
     }
 
-    /// Whether the table supports a writer feature that versions from `since` on imply. The feature's properties count only
-    /// then (Delta protocol, "Table Features").
+    /// Whether the table supports a writer feature that versions from `since` on imply. The
+    /// feature's properties count only then (Delta protocol, "Table Features").
     pub(crate) fn supports(&self, feature: &str, since: i32) -> bool {
-        has_feature(self.min_writer_version, since..7, &self.writer_features, feature)
+        has_feature(
+            self.min_writer_version,
+            since..7,
+            &self.writer_features,
+            feature,
+        )
     }
 
     /// Whether readers have to honour `delta.columnMapping.mode`.
     pub(crate) fn supports_column_mapping(&self) -> bool {
-        has_feature(self.min_reader_version, 2..3, &self.reader_features, "columnMapping")
+        has_feature(
+            self.min_reader_version,
+            2..3,
+            &self.reader_features,
+            "columnMapping",
+        )
     }
 }
 
-/// Whether a protocol has a feature. The versions in `implied_by` imply the feature, and later versions must list it.
-fn has_feature(version: i32, implied_by: Range<i32>, listed: &Option<Vec<String>>, feature: &str) -> bool {
-    let is_listed = || listed.iter().flatten().any(|name| name.eq_ignore_ascii_case(feature));
+/// Whether a protocol has a feature. The versions in `implied_by` imply the feature, and later
+/// versions must list it.
+fn has_feature(
+    version: i32,
+    implied_by: Range<i32>,
+    listed: &Option<Vec<String>>,
+    feature: &str,
+) -> bool {
+    let is_listed = || {
+        listed
+            .iter()
+            .flatten()
+            .any(|name| name.eq_ignore_ascii_case(feature))
+    };
     implied_by.contains(&version) || (version >= implied_by.end && is_listed())
 }
 
@@ -184,9 +237,11 @@ pub(crate) struct Metadata {
     pub configuration: HashMap<String, String>,
 }
 
-/// Converts a value of delta-rs to our type by way of its JSON form in the log. So there is one type and one check, whether
-/// the value comes from delta-rs or from a log entry.
-pub(crate) fn convert_via_json<T: DeserializeOwned>(value: &impl Serialize) -> serde_json::Result<T> {
+/// Converts a value of delta-rs to our type by way of its JSON form in the log. So there is one
+/// type and one check, whether the value comes from delta-rs or from a log entry.
+pub(crate) fn convert_via_json<T: DeserializeOwned>(
+    value: &impl Serialize,
+) -> serde_json::Result<T> {
     serde_json::from_value(serde_json::to_value(value)?)
 }
 
@@ -199,17 +254,22 @@ pub(crate) struct Txn {
 }
 
 impl Txn {
-    /// The version of an identifier that counts as never set. The protocol has no way to remove one.
+    /// The version of an identifier that counts as never set. The protocol has no way to remove
+    /// one.
     pub(crate) const UNSET: i64 = i64::MIN;
 
     pub(crate) fn value(&self) -> Option<i64> {
         Some(self.version).filter(|version| *version != Self::UNSET)
     }
 
-    /// The producer epoch whose messages this action counts, with their number; `None` for another application.
+    /// The producer epoch whose messages this action counts, with their number; `None` for another
+    /// application.
     pub(crate) fn committed_messages(&self) -> Option<(ProducerEpoch, u64)> {
         let (producer, epoch) = self.app_id.split_once('/')?;
-        let by = ProducerEpoch { producer: producer.parse().ok()?, epoch: epoch.parse().ok()? };
+        let by = ProducerEpoch {
+            producer: producer.parse().ok()?,
+            epoch: epoch.parse().ok()?,
+        };
         Some((by, self.version.try_into().ok()?))
     }
 }
@@ -234,8 +294,8 @@ pub(crate) struct AddLine {
     #[serde(default = "yes")]
     data_change: bool,
     stats: Option<String>,
-    /// Normally a map of strings. Any JSON is accepted, so that a malformed value doesn't stop a reader of bytes, which
-    /// ignores it.
+    /// Normally a map of strings. Any JSON is accepted, so that a malformed value doesn't stop a
+    /// reader of bytes, which ignores it.
     #[serde(default)]
     partition_values: Value,
     tags: Option<HashMap<String, Option<String>>>,
@@ -292,29 +352,42 @@ impl Entry {
         self.removes_rows || self.is_restore
     }
 
-    /// Parses an entry. The error names the line that isn't a JSON object or lacks a field that the protocol demands, or
-    /// says that the entry is empty, as after an interrupted write.
+    /// Parses an entry. The error names the line that isn't a JSON object or lacks a field that the
+    /// protocol demands, or says that the entry is empty, as after an interrupted write.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, String> {
-        let wrong = |line: usize, problem: &str| shortened(&format!("line {}: {problem}", line + 1));
-        let text = std::str::from_utf8(bytes).map_err(|error| format!("it is not UTF-8 ({error})"))?;
+        let wrong =
+            |line: usize, problem: &str| shortened(&format!("line {}: {problem}", line + 1));
+        let text =
+            std::str::from_utf8(bytes).map_err(|error| format!("it is not UTF-8 ({error})"))?;
         let mut entry = Self::default();
         let (mut stamps, mut expired) = (Vec::new(), false);
-        let lines = text.split('\n').enumerate().filter(|(_, line)| !line.trim_ascii().is_empty());
+        let lines = text
+            .split('\n')
+            .enumerate()
+            .filter(|(_, line)| !line.trim_ascii().is_empty());
         let mut is_empty = true;
         for (number, line) in lines {
             is_empty = false;
             if !line.trim_ascii_start().starts_with('{') {
                 return Err(wrong(number, "it is not a JSON object"));
             }
-            let line: Line = serde_json::from_str(line).map_err(|error| wrong(number, &error.to_string()))?;
-            entry.has_deletion_vectors |= line.add.as_ref().is_some_and(|add| add.deletion_vector.is_some());
+            let line: Line =
+                serde_json::from_str(line).map_err(|error| wrong(number, &error.to_string()))?;
+            entry.has_deletion_vectors |= line
+                .add
+                .as_ref()
+                .is_some_and(|add| add.deletion_vector.is_some());
             if let Some(add) = line.add.filter(|add| add.data_change) {
-                entry.adds.push(add.resolve().map_err(|error| wrong(number, &error))?);
+                entry
+                    .adds
+                    .push(add.resolve().map_err(|error| wrong(number, &error))?);
             }
             entry.transactions.extend(line.txn);
-            entry
-                .removes
-                .extend(line.remove.as_ref().map(|remove| decode_path(&remove.path).unwrap_or_default()));
+            entry.removes.extend(
+                line.remove
+                    .as_ref()
+                    .map(|remove| decode_path(&remove.path).unwrap_or_default()),
+            );
             entry.removes_rows |= line.remove.is_some_and(|remove| remove.data_change);
             if let Some(info) = line.commit_info {
                 entry.commit_id = entry.commit_id.or(info.commit_id);
@@ -322,10 +395,16 @@ impl Entry {
                 entry.is_foreign = entry.commit_id.is_none();
                 entry.table_id = entry.table_id.or(info.table_id);
                 entry.commit_sent_us = entry.commit_sent_us.or(info.commit_sent_us);
-                let committed_ms = info.in_commit_timestamp.or(info.timestamp).and_then(|ms| ms.as_i64());
+                let committed_ms = info
+                    .in_commit_timestamp
+                    .or(info.timestamp)
+                    .and_then(|ms| ms.as_i64());
                 entry.committed_ms = entry.committed_ms.or(committed_ms);
                 let committed_us = committed_ms.and_then(|ms| ms.checked_mul(1_000));
-                entry.end = entry.end.or(info.end.map(|end| EndOfStream { committed_us, ..end }));
+                entry.end = entry.end.or(info.end.map(|end| EndOfStream {
+                    committed_us,
+                    ..end
+                }));
                 (stamps, expired) = (info.stamps, info.expired);
             }
             entry.protocol = line.protocol.or(entry.protocol);
@@ -345,20 +424,24 @@ impl Entry {
     }
 }
 
-/// The scheme of a URI and the part after its colon (RFC 3986, section 3); `None` for a relative path. A colon in the name
-/// of a partition directory comes after a `=`, which a scheme can't contain.
+/// The scheme of a URI and the part after its colon (RFC 3986, section 3); `None` for a relative
+/// path. A colon in the name of a partition directory comes after a `=`, which a scheme can't
+/// contain.
 pub(crate) fn split_uri(path: &str) -> Option<(&str, &str)> {
     path.split_once(':').filter(|(scheme, _)| {
         scheme.starts_with(|first: char| first.is_ascii_alphabetic())
-            && scheme.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))
+            && scheme
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))
     })
 }
 
 pub(crate) fn decode_path(path: &str) -> Result<String, String> {
-    let decoded =
-        percent_decode_str(path).decode_utf8().map_err(|_| format!("the path `{path}` is not UTF-8"))?;
-    // An encoded colon is part of a file name. After decoding, a leading `./` keeps the path from being read as a URI
-    // (RFC 3986, section 4.2).
+    let decoded = percent_decode_str(path)
+        .decode_utf8()
+        .map_err(|_| format!("the path `{path}` is not UTF-8"))?;
+    // An encoded colon is part of a file name. After decoding, a leading `./` keeps the path from
+    // being read as a URI (RFC 3986, section 4.2).
     Ok(match (split_uri(path), split_uri(&decoded)) {
         (None, Some(_)) => format!("./{decoded}"),
         _ => decoded.into_owned(),
@@ -368,7 +451,9 @@ pub(crate) fn decode_path(path: &str) -> Result<String, String> {
 impl AddLine {
     pub(crate) fn resolve(self) -> Result<Add, String> {
         let path = decode_path(&self.path)?;
-        let stats = self.stats.and_then(|stats| serde_json::from_str::<StatsLine>(&stats).ok());
+        let stats = self
+            .stats
+            .and_then(|stats| serde_json::from_str::<StatsLine>(&stats).ok());
         let rows = stats.map(|stats| stats.num_records);
         let origin = self.tags.as_ref().and_then(origin_of_tags);
         let text = |value: &Value| match value {
@@ -377,18 +462,39 @@ impl AddLine {
             other => Some(other.to_string()),
         };
         let values = self.partition_values.as_object().into_iter().flatten();
-        let partition_values = values.map(|(column, value)| (column.clone(), text(value))).collect();
-        let Self { size, deletion_vector, .. } = self;
-        Ok(Add { path, size, rows, origin, stamps: None, partition_values, deletion_vector })
+        let partition_values = values
+            .map(|(column, value)| (column.clone(), text(value)))
+            .collect();
+        let Self {
+            size,
+            deletion_vector,
+            ..
+        } = self;
+        Ok(Add {
+            path,
+            size,
+            rows,
+            origin,
+            stamps: None,
+            partition_values,
+            deletion_vector,
+        })
     }
 }
 
 pub(crate) fn origin_of_tags(tags: &HashMap<String, Option<String>>) -> Option<Origin> {
     let tag = |name: &str| tags.get(name)?.as_deref();
     let producer = tag("s3mq.producer")?.parse().ok()?;
-    let by = ProducerEpoch { producer, epoch: tag("s3mq.epoch")?.parse().ok()? };
+    let by = ProducerEpoch {
+        producer,
+        epoch: tag("s3mq.epoch")?.parse().ok()?,
+    };
     let first_seq = tag("s3mq.firstSeq")?.parse().ok()?;
-    Some(Origin { by, first_seq, rows: tag("s3mq.rows")?.parse().ok()? })
+    Some(Origin {
+        by,
+        first_seq,
+        rows: tag("s3mq.rows")?.parse().ok()?,
+    })
 }
 
 /// A data file of ours that is stored and waits to be committed.
@@ -402,12 +508,14 @@ pub(crate) struct StoredFile {
     pub stamps: ProducerStamps,
     /// The statistics of a file of rows, if they are known.
     pub stats: Option<String>,
-    /// The file's contents, and when their PUT was sent on the boot-time clock; `None` for another producer's file.
+    /// The file's contents, and when their PUT was sent on the boot-time clock; `None` for another
+    /// producer's file.
     pub upload: Option<(Bytes, u64)>,
 }
 
-/// The bytes of a commit that adds `files`. The files of each producer epoch must be adjacent and in the order of its
-/// messages. The version of an epoch's `txn` is the number of messages that it has committed, including these.
+/// The bytes of a commit that adds `files`. The files of each producer epoch must be adjacent and
+/// in the order of its messages. The version of an epoch's `txn` is the number of messages that it
+/// has committed, including these.
 pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]) -> Vec<u8> {
     let now_ms = now_us.div_euclid(1_000);
     let mut info = commit_info("WRITE", commit_id, now_ms);
@@ -418,7 +526,14 @@ pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]
     let mut lines = Vec::with_capacity(1024 * (files.len() + 1));
     push_line(&mut lines, &json!({ "commitInfo": info }));
     for of_one in files.chunk_by(|a, b| a.origin.by == b.origin.by) {
-        let Some(Origin { by, first_seq, rows }) = of_one.last().map(|file| file.origin) else { continue };
+        let Some(Origin {
+            by,
+            first_seq,
+            rows,
+        }) = of_one.last().map(|file| file.origin)
+        else {
+            continue;
+        };
         let txn = json!({ "txn": {
             "appId": format!("{}/{}", by.producer, by.epoch),
             "version": first_seq + rows,
@@ -426,8 +541,21 @@ pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]
         }});
         push_line(&mut lines, &txn);
     }
-    for StoredFile { path, size, origin, stats, .. } in files {
-        let mut add = add_action(path, *size, stats_or_count(stats.as_deref(), origin.rows), now_ms, true);
+    for StoredFile {
+        path,
+        size,
+        origin,
+        stats,
+        ..
+    } in files
+    {
+        let mut add = add_action(
+            path,
+            *size,
+            stats_or_count(stats.as_deref(), origin.rows),
+            now_ms,
+            true,
+        );
         add["add"]["tags"] = json!({
             "s3mq.producer": origin.by.producer.to_string(),
             "s3mq.epoch": origin.by.epoch,
@@ -440,18 +568,27 @@ pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]
 }
 
 /// The bytes of a commit that adds a file of no producer.
-pub(crate) fn commit_of_file(commit_id: Uuid, now_ms: i64, (path, size, rows): (&str, u64, u64)) -> Vec<u8> {
+pub(crate) fn commit_of_file(
+    commit_id: Uuid,
+    now_ms: i64,
+    (path, size, rows): (&str, u64, u64),
+) -> Vec<u8> {
     let mut info = commit_info("WRITE", commit_id, now_ms);
     info["operationParameters"] = json!({ "mode": "Append" });
     let mut lines = Vec::with_capacity(1024);
     push_line(&mut lines, &json!({ "commitInfo": info }));
-    push_line(&mut lines, &add_action(path, size, stats_or_count(None, rows), now_ms, true));
+    push_line(
+        &mut lines,
+        &add_action(path, size, stats_or_count(None, rows), now_ms, true),
+    );
     lines
 }
 
 /// Adds `txn` actions to the bytes of a commit.
 pub(crate) fn push_transactions(lines: &mut Vec<u8>, transactions: &[Txn]) {
-    transactions.iter().for_each(|txn| push_line(lines, &json!({ "txn": txn })));
+    transactions
+        .iter()
+        .for_each(|txn| push_line(lines, &json!({ "txn": txn })));
 }
 
 /// The bytes of a commit that ends a stream: a `commitInfo` alone.
@@ -463,7 +600,9 @@ pub(crate) fn commit_of_end(commit_id: Uuid, end: EndOfStream, now_us: i64) -> V
 
 /// The bytes of a commit that only takes up its version.
 pub(crate) fn commit_of_nothing(commit_id: Uuid, now_ms: i64) -> Vec<u8> {
-    json!({ "commitInfo": commit_info("FILL GAP", commit_id, now_ms) }).to_string().into_bytes()
+    json!({ "commitInfo": commit_info("FILL GAP", commit_id, now_ms) })
+        .to_string()
+        .into_bytes()
 }
 
 /// A data file in the current state of the table.
@@ -472,14 +611,16 @@ pub(crate) struct LiveFile {
     /// The path as written in the log.
     pub path: String,
     pub size: u64,
-    /// When the file's rows were committed, in Unix milliseconds. For a compacted file, when its youngest row was.
+    /// When the file's rows were committed, in Unix milliseconds. For a compacted file, when its
+    /// youngest row was.
     pub committed_ms: i64,
     /// The batch of one of our producers that the file holds; `None` for any other file.
     pub origin: Option<Origin>,
 }
 
 impl LiveFile {
-    /// The action that removes the file from the table. `data_change` says whether its rows leave the table too.
+    /// The action that removes the file from the table. `data_change` says whether its rows leave
+    /// the table too.
     fn remove(&self, now_ms: i64, data_change: bool) -> Value {
         json!({ "remove": {
             "path": self.path,
@@ -492,15 +633,17 @@ impl LiveFile {
     }
 }
 
-/// The bytes of a commit that removes files with expired messages. Consumers recognise it by `s3mq.expired` and ignore its
-/// `remove` actions.
+/// The bytes of a commit that removes files with expired messages. Consumers recognise it by
+/// `s3mq.expired` and ignore its `remove` actions.
 pub(crate) fn commit_of_expired(commit_id: Uuid, now_ms: i64, files: &[&LiveFile]) -> Vec<u8> {
     let mut info = commit_info("DELETE", commit_id, now_ms);
     info["isBlindAppend"] = json!(false);
     info["s3mq.expired"] = json!(true);
     let mut lines = Vec::with_capacity(256 * (files.len() + 1));
     push_line(&mut lines, &json!({ "commitInfo": info }));
-    files.iter().for_each(|file| push_line(&mut lines, &file.remove(now_ms, true)));
+    files
+        .iter()
+        .for_each(|file| push_line(&mut lines, &file.remove(now_ms, true)));
     lines
 }
 
@@ -514,8 +657,8 @@ pub(crate) struct CompactedFile {
     pub stats: Option<String>,
 }
 
-/// The bytes of a commit that replaces files and changes no row. The added files are dated a millisecond apart, from
-/// `first_ms` on.
+/// The bytes of a commit that replaces files and changes no row. The added files are dated a
+/// millisecond apart, from `first_ms` on.
 pub(crate) fn commit_of_compaction(
     commit_id: Uuid,
     now_ms: i64,
@@ -523,21 +666,52 @@ pub(crate) fn commit_of_compaction(
     added: &[CompactedFile],
     first_ms: i64,
 ) -> Vec<u8> {
-    // Delta's kernels take each `add` of an OPTIMIZE for one more file, and write that count into checksums.
-    let operation = if added.iter().all(|file| file.is_new) { "OPTIMIZE" } else { "COMPACT AND REORDER" };
+    // Delta's kernels take each `add` of an OPTIMIZE for one more file, and write that count into
+    // checksums.
+    let operation = if added.iter().all(|file| file.is_new) {
+        "OPTIMIZE"
+    } else {
+        "COMPACT AND REORDER"
+    };
     let mut info = commit_info(operation, commit_id, now_ms);
     info["isBlindAppend"] = json!(false);
     let mut lines = Vec::with_capacity(256 * (removed.len() + added.len() + 1));
     push_line(&mut lines, &json!({ "commitInfo": info }));
-    for (ms, CompactedFile { path, size, rows, stats, .. }) in (first_ms..).zip(added) {
-        push_line(&mut lines, &add_action(path, *size, stats_or_count(stats.as_deref(), *rows), ms, false));
+    for (
+        ms,
+        CompactedFile {
+            path,
+            size,
+            rows,
+            stats,
+            ..
+        },
+    ) in (first_ms..).zip(added)
+    {
+        push_line(
+            &mut lines,
+            &add_action(
+                path,
+                *size,
+                stats_or_count(stats.as_deref(), *rows),
+                ms,
+                false,
+            ),
+        );
     }
-    removed.iter().for_each(|file| push_line(&mut lines, &file.remove(now_ms, false)));
+    removed
+        .iter()
+        .for_each(|file| push_line(&mut lines, &file.remove(now_ms, false)));
     lines
 }
 
 /// The bytes of a commit that changes the table's `metaData`.
-pub(crate) fn commit_of_metadata(operation: &str, commit_id: Uuid, now_ms: i64, metadata: &Value) -> Vec<u8> {
+pub(crate) fn commit_of_metadata(
+    operation: &str,
+    commit_id: Uuid,
+    now_ms: i64,
+    metadata: &Value,
+) -> Vec<u8> {
     let mut info = commit_info(operation, commit_id, now_ms);
     info["isBlindAppend"] = json!(false);
     let mut lines = Vec::new();
@@ -546,11 +720,19 @@ pub(crate) fn commit_of_metadata(operation: &str, commit_id: Uuid, now_ms: i64, 
     lines
 }
 
-/// Adds the table's id to a commit that this module built. All such commits begin with their `commitInfo`.
+/// Adds the table's id to a commit that this module built. All such commits begin with their
+/// `commitInfo`.
 pub(crate) fn naming_table(entry: Bytes, table_id: Option<&str>) -> Bytes {
     const START: &str = r#"{"commitInfo":{"#;
-    let Some((rest, id)) = entry.strip_prefix(START.as_bytes()).zip(table_id) else { return entry };
-    [format!(r#"{START}"s3mq.tableId":{},"#, json!(id)).as_bytes(), rest].concat().into()
+    let Some((rest, id)) = entry.strip_prefix(START.as_bytes()).zip(table_id) else {
+        return entry;
+    };
+    [
+        format!(r#"{START}"s3mq.tableId":{},"#, json!(id)).as_bytes(),
+        rest,
+    ]
+    .concat()
+    .into()
 }
 
 fn commit_info(operation: &str, commit_id: Uuid, now_ms: i64) -> Value {

@@ -4,8 +4,8 @@ pub(super) fn entry_name(version: u64) -> String {
     format!("{version:020}.json")
 }
 
-/// Whether a file in `_delta_log` belongs to the log: entries, checkpoints, log compactions, `.crc` files and
-/// `_last_checkpoint`.
+/// Whether a file in `_delta_log` belongs to the log: entries, checkpoints, log compactions, `.crc`
+/// files and `_last_checkpoint`.
 pub(crate) fn is_log_file(name: &str) -> bool {
     name == "_last_checkpoint"
         || version_of_entry(name).is_some()
@@ -14,7 +14,8 @@ pub(crate) fn is_log_file(name: &str) -> bool {
         || name.strip_suffix(".crc").and_then(version).is_some()
 }
 
-/// The version at the start of the name of a log file; `None` for `_last_checkpoint` and files that aren't the log's.
+/// The version at the start of the name of a log file; `None` for `_last_checkpoint` and files that
+/// aren't the log's.
 pub(crate) fn version_of_log_file(name: &str) -> Option<u64> {
     version(name.get(..VERSION_DIGITS).filter(|_| is_log_file(name))?)
 }
@@ -33,22 +34,26 @@ pub(crate) fn version_of_entry(name: &str) -> Option<u64> {
 }
 
 /// The first and the last version in the name of a [log compaction
-/// file](https://github.com/delta-io/delta/blob/master/PROTOCOL.md#log-compaction-files); `None` for any other file.
+/// file](https://github.com/delta-io/delta/blob/master/PROTOCOL.md#log-compaction-files); `None`
+/// for any other file.
 pub(crate) fn versions_of_compaction(name: &str) -> Option<(u64, u64)> {
     let (first, last) = name.strip_suffix(".compacted.json")?.split_once('.')?;
     Some((version(first)?, version(last)?))
 }
 
-/// The version in the file name of a checkpoint (classic, multi-part or V2); `None` for any other file.
+/// The version in the file name of a checkpoint (classic, multi-part or V2); `None` for any other
+/// file.
 pub(super) fn version_of_checkpoint(name: &str) -> Option<u64> {
     let (digits, rest) = name.split_at_checked(VERSION_DIGITS)?;
-    rest.strip_prefix(".checkpoint.").and_then(|_| version(digits))
+    rest.strip_prefix(".checkpoint.")
+        .and_then(|_| version(digits))
 }
 
 const VERSION_DIGITS: usize = 20;
 
 fn version(digits: &str) -> Option<u64> {
-    let is_whole = digits.len() == VERSION_DIGITS && digits.bytes().all(|byte| byte.is_ascii_digit());
+    let is_whole =
+        digits.len() == VERSION_DIGITS && digits.bytes().all(|byte| byte.is_ascii_digit());
     // Delta readers keep versions as signed 64-bit integers.
     let version: i64 = is_whole.then(|| digits.parse().ok())??;
     version.try_into().ok()
@@ -81,9 +86,11 @@ mod tests {
     fn compactions_are_known_by_their_versions() {
         let name = "00000000000000000001.00000000000000000010.compacted.json";
         assert_eq!(versions_of_compaction(name), Some((1, 10)));
-        for name in
-            ["1.10.compacted.json", "00000000000000000001.json", "00000000000000000001.compacted.json"]
-        {
+        for name in [
+            "1.10.compacted.json",
+            "00000000000000000001.json",
+            "00000000000000000001.compacted.json",
+        ] {
             assert_eq!(versions_of_compaction(name), None, "{name}");
         }
     }

@@ -1,5 +1,5 @@
-//! What the store's notifications say about the log, and whether they can be relied on: they must have named the last
-//! versions no later than those were read.
+//! What the store's notifications say about the log, and whether they can be relied on: they must
+//! have named the last versions no later than those were read.
 
 use tokio::sync::mpsc;
 
@@ -7,8 +7,8 @@ use crate::log::file_names::version_of_entry;
 use crate::log::lake::Lake;
 use crate::storage::{Created, Prefix};
 
-/// After a failure, notifications must be in time for this many versions in a row. One isn't enough: the event that fills a
-/// proxy's buffer is in time.
+/// After a failure, notifications must be in time for this many versions in a row. One isn't
+/// enough: the event that fills a proxy's buffer is in time.
 const PROBATION: u32 = 3;
 
 #[derive(Debug)]
@@ -31,18 +31,27 @@ impl Hints {
     }
 
     fn of(events: mpsc::Receiver<Created>, log: String) -> Self {
-        Self { events, log, first: None, latest: None, unproven: 1, has_failed: false }
+        Self {
+            events,
+            log,
+            first: None,
+            latest: None,
+            unproven: 1,
+            has_failed: false,
+        }
     }
 
     pub(crate) fn are_reliable(&self) -> bool {
         self.unproven == 0
     }
 
-    /// Waits until `version` or a later one is named; for ever without notifications. `other` gets the objects that are
-    /// written meanwhile. Cancel safe.
+    /// Waits until `version` or a later one is named; for ever without notifications. `other` gets
+    /// the objects that are written meanwhile. Cancel safe.
     pub(crate) async fn wait_for_version(&mut self, version: u64, mut other: impl FnMut(Created)) {
         while self.latest < Some(version) {
-            let Some(created) = self.events.recv().await else { return std::future::pending().await };
+            let Some(created) = self.events.recv().await else {
+                return std::future::pending().await;
+            };
             match created.key.as_ref().strip_prefix(&self.log) {
                 Some(name) => {
                     self.latest = self.latest.max(version_of_entry(name));
@@ -60,7 +69,8 @@ impl Hints {
         match is_named {
             true if self.latest == Some(version) => self.unproven = self.unproven.saturating_sub(1),
             true => {}
-            // The stream can't have named versions from before it began, so a backlog is not a failure.
+            // The stream can't have named versions from before it began, so a backlog is not a
+            // failure.
             false if self.latest.is_none() && !self.has_failed => {}
             false => self.fail(),
         }
@@ -82,13 +92,19 @@ impl Hints {
 mod tests {
     use super::*;
 
-    /// Reads versions 0, 1, … after the events that are given for each. Returns when the hints were reliable.
+    /// Reads versions 0, 1, … after the events that are given for each. Returns when the hints were
+    /// reliable.
     fn reliable(events: &[&[u64]]) -> String {
         let (sender, receiver) = mpsc::channel(9);
         let mut hints = Hints::of(receiver, "log/".to_owned());
         let read = |(version, named): (u64, &&[u64])| {
             for named in *named {
-                sender.try_send(Created { key: format!("log/{named:020}.json").into(), size: 1 }).unwrap();
+                sender
+                    .try_send(Created {
+                        key: format!("log/{named:020}.json").into(),
+                        size: 1,
+                    })
+                    .unwrap();
             }
             hints.found(version);
             if hints.are_reliable() { '+' } else { '-' }
@@ -101,8 +117,16 @@ mod tests {
         assert_eq!(reliable(&[&[], &[], &[2], &[3]]), "--++", "a backlog");
         assert_eq!(reliable(&[&[0, 0], &[1, 0], &[1, 2]]), "+++", "doubled");
         assert_eq!(reliable(&[&[0], &[], &[2], &[3], &[4]]), "+---+", "dropped");
-        assert_eq!(reliable(&[&[0], &[], &[4], &[], &[]]), "+----", "one for many");
+        assert_eq!(
+            reliable(&[&[0], &[], &[4], &[], &[]]),
+            "+----",
+            "one for many"
+        );
         assert_eq!(reliable(&[&[], &[0], &[1], &[2], &[3]]), "-----", "late");
-        assert_eq!(reliable(&[&[0], &[], &[1, 2], &[], &[3, 4], &[], &[5, 6]]), "+------", "buffered");
+        assert_eq!(
+            reliable(&[&[0], &[], &[1, 2], &[], &[3, 4], &[], &[5, 6]]),
+            "+------",
+            "buffered"
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! Opening a table reads its last checkpoint and the entries since. A consumer keeps them, since it needs them again to
-//! decide where it begins, and to deliver them.
+//! Opening a table reads its last checkpoint and the entries since. A consumer keeps them, since it
+//! needs them again to decide where it begins, and to deliver them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,8 +12,8 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetRange, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
-    ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+    CopyOptions, GetOptions, GetRange, GetResult, GetResultPayload, ListResult, MultipartUpload,
+    ObjectMeta, ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use parking_lot::Mutex;
 use s3mq_clock::BootInstant;
@@ -24,8 +24,9 @@ use super::file_names::{version_of_checkpoint, version_of_entry};
 
 /// The most bytes of entries that are kept. Further entries are fetched again.
 const MAX_BYTES: usize = 16 << 20;
-/// The kernel reads a checkpoint from its end, in up to eleven GETs one after the other. This much of the end is fetched
-/// with the first GET, which covers a whole checkpoint of some thousand data files.
+/// The kernel reads a checkpoint from its end, in up to eleven GETs one after the other. This much
+/// of the end is fetched with the first GET, which covers a whole checkpoint of some thousand data
+/// files.
 const CHECKPOINT_END_BYTES: u64 = 1 << 20;
 
 /// A store that fetches each entry of one log only once, and the end of one checkpoint.
@@ -47,19 +48,35 @@ impl Part {
     fn get(&self, location: &Path, range: &Range<u64>) -> Option<GetResult> {
         let [start, end] =
             [range.start, range.end].map(|at| usize::try_from(at.checked_sub(self.start)?).ok());
-        let bytes = self.bytes.get(start?..end?).filter(|_| *location == self.meta.location)?;
-        Some(answer(self.meta.clone(), range.clone(), self.bytes.slice_ref(bytes)))
+        let bytes = self
+            .bytes
+            .get(start?..end?)
+            .filter(|_| *location == self.meta.location)?;
+        Some(answer(
+            self.meta.clone(),
+            range.clone(),
+            self.bytes.slice_ref(bytes),
+        ))
     }
 }
 
 fn answer(meta: ObjectMeta, range: Range<u64>, bytes: Bytes) -> GetResult {
     let payload = GetResultPayload::Stream(stream::iter([Ok(bytes)]).boxed());
-    GetResult { payload, meta, range, attributes: Default::default() }
+    GetResult {
+        payload,
+        meta,
+        range,
+        attributes: Default::default(),
+    }
 }
 
 impl KeptLog {
     pub(super) fn new(inner: Arc<dyn ObjectStore>) -> Self {
-        Self { inner, kept: Mutex::default(), checkpoint: OnceCell::new() }
+        Self {
+            inner,
+            kept: Mutex::default(),
+            checkpoint: OnceCell::new(),
+        }
     }
 
     pub(super) fn entry(&self, version: u64) -> Option<ReadEntry> {
@@ -68,13 +85,24 @@ impl KeptLog {
 
     /// The first range that is requested is taken for the end of its file.
     async fn get_checkpoint_range(&self, location: &Path, range: Range<u64>) -> Result<GetResult> {
-        let get = |range| self.inner.get_opts(location, GetOptions::new().with_range(Some(range)));
+        let get = |range| {
+            self.inner
+                .get_opts(location, GetOptions::new().with_range(Some(range)))
+        };
         let fetch_end = || async {
             let object = get(range.end.saturating_sub(CHECKPOINT_END_BYTES)..range.end).await?;
             let (meta, start) = (object.meta.clone(), object.range.start);
-            object.bytes().await.map(|bytes| Part { meta, start, bytes })
+            object
+                .bytes()
+                .await
+                .map(|bytes| Part { meta, start, bytes })
         };
-        match self.checkpoint.get_or_try_init(fetch_end).await?.get(location, &range) {
+        match self
+            .checkpoint
+            .get_or_try_init(fetch_end)
+            .await?
+            .get(location, &range)
+        {
             Some(kept) => Ok(kept),
             None => get(range).await,
         }
@@ -84,9 +112,18 @@ impl KeptLog {
         let asked = BootInstant::now();
         let object = self.inner.get_opts(location, GetOptions::default()).await?;
         let written_ms = object.meta.last_modified.timestamp_millis();
-        // A copy, since the body may be a slice of a larger buffer and would keep all of it in memory.
+        // A copy, since the body may be a slice of a larger buffer and would keep all of it in
+        // memory.
         let bytes = Bytes::copy_from_slice(&object.bytes().await?);
-        let (size, read) = (bytes.len(), ReadEntry { version, bytes: Some(bytes), written_ms, asked });
+        let (size, read) = (
+            bytes.len(),
+            ReadEntry {
+                version,
+                bytes: Some(bytes),
+                written_ms,
+                asked,
+            },
+        );
         let (entries, kept_bytes) = &mut *self.kept.lock();
         if *kept_bytes + size <= MAX_BYTES {
             *kept_bytes += size;
@@ -112,12 +149,19 @@ impl fmt::Debug for KeptLog {
 impl ObjectStore for KeptLog {
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         if let Some(GetRange::Bounded(range)) = &options.range
-            && location.filename().and_then(version_of_checkpoint).is_some()
+            && location
+                .filename()
+                .and_then(version_of_checkpoint)
+                .is_some()
         {
             return self.get_checkpoint_range(location, range.clone()).await;
         }
         let is_whole = !options.head && options.range.is_none();
-        let Some(version) = location.filename().and_then(version_of_entry).filter(|_| is_whole) else {
+        let Some(version) = location
+            .filename()
+            .and_then(version_of_entry)
+            .filter(|_| is_whole)
+        else {
             return self.inner.get_opts(location, options).await;
         };
         let read = match self.entry(version) {
@@ -126,12 +170,24 @@ impl ObjectStore for KeptLog {
         };
         let bytes = read.bytes.unwrap_or_default();
         let size = bytes.len() as u64;
-        let last_modified = chrono::DateTime::from_timestamp_millis(read.written_ms).unwrap_or_default();
-        let meta = ObjectMeta { location: location.clone(), last_modified, size, e_tag: None, version: None };
+        let last_modified =
+            chrono::DateTime::from_timestamp_millis(read.written_ms).unwrap_or_default();
+        let meta = ObjectMeta {
+            location: location.clone(),
+            last_modified,
+            size,
+            e_tag: None,
+            version: None,
+        };
         Ok(answer(meta, 0..size, bytes))
     }
 
-    async fn put_opts(&self, location: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
+    async fn put_opts(
+        &self,
+        location: &Path,
+        payload: PutPayload,
+        options: PutOptions,
+    ) -> Result<PutResult> {
         self.inner.put_opts(location, payload, options).await
     }
 
@@ -143,7 +199,10 @@ impl ObjectStore for KeptLog {
         self.inner.put_multipart_opts(location, options).await
     }
 
-    fn delete_stream(&self, locations: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
+    fn delete_stream(
+        &self,
+        locations: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
         self.inner.delete_stream(locations)
     }
 

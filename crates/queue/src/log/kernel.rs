@@ -13,23 +13,32 @@ use tokio::runtime::{EnterGuard, Handle};
 
 use super::lake::Lake;
 
-/// Runs the kernel's requests on the calling thread, which must be one that may block. delta-rs's own executor hands each
-/// request to a worker thread and wakes the calling thread afterwards, several times for each log entry.
+/// Runs the kernel's requests on the calling thread, which must be one that may block. delta-rs's
+/// own executor hands each request to a worker thread and wakes the calling thread afterwards,
+/// several times for each log entry.
 pub(crate) struct OnThisThread(Handle);
 
-/// The engine with which the kernel reads and writes a table's log. Call this within a runtime, on a thread that may block.
+/// The engine with which the kernel reads and writes a table's log. Call this within a runtime, on
+/// a thread that may block.
 pub(crate) fn engine(lake: &Lake) -> DefaultEngine<OnThisThread> {
     let executor = Arc::new(OnThisThread(Handle::current()));
-    // Each of these GETs takes a connection. The kernel waits for them in order, so about half are in flight.
-    let at_once = NonZero::new(2 * lake.store().max_backlog_gets()).unwrap_or(NonZero::<usize>::MIN);
+    // Each of these GETs takes a connection. The kernel waits for them in order, so about half are
+    // in flight.
+    let at_once =
+        NonZero::new(2 * lake.store().max_backlog_gets()).unwrap_or(NonZero::<usize>::MIN);
     let builder = DefaultEngineBuilder::new(lake.log().root_object_store(None));
-    builder.with_buffer_size(at_once).with_task_executor(executor).build()
+    builder
+        .with_buffer_size(at_once)
+        .with_task_executor(executor)
+        .build()
 }
 
 /// Like `engine`, for objects that were fetched already.
 pub(crate) fn engine_in_memory(objects: InMemory) -> DefaultEngine<OnThisThread> {
     let executor = Arc::new(OnThisThread(Handle::current()));
-    DefaultEngineBuilder::new(Arc::new(objects)).with_task_executor(executor).build()
+    DefaultEngineBuilder::new(Arc::new(objects))
+        .with_task_executor(executor)
+        .build()
 }
 
 impl TaskExecutor for OnThisThread {
@@ -55,7 +64,9 @@ impl TaskExecutor for OnThisThread {
         T: FnOnce() -> R + Send + 'static,
         R: Send + 'static,
     {
-        s3mq_seam::spawn_blocking(task).map_err(Error::join_failure).boxed()
+        s3mq_seam::spawn_blocking(task)
+            .map_err(Error::join_failure)
+            .boxed()
     }
 
     fn enter(&self) -> EnterGuard<'_> {

@@ -1,4 +1,5 @@
-//! The place of a table on the store: its keys, the table that it is bound to, and the errors that name it.
+//! The place of a table on the store: its keys, the table that it is bound to, and the errors that
+//! name it.
 
 use std::collections::HashSet;
 use std::error::Error;
@@ -31,7 +32,8 @@ pub(crate) struct Lake {
     /// The table's identity; `None` unless this value is [bound](Lake::bound).
     identity: Option<Arc<OnceLock<Identity>>>,
     kept: Option<Arc<KeptLog>>,
-    /// Whether a table that is created here is marked as one of test messages, which a bench may empty.
+    /// Whether a table that is created here is marked as one of test messages, which a bench may
+    /// empty.
     pub is_for_tests: bool,
 }
 
@@ -41,7 +43,8 @@ pub(crate) struct Identity {
     pub id: String,
     /// Whether s3mq is known to have created the table.
     pub is_ours: bool,
-    /// Other ids that were found in this same log. Some Delta writers draw a new one when they change the schema.
+    /// Other ids that were found in this same log. Some Delta writers draw a new one when they
+    /// change the schema.
     pub aliases: Mutex<HashSet<String>>,
     latest: Mutex<Option<Arc<KnownMetadata>>>,
 }
@@ -74,11 +77,12 @@ pub struct Discovery {
 impl Lake {
     /// The table at `prefix` in the store's bucket.
     pub(crate) fn new(store: &Store, prefix: Prefix) -> Result<Self, CoreError> {
-        let location = location(&store.config().bucket, &prefix).map_err(|error| CoreError::Table {
-            action: "open",
-            place: prefix.to_string(),
-            detail: error.to_string(),
-        })?;
+        let location =
+            location(&store.config().bucket, &prefix).map_err(|error| CoreError::Table {
+                action: "open",
+                place: prefix.to_string(),
+                detail: error.to_string(),
+            })?;
         Ok(Self::at(&location, store.clone(), prefix))
     }
 
@@ -95,7 +99,8 @@ impl Lake {
         }
     }
 
-    /// The same table, with a cache for reading its current state: log files that the kernel has read aren't fetched again.
+    /// The same table, with a cache for reading its current state: log files that the kernel has
+    /// read aren't fetched again.
     pub(crate) fn keeping_log(&self) -> Self {
         let kept = Arc::new(KeptLog::new(self.store.objects().clone()));
         Self {
@@ -107,13 +112,21 @@ impl Lake {
 
     /// The same table, with all objects of this name treated as missing.
     pub(crate) fn hiding(&self, name: &'static str) -> Self {
-        Self::at(self.log.root_url(), self.store.hiding(name), self.prefix.clone())
+        Self::at(
+            self.log.root_url(),
+            self.store.hiding(name),
+            self.prefix.clone(),
+        )
     }
 
-    /// The same place, bound to the first table that is opened with the returned value or its clones.
+    /// The same place, bound to the first table that is opened with the returned value or its
+    /// clones.
     #[must_use]
     pub(crate) fn bound(&self) -> Self {
-        Self { identity: Some(self.identity.clone().unwrap_or_default()), ..self.clone() }
+        Self {
+            identity: Some(self.identity.clone().unwrap_or_default()),
+            ..self.clone()
+        }
     }
 
     /// The id of the table that this value is [bound](Lake::bound) to, once a table was opened.
@@ -126,7 +139,12 @@ impl Lake {
     }
 
     /// Notes that the table here has this id at `version`. Fails if this is bound to another table.
-    pub(crate) fn found_table(&self, id: &str, is_ours: bool, version: u64) -> Result<(), CoreError> {
+    pub(crate) fn found_table(
+        &self,
+        id: &str,
+        is_ours: bool,
+        version: u64,
+    ) -> Result<(), CoreError> {
         let bound = self.identity.as_ref().map(|bound| {
             bound.get_or_init(|| Identity {
                 id: id.to_owned(),
@@ -135,7 +153,11 @@ impl Lake {
                 latest: Mutex::default(),
             })
         });
-        if bound.is_some_and(|bound| !bound.has(id)) { Err(self.made_anew(version)) } else { Ok(()) }
+        if bound.is_some_and(|bound| !bound.has(id)) {
+            Err(self.made_anew(version))
+        } else {
+            Ok(())
+        }
     }
 
     /// Notes the `metaData` that the bound table has at `version`.
@@ -145,7 +167,11 @@ impl Lake {
         let stats_columns = Arc::new(StatsColumns::new(schema, &metadata.configuration));
         let mut known = table.latest.lock();
         if known.as_ref().is_none_or(|known| version >= known.version) {
-            *known = Some(Arc::new(KnownMetadata { version, metadata: metadata.clone(), stats_columns }));
+            *known = Some(Arc::new(KnownMetadata {
+                version,
+                metadata: metadata.clone(),
+                stats_columns,
+            }));
         }
     }
 
@@ -156,27 +182,42 @@ impl Lake {
 
     /// The columns of the bound table that have statistics, as far as its log was read.
     pub(crate) fn stats_columns(&self) -> Arc<StatsColumns> {
-        self.known_metadata().map(|known| known.stats_columns.clone()).unwrap_or_default()
+        self.known_metadata()
+            .map(|known| known.stats_columns.clone())
+            .unwrap_or_default()
     }
 
     pub(crate) fn made_anew(&self, known: u64) -> CoreError {
-        CoreError::MadeAnew { place: self.describe(), known }
+        CoreError::MadeAnew {
+            place: self.describe(),
+            known,
+        }
     }
 
     /// The same table, for a writer that leaves no second copies of its files.
     pub(crate) fn without_hedging(&self) -> Self {
-        Self { store: self.store.clone().with_hedging(false), ..self.clone() }
+        Self {
+            store: self.store.clone().with_hedging(false),
+            ..self.clone()
+        }
     }
 
     /// The same table, for consumers and producers that poll even if the store has notifications.
     #[must_use]
     pub(crate) fn without_notifications(&self) -> Self {
-        Self { store: self.store.without_notifications(), ..self.clone() }
+        Self {
+            store: self.store.without_notifications(),
+            ..self.clone()
+        }
     }
 
-    /// How the consumers that were opened with this value or its clones have found their versions so far.
+    /// How the consumers that were opened with this value or its clones have found their versions
+    /// so far.
     pub(crate) fn discovery(&self) -> Discovery {
-        Discovery { why_no_notifications: self.store.why_no_notifications(), ..self.discovery.lock().clone() }
+        Discovery {
+            why_no_notifications: self.store.why_no_notifications(),
+            ..self.discovery.lock().clone()
+        }
     }
 
     pub(crate) fn count_discovery(&self, was_notified: bool) {
@@ -207,7 +248,11 @@ impl Lake {
     /// The place of a directory below this one, or this place itself if `directory` is empty.
     pub(crate) fn below(&self, directory: &str) -> Result<Self, CoreError> {
         let below = self.prefix.below(directory);
-        let failed = |detail| CoreError::Table { action: "open", place: self.key(directory), detail };
+        let failed = |detail| CoreError::Table {
+            action: "open",
+            place: self.key(directory),
+            detail,
+        };
         Self::new(&self.store, below.map_err(failed)?)
     }
 
@@ -217,8 +262,13 @@ impl Lake {
 
     /// The place of this table's dead letters.
     pub(crate) fn dead_letters(&self) -> Result<Self, CoreError> {
-        let prefix = self.dead_letter_prefix().map_err(|problem| self.cannot("open", problem))?;
-        Ok(Self { is_for_tests: self.is_for_tests, ..Self::new(&self.store, prefix)? })
+        let prefix = self
+            .dead_letter_prefix()
+            .map_err(|problem| self.cannot("open", problem))?;
+        Ok(Self {
+            is_for_tests: self.is_for_tests,
+            ..Self::new(&self.store, prefix)?
+        })
     }
 
     pub(crate) fn key(&self, relative: &str) -> String {
@@ -226,7 +276,10 @@ impl Lake {
     }
 
     pub(crate) fn relative(&self, key: &Path) -> String {
-        key.as_ref().strip_prefix(&self.prefix.directory()).unwrap_or_default().to_owned()
+        key.as_ref()
+            .strip_prefix(&self.prefix.directory())
+            .unwrap_or_default()
+            .to_owned()
     }
 
     pub(crate) fn log(&self) -> &LogStoreRef {
@@ -243,17 +296,21 @@ impl Lake {
         self.prefix.child("_delta_log").join(&entry_name(version))
     }
 
-    /// The key of a data file, given its path in the log: relative to the table, or a URI in the same bucket. The error
-    /// says why a file elsewhere can't be read.
+    /// The key of a data file, given its path in the log: relative to the table, or a URI in the
+    /// same bucket. The error says why a file elsewhere can't be read.
     pub(crate) fn data_key(&self, path: &str) -> Result<Path, String> {
         let bucket = &self.store.config().bucket;
         let key = match split_uri(path) {
-            Some(("s3" | "s3a", rest)) => match rest.strip_prefix("//").and_then(|rest| rest.split_once('/'))
+            Some(("s3" | "s3a", rest)) => match rest
+                .strip_prefix("//")
+                .and_then(|rest| rest.split_once('/'))
             {
                 Some((host, key)) if host == bucket => key.to_owned(),
                 _ => return Err(format!("outside the bucket `{bucket}`")),
             },
-            Some((scheme, _)) => return Err(format!("on another kind of store ({})", shortened(scheme))),
+            Some((scheme, _)) => {
+                return Err(format!("on another kind of store ({})", shortened(scheme)));
+            }
             None => self.key(path),
         };
         let mut segments = Vec::new();
@@ -266,8 +323,11 @@ impl Lake {
         }
         let key = segments.join("/");
         // The parser drops a slash at either end, and the result would be another key.
-        let named = Path::parse(&key).ok().filter(|path| !path.is_root() && path.as_ref() == key);
-        let unnamable = "at a key that can't be asked for (an empty segment, or a control character)";
+        let named = Path::parse(&key)
+            .ok()
+            .filter(|path| !path.is_root() && path.as_ref() == key);
+        let unnamable =
+            "at a key that can't be asked for (an empty segment, or a control character)";
         named.ok_or_else(|| unnamable.to_owned())
     }
 
@@ -276,8 +336,15 @@ impl Lake {
             return refused.into();
         }
         match RequestFailed::among_causes(error) {
-            Some(RequestFailed { outage: Some(outage), .. }) => self.stalled(what, *outage),
-            _ => CoreError::Request { what, detail: one_line(error), cause: Cause::new(error) },
+            Some(RequestFailed {
+                outage: Some(outage),
+                ..
+            }) => self.stalled(what, *outage),
+            _ => CoreError::Request {
+                what,
+                detail: one_line(error),
+                cause: Cause::new(error),
+            },
         }
     }
 
@@ -285,33 +352,55 @@ impl Lake {
     pub(crate) fn stalled(&self, what: String, outage: Duration) -> CoreError {
         let (answer, said) = self.store.availability().failure();
         let (place, seconds) = (self.store.config().describe(), outage.as_secs_f64());
-        CoreError::Stalled { place, answer, seconds, detail: what + &said }
+        CoreError::Stalled {
+            place,
+            answer,
+            seconds,
+            detail: what + &said,
+        }
     }
 
     /// The error for a table that can't be opened, created or the like.
     pub(crate) fn cannot(&self, action: &'static str, detail: String) -> CoreError {
-        CoreError::Table { action, place: self.describe(), detail }
+        CoreError::Table {
+            action,
+            place: self.describe(),
+            detail,
+        }
     }
 
     pub(crate) fn obstructed(&self, obstacle: Obstacle) -> CoreError {
-        let action = if obstacle == Obstacle::AppendOnly { "remove messages from" } else { "write to" };
+        let action = if obstacle == Obstacle::AppendOnly {
+            "remove messages from"
+        } else {
+            "write to"
+        };
         let reason = obstacle.with_remedy(|remedy| self.store.words(remedy));
-        CoreError::Obstructed { obstacle, action, place: self.describe(), reason }
+        CoreError::Obstructed {
+            obstacle,
+            action,
+            place: self.describe(),
+            reason,
+        }
     }
 }
 
 fn log_store(root: Arc<dyn ObjectStore>, location: &Url, prefix: &Prefix) -> LogStoreRef {
     let prefixed = Arc::new(PrefixStore::new(root.clone(), prefix.path().clone()));
-    // delta-rs's factory for `s3://` URLs builds the same log store, but parses every `AWS_*` variable first.
+    // delta-rs's factory for `s3://` URLs builds the same log store, but parses every `AWS_*`
+    // variable first.
     default_logstore(prefixed, root, location, &StorageConfig::default())
 }
 
-/// The URL of a prefix. Its segments are percent-encoded, so that `?`, `#` and `%` remain part of the key.
+/// The URL of a prefix. Its segments are percent-encoded, so that `?`, `#` and `%` remain part of
+/// the key.
 fn location(bucket: &str, prefix: &Prefix) -> Result<Url, url::ParseError> {
     let mut url = Url::parse(&format!("s3://{bucket}/"))?;
     if let Ok(mut segments) = url.path_segments_mut() {
         // The last segment is empty, which makes the URL that of a directory.
-        segments.pop_if_empty().extend(prefix.directory().split('/'));
+        segments
+            .pop_if_empty()
+            .extend(prefix.directory().split('/'));
     }
     Ok(url)
 }

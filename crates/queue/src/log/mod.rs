@@ -1,4 +1,5 @@
-//! The objects of a table: their keys, the format of log entries, and the requests that read and write them.
+//! The objects of a table: their keys, the format of log entries, and the requests that read and
+//! write them.
 
 pub(crate) mod announcement;
 pub(crate) mod backlog;
@@ -19,5 +20,6 @@ use std::time::Duration;
 
 /// Retention keeps a log entry for at least this long, and writers rely on it.
 pub(crate) const MIN_RETENTION: Duration = Duration::from_secs(10);
-/// The shortest retention of a data file that isn't in the table, such as one that waits for its commit.
+/// The shortest retention of a data file that isn't in the table, such as one that waits for its
+/// commit.
 pub(crate) const MIN_DELETED_FILE_RETENTION: Duration = Duration::from_secs(600);

@@ -1,4 +1,5 @@
-//! Fetches a large data file in several ranges at once, since the time of its GET is mostly that of one connection.
+//! Fetches a large data file in several ranges at once, since the time of its GET is mostly that of
+//! one connection.
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -7,9 +8,11 @@ use object_store::{GetOptions, ObjectStore, Result};
 
 use crate::storage::RequestFailed;
 
-/// The size of a range that messages wait for. Each range is billed as a GET, and smaller ones gain little more.
+/// The size of a range that messages wait for. Each range is billed as a GET, and smaller ones gain
+/// little more.
 pub const RANGE_BYTES: u64 = 4 << 20;
-/// The files of a backlog are fetched beside each other anyway, unless they are so large that few fit the window.
+/// The files of a backlog are fetched beside each other anyway, unless they are so large that few
+/// fit the window.
 pub(super) const BACKLOG_RANGE_BYTES: u64 = 8 << 20;
 const AT_ONCE: usize = 8;
 
@@ -18,8 +21,8 @@ pub fn ranges_of(size: u64, range_bytes: u64) -> u64 {
     (size.saturating_add(range_bytes / 2) / range_bytes).max(1)
 }
 
-/// Returns `None` if the answers aren't parts of one object of this size, as when the log is wrong or the store has no
-/// ranges. A plain GET then has to decide.
+/// Returns `None` if the answers aren't parts of one object of this size, as when the log is wrong
+/// or the store has no ranges. A plain GET then has to decide.
 pub(super) async fn read_ranges(
     objects: &dyn ObjectStore,
     key: &Path,
@@ -29,7 +32,15 @@ pub(super) async fn read_ranges(
     let length = size.div_ceil(count);
     let get = |number: u64| async move {
         let range = Some((number * length..size.min((number + 1) * length)).into());
-        let answer = objects.get_opts(key, GetOptions { range, ..GetOptions::default() }).await?;
+        let answer = objects
+            .get_opts(
+                key,
+                GetOptions {
+                    range,
+                    ..GetOptions::default()
+                },
+            )
+            .await?;
         Result::<_>::Ok((answer.meta.clone(), answer.bytes().await?))
     };
     let mut parts = stream::iter(0..count).map(get).buffered(AT_ONCE);
@@ -37,12 +48,16 @@ pub(super) async fn read_ranges(
     while let Some(part) = parts.next().await {
         match part {
             Ok((object, bytes))
-                if object.size == size && *e_tag.get_or_insert(object.e_tag.clone()) == object.e_tag =>
+                if object.size == size
+                    && *e_tag.get_or_insert(object.e_tag.clone()) == object.e_tag =>
             {
                 file.reserve_exact((size as usize).saturating_sub(file.len()));
                 file.extend_from_slice(&bytes);
             }
-            Err(error) if RequestFailed::among_causes(&error).is_some_and(|failed| failed.is_retryable) => {
+            Err(error)
+                if RequestFailed::among_causes(&error)
+                    .is_some_and(|failed| failed.is_retryable) =>
+            {
                 return Err(error);
             }
             _ => return Ok(None),
@@ -63,10 +78,19 @@ mod tests {
         use s3mq_testkit::{ACCESS_KEY, BUCKET, S3, SECRET_KEY};
         let server = S3::default().start().await;
         let config = Config::of_server(&server.endpoint(), BUCKET, ACCESS_KEY, SECRET_KEY).unwrap();
-        let (store, body) = (Store::connect(config).await.unwrap(), Bytes::from_iter(0..=250));
-        store.objects().put(&"a".into(), body.clone().into()).await.unwrap();
+        let (store, body) = (
+            Store::connect(config).await.unwrap(),
+            Bytes::from_iter(0..=250),
+        );
+        store
+            .objects()
+            .put(&"a".into(), body.clone().into())
+            .await
+            .unwrap();
         let read = async |key: &str, size, count| {
-            read_ranges(store.objects().as_ref(), &key.into(), size, count).await.unwrap()
+            read_ranges(store.objects().as_ref(), &key.into(), size, count)
+                .await
+                .unwrap()
         };
         for count in 2..12 {
             assert_eq!(read("a", 251, count).await.unwrap(), body);

@@ -20,8 +20,8 @@ use super::ranges::{BACKLOG_RANGE_BYTES, RANGE_BYTES, ranges_of, read_ranges};
 use crate::error::CoreError;
 use crate::storage::{Created, Hedge, RequestFailed, counting_attempts, one_line, poll_options};
 
-/// How often an entry or data file that should exist is requested before it counts as missing, and the pause between two
-/// requests.
+/// How often an entry or data file that should exist is requested before it counts as missing, and
+/// the pause between two requests.
 pub(crate) const LISTED_TRIES: u32 = 10;
 pub(crate) const LISTED_PAUSE: Duration = Duration::from_millis(300);
 
@@ -29,10 +29,11 @@ pub(crate) const LISTED_PAUSE: Duration = Duration::from_millis(300);
 #[derive(Debug)]
 pub(crate) enum Written {
     Yes,
-    /// The store says that the version exists. The entry may be ours, if the answer to an earlier attempt was lost.
+    /// The store says that the version exists. The entry may be ours, if the answer to an earlier
+    /// attempt was lost.
     Exists,
-    /// The store refused for a reason that a retry won't change. The entry may still have been written, if only the answer
-    /// was replaced on its way.
+    /// The store refused for a reason that a retry won't change. The entry may still have been
+    /// written, if only the answer was replaced on its way.
     Refused(String),
 }
 
@@ -47,10 +48,23 @@ impl Lake {
         Ok(read.map_err(|error| self.failed_entry(version, &error))?.0)
     }
 
-    /// GETs an entry that may not exist yet, and says whether a hedge overtook the GET. `None` proves nothing.
-    pub(crate) async fn poll_entry(&self, version: u64) -> Result<(Option<Bytes>, bool), CoreError> {
-        let get = |_| get(self.store().objects().clone(), self.entry_key(version), poll_options());
-        self.store().hedged(Hedge::Get, 0, get).await.map_err(|error| self.failed_entry(version, &error))
+    /// GETs an entry that may not exist yet, and says whether a hedge overtook the GET. `None`
+    /// proves nothing.
+    pub(crate) async fn poll_entry(
+        &self,
+        version: u64,
+    ) -> Result<(Option<Bytes>, bool), CoreError> {
+        let get = |_| {
+            get(
+                self.store().objects().clone(),
+                self.entry_key(version),
+                poll_options(),
+            )
+        };
+        self.store()
+            .hedged(Hedge::Get, 0, get)
+            .await
+            .map_err(|error| self.failed_entry(version, &error))
     }
 
     /// GETs one of many entries.
@@ -59,18 +73,32 @@ impl Lake {
             return Ok(read);
         }
         let get = |_| {
-            let (objects, key, asked) =
-                (self.store().objects().clone(), self.entry_key(version), BootInstant::now());
+            let (objects, key, asked) = (
+                self.store().objects().clone(),
+                self.entry_key(version),
+                BootInstant::now(),
+            );
             async move {
                 let (written_ms, bytes) = match objects.get(&key).await {
-                    Ok(entry) => (entry.meta.last_modified.timestamp_millis(), Some(entry.bytes().await?)),
+                    Ok(entry) => (
+                        entry.meta.last_modified.timestamp_millis(),
+                        Some(entry.bytes().await?),
+                    ),
                     Err(object_store::Error::NotFound { .. }) => (0, None),
                     Err(error) => return Err(error),
                 };
-                Ok(ReadEntry { version, bytes, written_ms, asked })
+                Ok(ReadEntry {
+                    version,
+                    bytes,
+                    written_ms,
+                    asked,
+                })
             }
         };
-        let read = self.store().in_turn(self.store().hedged(Hedge::BacklogGet, 0, get)).await;
+        let read = self
+            .store()
+            .in_turn(self.store().hedged(Hedge::BacklogGet, 0, get))
+            .await;
         Ok(read.map_err(|error| self.failed_entry(version, &error))?.0)
     }
 
@@ -79,8 +107,8 @@ impl Lake {
         self.failed(format!("GET of version {version}, {entry}"), error)
     }
 
-    /// GETs the entry of a listed version. Retries for a while if it isn't there, since a store may list an entry before it
-    /// returns it.
+    /// GETs the entry of a listed version. Retries for a while if it isn't there, since a store may
+    /// list an entry before it returns it.
     pub(crate) async fn read_listed_entry(&self, version: u64) -> Result<Option<Bytes>, CoreError> {
         for _ in 1..LISTED_TRIES {
             if let Some(bytes) = self.read_entry(version).await? {
@@ -91,8 +119,8 @@ impl Lake {
         self.read_entry(version).await
     }
 
-    /// PUTs a version's entry with `If-None-Match: *`, and returns the number of attempts too. An attempt without an answer
-    /// is retried.
+    /// PUTs a version's entry with `If-None-Match: *`, and returns the number of attempts too. An
+    /// attempt without an answer is retried.
     pub(crate) async fn write_entry(
         &self,
         version: u64,
@@ -105,11 +133,20 @@ impl Lake {
         let written = match written {
             Ok(()) => Written::Yes,
             Err(TransactionError::VersionAlreadyExists(_)) => Written::Exists,
-            Err(error) if RequestFailed::among_causes(&error).is_some_and(|failed| failed.is_retryable) => {
-                return Err(self.failed(format!("PUT of version {version} of {}", self.describe()), &error));
+            Err(error)
+                if RequestFailed::among_causes(&error)
+                    .is_some_and(|failed| failed.is_retryable) =>
+            {
+                return Err(self.failed(
+                    format!("PUT of version {version} of {}", self.describe()),
+                    &error,
+                ));
             }
             Err(error) => {
-                let refused = self.store().diagnosis(&error).map(|refused| refused.to_string());
+                let refused = self
+                    .store()
+                    .diagnosis(&error)
+                    .map(|refused| refused.to_string());
                 Written::Refused(refused.unwrap_or_else(|| one_line(&error)))
             }
         };
@@ -134,8 +171,9 @@ impl Lake {
         }
     }
 
-    /// LISTs the log up to its first entry; `None` if there is no table. Fails if the log has only a checkpoint: other
-    /// clients read such a table, so it must neither be called absent nor get a new version 0.
+    /// LISTs the log up to its first entry; `None` if there is no table. Fails if the log has only
+    /// a checkpoint: other clients read such a table, so it must neither be called absent nor get a
+    /// new version 0.
     pub(crate) async fn first_listed_version(&self) -> Result<Option<u64>, CoreError> {
         let checkpoint = OnceLock::new();
         let noting_checkpoints = |name: &str| {
@@ -144,27 +182,31 @@ impl Lake {
             }
             version_of_entry(name)
         };
-        let listed =
-            self.store().again_if_unsorted(|| self.list("log", None, 1, &noting_checkpoints)).await?;
+        let listed = self
+            .store()
+            .again_if_unsorted(|| self.list("log", None, 1, &noting_checkpoints))
+            .await?;
         match (listed.first(), checkpoint.get()) {
             // For a table that was already opened, the checkpoint is what its deletion has left.
-            (None, Some(&version)) if self.table_id().is_none() => match self.read_entry(version).await? {
-                Some(_) => Ok(Some(version)),
-                None => Err(CoreError::Unsupported {
-                    action: "open",
-                    place: self.describe(),
-                    reason: format!(
-                        "its log has a checkpoint of version {version} but no entry, and s3mq follows entries; restore \
+            (None, Some(&version)) if self.table_id().is_none() => {
+                match self.read_entry(version).await? {
+                    Some(_) => Ok(Some(version)),
+                    None => Err(CoreError::Unsupported {
+                        action: "open",
+                        place: self.describe(),
+                        reason: format!(
+                            "its log has a checkpoint of version {version} but no entry, and s3mq follows entries; restore \
                          that version's entry, or commit to the table once with another Delta client"
-                    ),
-                }),
-            },
+                        ),
+                    }),
+                }
+            }
             (first, _) => Ok(first.copied()),
         }
     }
 
-    /// Walks back from a listed version to the first of the consecutive versions before it. A listing may lack keys that
-    /// exist.
+    /// Walks back from a listed version to the first of the consecutive versions before it. A
+    /// listing may lack keys that exist.
     pub(crate) async fn first_of_run(&self, mut listed: u64) -> Result<u64, CoreError> {
         while listed > 0 && self.read_entry(listed - 1).await?.is_some() {
             listed -= 1;
@@ -194,17 +236,24 @@ impl Lake {
         let log = self.prefix().child("_delta_log");
         let objects = self.store().objects();
         let mut listing = match after {
-            Some(version) => objects.list_with_offset(Some(log.path()), &log.join(&entry_name(version))),
+            Some(version) => {
+                objects.list_with_offset(Some(log.path()), &log.join(&entry_name(version)))
+            }
             None => objects.list(Some(log.path())),
         };
         let mut versions = Vec::new();
         while versions.len() < limit
             && let Some(object) = listing.next().await
         {
-            let object = object
-                .map_err(|error| self.failed(format!("LIST of the {what} of {}", self.describe()), &error))?;
+            let object = object.map_err(|error| {
+                self.failed(format!("LIST of the {what} of {}", self.describe()), &error)
+            })?;
             // Objects in folders below the log don't belong to it.
-            let mut below = object.location.prefix_match(log.path()).into_iter().flatten();
+            let mut below = object
+                .location
+                .prefix_match(log.path())
+                .into_iter()
+                .flatten();
             if let (Some(name), None) = (below.next(), below.next()) {
                 versions.extend(version_of(name.as_ref()));
             }
@@ -213,37 +262,58 @@ impl Lake {
         Ok(versions)
     }
 
-    /// LISTs the files in a directory of the table whose names come after `after` and that are at most `max_age` old.
+    /// LISTs the files in a directory of the table whose names come after `after` and that are at
+    /// most `max_age` old.
     pub(crate) async fn list_files(
         &self,
         directory: &str,
         after: &str,
         max_age: Duration,
     ) -> Result<Vec<Created>, CoreError> {
-        let directory = directory.split('/').fold(self.prefix().clone(), |above, name| above.child(name));
+        let directory = directory
+            .split('/')
+            .fold(self.prefix().clone(), |above, name| above.child(name));
         let list = || {
-            let files =
-                self.store().objects().list_with_offset(Some(directory.path()), &directory.join(after));
+            let files = self
+                .store()
+                .objects()
+                .list_with_offset(Some(directory.path()), &directory.join(after));
             files.try_collect::<Vec<_>>()
         };
         let files = self.store().again_if_unsorted(list).await;
         let what = || format!("LIST of {}", self.describe_key(directory.path()));
         let files = files.map_err(|error| self.failed(what(), &error))?;
         let since_ms = self.store().now_ms() - max_age.as_millis() as i64;
-        let recent = files.into_iter().filter(|file| file.last_modified.timestamp_millis() >= since_ms);
-        Ok(recent.map(|file| Created { key: file.location, size: file.size }).collect())
+        let recent = files
+            .into_iter()
+            .filter(|file| file.last_modified.timestamp_millis() >= since_ms);
+        Ok(recent
+            .map(|file| Created {
+                key: file.location,
+                size: file.size,
+            })
+            .collect())
     }
 
     pub(crate) async fn read_file(&self, key: &Path) -> Result<Option<Bytes>, CoreError> {
-        let read = get(self.store().objects().clone(), key.clone(), GetOptions::default()).await;
+        let read = get(
+            self.store().objects().clone(),
+            key.clone(),
+            GetOptions::default(),
+        )
+        .await;
         read.map_err(|error| self.failed_file(key, &error))
     }
 
     pub(crate) fn failed_file(&self, key: &Path, error: &object_store::Error) -> CoreError {
-        self.failed(format!("GET of data file {}", self.describe_key(key)), error)
+        self.failed(
+            format!("GET of data file {}", self.describe_key(key)),
+            error,
+        )
     }
 
-    /// Like [`Lake::read_file`], for a file whose absence decides something: a single 404 may be wrong.
+    /// Like [`Lake::read_file`], for a file whose absence decides something: a single 404 may be
+    /// wrong.
     pub(crate) async fn read_file_twice(&self, key: &Path) -> Result<Option<Bytes>, CoreError> {
         match self.read_file(key).await? {
             None => self.read_file(key).await,
@@ -258,41 +328,75 @@ impl Lake {
 
     /// Like `read_data_file`, for one of the many files of a backlog.
     pub(crate) async fn read_backlog_file(&self, key: &Path, size: u64) -> Body {
-        self.store().in_turn(self.read_hedged(Hedge::BacklogGet, key, size)).await
+        self.store()
+            .in_turn(self.read_hedged(Hedge::BacklogGet, key, size))
+            .await
     }
 
     /// The last `bytes` bytes of a data file of this size.
     pub(crate) async fn read_end_of_file(&self, key: &Path, size: u64, bytes: u64) -> Body {
         let range = Some((size.saturating_sub(bytes)..size).into());
-        let options = GetOptions { range, ..GetOptions::default() };
+        let options = GetOptions {
+            range,
+            ..GetOptions::default()
+        };
         let get = |_| get(self.store().objects().clone(), key.clone(), options.clone());
-        Ok(self.store().hedged(Hedge::Get, size.min(bytes), get).await?.0)
+        Ok(self
+            .store()
+            .hedged(Hedge::Get, size.min(bytes), get)
+            .await?
+            .0)
     }
 
     async fn read_hedged(&self, hedge: Hedge, key: &Path, size: u64) -> Body {
-        let count =
-            ranges_of(size, if hedge == Hedge::BacklogGet { BACKLOG_RANGE_BYTES } else { RANGE_BYTES });
+        let count = ranges_of(
+            size,
+            if hedge == Hedge::BacklogGet {
+                BACKLOG_RANGE_BYTES
+            } else {
+                RANGE_BYTES
+            },
+        );
         if count > 1
-            && let Some(file) =
-                Box::pin(read_ranges(self.store().objects().as_ref(), key, size, count)).await?
+            && let Some(file) = Box::pin(read_ranges(
+                self.store().objects().as_ref(),
+                key,
+                size,
+                count,
+            ))
+            .await?
         {
             return Ok(Some(file));
         }
-        let get = |_| get(self.store().objects().clone(), key.clone(), GetOptions::default());
+        let get = |_| {
+            get(
+                self.store().objects().clone(),
+                key.clone(),
+                GetOptions::default(),
+            )
+        };
         Ok(self.store().hedged(hedge, size, get).await?.0)
     }
 
-    /// When an object was written, in Unix milliseconds of the store's clock, rounded down to seconds; `None` if it isn't
-    /// there.
+    /// When an object was written, in Unix milliseconds of the store's clock, rounded down to
+    /// seconds; `None` if it isn't there.
     pub(crate) async fn written_ms(&self, key: &Path) -> Result<Option<i64>, CoreError> {
-        Ok(self.head(key).await?.map(|object| object.last_modified.timestamp_millis()))
+        Ok(self
+            .head(key)
+            .await?
+            .map(|object| object.last_modified.timestamp_millis()))
     }
 
     /// Whether both a GET and a listing lack a file that is never overwritten.
     pub(crate) async fn is_absent(&self, key: &Path) -> Result<bool, CoreError> {
         let failed = |error| self.failed(format!("LIST of {}", self.describe_key(key)), &error);
         Ok(self.read_file(key).await?.is_none()
-            && self.store().listed_size(key).await.map_err(failed)?.is_none())
+            && self
+                .store()
+                .listed_size(key)
+                .await
+                .map_err(failed)?
+                .is_none())
     }
 
     pub(crate) async fn head(&self, key: &Path) -> Result<Option<ObjectMeta>, CoreError> {
@@ -304,8 +408,14 @@ impl Lake {
     }
 
     pub(crate) async fn write_file(&self, name: &str, body: Bytes) -> Result<(), CoreError> {
-        let stored = self.store().objects().put(&self.prefix().join(name), body.into()).await;
-        stored.map(drop).map_err(|error| self.failed(format!("PUT of {name} to {}", self.describe()), &error))
+        let stored = self
+            .store()
+            .objects()
+            .put(&self.prefix().join(name), body.into())
+            .await;
+        stored
+            .map(drop)
+            .map_err(|error| self.failed(format!("PUT of {name} to {}", self.describe()), &error))
     }
 }
 

@@ -12,21 +12,30 @@ pub(crate) const MEMBERS: &str = "members";
 
 /// Whether an object of this name below `_s3mq/` belongs to a subscription.
 pub(crate) fn is_of_subscription(name: &str) -> bool {
-    let of_one = name.strip_prefix(DIRECTORY).and_then(|name| name.strip_prefix('/')?.split_once('/'));
+    let of_one = name
+        .strip_prefix(DIRECTORY)
+        .and_then(|name| name.strip_prefix('/')?.split_once('/'));
     of_one.is_some_and(|(name, object)| {
-        name.parse::<SubscriptionName>().is_ok() && (object == CURSOR || member_of(object).is_some())
+        name.parse::<SubscriptionName>().is_ok()
+            && (object == CURSOR || member_of(object).is_some())
     })
 }
 
 /// The id of the member whose object this is, by its name within the subscription's directory.
 pub(crate) fn member_of(object: &str) -> Option<Uuid> {
-    object.strip_prefix(MEMBERS)?.strip_prefix('/')?.strip_suffix(".json")?.parse().ok()
+    object
+        .strip_prefix(MEMBERS)?
+        .strip_prefix('/')?
+        .strip_suffix(".json")?
+        .parse()
+        .ok()
 }
 
 impl SubscriptionName {
     /// The key of one of the subscription's objects.
     pub(crate) fn object_key(&self, lake: &Lake, object: &str) -> Path {
-        lake.prefix().join(&format!("_s3mq/{DIRECTORY}/{self}/{object}"))
+        lake.prefix()
+            .join(&format!("_s3mq/{DIRECTORY}/{self}/{object}"))
     }
 
     /// The key of the object of one of the subscription's members.

@@ -1,7 +1,7 @@
 //! The open batch of a producer, and the rules for closing it.
 //!
-//! Callers of [`QueueProducer`](crate::QueueProducer) share a batcher behind a lock. The bench's pacer owns its batcher, so it
-//! takes no lock for a message.
+//! Callers of [`QueueProducer`](crate::QueueProducer) share a batcher behind a lock. The bench's
+//! pacer owns its batcher, so it takes no lock for a message.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -31,10 +31,17 @@ pub struct Batcher {
 impl Batcher {
     /// Begins with an empty `batch`. A batch exceeds `max_bytes` only if a single call does.
     pub fn new(batch: Batch, cadence: Cadence, max_bytes: usize) -> Self {
-        Self { batch, cadence, has_collided: Arc::default(), key_bytes: 0, max_bytes }
+        Self {
+            batch,
+            cadence,
+            has_collided: Arc::default(),
+            key_bytes: 0,
+            max_bytes,
+        }
     }
 
-    /// Whether the open batch takes `count` more messages of these sizes. If not, the batch must be closed first.
+    /// Whether the open batch takes `count` more messages of these sizes. If not, the batch must be
+    /// closed first.
     #[inline]
     pub fn fits(&self, count: usize, bytes: usize, key_bytes: usize) -> bool {
         (self.fits_bytes(bytes)
@@ -43,19 +50,24 @@ impl Batcher {
             || self.batch.is_empty()
     }
 
-    /// Like [`fits`](Self::fits), for messages so large that their bytes fill a batch before their number or their keys do.
+    /// Like [`fits`](Self::fits), for messages so large that their bytes fill a batch before their
+    /// number or their keys do.
     #[inline]
     pub fn fits_bytes(&self, bytes: usize) -> bool {
         self.batch.bytes() + bytes <= self.max_bytes || self.batch.is_empty()
     }
 
-    /// Whether the open batch is to be closed because its interval is over. `is_held_up` says that an earlier batch hasn't
-    /// progressed far enough (see `Cadence::progress`).
+    /// Whether the open batch is to be closed because its interval is over. `is_held_up` says that
+    /// an earlier batch hasn't progressed far enough (see `Cadence::progress`).
     pub fn is_due(&mut self, now_ns: u64, is_held_up: bool) -> bool {
-        now_ns >= self.cadence.boundary_ns() && self.cadence.closes(now_ns, self.batch.is_empty(), is_held_up)
+        now_ns >= self.cadence.boundary_ns()
+            && self
+                .cadence
+                .closes(now_ns, self.batch.is_empty(), is_held_up)
     }
 
-    /// Returns the open batch, and opens the next one. After a lost race, later intervals end later.
+    /// Returns the open batch, and opens the next one. After a lost race, later intervals end
+    /// later.
     pub fn close(&mut self) -> Batch {
         if self.has_collided.swap(false, Relaxed) {
             self.cadence.postpone(monotonic_ns());

@@ -1,8 +1,8 @@
 //! When a [`Batcher`](super::batcher::Batcher) closes its batch.
 //!
-//! Commit intervals follow each other without gaps. A batch is closed when its interval is over and all earlier batches have
-//! progressed far enough towards their commit (see `Cadence::progress`); until then it grows. A full batch is closed at
-//! once.
+//! Commit intervals follow each other without gaps. A batch is closed when its interval is over and
+//! all earlier batches have progressed far enough towards their commit (see `Cadence::progress`);
+//! until then it grows. A full batch is closed at once.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use tokio::sync::watch;
 
 use super::producer::Producer;
 
-/// Limits of the retry interval while earlier batches wait for their commit. It is a tenth of the commit interval.
+/// Limits of the retry interval while earlier batches wait for their commit. It is a tenth of the
+/// commit interval.
 const MIN_RETRY_NS: u64 = 100_000;
 const MAX_RETRY_NS: u64 = 1_000_000;
 
@@ -26,25 +27,35 @@ pub struct Cadence {
 }
 
 impl Cadence {
-    /// The shortest commit interval. At this interval, a batch is closed as soon as the previous batch is committed.
+    /// The shortest commit interval. At this interval, a batch is closed as soon as the previous
+    /// batch is committed.
     pub const MIN_INTERVAL: Duration = Duration::from_millis(1);
 
-    /// The default limit of a batch, in bytes; only a single message may be larger. A file of this size is stored and
-    /// fetched while the next one fills: at 400 MB/s, p99 was twice as high with 32 MiB.
+    /// The default limit of a batch, in bytes; only a single message may be larger. A file of this
+    /// size is stored and fetched while the next one fills: at 400 MB/s, p99 was twice as high with
+    /// 32 MiB.
     pub const MAX_BATCH_BYTES: usize = 8 << 20;
 
-    /// The most messages of a batch. Each message takes memory beside its bytes, so this bounds a batch of tiny ones.
+    /// The most messages of a batch. Each message takes memory beside its bytes, so this bounds a
+    /// batch of tiny ones.
     pub const MAX_BATCH_MESSAGES: usize = 1 << 20;
 
     /// Intervals from `start_ns` on.
     pub fn new(start_ns: u64, interval_ns: u64) -> Self {
-        Self { start_ns, interval_ns: interval_ns.max(1), boundary_ns: start_ns + interval_ns }
+        Self {
+            start_ns,
+            interval_ns: interval_ns.max(1),
+            boundary_ns: start_ns + interval_ns,
+        }
     }
 
-    /// How long before `now_ns` the interval of a group commit began. Multiples of the interval in Unix time are the same
-    /// for all producers, whenever each was started.
+    /// How long before `now_ns` the interval of a group commit began. Multiples of the interval in
+    /// Unix time are the same for all producers, whenever each was started.
     pub fn into_shared_interval_ns(anchor: &Anchor, now_ns: u64, interval_ns: u64) -> u64 {
-        anchor.at_us(now_ns).rem_euclid((interval_ns / 1_000).max(1) as i64) as u64 * 1_000
+        anchor
+            .at_us(now_ns)
+            .rem_euclid((interval_ns / 1_000).max(1) as i64) as u64
+            * 1_000
     }
 
     /// How many of a producer's batches have progressed far enough for the next batch to be closed.
@@ -53,7 +64,8 @@ impl Cadence {
         interval: Duration,
         is_in_group: bool,
     ) -> watch::Receiver<u64> {
-        // At the shortest interval, batches that overlap would load the store until each request is slow.
+        // At the shortest interval, batches that overlap would load the store until each request is
+        // slow.
         if interval <= Self::MIN_INTERVAL && !is_in_group {
             producer.committed()
         } else {
@@ -72,9 +84,9 @@ impl Cadence {
         self.boundary_ns = self.start_ns + (passed + 1) * self.interval_ns;
     }
 
-    /// Delays the end of this interval, and so of all later ones, by a random amount of up to a tenth of an interval.
-    /// Producers that began together would otherwise race for each version. The loser of a race came second, so an earlier
-    /// end would only swap winner and loser.
+    /// Delays the end of this interval, and so of all later ones, by a random amount of up to a
+    /// tenth of an interval. Producers that began together would otherwise race for each version.
+    /// The loser of a race came second, so an earlier end would only swap winner and loser.
     pub(crate) fn postpone(&mut self, now_ns: u64) {
         // Batches that are full or flushed may lose many races in one interval.
         if self.boundary_ns > now_ns + self.interval_ns {
@@ -84,8 +96,8 @@ impl Cadence {
         self.start_ns = self.boundary_ns.saturating_sub(self.interval_ns);
     }
 
-    /// Whether a batch whose interval is over is closed now. `is_held_up` says that an earlier batch hasn't progressed far
-    /// enough.
+    /// Whether a batch whose interval is over is closed now. `is_held_up` says that an earlier
+    /// batch hasn't progressed far enough.
     pub fn closes(&mut self, now_ns: u64, is_empty: bool, is_held_up: bool) -> bool {
         if is_held_up && !is_empty {
             self.boundary_ns = now_ns + (self.interval_ns / 10).clamp(MIN_RETRY_NS, MAX_RETRY_NS);

@@ -71,7 +71,8 @@ pub(crate) struct Checkpointer {
     entries: RecentEntries,
     /// The checkpoint that was started last, as it is reported if it is abandoned, and its task.
     running: Option<(Checkpoint, JoinHandle<()>)>,
-    /// Whether a checkpoint is being made. The task may run a little longer than that, to report it.
+    /// Whether a checkpoint is being made. The task may run a little longer than that, to report
+    /// it.
     is_busy: Arc<AtomicBool>,
     /// How many entries the next checkpoint has to fetch from before this producer was opened.
     earlier_entries: u64,
@@ -98,14 +99,16 @@ impl Checkpointer {
         self.earlier_entries = tip.version.saturating_sub(last);
         // A checkpoint that became due a moment ago is probably being made.
         let interval = self.options.checkpoint_interval;
-        self.is_overdue =
-            next_due(last, interval).is_some_and(|due| due.saturating_add(interval / 10) <= tip.version);
+        self.is_overdue = next_due(last, interval)
+            .is_some_and(|due| due.saturating_add(interval / 10) <= tip.version);
     }
 
-    /// Starts the checkpoint of `version`, which was just committed, if one is due. Returns at once.
+    /// Starts the checkpoint of `version`, which was just committed, if one is due. Returns at
+    /// once.
     pub(crate) fn committed(&mut self, version: u64) {
-        let due =
-            version.checked_sub(1).and_then(|before| next_due(before, self.options.checkpoint_interval));
+        let due = version
+            .checked_sub(1)
+            .and_then(|before| next_due(before, self.options.checkpoint_interval));
         if !std::mem::take(&mut self.is_overdue) && due != Some(version) {
             return;
         }
@@ -136,28 +139,44 @@ impl Checkpointer {
                 Some(CheckpointHook(make)) => make(version, options).await,
             };
             let seconds = (monotonic_ns() - started_ns) as f64 / 1e9;
-            let outcome = if made.is_ok() { CheckpointOutcome::Made } else { CheckpointOutcome::Failed };
+            let outcome = if made.is_ok() {
+                CheckpointOutcome::Made
+            } else {
+                CheckpointOutcome::Failed
+            };
             if let Err(problem) = made {
                 tracing::warn!(
                     "the checkpoint of version {version} of {} failed: {problem}",
                     lake.describe()
                 );
             }
-            let checkpoint = Checkpoint { version, started_us, seconds, outcome, requests };
+            let checkpoint = Checkpoint {
+                version,
+                started_us,
+                seconds,
+                outcome,
+                requests,
+            };
             is_busy.store(false, Relaxed);
             notify(&notices, Notice::Checkpoint(checkpoint));
         });
         self.running = Some((begun, task));
     }
 
-    /// Ends the checkpointer once the producer has finished: waits for a checkpoint that is still being made.
+    /// Ends the checkpointer once the producer has finished: waits for a checkpoint that is still
+    /// being made.
     pub(crate) async fn finish(&mut self) {
         let Some((begun, mut task)) = self.running.take() else {
             return;
         };
-        let patience = self.options.patience.clone().unwrap_or_else(|| Patience::new(FINISH_TIMEOUT));
+        let patience = self
+            .options
+            .patience
+            .clone()
+            .unwrap_or_else(|| Patience::new(FINISH_TIMEOUT));
         if patience.wait_for(&mut task).await.is_none() {
-            // The checkpoint's thread ends with the checkpoint or with the process, whichever comes first.
+            // The checkpoint's thread ends with the checkpoint or with the process, whichever comes
+            // first.
             task.abort();
             if task.await.is_err() {
                 let seconds = (self.options.anchor.now_us() - begun.started_us) as f64 / 1e6;
@@ -168,7 +187,14 @@ impl Checkpointer {
                     );
                 }
                 let outcome = CheckpointOutcome::Abandoned;
-                notify(&self.options.notices, Notice::Checkpoint(Checkpoint { seconds, outcome, ..begun }));
+                notify(
+                    &self.options.notices,
+                    Notice::Checkpoint(Checkpoint {
+                        seconds,
+                        outcome,
+                        ..begun
+                    }),
+                );
             }
         }
     }

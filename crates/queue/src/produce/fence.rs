@@ -1,9 +1,9 @@
 //! Ends an epoch that has failed, so that another can follow it.
 //!
-//! A failed epoch may have a PUT of an entry on its way, and with group commit, stored files that others will commit.
-//! Committing its end of stream stops both. The end is committed at the first free version, which is that PUT's or a later
-//! one, and a leader commits no file of an epoch that has ended. The versions before the end show what the epoch has
-//! committed after all.
+//! A failed epoch may have a PUT of an entry on its way, and with group commit, stored files that
+//! others will commit. Committing its end of stream stops both. The end is committed at the first
+//! free version, which is that PUT's or a later one, and a leader commits no file of an epoch that
+//! has ended. The versions before the end show what the epoch has committed after all.
 
 use bytes::Bytes;
 use s3mq_clock::Anchor;
@@ -49,8 +49,8 @@ struct End {
 }
 
 impl Fence {
-    /// A fence for an epoch whose pipeline has ended. `known` is its last known commit, or the version after which it began.
-    /// That version was the end of the log at `seen` or later.
+    /// A fence for an epoch whose pipeline has ended. `known` is its last known commit, or the
+    /// version after which it began. That version was the end of the log at `seen` or later.
     pub(crate) fn new(
         lake: &Lake,
         anchor: Anchor,
@@ -68,13 +68,20 @@ impl Fence {
             found: Vec::new(),
             has_unread_versions: false,
         };
-        Self { committer: Committer::after(lake.clone(), version, seen), anchor, end }
+        Self {
+            committer: Committer::after(lake.clone(), version, seen),
+            anchor,
+            end,
+        }
     }
 
-    /// Sets the access that other writers' changes to the table must still allow. The fence has to check this, because the
-    /// next epoch doesn't see changes that precede the end of stream.
+    /// Sets the access that other writers' changes to the table must still allow. The fence has to
+    /// check this, because the next epoch doesn't see changes that precede the end of stream.
     pub(crate) fn with_access(self, access: Access) -> Self {
-        Self { committer: self.committer.with_access(access), ..self }
+        Self {
+            committer: self.committer.with_access(access),
+            ..self
+        }
     }
 
     /// Commits the end of stream. It may be called again after an error.
@@ -82,10 +89,16 @@ impl Fence {
         let asked = BootInstant::now();
         self.end.sent_us = self.anchor.now_us();
         let version = self.committer.commit_proposal(&mut self.end).await?.version;
-        let (found, has_unread_versions) =
-            (std::mem::take(&mut self.end.found), self.end.has_unread_versions);
+        let (found, has_unread_versions) = (
+            std::mem::take(&mut self.end.found),
+            self.end.has_unread_versions,
+        );
         Ok(Fenced {
-            tip: Tip { version, asked, checkpoint: None },
+            tip: Tip {
+                version,
+                asked,
+                checkpoint: None,
+            },
             found,
             has_unread_versions: has_unread_versions || self.end.next < version,
         })
@@ -100,19 +113,25 @@ impl Proposal for End {
     }
 
     fn entry(&self) -> Bytes {
-        let end = EndOfStream { by: self.by, count: self.messages, committed_us: None, version: 0 };
+        let end = EndOfStream {
+            by: self.by,
+            count: self.messages,
+            committed_us: None,
+            version: 0,
+        };
         commit_of_end(self.commit_id, end, self.sent_us).into()
     }
 
     fn passed(&mut self, version: u64, entry: &Entry) -> Result<(), CoreError> {
-        // Detect unread versions here, not in `skipped`: an attempt may fail after it skips versions and before it reports
-        // that.
+        // Detect unread versions here, not in `skipped`: an attempt may fail after it skips
+        // versions and before it reports that.
         self.has_unread_versions |= version > self.next || entry.missing_adds > 0;
         self.next = version + 1;
         if let Some(progress) = Progress::in_entry(self.by, version, entry) {
             self.messages = progress.messages;
             // The versions of the epoch's earlier messages may be among the unread ones.
-            self.found.extend((!self.has_unread_versions).then_some(progress));
+            self.found
+                .extend((!self.has_unread_versions).then_some(progress));
         }
         Ok(())
     }

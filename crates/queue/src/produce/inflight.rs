@@ -18,16 +18,26 @@ pub(super) struct InFlight {
     usual_batches: usize,
     pub(super) window: Window,
     uploads: usize,
-    /// On a thin line uploads only delay each other, and a file that waits minutes for its commit has to be stored again.
+    /// On a thin line uploads only delay each other, and a file that waits minutes for its commit
+    /// has to be stored again.
     max_uploads: usize,
 }
 
 impl InFlight {
     pub(super) fn new(store: &Store, batches: usize, widens: bool) -> Self {
         let usual_batches = batches.max(1);
-        let window =
-            store.window(Direction::Up, usual_batches.saturating_mul(Cadence::MAX_BATCH_BYTES), widens);
-        Self { batches: VecDeque::new(), usual_batches, window, uploads: 0, max_uploads: usual_batches }
+        let window = store.window(
+            Direction::Up,
+            usual_batches.saturating_mul(Cadence::MAX_BATCH_BYTES),
+            widens,
+        );
+        Self {
+            batches: VecDeque::new(),
+            usual_batches,
+            window,
+            uploads: 0,
+            max_uploads: usual_batches,
+        }
     }
 
     pub(super) fn has_room(&self) -> bool {
@@ -35,7 +45,12 @@ impl InFlight {
             // The next batch is taken to be as large as the last.
             true => {
                 self.batches.len() < self.usual_batches
-                    || self.batches.iter().chain(self.batches.back()).sum::<usize>() <= self.window.bytes()
+                    || self
+                        .batches
+                        .iter()
+                        .chain(self.batches.back())
+                        .sum::<usize>()
+                        <= self.window.bytes()
             }
             false => self.batches.len() < self.usual_batches && self.uploads < self.max_uploads,
         }
@@ -43,17 +58,22 @@ impl InFlight {
 
     pub(super) fn began(&mut self, batch: &Batch) {
         self.batches.push_back(
-            (batch.bytes() + batch.keys.as_ref().map_or(0, |keys| keys.text.len())).max(MIN_BATCH_BYTES),
+            (batch.bytes() + batch.keys.as_ref().map_or(0, |keys| keys.text.len()))
+                .max(MIN_BATCH_BYTES),
         );
         self.uploads += 1;
     }
 
     pub(super) fn stored(&mut self, file: &StoredFile) {
-        let took = Duration::from_micros((file.stamps.stored_us - file.stamps.encoded_us).max(0) as u64);
+        let took =
+            Duration::from_micros((file.stamps.stored_us - file.stamps.encoded_us).max(0) as u64);
         self.window.passed(file.data_bytes as usize, took, took);
         self.uploads -= 1;
-        let max_uploads =
-            if took > SLOW_TRANSFER { self.max_uploads / 2 } else { self.max_uploads.saturating_add(1) };
+        let max_uploads = if took > SLOW_TRANSFER {
+            self.max_uploads / 2
+        } else {
+            self.max_uploads.saturating_add(1)
+        };
         self.max_uploads = max_uploads.clamp(1, self.usual_batches);
     }
 

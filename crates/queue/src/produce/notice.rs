@@ -11,8 +11,8 @@ pub enum Notice {
     Committed {
         /// The version of the commit.
         version: u64,
-        /// From the start of the commit until its success was known, in microseconds; `None` if another producer committed
-        /// the messages.
+        /// From the start of the commit until its success was known, in microseconds; `None` if
+        /// another producer committed the messages.
         took_us: Option<i64>,
     },
     /// A checkpoint that was due was made, failed, or was skipped or abandoned.

@@ -1,4 +1,5 @@
-//! How long a producer that closes waits for its table's upkeep: a checkpoint, or a round of retention.
+//! How long a producer that closes waits for its table's upkeep: a checkpoint, or a round of
+//! retention.
 
 use std::time::Duration;
 
@@ -14,13 +15,17 @@ pub(crate) struct Patience {
 
 impl Patience {
     pub(crate) fn new(limit: Duration) -> Self {
-        Self { limit, deadline: watch::Sender::new(None) }
+        Self {
+            limit,
+            deadline: watch::Sender::new(None),
+        }
     }
 
     /// Ends all waits after `time` at the latest.
     pub(crate) fn end_within(&self, time: Duration) {
         let end = Instant::now().checked_add(time);
-        self.deadline.send_modify(|deadline| *deadline = deadline.iter().copied().chain(end).min());
+        self.deadline
+            .send_modify(|deadline| *deadline = deadline.iter().copied().chain(end).min());
     }
 
     /// Returns `None` if the patience ends before the work does.

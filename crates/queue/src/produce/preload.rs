@@ -1,6 +1,6 @@
-//! Ages a table: writes many versions, with data files of one message, at the same time. This works only for the sole writer of the
-//! table, and fails if another one writes to it. Consumers must not follow the table meanwhile, since its versions appear
-//! out of order.
+//! Ages a table: writes many versions, with data files of one message, at the same time. This works
+//! only for the sole writer of the table, and fails if another one writes to it. Consumers must not
+//! follow the table meanwhile, since its versions appear out of order.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -29,8 +29,9 @@ use s3mq_clock::Anchor;
 pub struct PreloadOptions {
     /// How many versions are added.
     pub versions: u64,
-    /// The least number of versions from one checkpoint to the next; in an old table it is a twentieth of its versions. The
-    /// last version gets a checkpoint too, unless the preload ends early. With 0, none are made.
+    /// The least number of versions from one checkpoint to the next; in an old table it is a
+    /// twentieth of its versions. The last version gets a checkpoint too, unless the preload ends
+    /// early. With 0, none are made.
     pub checkpoint_interval: u64,
     /// The optional columns that a new table gets, and that an existing one must have.
     pub columns: Vec<OptionalColumn>,
@@ -49,10 +50,11 @@ pub struct Preloaded {
     pub checkpoints: u64,
 }
 
-/// How many versions are written at the same time, and how many requests a checkpoint sends meanwhile.
+/// How many versions are written at the same time, and how many requests a checkpoint sends
+/// meanwhile.
 const AT_ONCE: usize = 16;
-/// The most data files whose entries are kept for a checkpoint, at less than a kilobyte each. The checkpoint fetches the
-/// other entries.
+/// The most data files whose entries are kept for a checkpoint, at less than a kilobyte each. The
+/// checkpoint fetches the other entries.
 const MAX_KNOWN_FILES: usize = 60_000;
 /// Without checkpoints, versions are written in groups of this many, one group after the other.
 const STRETCH: u64 = 1000;
@@ -76,9 +78,18 @@ pub(crate) async fn preload(
 ) -> Result<Preloaded, CoreError> {
     let lake = &lake.without_hedging();
     let opened = open_for_writing(lake, &options.columns, options.append_to_existing).await?;
-    let epoch = |producer| ProducerEpoch { producer: i32::from(producer), epoch: random::id() };
+    let epoch = |producer| ProducerEpoch {
+        producer: i32::from(producer),
+        epoch: random::id(),
+    };
     let epochs: Vec<_> = (0..writers.producers.get()).map(epoch).collect();
-    let turns: Vec<_> = epochs.chunks(if writers.group_commit { epochs.len() } else { 1 }).collect();
+    let turns: Vec<_> = epochs
+        .chunks(if writers.group_commit {
+            epochs.len()
+        } else {
+            1
+        })
+        .collect();
     let (before, last) = (opened.version, opened.version + options.versions);
     let making = CheckpointOptions {
         requests_at_once: AT_ONCE,
@@ -86,19 +97,29 @@ pub(crate) async fn preload(
         ..CheckpointOptions::default()
     };
     let checkpoint = |version, entries| {
-        let (lake, making) = (lake.clone(), CheckpointOptions { entries, ..making.clone() });
+        let (lake, making) = (
+            lake.clone(),
+            CheckpointOptions {
+                entries,
+                ..making.clone()
+            },
+        );
         tokio::spawn(async move { make_checkpoint(&lake, version, making).await })
     };
     // One checkpoint at a time, made while the versions after it are written.
     let (mut running, mut checkpoints) = (None, 0);
     let mut done = before;
     while done < last {
-        let stretch = next_due(done, options.checkpoint_interval).unwrap_or(done - done % STRETCH + STRETCH);
+        let stretch =
+            next_due(done, options.checkpoint_interval).unwrap_or(done - done % STRETCH + STRETCH);
         let until = stretch.min(last);
         let messages = (done + 1..=until).map_while(|version| Some((version, message()?)));
         let versions = futures::stream::iter(messages).map(|(version, message)| {
             let (number, anchor) = (version - before - 1, options.anchor.clone());
-            let (epochs, seq) = (turns[number as usize % turns.len()], number / turns.len() as u64);
+            let (epochs, seq) = (
+                turns[number as usize % turns.len()],
+                number / turns.len() as u64,
+            );
             let naming = match writers.group_commit {
                 true => Naming::Announced(After::new(&opened.metadata.id, version - 1)),
                 false => Naming::Predictable,
@@ -124,7 +145,10 @@ pub(crate) async fn preload(
         }
     }
     checkpoints += finished(lake, running).await?;
-    Ok(Preloaded { last_version: done, checkpoints })
+    Ok(Preloaded {
+        last_version: done,
+        checkpoints,
+    })
 }
 
 /// Commits `version` with a data file from each of `epochs`. Returns the version and its log entry.
@@ -141,7 +165,9 @@ fn add_version<'a>(
         let mut files = Vec::new();
         for &by in epochs {
             let (batch, format) = (Batch::from_iter([&message]), DataFormat::default());
-            files.push(store_batch(lake.clone(), by, format, anchor.clone(), seq, batch, naming).await?);
+            files.push(
+                store_batch(lake.clone(), by, format, anchor.clone(), seq, batch, naming).await?,
+            );
         }
         let commit_id = random::id();
         let entry = Bytes::from(commit_of_files(commit_id, anchor.now_us(), &files));
@@ -149,13 +175,20 @@ fn add_version<'a>(
         if committer.commit(entry.clone(), commit_id).await?.version == version {
             return Ok((version, entry));
         }
-        Err(lake.cannot("preload", format!("another writer committed version {version}; stop that writer")))
+        Err(lake.cannot(
+            "preload",
+            format!("another writer committed version {version}; stop that writer"),
+        ))
     })
 }
 
 /// Waits for the running checkpoint, if there is one. Returns how many were made.
-async fn finished(lake: &Lake, running: Option<JoinHandle<CheckpointAnswer>>) -> Result<u64, CoreError> {
+async fn finished(
+    lake: &Lake,
+    running: Option<JoinHandle<CheckpointAnswer>>,
+) -> Result<u64, CoreError> {
     let Some(running) = running else { return Ok(0) };
     let (_, made) = running.await?;
-    made.map_err(|error| lake.cannot("checkpoint", error.to_string())).map(|()| 1)
+    made.map_err(|error| lake.cannot("checkpoint", error.to_string()))
+        .map(|()| 1)
 }

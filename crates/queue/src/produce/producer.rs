@@ -1,7 +1,8 @@
 //! Appending: batches become data files, data files become commits, in order.
 //!
-//! Batches are encoded and uploaded while an earlier commit is in flight. All files that finished uploading meanwhile share
-//! the next commit. So if the store is slower than the batches come, commits get larger, not more numerous.
+//! Batches are encoded and uploaded while an earlier commit is in flight. All files that finished
+//! uploading meanwhile share the next commit. So if the store is slower than the batches come,
+//! commits get larger, not more numerous.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -68,9 +69,14 @@ pub struct ProducerOptions {
 
 impl ProducerOptions {
     /// Opens the table for appending, and creates it if it doesn't exist.
-    pub(crate) fn open_table<'a>(&'a self, lake: &'a Lake) -> BoxFuture<'a, Result<Opened, CoreError>> {
+    pub(crate) fn open_table<'a>(
+        &'a self,
+        lake: &'a Lake,
+    ) -> BoxFuture<'a, Result<Opened, CoreError>> {
         match &self.schema {
-            Some(schema) => open_for_rows(lake, schema, self.key.as_deref(), self.append_to_existing),
+            Some(schema) => {
+                open_for_rows(lake, schema, self.key.as_deref(), self.append_to_existing)
+            }
             None => open_for_writing(lake, &self.columns, self.append_to_existing),
         }
     }
@@ -130,9 +136,15 @@ pub(crate) struct Tip {
 
 impl From<&Opened> for Tip {
     fn from(opened: &Opened) -> Self {
-        let checkpoint =
-            opened.snapshot.as_ref().map(|table| table.log_segment().checkpoint_version.unwrap_or(0));
-        Self { version: opened.version, asked: opened.asked, checkpoint }
+        let checkpoint = opened
+            .snapshot
+            .as_ref()
+            .map(|table| table.log_segment().checkpoint_version.unwrap_or(0));
+        Self {
+            version: opened.version,
+            asked: opened.asked,
+            checkpoint,
+        }
     }
 }
 
@@ -146,8 +158,17 @@ pub(crate) struct Progress {
 impl Progress {
     /// The epoch's progress according to an entry; `None` if the entry adds no file of this epoch.
     pub(super) fn in_entry(by: ProducerEpoch, version: u64, entry: &Entry) -> Option<Self> {
-        let files = entry.adds.iter().filter_map(|add| add.origin).filter(|file| file.by == by);
-        files.map(|file| Self { messages: file.first_seq.saturating_add(file.rows), version }).max()
+        let files = entry
+            .adds
+            .iter()
+            .filter_map(|add| add.origin)
+            .filter(|file| file.by == by);
+        files
+            .map(|file| Self {
+                messages: file.first_seq.saturating_add(file.rows),
+                version,
+            })
+            .max()
     }
 }
 
@@ -173,25 +194,39 @@ impl Producer {
     pub(crate) async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, CoreError> {
         let lake = &lake.bound();
         let opened = options.open_table(lake).await?;
-        Ok(Self { cold_open: opened.took, ..Self::start(lake, options, Tip::from(&opened), drop) })
+        Ok(Self {
+            cold_open: opened.took,
+            ..Self::start(lake, options, Tip::from(&opened), drop)
+        })
     }
 
-    /// Appends to a table that was opened through `lake`, and has the columns of `options`. `on_commit` is called for each
-    /// version with messages of this epoch, in their order, and may be called more than once for a version.
+    /// Appends to a table that was opened through `lake`, and has the columns of `options`.
+    /// `on_commit` is called for each version with messages of this epoch, in their order, and may
+    /// be called more than once for a version.
     pub(crate) fn start(
         lake: &Lake,
         options: ProducerOptions,
         tip: Tip,
         on_commit: impl Fn(Progress) + Send + Sync + 'static,
     ) -> Self {
-        let by = ProducerEpoch { producer: options.producer_id, epoch: random::id() };
+        let by = ProducerEpoch {
+            producer: options.producer_id,
+            epoch: random::id(),
+        };
         let (batches, incoming) = mpsc::channel(1);
-        let (anchor, columns, schema) =
-            (options.anchor.clone(), options.columns.clone(), options.schema.clone());
+        let (anchor, columns, schema) = (
+            options.anchor.clone(),
+            options.columns.clone(),
+            options.schema.clone(),
+        );
         let group = options.group_commit.map(|interval| {
             let opened = After::new(lake.table_id().unwrap_or_default(), tip.version);
             let group = GroupCommit::new(lake.clone(), anchor.clone(), by, interval, opened);
-            if options.may_be_fenced { group.for_leaders_that_heed_fences() } else { group }
+            if options.may_be_fenced {
+                group.for_leaders_that_heed_fences()
+            } else {
+                group
+            }
         });
         let (sender, committing) = watch::channel(0);
         let recent = RecentEntries::new(options.checkpoint_interval);
@@ -213,7 +248,10 @@ impl Producer {
         let committer = Committer::after(lake.clone(), tip.version, tip.asked)
             .with_access(access)
             .with_recent_entries(recent);
-        let (committed, has_collided) = (pipeline.committed.subscribe(), pipeline.has_collided.clone());
+        let (committed, has_collided) = (
+            pipeline.committed.subscribe(),
+            pipeline.has_collided.clone(),
+        );
         let pipeline = tokio::spawn(pipeline.run(Commits { committer, group }, incoming));
         Self {
             by,
@@ -245,7 +283,8 @@ impl Producer {
         self.cold_open
     }
 
-    /// How many of the producer's batches are committed or being committed; with group commit, how many are stored.
+    /// How many of the producer's batches are committed or being committed; with group commit, how
+    /// many are stored.
     pub(crate) fn committing(&self) -> watch::Receiver<u64> {
         self.committing.clone()
     }
@@ -255,7 +294,8 @@ impl Producer {
         self.committed.clone()
     }
 
-    /// Takes batches with this schema from now on. It must be a later schema of the table that includes the current schema.
+    /// Takes batches with this schema from now on. It must be a later schema of the table that
+    /// includes the current schema.
     pub(crate) fn set_schema(&mut self, schema: Option<&Schema>) {
         self.schema = schema.cloned();
     }
@@ -273,7 +313,12 @@ impl Producer {
             self.next_seq += rows;
             return Ok(());
         }
-        let error = match self.pipeline.as_mut().map_err(|failure| failed_before(failure))?.await {
+        let error = match self
+            .pipeline
+            .as_mut()
+            .map_err(|failure| failed_before(failure))?
+            .await
+        {
             Ok(Err(error)) => error,
             Ok(Ok(_)) => CoreError::TaskEnded("it finished early".to_owned()),
             Err(error) => error.into(),
@@ -282,11 +327,13 @@ impl Producer {
         Err(error)
     }
 
-    /// Commits what was appended and the end of the stream, checks that the log still has these commits, and returns the
-    /// totals.
+    /// Commits what was appended and the end of the stream, checks that the log still has these
+    /// commits, and returns the totals.
     pub(crate) async fn finish(self) -> Result<Appended, CoreError> {
         drop(self.batches);
-        self.pipeline.map_err(|failure| failed_before(&failure))?.await?
+        self.pipeline
+            .map_err(|failure| failed_before(&failure))?
+            .await?
     }
 }
 
@@ -320,7 +367,8 @@ struct FirstCommit {
     stored_ns: u64,
 }
 
-/// A commit in flight, or a read of what others have committed. Returns the [`Commits`] that it has used.
+/// A commit in flight, or a read of what others have committed. Returns the [`Commits`] that it has
+/// used.
 type Commit = BoxFuture<'static, (Commits, Result<Option<CommittedBy>, CoreError>)>;
 
 /// Commits the files of a producer.
@@ -332,16 +380,31 @@ struct Commits {
 
 impl Commits {
     /// Commits stored files. With group commit, another producer may do it.
-    async fn commit(&mut self, files: Vec<StoredFile>, anchor: &Anchor) -> Result<CommittedBy, CoreError> {
+    async fn commit(
+        &mut self,
+        files: Vec<StoredFile>,
+        anchor: &Anchor,
+    ) -> Result<CommittedBy, CoreError> {
         if let Some(group) = &mut self.group {
             return group.commit(&mut self.committer, files).await;
         }
         self.committer.give_way().await;
-        let mut append = Append { commit_id: random::id(), sent_us: anchor.now_us(), files };
-        Ok(CommittedBy::Us(self.committer.commit_proposal(&mut append).await?, append.commit_id))
+        let mut append = Append {
+            commit_id: random::id(),
+            sent_us: anchor.now_us(),
+            files,
+        };
+        Ok(CommittedBy::Us(
+            self.committer.commit_proposal(&mut append).await?,
+            append.commit_id,
+        ))
     }
 
-    async fn commit_entry(&mut self, entry: Vec<u8>, commit_id: Uuid) -> Result<CommittedBy, CoreError> {
+    async fn commit_entry(
+        &mut self,
+        entry: Vec<u8>,
+        commit_id: Uuid,
+    ) -> Result<CommittedBy, CoreError> {
         let committed = self.committer.commit(Bytes::from(entry), commit_id).await?;
         Ok(CommittedBy::Us(committed, commit_id))
     }
@@ -353,8 +416,11 @@ impl Pipeline {
         commits: Commits,
         mut incoming: mpsc::Receiver<(u64, Batch)>,
     ) -> Result<Appended, CoreError> {
-        let mut in_flight =
-            InFlight::new(self.lake.store(), self.options.max_inflight_batches, self.options.widens);
+        let mut in_flight = InFlight::new(
+            self.lake.store(),
+            self.options.max_inflight_batches,
+            self.options.widens,
+        );
         let mut idle = Some(commits);
         let mut commit: Option<Commit> = None;
         let mut committing: Vec<StoredFile> = Vec::new();
@@ -372,7 +438,8 @@ impl Pipeline {
                 }
                 committing = std::mem::take(&mut stored);
                 if self.announced_after.is_none() {
-                    self.committing.send_modify(|batches| *batches += committing.len() as u64);
+                    self.committing
+                        .send_modify(|batches| *batches += committing.len() as u64);
                 }
                 let (files, anchor) = (committing.clone(), self.options.anchor.clone());
                 commit = Some(Box::pin(async move {
@@ -381,11 +448,12 @@ impl Pipeline {
                 }));
                 has_looked = false;
             }
-            // Read the log while a file is being uploaded, so that the version for its commit is known once it is stored.
+            // Read the log while a file is being uploaded, so that the version for its commit is
+            // known once it is stored.
             if !has_looked
                 && !uploads.is_empty()
-                && let Some(commits) =
-                    idle.take_if(|commits| commits.group.is_none() && commits.committer.is_contended())
+                && let Some(commits) = idle
+                    .take_if(|commits| commits.group.is_none() && commits.committer.is_contended())
             {
                 has_looked = true;
                 commit = Some(catch_up(commits));
@@ -433,8 +501,12 @@ impl Pipeline {
         }
         if let Some(mut commits) = idle {
             let commit_id = random::id();
-            let end =
-                EndOfStream { by: self.by, count: self.appended.messages, committed_us: None, version: 0 };
+            let end = EndOfStream {
+                by: self.by,
+                count: self.appended.messages,
+                committed_us: None,
+                version: 0,
+            };
             let entry = commit_of_end(commit_id, end, self.options.anchor.now_us());
             self.count(commits.commit_entry(entry, commit_id).await?, &[]);
         }
@@ -444,8 +516,8 @@ impl Pipeline {
         seen.map(|()| self.appended)
     }
 
-    /// Checks that the first commit is still there. If the log was deleted meanwhile, the store has accepted the later
-    /// commits all the same.
+    /// Checks that the first commit is still there. If the log was deleted meanwhile, the store has
+    /// accepted the later commits all the same.
     async fn verify_first_commit(&self) -> Result<(), CoreError> {
         match self.vanished().await {
             Ok(None) => Ok(()),
@@ -453,11 +525,16 @@ impl Pipeline {
                 if !has_table(&self.lake).await? {
                     mark_remains(&self.lake).await;
                 }
-                Err(CoreError::Vanished { place: self.lake.describe(), gone })
+                Err(CoreError::Vanished {
+                    place: self.lake.describe(),
+                    gone,
+                })
             }
             Err(error) => {
                 // All commits were acknowledged, so a failed check is no error.
-                tracing::warn!("all commits succeeded, but the final check of the log failed: {error}");
+                tracing::warn!(
+                    "all commits succeeded, but the final check of the log failed: {error}"
+                );
                 Ok(())
             }
         }
@@ -465,26 +542,40 @@ impl Pipeline {
 
     /// The first range of committed versions that are gone; `None` if none is.
     async fn vanished(&self) -> Result<Option<RangeInclusive<u64>>, CoreError> {
-        let (Some(FirstCommit { version: first, commit_id, path, stored_ns }), Some(last)) =
-            (&self.first, self.appended.last_version)
+        let (
+            Some(FirstCommit {
+                version: first,
+                commit_id,
+                path,
+                stored_ns,
+            }),
+            Some(last),
+        ) = (&self.first, self.appended.last_version)
         else {
             return Ok(None);
         };
         let (first, commit_id) = (*first, *commit_id);
         if let Some(entry) = self.lake.read_entry(first).await? {
-            let entry =
-                Entry::parse(&entry).map_err(|detail| CoreError::BadEntry { version: first, detail })?;
-            let is_replaced = entry.commit_id != Some(commit_id) && !is_cleaned(&self.lake, first).await?;
+            let entry = Entry::parse(&entry).map_err(|detail| CoreError::BadEntry {
+                version: first,
+                detail,
+            })?;
+            let is_replaced =
+                entry.commit_id != Some(commit_id) && !is_cleaned(&self.lake, first).await?;
             return Ok(is_replaced.then_some(first..=first));
         }
-        let listed = self.lake.list_versions(first.checked_sub(1), usize::MAX).await?;
-        let Some(gone) = missing(first..=last, &listed) else { return Ok(None) };
-        // If the whole table was deleted, its data files are gone too. A checkpoint doesn't prove that the log was only
-        // cleaned, since one may still have been made after the deletion.
-        if let Some(path) = path
-            .as_ref()
-            .filter(|_| Duration::from_nanos(boottime_ns() - stored_ns) < MIN_DELETED_FILE_RETENTION)
-            && self.lake.is_absent(&self.lake.prefix().join(path)).await?
+        let listed = self
+            .lake
+            .list_versions(first.checked_sub(1), usize::MAX)
+            .await?;
+        let Some(gone) = missing(first..=last, &listed) else {
+            return Ok(None);
+        };
+        // If the whole table was deleted, its data files are gone too. A checkpoint doesn't prove
+        // that the log was only cleaned, since one may still have been made after the deletion.
+        if let Some(path) = path.as_ref().filter(|_| {
+            Duration::from_nanos(boottime_ns() - stored_ns) < MIN_DELETED_FILE_RETENTION
+        }) && self.lake.is_absent(&self.lake.prefix().join(path)).await?
         {
             return Ok(Some(gone));
         }
@@ -500,30 +591,55 @@ impl Pipeline {
         appended.data_bytes += files.iter().map(|file| file.data_bytes).sum::<u64>();
         appended.file_bytes += files.iter().map(|file| file.size).sum::<u64>();
         let (version, commit_id, took_us) = match by {
-            CommittedBy::Us(Committed { version, retries, conflicts, took_us }, commit_id) => {
+            CommittedBy::Us(
+                Committed {
+                    version,
+                    retries,
+                    conflicts,
+                    took_us,
+                },
+                commit_id,
+            ) => {
                 appended.commits += 1;
                 appended.commit_retries += u64::from(retries);
                 self.has_collided.fetch_or(conflicts > 0, Relaxed);
                 appended.conflicts += u64::from(conflicts);
                 (version, commit_id, Some(took_us))
             }
-            CommittedBy::Another { version, commit_id, conflicts } => {
+            CommittedBy::Another {
+                version,
+                commit_id,
+                conflicts,
+            } => {
                 appended.conflicts += u64::from(conflicts);
                 (version, commit_id, None)
             }
         };
         appended.last_version = Some(version);
-        (self.on_commit)(Progress { messages: appended.messages, version });
+        (self.on_commit)(Progress {
+            messages: appended.messages,
+            version,
+        });
         self.committed.send_replace(appended.files);
         self.first.get_or_insert_with(|| {
             let path = files.first().map(|file| file.path.clone());
-            let stored_ns =
-                files.first().and_then(|file| file.upload.as_ref()).map_or(0, |(_, sent_ns)| *sent_ns);
-            FirstCommit { version, commit_id, path, stored_ns }
+            let stored_ns = files
+                .first()
+                .and_then(|file| file.upload.as_ref())
+                .map_or(0, |(_, sent_ns)| *sent_ns);
+            FirstCommit {
+                version,
+                commit_id,
+                path,
+                stored_ns,
+            }
         });
-        notify(&self.options.notices, Notice::Committed { version, took_us });
-        // After the notice of the commit, so that the notice of the checkpoint comes later. The producer that commits a
-        // version makes its checkpoint.
+        notify(
+            &self.options.notices,
+            Notice::Committed { version, took_us },
+        );
+        // After the notice of the commit, so that the notice of the checkpoint comes later. The
+        // producer that commits a version makes its checkpoint.
         if took_us.is_some() {
             self.checkpoints.committed(version);
         }
@@ -541,10 +657,14 @@ pub(crate) fn check_batch(
 ) -> Result<(), CoreError> {
     if batch.bytes() > Batch::MAX_BYTES {
         let (bytes, limit) = (batch.bytes(), Batch::MAX_BYTES);
-        return Err(CoreError::Batch(format!("of {bytes} bytes exceeds a data file's limit of {limit}")));
+        return Err(CoreError::Batch(format!(
+            "of {bytes} bytes exceeds a data file's limit of {limit}"
+        )));
     }
     if !batch.is_empty() && batch.schema() != schema {
-        return Err(CoreError::Batch("has another schema than this producer was opened with".to_owned()));
+        return Err(CoreError::Batch(
+            "has another schema than this producer was opened with".to_owned(),
+        ));
     }
     if batch.is_mixed() {
         return Err(CoreError::Batch(
@@ -552,13 +672,20 @@ pub(crate) fn check_batch(
         ));
     }
     // No reader of the table would see a column that only the file has.
-    let written =
-        [(OptionalColumn::Key, batch.keys.is_some()), (OptionalColumn::DueUs, !batch.due_us.is_empty())];
-    match written.iter().find(|(column, is_there)| *is_there && !columns.contains(column)) {
+    let written = [
+        (OptionalColumn::Key, batch.keys.is_some()),
+        (OptionalColumn::DueUs, !batch.due_us.is_empty()),
+    ];
+    match written
+        .iter()
+        .find(|(column, is_there)| *is_there && !columns.contains(column))
+    {
         None => Ok(()),
         Some((column, _)) => {
             let (name, ..) = column.described();
-            Err(CoreError::Batch(format!("has the column `{name}`, which this producer was opened without")))
+            Err(CoreError::Batch(format!(
+                "has the column `{name}`, which this producer was opened without"
+            )))
         }
     }
 }
@@ -576,9 +703,15 @@ fn catch_up(mut commits: Commits) -> Commit {
 /// The first range of `wanted` versions that are not in `listed`, which is in ascending order.
 fn missing(mut wanted: RangeInclusive<u64>, listed: &[u64]) -> Option<RangeInclusive<u64>> {
     let start = *wanted.start();
-    let mut listed = listed.iter().copied().skip_while(|&version| version < start).peekable();
+    let mut listed = listed
+        .iter()
+        .copied()
+        .skip_while(|&version| version < start)
+        .peekable();
     let first = wanted.find(|version| listed.next_if_eq(version).is_none())?;
-    let after = listed.next().map_or(*wanted.end(), |there| (there - 1).min(*wanted.end()));
+    let after = listed
+        .next()
+        .map_or(*wanted.end(), |there| (there - 1).min(*wanted.end()));
     Some(first..=after.max(first))
 }
 

@@ -1,5 +1,5 @@
-//! Appending exactly once, across crashes: each batch is committed together with transaction identifiers that say how far
-//! the program has got. It reads them back when it starts again.
+//! Appending exactly once, across crashes: each batch is committed together with transaction
+//! identifiers that say how far the program has got. It reads them back when it starts again.
 
 use std::collections::HashMap;
 
@@ -24,8 +24,9 @@ use crate::table::transaction::{TxnProposal, conflict, last_transactions};
 pub struct Transaction<'a> {
     /// The application's id: stable across restarts, and used by one writer at a time.
     pub app_id: &'a str,
-    /// The current version, from [`TransactionalProducer::last_txns`](crate::TransactionalProducer::last_txns) or the last append;
-    /// `None` if there is none.
+    /// The current version, from
+    /// [`TransactionalProducer::last_txns`](crate::TransactionalProducer::last_txns) or the last
+    /// append; `None` if there is none.
     pub expected: Option<i64>,
     /// The version that this commit sets.
     pub next: i64,
@@ -61,7 +62,13 @@ impl TransactionalProducer {
     pub(crate) async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, CoreError> {
         let recent = RecentEntries::new(options.checkpoint_interval);
         let checkpoints = Checkpointer::new(lake.clone(), &options, recent.clone());
-        let mut producer = Self { lake: lake.bound(), options, checkpoints, recent, table: None };
+        let mut producer = Self {
+            lake: lake.bound(),
+            options,
+            checkpoints,
+            recent,
+            table: None,
+        };
         producer.table = Some(producer.open_table().await?);
         Ok(producer)
     }
@@ -72,7 +79,10 @@ impl TransactionalProducer {
         let committer = Committer::after(self.lake.clone(), opened.version, opened.asked)
             .with_access(Access::to_write(self.options.schema.as_ref()));
         Ok(Table {
-            by: ProducerEpoch { producer: self.options.producer_id, epoch: random::id() },
+            by: ProducerEpoch {
+                producer: self.options.producer_id,
+                epoch: random::id(),
+            },
             appended: 0,
             committer: committer.with_recent_entries(self.recent.clone()),
             version: opened.version,
@@ -115,8 +125,19 @@ impl TransactionalProducer {
             }
             let (lake, anchor) = (self.lake.clone(), self.options.anchor.clone());
             let mut table = self.take_table().await?;
-            table.look_up(&lake, &transactions.iter().map(|one| one.app_id).collect::<Vec<_>>()).await?;
-            if let Some(other) = transactions.iter().find(|one| table.last[one.app_id] != one.expected) {
+            table
+                .look_up(
+                    &lake,
+                    &transactions
+                        .iter()
+                        .map(|one| one.app_id)
+                        .collect::<Vec<_>>(),
+                )
+                .await?;
+            if let Some(other) = transactions
+                .iter()
+                .find(|one| table.last[one.app_id] != one.expected)
+            {
                 return Err(conflict(&lake, other.app_id));
             }
             batch.sealed_us.get_or_insert_with(|| anchor.now_us());
@@ -134,13 +155,30 @@ impl TransactionalProducer {
                 );
                 files.push(stored.await?);
             }
-            let of_txn = |one: &Transaction<'_>| Txn { app_id: one.app_id.to_owned(), version: one.next };
-            let (commit_id, ours) = (random::id(), transactions.iter().map(of_txn).collect::<Vec<_>>());
-            let inner = Append { commit_id, sent_us: anchor.now_us(), files };
-            let mut once = TxnProposal { lake: &lake, inner, transactions: &ours, last: &mut table.last };
+            let of_txn = |one: &Transaction<'_>| Txn {
+                app_id: one.app_id.to_owned(),
+                version: one.next,
+            };
+            let (commit_id, ours) = (
+                random::id(),
+                transactions.iter().map(of_txn).collect::<Vec<_>>(),
+            );
+            let inner = Append {
+                commit_id,
+                sent_us: anchor.now_us(),
+                files,
+            };
+            let mut once = TxnProposal {
+                lake: &lake,
+                inner,
+                transactions: &ours,
+                last: &mut table.last,
+            };
             table.version = table.committer.commit_proposal(&mut once).await?.version;
             table.appended += rows;
-            table.last.extend(ours.into_iter().map(|txn| (txn.app_id, Some(txn.version))));
+            table
+                .last
+                .extend(ours.into_iter().map(|txn| (txn.app_id, Some(txn.version))));
             self.checkpoints.committed(table.version);
             Ok(self.table.insert(table).version)
         })
@@ -150,9 +188,17 @@ impl TransactionalProducer {
     pub(crate) fn finish(mut self) -> BoxFuture<'static, Result<(), CoreError>> {
         Box::pin(async move {
             let (mut table, commit_id) = (self.take_table().await?, random::id());
-            let end = EndOfStream { by: table.by, count: table.appended, committed_us: None, version: 0 };
+            let end = EndOfStream {
+                by: table.by,
+                count: table.appended,
+                committed_us: None,
+                version: 0,
+            };
             let entry = commit_of_end(commit_id, end, self.options.anchor.now_us());
-            table.committer.commit(Bytes::from(entry), commit_id).await?;
+            table
+                .committer
+                .commit(Bytes::from(entry), commit_id)
+                .await?;
             self.checkpoints.finish().await;
             Ok(())
         })
@@ -171,13 +217,15 @@ impl Table {
                 let unknown = app_ids.iter().filter(|app_id| !last.contains_key(**app_id));
                 unknown.map(|app_id| (*app_id).to_owned()).collect()
             };
-            // Usually, one of the newest entries has all the identifiers. The kernel would fetch many entries at once.
+            // Usually, one of the newest entries has all the identifiers. The kernel would fetch
+            // many entries at once.
             let mut version = self.version;
             while !unknown(&self.last).is_empty()
                 && version > self.version.saturating_sub(NEWEST_ENTRIES)
                 && let Some(entry) = lake.read_entry(version).await?
             {
-                let entry = Entry::parse(&entry).map_err(|detail| CoreError::BadEntry { version, detail })?;
+                let entry = Entry::parse(&entry)
+                    .map_err(|detail| CoreError::BadEntry { version, detail })?;
                 for txn in entry.transactions {
                     self.last.entry(txn.app_id.clone()).or_insert(txn.value());
                 }
@@ -185,7 +233,9 @@ impl Table {
             }
             let unknown = unknown(&self.last);
             if !unknown.is_empty() {
-                let found = last_transactions(lake, self.version, unknown.iter().cloned().collect()).await?;
+                let found =
+                    last_transactions(lake, self.version, unknown.iter().cloned().collect())
+                        .await?;
                 self.last.extend(unknown.into_iter().map(|app_id| {
                     let version = found.get(&app_id).copied();
                     (app_id, version)

@@ -1,7 +1,8 @@
 //! Encodes a batch, names its data file and stores it.
 //!
-//! The hedge of a slow PUT has a name of its own. So the PUT that loses can't overwrite a committed file, or bring it back
-//! after it was deleted. It leaves a file that no commit adds, like those of a killed producer.
+//! The hedge of a slow PUT has a name of its own. So the PUT that loses can't overwrite a committed
+//! file, or bring it back after it was deleted. It leaves a file that no commit adds, like those of
+//! a killed producer.
 
 use bytes::Bytes;
 use s3mq_seam::random;
@@ -23,7 +24,8 @@ use s3mq_clock::{Anchor, boottime_ns, thread_cpu_us};
 /// How a data file is named.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Naming {
-    /// A random name, for a writer that may store other messages under the same sequence numbers after a failure.
+    /// A random name, for a writer that may store other messages under the same sequence numbers
+    /// after a failure.
     Random,
     /// A predictable name, so that a consumer can fetch the file before the commit.
     Predictable,
@@ -42,7 +44,8 @@ pub(crate) async fn store_batch(
     naming: Naming,
 ) -> Result<StoredFile, CoreError> {
     let (rows, bytes) = (batch.len() as u64, batch.bytes());
-    // The producer that commits an announced file doesn't know the hand-over times, so they are stored in the file.
+    // The producer that commits an announced file doesn't know the hand-over times, so they are
+    // stored in the file.
     let handed_over = match naming {
         Naming::Announced(_) => Vec::new(),
         _ => std::mem::take(&mut batch.handed_over),
@@ -55,18 +58,28 @@ pub(crate) async fn store_batch(
         (body, thread_cpu_us() - begun_us)
     };
     let (body, encoding_us) = offload(bytes, encode).await?;
-    let Encoded { body, stats } =
-        body.map_err(|error| CoreError::Batch(format!("could not be encoded as Parquet: {error}")))?;
+    let Encoded { body, stats } = body
+        .map_err(|error| CoreError::Batch(format!("could not be encoded as Parquet: {error}")))?;
     let encoded_us = anchor.now_us();
     // Waiting for room, for a thread or for the processor doesn't count as encoding.
     let queued_us = (encoded_us - encoding_us).max(sealed_us.min(encoded_us));
     let size = body.len() as u64;
-    let origin = Origin { by, first_seq, rows };
+    let origin = Origin {
+        by,
+        first_seq,
+        rows,
+    };
     let put = |is_hedge: bool| {
         let path = match naming {
             Naming::Announced(after) => {
                 let stamps_us = [sealed_us, queued_us, encoded_us + i64::from(is_hedge)];
-                Announcement { after, origin, size, stamps_us }.path()
+                Announcement {
+                    after,
+                    origin,
+                    size,
+                    stamps_us,
+                }
+                .path()
             }
             Naming::Predictable if !is_hedge => predictable_name(by, first_seq),
             Naming::Predictable | Naming::Random => name(random::id()),
@@ -76,8 +89,22 @@ pub(crate) async fn store_batch(
     };
     let upload = Some((body.clone(), boottime_ns()));
     let (path, _) = lake.store().hedged(Hedge::Put, size, put).await?;
-    let stamps = ProducerStamps { handed_over, sealed_us, queued_us, encoded_us, stored_us: anchor.now_us() };
-    Ok(StoredFile { path, size, data_bytes: bytes as u64, origin, stamps, stats, upload })
+    let stamps = ProducerStamps {
+        handed_over,
+        sealed_us,
+        queued_us,
+        encoded_us,
+        stored_us: anchor.now_us(),
+    };
+    Ok(StoredFile {
+        path,
+        size,
+        data_bytes: bytes as u64,
+        origin,
+        stamps,
+        stats,
+        upload,
+    })
 }
 
 /// A commit that adds files of our own.

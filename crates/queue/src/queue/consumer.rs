@@ -10,7 +10,9 @@ use parking_lot::Mutex;
 
 use super::metrics::warn_if_no_table;
 use super::prometheus::Registration;
-use super::{ConsumerMetrics, Error, ErrorKind, Message, MessageBatch, Queue, check_duration, resolve};
+use super::{
+    ConsumerMetrics, Error, ErrorKind, Message, MessageBatch, Queue, check_duration, resolve,
+};
 use crate::consume::consumer::{Consumer, ConsumerOptions};
 use crate::consume::discovery::Poll;
 use crate::consume::received::{Received, ReceivedBatch};
@@ -43,19 +45,21 @@ impl ConsumerBuilder {
         }
     }
 
-    /// Where to begin; with the oldest message by default. A time before the oldest message is logged as a
-    /// warning.
+    /// Where to begin; with the oldest message by default. A time before the oldest message is
+    /// logged as a warning.
     pub fn start(mut self, start: StartAt) -> Self {
         self.options.from_snapshot = start == StartAt::Snapshot;
         Self { start, ..self }
     }
 
-    /// The producers' commit interval; 1 s by default. It sets how often the log is polled until the consumer
-    /// can predict the commits.
+    /// The producers' commit interval; 1 s by default. It sets how often the log is polled until
+    /// the consumer can predict the commits.
     pub fn commit_interval(mut self, interval: Duration) -> Self {
-        // Without this minimum, a commit interval of zero would make the consumer poll an idle log every
-        // millisecond.
-        self.options.poll = Poll::Adaptive { expected: interval.max(Duration::from_millis(10)) };
+        // Without this minimum, a commit interval of zero would make the consumer poll an idle log
+        // every millisecond.
+        self.options.poll = Poll::Adaptive {
+            expected: interval.max(Duration::from_millis(10)),
+        };
         self
     }
 
@@ -65,8 +69,8 @@ impl ConsumerBuilder {
         self
     }
 
-    /// How many bytes of data files are fetched ahead. By default that is 64 MiB, and up to 192 MiB while fetching more
-    /// raises the throughput.
+    /// How many bytes of data files are fetched ahead. By default that is 64 MiB, and up to 192 MiB
+    /// while fetching more raises the throughput.
     pub fn max_inflight_bytes(mut self, bytes: usize) -> Self {
         self.options.widens = false;
         self.initial_inflight_bytes(bytes)
@@ -79,30 +83,31 @@ impl ConsumerBuilder {
         self
     }
 
-    /// The column whose values are the keys of rows, for a table that doesn't name one. The column must not
-    /// be a struct, an array or a map.
+    /// The column whose values are the keys of rows, for a table that doesn't name one. The column
+    /// must not be a struct, an array or a map.
     pub fn key(mut self, column: &str) -> Self {
         self.options.reading.key = Some(column.to_owned());
         self
     }
 
-    /// Delivers the table's rows even if it has a column `data`. By default, the messages of such a table are the values of
-    /// that column, without its nulls.
+    /// Delivers the table's rows even if it has a column `data`. By default, the messages of such a
+    /// table are the values of that column, without its nulls.
     pub fn rows(mut self, rows: bool) -> Self {
         self.options.reading.choose_rows(rows);
         self
     }
 
-    /// Reads past a version in which another writer removed rows, instead of failing. The rows that the version adds
-    /// are delivered, so rewritten rows come again.
+    /// Reads past a version in which another writer removed rows, instead of failing. The rows that
+    /// the version adds are delivered, so rewritten rows come again.
     pub fn ignore_removes(mut self, ignore_removes: bool) -> Self {
         self.options.ignore_removes = ignore_removes;
         self
     }
 
-    /// Passes over a version in which another writer deleted, updated or restored rows, instead of failing, so that no
-    /// row comes twice. New rows of such a version are left out too, so each skipped version is logged as a
-    /// warning. This option overrides [`ignore_removes`](Self::ignore_removes).
+    /// Passes over a version in which another writer deleted, updated or restored rows, instead of
+    /// failing, so that no row comes twice. New rows of such a version are left out too, so each
+    /// skipped version is logged as a warning. This option overrides
+    /// [`ignore_removes`](Self::ignore_removes).
     pub fn skip_change_commits(mut self, skip: bool) -> Self {
         self.options.skip_change_commits = skip;
         self
@@ -127,7 +132,10 @@ impl ConsumerBuilder {
     /// Opens the consumer. If there is no table yet, receiving logs a warning and waits for one.
     pub async fn open(self) -> Result<QueueConsumer, Error> {
         let (options, lake) = (self.checked()?, self.queue.lake.bound());
-        let options = ConsumerOptions { start: resolve(self.start, &lake).await?, ..options };
+        let options = ConsumerOptions {
+            start: resolve(self.start, &lake).await?,
+            ..options
+        };
         self.queue.open_consumer(lake, options).await
     }
 }
@@ -141,13 +149,19 @@ impl Queue {
     ) -> Result<QueueConsumer, Error> {
         let consumer = Consumer::open(&lake, options).await?;
         let (table, progress) = (lake.describe(), Mutex::new(Progress::new()));
-        let control =
-            ConsumerControl(Arc::new(Counters { lake, progress, delivered: 0.into(), permits: 0.into() }));
+        let control = ConsumerControl(Arc::new(Counters {
+            lake,
+            progress,
+            delivered: 0.into(),
+            permits: 0.into(),
+        }));
         let source = control.clone();
         Ok(QueueConsumer {
             consumer,
             control,
-            _registration: self.registry.register(move |page| page.add_consumer(&table, &source.metrics())),
+            _registration: self
+                .registry
+                .register(move |page| page.add_consumer(&table, &source.metrics())),
             has_waited: false,
             rest: None,
             last_version: u64::MAX,
@@ -157,10 +171,11 @@ impl Queue {
     }
 }
 
-/// Receives all messages of a queue, in the order of their commits. All of its calls are cancel safe.
+/// Receives all messages of a queue, in the order of their commits. All of its calls are cancel
+/// safe.
 ///
-/// After an error of the kind [`ErrorKind::Lost`] the consumer goes on. Any other error is returned by all
-/// later calls.
+/// After an error of the kind [`ErrorKind::Lost`] the consumer goes on. Any other error is returned
+/// by all later calls.
 #[derive(Debug)]
 pub struct QueueConsumer {
     pub(super) consumer: Consumer,
@@ -181,7 +196,9 @@ impl QueueConsumer {
             return Ok(message);
         }
         // Boxed, so that the future of each call is small and cheap to move.
-        Box::pin(self.receive_batch(1)).await.map(MessageBatch::into_only)
+        Box::pin(self.receive_batch(1))
+            .await
+            .map(MessageBatch::into_only)
     }
 
     /// Like [`receive`](Self::receive), but returns `None` if no message came in this time.
@@ -189,27 +206,35 @@ impl QueueConsumer {
         if let Some(message) = self.try_receive() {
             return Ok(Some(message));
         }
-        Box::pin(tokio::time::timeout(timeout, self.receive())).await.ok().transpose()
+        Box::pin(tokio::time::timeout(timeout, self.receive()))
+            .await
+            .ok()
+            .transpose()
     }
 
-    /// Returns the next message if it was already fetched. The Python package uses this call, which needs no
-    /// runtime and fetches nothing.
+    /// Returns the next message if it was already fetched. The Python package uses this call, which
+    /// needs no runtime and fetches nothing.
     #[doc(hidden)]
     pub fn try_receive(&mut self) -> Option<Message> {
-        let (batch, next) = self.rest.as_mut().filter(|(batch, next)| *next < batch.len())?;
+        let (batch, next) = self
+            .rest
+            .as_mut()
+            .filter(|(batch, next)| *next < batch.len())?;
         self.control.0.add_delivered(1);
         *next += 1;
         Some(Message::read(batch, *next - 1))
     }
 
-    /// Waits for the next message, and returns it with the messages that follow in its data file, `max` at
-    /// most.
+    /// Waits for the next message, and returns it with the messages that follow in its data file,
+    /// `max` at most.
     pub async fn receive_batch(&mut self, max: usize) -> Result<MessageBatch, Error> {
         loop {
             if let Some(failure) = &self.failure {
                 return Err(failure.clone());
             }
-            if let Some((batch, next)) = self.rest.take().filter(|(batch, next)| *next < batch.len()) {
+            if let Some((batch, next)) =
+                self.rest.take().filter(|(batch, next)| *next < batch.len())
+            {
                 let end = batch.len().min(next.saturating_add(max.max(1)));
                 let messages = MessageBatch::read(batch.clone(), next..end);
                 self.rest = Some((batch, end));
@@ -226,7 +251,12 @@ impl QueueConsumer {
                     return Err(Error::lost_file(&file));
                 }
                 Ok(Some(Received::End(_))) => {}
-                Ok(_) => self.failure = Some(Error::new(ErrorKind::Closed, "the last version was received")),
+                Ok(_) => {
+                    self.failure = Some(Error::new(
+                        ErrorKind::Closed,
+                        "the last version was received",
+                    ))
+                }
                 Err(error) => self.failure = Some(error.into()),
             }
         }
@@ -234,22 +264,33 @@ impl QueueConsumer {
 
     /// Waits for what comes next in the table, and records the reason for the wait.
     pub(super) async fn next(&mut self, max: usize) -> Result<Option<Received>, CoreError> {
-        let Counters { lake, progress, permits, .. } = &*self.control.0;
+        let Counters {
+            lake,
+            progress,
+            permits,
+            ..
+        } = &*self.control.0;
         permits.store(max.max(1), Relaxed);
         if self.consumer.find_next().now_or_never().is_none() {
             if !std::mem::replace(&mut self.has_waited, true) {
                 warn_if_no_table(lake);
             }
             // Batches that the program keeps may use up the in-flight limits.
-            let reason =
-                if self.consumer.is_full() { WaitReason::Acknowledgements } else { WaitReason::Data };
+            let reason = if self.consumer.is_full() {
+                WaitReason::Acknowledgements
+            } else {
+                WaitReason::Data
+            };
             let _wait = TimedWait::new(progress, reason);
             if self.consumer.catch_up().await {
                 progress.lock().has_caught_up();
             }
             self.consumer.find_next().await;
         }
-        let _wait = self.consumer.is_fetching().then(|| TimedWait::new(progress, WaitReason::Reads));
+        let _wait = self
+            .consumer
+            .is_fetching()
+            .then(|| TimedWait::new(progress, WaitReason::Reads));
         self.consumer.next_or_nothing().await
     }
 
@@ -258,8 +299,8 @@ impl QueueConsumer {
         self.control.metrics()
     }
 
-    /// Returns a handle through which other tasks can read the metrics while the consumer waits for a
-    /// message.
+    /// Returns a handle through which other tasks can read the metrics while the consumer waits for
+    /// a message.
     pub fn control(&self) -> ConsumerControl {
         self.control.clone()
     }
@@ -281,17 +322,27 @@ struct Counters {
 impl Counters {
     /// Only the consumer writes the count, so no atomic addition is needed.
     fn add_delivered(&self, messages: usize) {
-        self.delivered.store(self.delivered.load(Relaxed) + messages as u64, Relaxed);
+        self.delivered
+            .store(self.delivered.load(Relaxed) + messages as u64, Relaxed);
     }
 }
 
 impl ConsumerControl {
     /// See [`QueueConsumer::metrics`].
     pub fn metrics(&self) -> ConsumerMetrics {
-        let Counters { lake, progress, delivered, permits } = &*self.0;
+        let Counters {
+            lake,
+            progress,
+            delivered,
+            permits,
+        } = &*self.0;
         let progress = progress.lock();
         let permits = progress.waiting_for().map_or(0, |_| permits.load(Relaxed));
-        let deliveries = Deliveries { delivered: delivered.load(Relaxed), permits, ..Deliveries::default() };
+        let deliveries = Deliveries {
+            delivered: delivered.load(Relaxed),
+            permits,
+            ..Deliveries::default()
+        };
         ConsumerMetrics::new(&progress.activity, &deliveries, &progress, lake)
     }
 }

@@ -13,8 +13,8 @@ use crate::log::lake::Lake;
 use crate::storage::remedy::Remedy;
 use crate::storage::{Cause, ConfigError, StoreError};
 
-/// A failure of the queue. It displays as one line for people, which may change; programs go by [`Error::kind`] and
-/// [`Error::remedy`].
+/// A failure of the queue. It displays as one line for people, which may change; programs go by
+/// [`Error::kind`] and [`Error::remedy`].
 #[derive(Clone, Debug)]
 pub struct Error {
     kind: ErrorKind,
@@ -50,19 +50,28 @@ impl Error {
         self.remedy
     }
 
-    /// If a call was refused because one of its rows doesn't fit the schema, the index of that row. The error's source is a
-    /// [`RowError`] then, which names the field.
+    /// If a call was refused because one of its rows doesn't fit the schema, the index of that row.
+    /// The error's source is a [`RowError`] then, which names the field.
     pub fn row(&self) -> Option<usize> {
         self.row
     }
 
     /// Attributes the error to the row with this index, in a call with `count` rows.
     pub(super) fn at_row(self, index: usize, count: usize) -> Self {
-        let message = if count > 1 { format!("row {index}: {}", self.message) } else { self.message };
-        Self { row: Some(index), message, ..self }
+        let message = if count > 1 {
+            format!("row {index}: {}", self.message)
+        } else {
+            self.message
+        };
+        Self {
+            row: Some(index),
+            message,
+            ..self
+        }
     }
 
-    /// How much was lost. The `s3mq` command sums this up over the errors of the kind [`ErrorKind::Lost`].
+    /// How much was lost. The `s3mq` command sums this up over the errors of the kind
+    /// [`ErrorKind::Lost`].
     #[doc(hidden)]
     pub fn loss(&self) -> Option<Loss> {
         self.loss
@@ -70,7 +79,9 @@ impl Error {
 
     pub(super) fn lost_file(file: &LostFile) -> Self {
         Self {
-            loss: Some(Loss::File { messages: file.rows }),
+            loss: Some(Loss::File {
+                messages: file.rows,
+            }),
             ..Self::new(ErrorKind::Lost, file.to_string())
         }
     }
@@ -78,11 +89,22 @@ impl Error {
     pub(super) fn lost_versions(gone: RangeInclusive<u64>) -> Self {
         let (first, last) = gone.into_inner();
         let message = format!("versions {first} to {last} expired before they were acknowledged");
-        Self { loss: Some(Loss::Versions(last - first + 1)), ..Self::new(ErrorKind::Lost, message) }
+        Self {
+            loss: Some(Loss::Versions(last - first + 1)),
+            ..Self::new(ErrorKind::Lost, message)
+        }
     }
 
     pub(super) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, remedy: None, loss: None, row: None, message: message.into(), source: None, core: None }
+        Self {
+            kind,
+            remedy: None,
+            loss: None,
+            row: None,
+            message: message.into(),
+            source: None,
+            core: None,
+        }
     }
 
     pub(super) fn with_kind(self, kind: ErrorKind) -> Self {
@@ -95,21 +117,35 @@ impl Error {
 
     /// Says that `count` messages have failed, the last of them with this error.
     pub(super) fn for_messages(self, count: u64) -> Self {
-        let messages = if count == 1 { "message has" } else { "messages have" };
-        Self { message: format!("{count} {messages} failed: {}", self.message), ..self }
+        let messages = if count == 1 {
+            "message has"
+        } else {
+            "messages have"
+        };
+        Self {
+            message: format!("{count} {messages} failed: {}", self.message),
+            ..self
+        }
     }
 
     pub(super) fn with_remedy(self, remedy: Remedy) -> Self {
-        Self { remedy: Some(remedy), ..self }
+        Self {
+            remedy: Some(remedy),
+            ..self
+        }
     }
 
     pub(super) fn no_keys(lake: &Lake) -> Self {
-        lake.obstructed(Obstacle::MissingColumn(OptionalColumn::Key)).into()
+        lake.obstructed(Obstacle::MissingColumn(OptionalColumn::Key))
+            .into()
     }
 
     pub(super) fn from_store(kind: ErrorKind, error: StoreError) -> Self {
         let message = error.to_string();
-        Self { source: Some(error.into()), ..Self::new(kind, message) }
+        Self {
+            source: Some(error.into()),
+            ..Self::new(kind, message)
+        }
     }
 
     /// The error of the first request, which shows whether the settings are right.
@@ -120,19 +156,30 @@ impl Error {
             Cause::Credentials => ErrorKind::Credentials,
             _ => ErrorKind::Other,
         };
-        Self { remedy: error.remedy, ..Self::from_store(kind, error) }
+        Self {
+            remedy: error.remedy,
+            ..Self::from_store(kind, error)
+        }
     }
 
     pub(super) fn from_config(error: ConfigError) -> Self {
         let (remedy, message) = (error.remedy(), error.to_string());
-        Self { remedy, source: Some(Source(Arc::new(error))), ..Self::invalid(message) }
+        Self {
+            remedy,
+            source: Some(Source(Arc::new(error))),
+            ..Self::invalid(message)
+        }
     }
 }
 
 impl From<RowError> for Error {
     fn from(error: RowError) -> Self {
         let refusal = Self::invalid(error.to_string());
-        Self { row: error.row(), source: Some(Source(Arc::new(error))), ..refusal }
+        Self {
+            row: error.row(),
+            source: Some(Source(Arc::new(error))),
+            ..refusal
+        }
     }
 }
 

@@ -16,11 +16,11 @@ use crate::consume::start_at::system_time;
 use crate::data::rows::{JsonRows, Row, Rows};
 use crate::subscription::{Messages, SubscriptionHandle};
 
-/// A message: bytes, or a row of a table with typed columns. It owns its content, so keeping it holds up nothing once it is
-/// acknowledged.
+/// A message: bytes, or a row of a table with typed columns. It owns its content, so keeping it
+/// holds up nothing once it is acknowledged.
 ///
-/// Dropping a subscription's message before [`ack`](Message::ack) is a [`nack`](Message::nack), so an early return or a panic
-/// doesn't hold up the subscription.
+/// Dropping a subscription's message before [`ack`](Message::ack) is a [`nack`](Message::nack), so
+/// an early return or a panic doesn't hold up the subscription.
 pub struct Message {
     /// The message's bytes and then its key, in one allocation.
     buffer: Vec<u8>,
@@ -49,18 +49,25 @@ impl fmt::Debug for Message {
     }
 }
 
-/// If messages are rows: the index of the first row in its batch, and one copy that all of them share.
+/// If messages are rows: the index of the first row in its batch, and one copy that all of them
+/// share.
 type CopiedRows = Option<(usize, Arc<Rows>)>;
 
 #[inline]
 fn copy_rows(part: &BatchPart<'_>) -> CopiedRows {
-    part.rows().map(|(rows, range)| (range.start, Arc::new(rows.copy(range))))
+    part.rows()
+        .map(|(rows, range)| (range.start, Arc::new(rows.copy(range))))
 }
 
 impl Message {
     /// The message with this index in a data file's batch, without a receipt.
     #[inline(always)]
-    fn copy(batch: &ReceivedBatch, index: usize, rows: &CopiedRows, delivery: Option<&Messages>) -> Self {
+    fn copy(
+        batch: &ReceivedBatch,
+        index: usize,
+        rows: &CopiedRows,
+        delivery: Option<&Messages>,
+    ) -> Self {
         let (bytes, key) = batch.bytes_and_key(index);
         let key_bytes = key.unwrap_or_default().as_bytes();
         let mut buffer = Vec::with_capacity(bytes.len() + key_bytes.len());
@@ -71,7 +78,9 @@ impl Message {
         Self {
             buffer,
             key_start: key.map(|_| bytes.len()),
-            row: rows.as_ref().map(|(first, rows)| Box::new(Row::new(rows.clone(), index - first))),
+            row: rows
+                .as_ref()
+                .map(|(first, rows)| Box::new(Row::new(rows.clone(), index - first))),
             position: batch.position_of(index),
             committed_ms: batch.committed_ms,
             redeliveries: delivery.map_or(0, |messages| messages.redeliveries),
@@ -83,15 +92,28 @@ impl Message {
 
     /// The message with this index in a batch, for a consumer without a subscription.
     pub(super) fn read(batch: &ReceivedBatch, index: usize) -> Self {
-        Self::copy(batch, index, &copy_rows(&batch.part(index..index + 1)), None)
+        Self::copy(
+            batch,
+            index,
+            &copy_rows(&batch.part(index..index + 1)),
+            None,
+        )
     }
 
     /// The only message of a delivery.
     #[inline]
     pub(super) fn delivered(only: Messages, subscription: &Arc<SubscriptionHandle>) -> Self {
         let part = only.part();
-        let message = Self::copy(part.batch, part.messages.start, &copy_rows(&part), Some(&only));
-        Self { receipt: Receipt::new(subscription, only), ..message }
+        let message = Self::copy(
+            part.batch,
+            part.messages.start,
+            &copy_rows(&part),
+            Some(&only),
+        );
+        Self {
+            receipt: Receipt::new(subscription, only),
+            ..message
+        }
     }
 
     /// The message's content; for a row, its JSON.
@@ -123,15 +145,15 @@ impl Message {
         self.committed_ms.and_then(system_time)
     }
 
-    /// How often the subscription delivered this message before. After a crash, one delivery may be missing.
-    /// With `max_redeliveries`, deliveries that a [`close`](super::QueueSubscription::close) cut off are left
-    /// out.
+    /// How often the subscription delivered this message before. After a crash, one delivery may be
+    /// missing. With `max_redeliveries`, deliveries that a
+    /// [`close`](super::QueueSubscription::close) cut off are left out.
     pub fn redeliveries(&self) -> u32 {
         self.redeliveries
     }
 
-    /// A fencing token, which grows when another consumer of its subscription takes over. Of two consumers that process the
-    /// same message, the one with the lower generation has lost it.
+    /// A fencing token, which grows when another consumer of its subscription takes over. Of two
+    /// consumers that process the same message, the one with the lower generation has lost it.
     pub fn generation(&self) -> u64 {
         self.generation
     }
@@ -142,29 +164,30 @@ impl Message {
         self.dead_letter.as_deref()
     }
 
-    /// Acknowledges the message. The acknowledgement is durable after the subscription's next `ack_interval`,
-    /// `flush` or `close`; after a crash before that, the message is delivered again. Only the first `ack`,
-    /// `nack` or `bury` counts. Without a subscription, these calls do nothing.
+    /// Acknowledges the message. The acknowledgement is durable after the subscription's next
+    /// `ack_interval`, `flush` or `close`; after a crash before that, the message is delivered
+    /// again. Only the first `ack`, `nack` or `bury` counts. Without a subscription, these calls do
+    /// nothing.
     pub fn ack(&self) {
         self.receipt.ack();
     }
 
-    /// Refuses the message. It is delivered again after the subscription's `nack_delay`, or to the next
-    /// consumer.
+    /// Refuses the message. It is delivered again after the subscription's `nack_delay`, or to the
+    /// next consumer.
     pub fn nack(&self) {
         self.receipt.nack();
     }
 
-    /// Refuses the message, so that it is delivered again after `delay`. The delay outlasts a `close` but not
-    /// a crash. Later messages of its key wait, as with
+    /// Refuses the message, so that it is delivered again after `delay`. The delay outlasts a
+    /// `close` but not a crash. Later messages of its key wait, as with
     /// [`max_backoff`](super::SubscriptionBuilder::max_backoff).
     pub fn nack_after(&self, delay: Duration) {
         self.receipt.nack_after(delay);
     }
 
-    /// Moves the message to [`Queue::dead_letters`](super::Queue::dead_letters) with the first 16 KiB of
-    /// `reason`, and then acknowledges it. That is done in the background, and durable after the
-    /// subscription's next `flush` or `close`.
+    /// Moves the message to [`Queue::dead_letters`](super::Queue::dead_letters) with the first
+    /// 16 KiB of `reason`, and then acknowledges it. That is done in the background, and durable
+    /// after the subscription's next `flush` or `close`.
     pub fn bury(&self, reason: &str) {
         self.receipt.bury(reason);
     }
@@ -175,10 +198,12 @@ impl Message {
     }
 }
 
-/// One or more messages of a data file, in order and without a copy. They are acknowledged together, or one by one after
-/// [`into_iter`](IntoIterator::into_iter). Dropping the batch before that refuses them.
+/// One or more messages of a data file, in order and without a copy. They are acknowledged
+/// together, or one by one after [`into_iter`](IntoIterator::into_iter). Dropping the batch before
+/// that refuses them.
 ///
-/// The whole file counts towards `max_inflight_bytes` while the batch lives, so don't collect batches.
+/// The whole file counts towards `max_inflight_bytes` while the batch lives, so don't collect
+/// batches.
 pub struct MessageBatch {
     source: Source,
     receipt: Receipt,
@@ -193,7 +218,11 @@ enum Source {
 
 impl MessageBatch {
     fn new(source: Source, receipt: Receipt) -> Self {
-        Self { source, receipt, json: OnceLock::new() }
+        Self {
+            source,
+            receipt,
+            json: OnceLock::new(),
+        }
     }
 
     /// Wraps these messages of a batch, for a consumer without a subscription.
@@ -222,11 +251,15 @@ impl MessageBatch {
     /// The content of each message; for a row, its JSON.
     pub fn data(&self) -> impl Iterator<Item = &[u8]> {
         let part = self.part();
-        let json = part.rows().map(|(rows, range)| self.json.get_or_init(|| rows.json(range)));
-        part.messages().chain(json.into_iter().flat_map(JsonRows::iter))
+        let json = part
+            .rows()
+            .map(|(rows, range)| self.json.get_or_init(|| rows.json(range)));
+        part.messages()
+            .chain(json.into_iter().flat_map(JsonRows::iter))
     }
 
-    /// The messages with the table's columns, without a copy; `None` if they are bytes. A later batch may have other columns.
+    /// The messages with the table's columns, without a copy; `None` if they are bytes. A later
+    /// batch may have other columns.
     pub fn rows(&self) -> Option<RecordBatch> {
         self.part().record_batch()
     }
@@ -246,7 +279,8 @@ impl MessageBatch {
     #[doc(hidden)]
     pub fn positions(&self) -> impl Iterator<Item = Position> {
         let part = self.part();
-        part.messages.map(move |index| part.batch.position_of(index))
+        part.messages
+            .map(move |index| part.batch.position_of(index))
     }
 
     /// The [`Message::dead_letter`] of the message with this index, for `s3mq receive`.
@@ -282,15 +316,15 @@ impl MessageBatch {
         self.receipt.ack();
     }
 
-    /// Refuses all messages of the batch; see [`Message::nack`]. With `max_redeliveries` they come again in
-    /// smaller batches, so that a bad message becomes a dead letter alone.
+    /// Refuses all messages of the batch; see [`Message::nack`]. With `max_redeliveries` they come
+    /// again in smaller batches, so that a bad message becomes a dead letter alone.
     pub fn nack(&self) {
         self.receipt.nack();
     }
 
     /// Refuses the messages with these indexes, each by itself. A later [`ack`](Self::ack) or
-    /// [`nack`](Self::nack) applies to the other messages. Fails, and refuses none, if the batch is still to
-    /// be acknowledged and an index is out of range.
+    /// [`nack`](Self::nack) applies to the other messages. Fails, and refuses none, if the batch is
+    /// still to be acknowledged and an index is out of range.
     pub fn nack_rows(&self, rows: impl IntoIterator<Item = usize>) -> Result<(), Error> {
         self.receipt.nack_rows(rows)
     }
@@ -306,19 +340,25 @@ impl MessageBatch {
     }
 
     /// Like [`nack_rows`](Self::nack_rows), but buries the messages.
-    pub fn bury_rows(&self, rows: impl IntoIterator<Item = usize>, reason: &str) -> Result<(), Error> {
+    pub fn bury_rows(
+        &self,
+        rows: impl IntoIterator<Item = usize>,
+        reason: &str,
+    ) -> Result<(), Error> {
         self.receipt.bury_rows(rows, reason)
     }
 
-    /// Keeps the first `count` messages, and returns the others as a batch with a receipt of its own. Returns `None` and
-    /// keeps all if either part would be empty.
+    /// Keeps the first `count` messages, and returns the others as a batch with a receipt of its
+    /// own. Returns `None` and keeps all if either part would be empty.
     pub fn split_off(&mut self, count: usize) -> Option<Self> {
         if count == 0 || count >= self.len() {
             return None;
         }
         let sources = match &self.source {
-            Source::Read(batch, Range { start, end }) => [*start..start + count, start + count..*end]
-                .map(|messages| Source::Read(batch.clone(), messages)),
+            Source::Read(batch, Range { start, end }) => {
+                [*start..start + count, start + count..*end]
+                    .map(|messages| Source::Read(batch.clone(), messages))
+            }
             Source::Delivered(messages) => {
                 <[_; 2]>::from(messages.clone().split_at(count)).map(Source::Delivered)
             }
@@ -343,7 +383,12 @@ impl MessageBatch {
     /// The message of a batch that has only one.
     pub(super) fn into_only(self) -> Message {
         let part = self.part();
-        let mut message = Message::copy(part.batch, part.messages.start, &copy_rows(&part), self.delivery());
+        let mut message = Message::copy(
+            part.batch,
+            part.messages.start,
+            &copy_rows(&part),
+            self.delivery(),
+        );
         message.receipt = self.receipt;
         message
     }
@@ -360,12 +405,14 @@ impl IntoIterator for MessageBatch {
     type Item = Message;
     type IntoIter = vec::IntoIter<Message>;
 
-    /// Copies the messages, each with a receipt of its own. Rows share one copy, which is freed with the last
-    /// of them.
+    /// Copies the messages, each with a receipt of its own. Rows share one copy, which is freed
+    /// with the last of them.
     fn into_iter(self) -> Self::IntoIter {
         let (part, rows) = (self.part(), copy_rows(&self.part()));
-        let mut messages: Vec<_> =
-            part.messages.map(|index| Message::copy(part.batch, index, &rows, self.delivery())).collect();
+        let mut messages: Vec<_> = part
+            .messages
+            .map(|index| Message::copy(part.batch, index, &rows, self.delivery()))
+            .collect();
         if let Some((open, all)) = self.receipt.take().zip(self.delivery()) {
             for (index, message) in messages.iter_mut().enumerate() {
                 message.receipt = open.receipt_for(all.slice(index..index + 1));

@@ -1,4 +1,5 @@
-//! What producers and consumers have counted since they were opened. Reading these metrics sends no request.
+//! What producers and consumers have counted since they were opened. Reading these metrics sends no
+//! request.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +23,8 @@ pub struct ProducerMetrics {
     pub store: StoreMetrics,
 }
 
-/// The metrics of a consumer. Without a subscription, the counts of acknowledgements and redeliveries stay 0.
+/// The metrics of a consumer. Without a subscription, the counts of acknowledgements and
+/// redeliveries stay 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConsumerMetrics {
@@ -36,20 +38,24 @@ pub struct ConsumerMetrics {
     pub refused: u64,
     /// Messages that went to the dead letters, by `bury` or after `max_redeliveries`.
     pub buried: u64,
-    /// Messages that were delivered or held back and aren't acknowledged. The count includes up to 63
-    /// messages that are about to be delivered.
+    /// Messages that were delivered or held back and aren't acknowledged. The count includes up to
+    /// 63 messages that are about to be delivered.
     pub unacknowledged: u64,
-    /// Unacknowledged messages that wait for their redelivery, or for a refused message with the same key.
+    /// Unacknowledged messages that wait for their redelivery, or for a refused message with the
+    /// same key.
     pub awaiting_redelivery: u64,
     /// The time since the oldest unacknowledged message was committed, by its writer's clock.
     pub oldest_unacknowledged: Option<Duration>,
-    /// The time since the last delivered data file was committed; zero once no more messages were found.
+    /// The time since the last delivered data file was committed; zero once no more messages were
+    /// found.
     pub lag: Duration,
-    /// How many messages the program is waiting for; 0 while it is busy, and `usize::MAX` for any number.
+    /// How many messages the program is waiting for; 0 while it is busy, and `usize::MAX` for any
+    /// number.
     pub permits: usize,
     /// Why the program gets nothing just now; `None` if it isn't waiting.
     pub waiting_for: Option<WaitReason>,
-    /// How long nothing was delivered, for each reason. `Permits` is the time in which the program didn't wait.
+    /// How long nothing was delivered, for each reason. `Permits` is the time in which the program
+    /// didn't wait.
     pub waited: BTreeMap<WaitReason, Duration>,
     /// False while the consumer waits for the table to be created.
     pub has_table: bool,
@@ -57,12 +63,13 @@ pub struct ConsumerMetrics {
     pub store: StoreMetrics,
 }
 
-/// The metrics of a [`Queue`](super::Queue)'s connection. Everything that the queue opens shares this
-/// connection.
+/// The metrics of a [`Queue`](super::Queue)'s connection. Everything that the queue opens shares
+/// this connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StoreMetrics {
-    /// False if the last attempt got no answer or a temporary error, or if requests have been unanswered for a second.
+    /// False if the last attempt got no answer or a temporary error, or if requests have been
+    /// unanswered for a second.
     pub is_answering: bool,
     /// The length of all outages of more than a second, and of the present wait for an answer.
     pub unanswered: Duration,
@@ -72,8 +79,18 @@ pub struct StoreMetrics {
 
 impl ProducerMetrics {
     pub(super) fn new(counts: &MessageCounts, store: &Store) -> Self {
-        let MessageCounts { sent, pending, failed, .. } = *counts;
-        Self { sent, pending, failed, store: StoreMetrics::new(store) }
+        let MessageCounts {
+            sent,
+            pending,
+            failed,
+            ..
+        } = *counts;
+        Self {
+            sent,
+            pending,
+            failed,
+            store: StoreMetrics::new(store),
+        }
     }
 }
 
@@ -95,7 +112,11 @@ impl ConsumerMetrics {
             oldest_unacknowledged: deliveries.oldest_unacknowledged,
             lag: progress.lag(),
             // No batch can be that long, so such a limit means "all".
-            permits: if deliveries.permits >= isize::MAX as usize { usize::MAX } else { deliveries.permits },
+            permits: if deliveries.permits >= isize::MAX as usize {
+                usize::MAX
+            } else {
+                deliveries.permits
+            },
             waiting_for: progress.waiting_for(),
             waited: progress.waited(),
             has_table: lake.table_id().is_some(),
@@ -118,6 +139,9 @@ impl StoreMetrics {
 /// Warns if there is no table yet. A consumer of a misspelled table would otherwise just seem idle.
 pub(super) fn warn_if_no_table(lake: &Lake) {
     if lake.table_id().is_none() {
-        tracing::warn!("there is no table at {} yet; waiting for it", lake.describe());
+        tracing::warn!(
+            "there is no table at {} yet; waiting for it",
+            lake.describe()
+        );
     }
 }

@@ -1,7 +1,7 @@
-//! The main API: a [`Queue`], and the producers, consumers and subscriptions that it opens. The types that
-//! this module defines can grow. The types that it shares with the low level can't: `DataCompression`,
-//! `DataEncoding`, `SubscriptionType` and `Position`. The only types of a dependency in this API are Arrow's,
-//! for rows.
+//! The main API: a [`Queue`], and the producers, consumers and subscriptions that it opens. The
+//! types that this module defines can grow. The types that it shares with the low level can't:
+//! `DataCompression`, `DataEncoding`, `SubscriptionType` and `Position`. The only types of a
+//! dependency in this API are Arrow's, for rows.
 
 #[doc(hidden)]
 pub mod command;
@@ -33,7 +33,9 @@ pub use self::producer_builder::ProducerBuilder;
 use self::prometheus::Registry;
 pub use self::prometheus::prometheus_text;
 pub use self::receipt::Receipt;
-pub use self::subscription::{QueueSubscription, Statistics, SubscriptionBuilder, SubscriptionControl};
+pub use self::subscription::{
+    QueueSubscription, Statistics, SubscriptionBuilder, SubscriptionControl,
+};
 use crate::consume::consumer::Start;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
@@ -48,7 +50,8 @@ use crate::subscription::{
 use crate::table::open::open_if_there;
 use crate::table::reading::Reading;
 
-/// A queue: the place of one table. Cheap to clone; clones share their connections. It needs a tokio runtime.
+/// A queue: the place of one table. Cheap to clone; clones share their connections. It needs a
+/// tokio runtime.
 #[derive(Clone, Debug)]
 pub struct Queue {
     lake: Lake,
@@ -64,8 +67,9 @@ struct Preflights {
 }
 
 impl Queue {
-    /// Connects to the queue at `s3://BUCKET/PATH`, or at a `PATH` within the bucket of `MINIO_S3_BUCKET` or
-    /// `AWS_S3_BUCKET`. Fails unless the store answers and accepts the credentials. The table need not exist yet.
+    /// Connects to the queue at `s3://BUCKET/PATH`, or at a `PATH` within the bucket of
+    /// `MINIO_S3_BUCKET` or `AWS_S3_BUCKET`. Fails unless the store answers and accepts the
+    /// credentials. The table need not exist yet.
     ///
     /// If `MINIO_S3_ENDPOINT` is set, that is the store, with the keys in `MINIO_S3_ACCESS_KEY` and
     /// `MINIO_S3_SECRET_ACCESS_KEY`. Otherwise the standard `AWS_*` variables and profiles apply.
@@ -80,8 +84,15 @@ impl Queue {
 
     /// Creates a queue for the `s3mq` command, which connects and runs the preflight by itself.
     pub(crate) fn from_checked(lake: Lake) -> Self {
-        let preflights = Preflights { of_producer: ().into(), ..Preflights::default() };
-        Self { registry: Registry::new(&lake), lake, preflights: Arc::new(preflights) }
+        let preflights = Preflights {
+            of_producer: ().into(),
+            ..Preflights::default()
+        };
+        Self {
+            registry: Registry::new(&lake),
+            lake,
+            preflights: Arc::new(preflights),
+        }
     }
 
     /// The table's place, as `s3://BUCKET/PATH`.
@@ -99,8 +110,8 @@ impl Queue {
         ConsumerBuilder::new(self.clone())
     }
 
-    /// Prepares a consumer of a subscription, which stores what was acknowledged. A name has up to 100 letters, digits,
-    /// `-`, `_` and `.`.
+    /// Prepares a consumer of a subscription, which stores what was acknowledged. A name has up to
+    /// 100 letters, digits, `-`, `_` and `.`.
     pub fn subscription(&self, name: &str) -> SubscriptionBuilder {
         SubscriptionBuilder::new(self.clone(), name)
     }
@@ -110,31 +121,46 @@ impl Queue {
     pub fn dead_letters(&self) -> Result<Self, Error> {
         let prefix = self.lake.dead_letter_prefix().map_err(Error::invalid)?;
         let lake = Lake::new(self.lake.store(), prefix)?;
-        Ok(Self { lake, ..self.clone() })
+        Ok(Self {
+            lake,
+            ..self.clone()
+        })
     }
 
-    /// The columns of the queue's table if the messages are rows; `None` if they are bytes, or there is no
-    /// table.
+    /// The columns of the queue's table if the messages are rows; `None` if they are bytes, or
+    /// there is no table.
     pub async fn schema(&self) -> Result<Option<Schema>, Error> {
         let lake = self.lake.bound();
-        let Some(table) = open_if_there(&lake).await? else { return Ok(None) };
+        let Some(table) = open_if_there(&lake).await? else {
+            return Ok(None);
+        };
         let mut reading = Reading::ANY;
-        Ok(reading.layout(&lake, &table.protocol, &table.metadata)?.rows().map(|rows| rows.schema.clone()))
+        Ok(reading
+            .layout(&lake, &table.protocol, &table.metadata)?
+            .rows()
+            .map(|rows| rows.schema.clone()))
     }
 
     /// The names of the queue's subscriptions.
     pub async fn subscriptions(&self) -> Result<Vec<String>, Error> {
-        Ok(list_subscriptions(&self.lake).await?.iter().map(ToString::to_string).collect())
+        Ok(list_subscriptions(&self.lake)
+            .await?
+            .iter()
+            .map(ToString::to_string)
+            .collect())
     }
 
-    /// The state of a subscription, as its consumers last saved it. Each call reads everything anew; for repeated calls
-    /// there are [`QueueSubscription::statistics`] and [`SubscriptionMonitor`](crate::SubscriptionMonitor).
+    /// The state of a subscription, as its consumers last saved it. Each call reads everything
+    /// anew; for repeated calls there are [`QueueSubscription::statistics`] and
+    /// [`SubscriptionMonitor`](crate::SubscriptionMonitor).
     pub async fn statistics(&self, subscription: &str) -> Result<Statistics, Error> {
-        Ok(Statistics::of(subscription_stats(&self.lake, &name_of(subscription)?).await?))
+        Ok(Statistics::of(
+            subscription_stats(&self.lake, &name_of(subscription)?).await?,
+        ))
     }
 
-    /// Moves a subscription that has no consumer. All messages before the returned position count as acknowledged, and none
-    /// from there on.
+    /// Moves a subscription that has no consumer. All messages before the returned position count
+    /// as acknowledged, and none from there on.
     pub async fn seek(&self, subscription: &str, to: StartAt) -> Result<Position, Error> {
         let (name, lake) = (name_of(subscription)?, self.lake.bound());
         if to == StartAt::Snapshot {
@@ -154,35 +180,60 @@ impl Queue {
         Ok(delete_subscription(&self.lake, &name_of(subscription)?).await?)
     }
 
-    /// The requests that were sent to the store so far, including retries, by this queue and all that it
-    /// opened. Requests for checkpoints are left out.
+    /// The requests that were sent to the store so far, including retries, by this queue and all
+    /// that it opened. Requests for checkpoints are left out.
     pub fn requests(&self) -> Requests {
         self.lake.store().requests()
     }
 
-    /// Puts a producer's series on the metrics page while the result is kept. `s3mq send` needs this, because
-    /// it opens its producer late.
+    /// Puts a producer's series on the metrics page while the result is kept. `s3mq send` needs
+    /// this, because it opens its producer late.
     #[doc(hidden)]
     pub fn expect_producer(&self) -> impl Send + Sync + use<> {
         let store = StoreMetrics::new(self.lake.store());
-        let (table, idle) = (self.url(), ProducerMetrics { sent: 0, pending: 0, failed: 0, store });
-        self.registry.register(move |page| page.add_producer(&table, &idle))
+        let (table, idle) = (
+            self.url(),
+            ProducerMetrics {
+                sent: 0,
+                pending: 0,
+                failed: 0,
+                store,
+            },
+        );
+        self.registry
+            .register(move |page| page.add_producer(&table, &idle))
     }
 
-    /// Runs the preflight before the first write: on a store that ignores conditions, writers overwrite each other.
+    /// Runs the preflight before the first write: on a store that ignores conditions, writers
+    /// overwrite each other.
     async fn check_store(&self, needs: Needs) -> Result<(), Error> {
         let (store, prefix) = (self.lake.store(), self.lake.prefix());
-        let check = || async { check_store(needs, store, prefix, Box::new(|_| {})).await.map(drop) };
-        let Preflights { of_producer, of_subscription } = &*self.preflights;
-        let passed =
-            if needs == Needs::Read && !of_producer.initialized() { of_subscription } else { of_producer };
-        let failed = |error: StoreError| Error::from_store(CoreError::from(error.clone()).kind(), error);
+        let check = || async {
+            check_store(needs, store, prefix, Box::new(|_| {}))
+                .await
+                .map(drop)
+        };
+        let Preflights {
+            of_producer,
+            of_subscription,
+        } = &*self.preflights;
+        let passed = if needs == Needs::Read && !of_producer.initialized() {
+            of_subscription
+        } else {
+            of_producer
+        };
+        let failed =
+            |error: StoreError| Error::from_store(CoreError::from(error.clone()).kind(), error);
         passed.get_or_try_init(check).await.copied().map_err(failed)
     }
 }
 
 fn name_of(subscription: &str) -> Result<SubscriptionName, Error> {
-    let invalid = |problem| Error::invalid(format!("the subscription's name {subscription:?}: {problem}"));
+    let invalid = |problem| {
+        Error::invalid(format!(
+            "the subscription's name {subscription:?}: {problem}"
+        ))
+    };
     subscription.parse().map_err(invalid)
 }
 
@@ -202,8 +253,8 @@ const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 86_400);
 fn check_duration(option: &str, given: Duration, least: Duration) -> Result<(), Error> {
     match (least..=MAX_DURATION).contains(&given) {
         true => Ok(()),
-        false => {
-            Err(Error::invalid(format!("{option} is {given:?}; it must be from {least:?} to 100 years")))
-        }
+        false => Err(Error::invalid(format!(
+            "{option} is {given:?}; it must be from {least:?} to 100 years"
+        ))),
     }
 }

@@ -21,7 +21,8 @@ use crate::table::access::is_append_only;
 use crate::table::open::Opened;
 use crate::table::ownership::check_writable;
 
-/// The id that marks real messages: `s3mq consumer` looks for no due times in them, and a bench never deletes them.
+/// The id that marks real messages: `s3mq consumer` looks for no due times in them, and a bench
+/// never deletes them.
 pub(super) const DEFAULT_PRODUCER_ID: i32 = -1;
 
 /// How long closing waits for a checkpoint or a round of retention.
@@ -49,7 +50,10 @@ impl ProducerBuilder {
     pub(super) fn new(queue: Queue) -> Self {
         Self {
             queue,
-            options: ProducerOptions { producer_id: DEFAULT_PRODUCER_ID, ..ProducerOptions::default() },
+            options: ProducerOptions {
+                producer_id: DEFAULT_PRODUCER_ID,
+                ..ProducerOptions::default()
+            },
             commit_interval: Duration::from_secs(1),
             group_commit: false,
             max_batch_bytes: Cadence::MAX_BATCH_BYTES,
@@ -63,91 +67,121 @@ impl ProducerBuilder {
         }
     }
 
-    /// How often a batch is committed; every second by default. With zero (the bench's `auto`), a batch is
-    /// committed as soon as the previous commit is done.
+    /// How often a batch is committed; every second by default. With zero (the bench's `auto`), a
+    /// batch is committed as soon as the previous commit is done.
     pub fn commit_interval(self, commit_interval: Duration) -> Self {
-        Self { commit_interval, ..self }
+        Self {
+            commit_interval,
+            ..self
+        }
     }
 
-    /// Shares commits with the table's other producers that use group commit: once an interval, one of them
-    /// commits the data files of all. They need the same commit interval. A message may then be committed
-    /// after its producer has failed, but never twice.
+    /// Shares commits with the table's other producers that use group commit: once an interval, one
+    /// of them commits the data files of all. They need the same commit interval. A message may
+    /// then be committed after its producer has failed, but never twice.
     pub fn group_commit(self, group_commit: bool) -> Self {
-        Self { group_commit, ..self }
+        Self {
+            group_commit,
+            ..self
+        }
     }
 
     /// Lets the producer outlive an outage of the store. By default, an outage that lasts for the
-    /// [stall timeout](super::QueueBuilder::stall_timeout) ends the producer, and nothing is committed after
-    /// a message that has failed.
+    /// [stall timeout](super::QueueBuilder::stall_timeout) ends the producer, and nothing is
+    /// committed after a message that has failed.
     ///
-    /// With `true`, a message fails once it has waited for the stall timeout after its commit interval. Later
-    /// messages are committed when the store is back, in a new epoch, and consumers report no loss.
-    /// [`QueueProducer::flush`] and [`QueueProducer::close`] report the failures too. A message that has
-    /// failed may still have been committed, but never twice, and never after a later one. Other errors, such
-    /// as refused credentials, still end the producer.
+    /// With `true`, a message fails once it has waited for the stall timeout after its commit
+    /// interval. Later messages are committed when the store is back, in a new epoch, and consumers
+    /// report no loss. [`QueueProducer::flush`] and [`QueueProducer::close`] report the failures
+    /// too. A message that has failed may still have been committed, but never twice, and never
+    /// after a later one. Other errors, such as refused credentials, still end the producer.
     ///
-    /// Such a producer keeps a copy of each batch until its commit. In an outage it takes at least two full
-    /// batches before senders wait.
+    /// Such a producer keeps a copy of each batch until its commit. In an outage it takes at least
+    /// two full batches before senders wait.
     pub fn continue_after_outage(mut self, continue_after_outage: bool) -> Self {
         self.options.may_be_fenced = continue_after_outage;
         self
     }
 
-    /// Expires the table's messages that are older than this, at least 10 s. By default nothing expires. A
-    /// round of retention runs every tenth of this time, between 5 s and an hour. If a round is overdue, it runs 5 s
-    /// after the start, or else when the producer closes, which then waits for up to 30 s.
+    /// Expires the table's messages that are older than this, at least 10 s. By default nothing
+    /// expires. A round of retention runs every tenth of this time, between 5 s and an hour. If a
+    /// round is overdue, it runs 5 s after the start, or else when the producer closes, which then
+    /// waits for up to 30 s.
     ///
-    /// Only one producer of a table needs this option. Opening fails if the table is append-only, or
-    /// s3mq didn't create it.
+    /// Only one producer of a table needs this option. Opening fails if the table is append-only,
+    /// or s3mq didn't create it.
     pub fn retention(self, retention: Duration) -> Self {
-        Self { retention: Some(retention), ..self }
+        Self {
+            retention: Some(retention),
+            ..self
+        }
     }
 
-    /// Makes [`retention`](Self::retention) keep messages that a subscription hasn't acknowledged, however
-    /// old they are.
+    /// Makes [`retention`](Self::retention) keep messages that a subscription hasn't acknowledged,
+    /// however old they are.
     pub fn keep_unacknowledged(self, keep_unacknowledged: bool) -> Self {
-        Self { keep_unacknowledged, ..self }
+        Self {
+            keep_unacknowledged,
+            ..self
+        }
     }
 
-    /// Makes each round of [`retention`](Self::retention) merge small data files, a thousand into one, so
-    /// that queries stay fast. Rounds may then come sooner: the next round is due after a thousand commit
-    /// intervals. To limit their cost, compaction never shortens the pause below a minute, or below twenty
-    /// times the last round's duration.
+    /// Makes each round of [`retention`](Self::retention) merge small data files, a thousand into
+    /// one, so that queries stay fast. Rounds may then come sooner: the next round is due after a
+    /// thousand commit intervals. To limit their cost, compaction never shortens the pause below a
+    /// minute, or below twenty times the last round's duration.
     pub fn compact(self, compact: bool) -> Self {
         Self { compact, ..self }
     }
 
-    /// Whether messages may have keys. With `true`, opening fails if the table has no column for keys. With
-    /// `false`, a new table gets none, and keys are refused. By default, a new table gets the column, and
-    /// keys are taken if the table has it.
+    /// Whether messages may have keys. With `true`, opening fails if the table has no column for
+    /// keys. With `false`, a new table gets none, and keys are refused. By default, a new table
+    /// gets the column, and keys are taken if the table has it.
     pub fn keys(self, keys: bool) -> Self {
-        Self { keys: Some(keys), ..self }
+        Self {
+            keys: Some(keys),
+            ..self
+        }
     }
 
-    /// Creates a table whose messages are rows with these columns. An existing table keeps its own schema and
-    /// doesn't need this option. If the option is given, opening fails unless the table has these columns
-    /// with the same types, and its other columns are nullable.
+    /// Creates a table whose messages are rows with these columns. An existing table keeps its own
+    /// schema and doesn't need this option. If the option is given, opening fails unless the table
+    /// has these columns with the same types, and its other columns are nullable.
     pub fn schema(self, schema: Schema) -> Self {
-        Self { schema: Some(schema), ..self }
+        Self {
+            schema: Some(schema),
+            ..self
+        }
     }
 
-    /// Makes opening add the nullable columns and struct fields that the [`schema`](Self::schema) has and the
-    /// table lacks. Opening fails if the table would have to change in any other way. Several producers may
-    /// add columns at once.
+    /// Makes opening add the nullable columns and struct fields that the [`schema`](Self::schema)
+    /// has and the table lacks. Opening fails if the table would have to change in any other way.
+    /// Several producers may add columns at once.
     pub fn add_columns(self, add_columns: bool) -> Self {
-        Self { add_columns, ..self }
+        Self {
+            add_columns,
+            ..self
+        }
     }
 
-    /// The column of the [`schema`](Self::schema) whose values are the keys of the rows. A new table records
-    /// this choice for its consumers; opening fails if an existing table has another key column.
+    /// The column of the [`schema`](Self::schema) whose values are the keys of the rows. A new
+    /// table records this choice for its consumers; opening fails if an existing table has another
+    /// key column.
     pub fn key(self, column: &str) -> Self {
-        Self { key: Some(column.to_owned()), ..self }
+        Self {
+            key: Some(column.to_owned()),
+            ..self
+        }
     }
 
-    /// The size at which a batch is committed before its interval is over; 8 MiB by default, 256 MiB at most. Only the
-    /// messages' contents count. A batch is also full with 1,048,576 messages, or 32 MiB of keys.
+    /// The size at which a batch is committed before its interval is over; 8 MiB by default,
+    /// 256 MiB at most. Only the messages' contents count. A batch is also full with 1,048,576
+    /// messages, or 32 MiB of keys.
     pub fn max_batch_bytes(self, max_batch_bytes: usize) -> Self {
-        Self { max_batch_bytes, ..self }
+        Self {
+            max_batch_bytes,
+            ..self
+        }
     }
 
     /// How data files are compressed; not at all by default.
@@ -162,7 +196,8 @@ impl ProducerBuilder {
         self
     }
 
-    /// The least number of versions between two checkpoints; 1,000 by default. With 0, none are made.
+    /// The least number of versions between two checkpoints; 1,000 by default. With 0, none are
+    /// made.
     pub fn checkpoint_interval(mut self, versions: u64) -> Self {
         self.options.checkpoint_interval = versions;
         self
@@ -184,7 +219,10 @@ impl ProducerBuilder {
     pub async fn open(self) -> Result<QueueProducer, Error> {
         self.check()?;
         self.queue.check_store(Needs::Write).await?;
-        let (lake, interval) = (self.queue.lake.bound(), self.commit_interval.max(Cadence::MIN_INTERVAL));
+        let (lake, interval) = (
+            self.queue.lake.bound(),
+            self.commit_interval.max(Cadence::MIN_INTERVAL),
+        );
         let (opened, schema) = self.open_table(&lake).await?;
         let has_keys = schema.is_none()
             && self.keys != Some(false)
@@ -217,11 +255,21 @@ impl ProducerBuilder {
             has_keys,
             schema,
             anchor: self.options.anchor,
-            message_timeout: options.may_be_fenced.then_some(lake.store().config().stall_timeout),
+            message_timeout: options
+                .may_be_fenced
+                .then_some(lake.store().config().stall_timeout),
             lake,
         };
-        let epochs = Epochs { options, tip: Tip::from(&opened) };
-        Ok(QueueProducer::start(epochs, rules, rounds, &self.queue.registry))
+        let epochs = Epochs {
+            options,
+            tip: Tip::from(&opened),
+        };
+        Ok(QueueProducer::start(
+            epochs,
+            rules,
+            rounds,
+            &self.queue.registry,
+        ))
     }
 
     fn check(&self) -> Result<(), Error> {
@@ -233,13 +281,19 @@ impl ProducerBuilder {
             return Err(Error::invalid("add_columns needs a schema".to_owned()));
         }
         if self.compact && self.retention.is_none() {
-            return Err(Error::invalid("compact needs a retention, which may be up to 100 years".to_owned()));
+            return Err(Error::invalid(
+                "compact needs a retention, which may be up to 100 years".to_owned(),
+            ));
         }
         if self.group_commit && self.commit_interval < Cadence::MIN_INTERVAL {
-            return Err(Error::invalid("group_commit needs a commit_interval of at least 1 ms".to_owned()));
+            return Err(Error::invalid(
+                "group_commit needs a commit_interval of at least 1 ms".to_owned(),
+            ));
         }
         if self.max_batch_bytes > QueueProducer::MAX_SEND_BYTES {
-            return Err(Error::invalid("max_batch_bytes must be at most 256 MiB".to_owned()));
+            return Err(Error::invalid(
+                "max_batch_bytes must be at most 256 MiB".to_owned(),
+            ));
         }
         Ok(())
     }
@@ -255,6 +309,9 @@ async fn check_expirable(lake: &Lake, opened: &Opened) -> Result<(), Error> {
         }
         Ok(()) => return Ok(()),
     };
-    let message = format!("cannot expire messages of the table at {}: {problem}", lake.describe());
+    let message = format!(
+        "cannot expire messages of the table at {}: {problem}",
+        lake.describe()
+    );
     Err(Error::new(ErrorKind::Unsupported, message))
 }

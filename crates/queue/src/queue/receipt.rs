@@ -24,7 +24,11 @@ pub(super) struct Open {
 impl Open {
     /// A receipt for some of these messages.
     pub(super) fn receipt_for(&self, messages: Messages) -> Receipt {
-        let refused: BTreeSet<_> = self.refused.range(messages.part().messages).copied().collect();
+        let refused: BTreeSet<_> = self
+            .refused
+            .range(messages.part().messages)
+            .copied()
+            .collect();
         let is_open = refused.len() < messages.len();
         Receipt(Mutex::new(is_open.then(|| Self {
             subscription: self.subscription.clone(),
@@ -35,7 +39,11 @@ impl Open {
 
     /// Calls `settle` for each run of messages between the refused ones.
     fn settle(self, settle: impl Fn(&SubscriptionHandle, Messages)) {
-        let Self { subscription, mut messages, refused } = self;
+        let Self {
+            subscription,
+            mut messages,
+            refused,
+        } = self;
         for index in &refused {
             let count = index - messages.part().messages.start;
             let (before, rest) = messages.split_at(count);
@@ -110,8 +118,14 @@ impl Receipt {
     }
 
     /// See [`MessageBatch::bury_rows`](super::MessageBatch::bury_rows).
-    pub fn bury_rows(&self, rows: impl IntoIterator<Item = usize>, reason: &str) -> Result<(), Error> {
-        self.settle_rows(rows, |subscription, message| subscription.bury(message, reason))
+    pub fn bury_rows(
+        &self,
+        rows: impl IntoIterator<Item = usize>,
+        reason: &str,
+    ) -> Result<(), Error> {
+        self.settle_rows(rows, |subscription, message| {
+            subscription.bury(message, reason)
+        })
     }
 
     fn settle_rows(
@@ -122,7 +136,14 @@ impl Receipt {
         // Collect the rows before taking the lock, which the caller's iterator may need.
         let rows = Vec::from_iter(rows);
         let mut receipt = self.0.lock();
-        let Some(Open { subscription, messages, refused }) = &mut *receipt else { return Ok(()) };
+        let Some(Open {
+            subscription,
+            messages,
+            refused,
+        }) = &mut *receipt
+        else {
+            return Ok(());
+        };
         let (first, count) = (messages.part().messages.start, messages.len());
         if let Some(row) = rows.iter().find(|row| **row >= count) {
             return Err(Error::invalid(format!(
@@ -139,8 +160,8 @@ impl Receipt {
         Ok(())
     }
 
-    /// Takes the messages back, so that their delivery doesn't count. The Python package may close while it
-    /// has messages that the program never got.
+    /// Takes the messages back, so that their delivery doesn't count. The Python package may close
+    /// while it has messages that the program never got.
     #[doc(hidden)]
     pub fn take_back(self) {
         if let Some(open) = self.take() {
@@ -161,6 +182,8 @@ impl Drop for Receipt {
 
 impl fmt::Debug for Receipt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Receipt").field("is_open", &self.is_open()).finish()
+        f.debug_struct("Receipt")
+            .field("is_open", &self.is_open())
+            .finish()
     }
 }

@@ -9,7 +9,8 @@ use tokio::task::JoinSet;
 use super::metrics::warn_if_no_table;
 use super::prometheus::{Page, Registration, Registry, SubscriptionFigures};
 use super::{
-    ConsumerBuilder, ConsumerMetrics, Error, Message, MessageBatch, Queue, check_duration, name_of, resolve,
+    ConsumerBuilder, ConsumerMetrics, Error, Message, MessageBatch, Queue, check_duration, name_of,
+    resolve,
 };
 use crate::consume::consumer::ConsumerOptions;
 use crate::consume::position::Position;
@@ -40,19 +41,30 @@ pub struct SubscriptionBuilder {
 impl SubscriptionBuilder {
     pub(super) fn new(queue: Queue, name: &str) -> Self {
         let (reading, options) = (ConsumerBuilder::new(queue), SubscriptionOptions::default());
-        Self { name: name.to_owned(), reading, subscription_type: None, options }
+        Self {
+            name: name.to_owned(),
+            reading,
+            subscription_type: None,
+            options,
+        }
     }
 
-    /// How the subscription's messages are divided among its consumers; this can't be changed later. By
-    /// default it is the type that the subscription has, and `Exclusive` for a new one.
+    /// How the subscription's messages are divided among its consumers; this can't be changed
+    /// later. By default it is the type that the subscription has, and `Exclusive` for a new one.
     pub fn subscription_type(self, subscription_type: SubscriptionType) -> Self {
-        Self { subscription_type: Some(subscription_type), ..self }
+        Self {
+            subscription_type: Some(subscription_type),
+            ..self
+        }
     }
 
-    /// Where a new subscription begins; with the oldest message by default. An existing subscription resumes,
-    /// and is moved by [`Queue::seek`].
+    /// Where a new subscription begins; with the oldest message by default. An existing
+    /// subscription resumes, and is moved by [`Queue::seek`].
     pub fn start(self, start: StartAt) -> Self {
-        Self { reading: self.reading.start(start), ..self }
+        Self {
+            reading: self.reading.start(start),
+            ..self
+        }
     }
 
     /// When a refused message is delivered again; after 1 s by default.
@@ -61,37 +73,41 @@ impl SubscriptionBuilder {
         self
     }
 
-    /// Doubles the [`nack_delay`](Self::nack_delay) with each delivery of a message, up to `longest`. By
-    /// default the delay is constant.
+    /// Doubles the [`nack_delay`](Self::nack_delay) with each delivery of a message, up to
+    /// `longest`. By default the delay is constant.
     ///
-    /// Later messages of the same key then wait until the refused one is acknowledged or a dead letter,
-    /// except with `Shared`. Messages that the program has already received can't be held back.
+    /// Later messages of the same key then wait until the refused one is acknowledged or a dead
+    /// letter, except with `Shared`. Messages that the program has already received can't be held
+    /// back.
     pub fn max_backoff(mut self, longest: Duration) -> Self {
         self.options.max_backoff = Some(longest);
         self
     }
 
-    /// Delivers a message again that wasn't acknowledged in this time. By default such a message is delivered
-    /// again only when another consumer takes over.
+    /// Delivers a message again that wasn't acknowledged in this time. By default such a message is
+    /// delivered again only when another consumer takes over.
     pub fn ack_timeout(mut self, timeout: Duration) -> Self {
         self.options.ack_timeout = Some(timeout);
         self
     }
 
-    /// How often a message is delivered again before it moves to [`Queue::dead_letters`]; for ever by default. With this
-    /// limit, messages that fail together come again in smaller batches, and alone on their last attempt.
+    /// How often a message is delivered again before it moves to [`Queue::dead_letters`]; for ever
+    /// by default. With this limit, messages that fail together come again in smaller batches, and
+    /// alone on their last attempt.
     pub fn max_redeliveries(mut self, redeliveries: u32) -> Self {
         self.options.max_redeliveries = Some(redeliveries);
         self
     }
 
-    /// The longest time between two saves of acknowledgements; 1 s by default, and never more than a third of the lease.
+    /// The longest time between two saves of acknowledgements; 1 s by default, and never more than
+    /// a third of the lease.
     pub fn ack_interval(mut self, interval: Duration) -> Self {
         self.options.ack_interval = interval;
         self
     }
 
-    /// How long the messages of a crashed or frozen consumer stay reserved for it; 3 s by default, 100 ms at least.
+    /// How long the messages of a crashed or frozen consumer stay reserved for it; 3 s by default,
+    /// 100 ms at least.
     pub fn lease(mut self, lease: Duration) -> Self {
         self.options.lease = lease;
         self
@@ -99,60 +115,93 @@ impl SubscriptionBuilder {
 
     /// See [`ConsumerBuilder::commit_interval`].
     pub fn commit_interval(self, interval: Duration) -> Self {
-        Self { reading: self.reading.commit_interval(interval), ..self }
+        Self {
+            reading: self.reading.commit_interval(interval),
+            ..self
+        }
     }
 
     /// See [`ConsumerBuilder::poll_interval`].
     pub fn poll_interval(self, interval: Duration) -> Self {
-        Self { reading: self.reading.poll_interval(interval), ..self }
+        Self {
+            reading: self.reading.poll_interval(interval),
+            ..self
+        }
     }
 
-    /// See [`ConsumerBuilder::max_inflight_bytes`]. A data file counts until each of its messages is acknowledged or
-    /// refused. Refused messages may take as many bytes again.
+    /// See [`ConsumerBuilder::max_inflight_bytes`]. A data file counts until each of its messages
+    /// is acknowledged or refused. Refused messages may take as many bytes again.
     pub fn max_inflight_bytes(self, bytes: usize) -> Self {
-        Self { reading: self.reading.max_inflight_bytes(bytes), ..self }
+        Self {
+            reading: self.reading.max_inflight_bytes(bytes),
+            ..self
+        }
     }
 
     #[doc(hidden)]
     pub fn initial_inflight_bytes(self, bytes: usize) -> Self {
-        Self { reading: self.reading.initial_inflight_bytes(bytes), ..self }
+        Self {
+            reading: self.reading.initial_inflight_bytes(bytes),
+            ..self
+        }
     }
 
-    /// See [`ConsumerBuilder::key`]. The subscription remembers the column, and refuses another one.
-    /// `KeyShared` needs it for rows whose table names no key column.
+    /// See [`ConsumerBuilder::key`]. The subscription remembers the column, and refuses another
+    /// one. `KeyShared` needs it for rows whose table names no key column.
     pub fn key(self, column: &str) -> Self {
-        Self { reading: self.reading.key(column), ..self }
+        Self {
+            reading: self.reading.key(column),
+            ..self
+        }
     }
 
-    /// See [`ConsumerBuilder::rows`]. Positions of rows and of bytes count differently, so a subscription keeps the choice
-    /// that it was created with.
+    /// See [`ConsumerBuilder::rows`]. Positions of rows and of bytes count differently, so a
+    /// subscription keeps the choice that it was created with.
     pub fn rows(self, rows: bool) -> Self {
-        Self { reading: self.reading.rows(rows), ..self }
+        Self {
+            reading: self.reading.rows(rows),
+            ..self
+        }
     }
 
     /// See [`ConsumerBuilder::ignore_removes`].
     pub fn ignore_removes(self, ignore_removes: bool) -> Self {
-        Self { reading: self.reading.ignore_removes(ignore_removes), ..self }
+        Self {
+            reading: self.reading.ignore_removes(ignore_removes),
+            ..self
+        }
     }
 
-    /// See [`ConsumerBuilder::skip_change_commits`]. Set this option on each consumer of the subscription. A
-    /// skipped version counts as acknowledged.
+    /// See [`ConsumerBuilder::skip_change_commits`]. Set this option on each consumer of the
+    /// subscription. A skipped version counts as acknowledged.
     pub fn skip_change_commits(self, skip: bool) -> Self {
-        Self { reading: self.reading.skip_change_commits(skip), ..self }
+        Self {
+            reading: self.reading.skip_change_commits(skip),
+            ..self
+        }
     }
 
     /// See [`ConsumerBuilder::keys`].
     #[doc(hidden)]
     pub fn keys(self, keys: bool) -> Self {
-        Self { reading: self.reading.keys(keys), ..self }
+        Self {
+            reading: self.reading.keys(keys),
+            ..self
+        }
     }
 
-    /// Consumes the subscription, and creates it if there is none. If it has a consumer, `Exclusive` fails
-    /// with [`ErrorKind::InUse`](crate::ErrorKind::InUse), `Failover` waits here until that consumer ends,
-    /// and the other types join it.
+    /// Consumes the subscription, and creates it if there is none. If it has a consumer,
+    /// `Exclusive` fails with [`ErrorKind::InUse`](crate::ErrorKind::InUse), `Failover` waits here
+    /// until that consumer ends, and the other types join it.
     pub async fn open(self) -> Result<QueueSubscription, Error> {
         let (name, reading) = (name_of(&self.name)?, self.reading.checked()?);
-        let SubscriptionOptions { lease, ack_interval, nack_delay, ack_timeout, .. } = self.options;
+        let SubscriptionOptions {
+            lease,
+            ack_interval,
+            nack_delay,
+            ack_timeout,
+            ..
+        } = self.options;
         let least = Duration::from_millis(1);
         check_duration("lease", lease, Lease::MIN_DURATION)?;
         check_duration("ack_interval", ack_interval, least)?;
@@ -162,13 +211,20 @@ impl SubscriptionBuilder {
             check_duration("with max_backoff, nack_delay", nack_delay, least)?;
             check_duration("max_backoff", longest, nack_delay)?;
         }
-        // Check only for reading: a subscriber's policy may allow no PUTs but those of its own objects.
+        // Check only for reading: a subscriber's policy may allow no PUTs but those of its own
+        // objects.
         self.reading.queue.check_store(Needs::Read).await?;
         let lake = self.reading.queue.lake.bound();
-        let consumer = ConsumerOptions { start: resolve(self.reading.start, &lake).await?, ..reading };
+        let consumer = ConsumerOptions {
+            start: resolve(self.reading.start, &lake).await?,
+            ..reading
+        };
         let open = |subscription_type| {
-            let options =
-                SubscriptionOptions { subscription_type, consumer: consumer.clone(), ..self.options.clone() };
+            let options = SubscriptionOptions {
+                subscription_type,
+                consumer: consumer.clone(),
+                ..self.options.clone()
+            };
             Subscription::open(&lake, name.clone(), options)
         };
         let subscription = match open(self.subscription_type.unwrap_or_default()).await {
@@ -178,7 +234,11 @@ impl SubscriptionBuilder {
             opened => opened?,
         };
         let monitor = Arc::new(SubscriptionMonitor::new(&lake, name).into());
-        let control = SubscriptionControl { handle: subscription.handle(), monitor, backlog: Arc::default() };
+        let control = SubscriptionControl {
+            handle: subscription.handle(),
+            monitor,
+            backlog: Arc::default(),
+        };
         warn_if_no_table(&lake);
         let (registry, source) = (&self.reading.queue.registry, control.clone());
         Ok(QueueSubscription {
@@ -191,14 +251,14 @@ impl SubscriptionBuilder {
     }
 }
 
-/// A consumer of a subscription. Each message is delivered at least once, until it is [acknowledged](Message::ack).
-/// Receiving is cancel safe.
+/// A consumer of a subscription. Each message is delivered at least once, until it is
+/// [acknowledged](Message::ack). Receiving is cancel safe.
 ///
-/// Call [`close`](QueueSubscription::close) at the end. Dropping the consumer is like a crash: the last
-/// acknowledgements are lost, and others take over when its lease has ended.
+/// Call [`close`](QueueSubscription::close) at the end. Dropping the consumer is like a crash: the
+/// last acknowledgements are lost, and others take over when its lease has ended.
 ///
-/// After an error of the kind [`ErrorKind::Lost`](crate::ErrorKind::Lost) the consumer goes on. After any
-/// other error, it delivers nothing more.
+/// After an error of the kind [`ErrorKind::Lost`](crate::ErrorKind::Lost) the consumer goes on.
+/// After any other error, it delivers nothing more.
 #[derive(Debug)]
 pub struct QueueSubscription {
     subscription: Subscription,
@@ -216,7 +276,9 @@ impl QueueSubscription {
             return Ok(message);
         }
         // Boxed, so that the future of each call is small and cheap to move.
-        Box::pin(self.receive_batch(1)).await.map(MessageBatch::into_only)
+        Box::pin(self.receive_batch(1))
+            .await
+            .map(MessageBatch::into_only)
     }
 
     /// Like [`receive`](Self::receive), but returns `None` if no message came in this time.
@@ -224,27 +286,37 @@ impl QueueSubscription {
         if let Some(message) = self.try_receive() {
             return Ok(Some(message));
         }
-        Box::pin(tokio::time::timeout(timeout, self.receive())).await.ok().transpose()
+        Box::pin(tokio::time::timeout(timeout, self.receive()))
+            .await
+            .ok()
+            .transpose()
     }
 
-    /// Returns the next message if it was already fetched. The Python package uses this call, which needs no
-    /// runtime and fetches nothing.
+    /// Returns the next message if it was already fetched. The Python package uses this call, which
+    /// needs no runtime and fetches nothing.
     #[doc(hidden)]
     pub fn try_receive(&mut self) -> Option<Message> {
         if self.failure.is_some() {
             return None;
         }
-        Some(Message::delivered(self.subscription.try_receive(1)?, &self.control.handle))
+        Some(Message::delivered(
+            self.subscription.try_receive(1)?,
+            &self.control.handle,
+        ))
     }
 
-    /// Waits for the next message, and returns it with the messages that follow in its data file: `max` at
-    /// most, and no more than 1,000 or 5 MiB.
+    /// Waits for the next message, and returns it with the messages that follow in its data file:
+    /// `max` at most, and no more than 1,000 or 5 MiB.
     pub async fn receive_batch(&mut self, max: usize) -> Result<MessageBatch, Error> {
         loop {
             if let Some(failure) = &self.failure {
                 return Err(failure.clone());
             }
-            match self.subscription.receive_ahead(max.max(1), if max > 1 { max } else { AHEAD }).await {
+            match self
+                .subscription
+                .receive_ahead(max.max(1), if max > 1 { max } else { AHEAD })
+                .await
+            {
                 Ok(Delivery::Messages(messages)) => {
                     return Ok(MessageBatch::delivered(messages, &self.control.handle));
                 }
@@ -261,7 +333,8 @@ impl QueueSubscription {
         self.control.flush().await
     }
 
-    /// Like [`Queue::statistics`], but a later call reads only what has changed. Acknowledgements count once they are saved.
+    /// Like [`Queue::statistics`], but a later call reads only what has changed. Acknowledgements
+    /// count once they are saved.
     pub async fn statistics(&self) -> Result<Statistics, Error> {
         self.control.statistics().await
     }
@@ -277,13 +350,14 @@ impl QueueSubscription {
         self.control.metrics()
     }
 
-    /// Returns a handle through which other tasks can flush and read metrics while the consumer waits for a
-    /// message.
+    /// Returns a handle through which other tasks can flush and read metrics while the consumer
+    /// waits for a message.
     pub fn control(&self) -> SubscriptionControl {
         self.control.clone()
     }
 
-    /// Saves all acknowledgements and gives the subscription back. Other consumers get what isn't acknowledged.
+    /// Saves all acknowledgements and gives the subscription back. Other consumers get what isn't
+    /// acknowledged.
     pub async fn close(self) -> Result<(), Error> {
         self.close_with(CloseReason::Finished).await
     }
@@ -322,23 +396,50 @@ impl SubscriptionControl {
 
     fn metrics_with(&self, activity: &Activity) -> ConsumerMetrics {
         let deliveries = self.handle.deliveries();
-        ConsumerMetrics::new(activity, &deliveries, &self.handle.progress.lock(), self.handle.lake())
+        ConsumerMetrics::new(
+            activity,
+            &deliveries,
+            &self.handle.progress.lock(),
+            self.handle.lake(),
+        )
     }
 
     fn add_to(&self, page: &mut Page) {
         let (activity, name) = (self.handle.activity(), &self.handle.name().to_string());
-        let Activity { cursor_writes, waits, .. } = activity;
-        let more = SubscriptionFigures { name, backlog: *self.backlog.lock(), cursor_writes, waits };
-        page.add_subscription(&self.handle.lake().describe(), &self.metrics_with(&activity), &more);
+        let Activity {
+            cursor_writes,
+            waits,
+            ..
+        } = activity;
+        let more = SubscriptionFigures {
+            name,
+            backlog: *self.backlog.lock(),
+            cursor_writes,
+            waits,
+        };
+        page.add_subscription(
+            &self.handle.lake().describe(),
+            &self.metrics_with(&activity),
+            &more,
+        );
     }
 
     async fn count_backlog(self, registry: Arc<Registry>) {
         registry.until_watched().await;
         let mut has_failed = false;
         loop {
-            let counted = self.monitor.lock().await.backlog().await.map_err(Error::from);
+            let counted = self
+                .monitor
+                .lock()
+                .await
+                .backlog()
+                .await
+                .map_err(Error::from);
             if let (false, Err(error)) = (has_failed, &counted) {
-                tracing::warn!("subscription {}: the backlog is not known: {error}", self.handle.name());
+                tracing::warn!(
+                    "subscription {}: the backlog is not known: {error}",
+                    self.handle.name()
+                );
             }
             has_failed = counted.is_err();
             *self.backlog.lock() = counted.ok();
@@ -355,8 +456,8 @@ pub struct Statistics {
     pub subscription_type: SubscriptionType,
     /// Committed messages that aren't acknowledged.
     pub backlog: u64,
-    /// Messages of the backlog that were delivered. For each consumer, the count includes up to 63 messages
-    /// that are about to be delivered.
+    /// Messages of the backlog that were delivered. For each consumer, the count includes up to 63
+    /// messages that are about to be delivered.
     pub unacknowledged: u64,
     /// All messages before this position are acknowledged.
     pub acknowledged_until: Position,

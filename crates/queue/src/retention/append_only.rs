@@ -1,4 +1,5 @@
-//! Append-only tables, which older builds created: no rows may be removed from them (Delta protocol, "Append-only Tables").
+//! Append-only tables, which older builds created: no rows may be removed from them (Delta
+//! protocol, "Append-only Tables").
 
 use bytes::Bytes;
 use s3mq_seam::random;
@@ -12,8 +13,8 @@ use crate::table::access::{APPEND_ONLY, Access, CREATED_BY, is_append_only};
 use crate::table::commit::Committer;
 use crate::table::open::{Opened, open};
 
-/// Opens a table to remove rows from it. If it is append-only, removes that property if `clear` is set, and
-/// fails otherwise.
+/// Opens a table to remove rows from it. If it is append-only, removes that property if `clear` is
+/// set, and fails otherwise.
 pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened, CoreError> {
     let opened = open(lake).await?;
     if !is_append_only(&opened.protocol, &opened.metadata) {
@@ -22,16 +23,28 @@ pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened,
     if !clear {
         return Err(lake.obstructed(Obstacle::AppendOnly));
     }
-    let mut metadata = opened.whole_metadata().map_err(|detail| lake.cannot("maintain", detail))?;
+    let mut metadata = opened
+        .whole_metadata()
+        .map_err(|detail| lake.cannot("maintain", detail))?;
     metadata["configuration"][APPEND_ONLY] = json!("false");
-    // So far, version 0 shows that s3mq created the table. A cleanup of the log may now delete that version,
-    // so record the creator here.
+    // So far, version 0 shows that s3mq created the table. A cleanup of the log may now delete that
+    // version, so record the creator here.
     metadata["configuration"][CREATED_BY] = json!(ENGINE_INFO);
     let commit_id = random::id();
-    let entry =
-        Bytes::from(commit_of_metadata("SET TBLPROPERTIES", commit_id, lake.store().now_ms(), &metadata));
+    let entry = Bytes::from(commit_of_metadata(
+        "SET TBLPROPERTIES",
+        commit_id,
+        lake.store().now_ms(),
+        &metadata,
+    ));
     let mut committer =
         Committer::after(lake.clone(), opened.version, opened.asked).with_access(Access::Maintain);
-    committer.commit_proposal(&mut Change { lake, commit_id, entry }).await?;
+    committer
+        .commit_proposal(&mut Change {
+            lake,
+            commit_id,
+            entry,
+        })
+        .await?;
     open(lake).await
 }

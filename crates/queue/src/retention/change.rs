@@ -1,5 +1,5 @@
-//! The commits of a round of retention. Each is valid only if nobody else has removed files from the table
-//! since the table was read.
+//! The commits of a round of retention. Each is valid only if nobody else has removed files from
+//! the table since the table was read.
 
 use bytes::Bytes;
 use s3mq_seam::random;
@@ -10,7 +10,8 @@ use crate::log::entry::{Entry, LiveFile, commit_of_expired};
 use crate::log::lake::Lake;
 use crate::table::commit::{Committer, Proposal};
 
-/// An entry to commit, unless another writer removes files from the table or changes its `metaData` first.
+/// An entry to commit, unless another writer removes files from the table or changes its `metaData`
+/// first.
 pub(super) struct Change<'a> {
     pub lake: &'a Lake,
     pub commit_id: Uuid,
@@ -19,7 +20,8 @@ pub(super) struct Change<'a> {
 
 impl Change<'_> {
     fn conflict(&self) -> CoreError {
-        let detail = "another writer may have removed files or changed its metadata meanwhile; run it again";
+        let detail =
+            "another writer may have removed files or changed its metadata meanwhile; run it again";
         self.lake.cannot("maintain", detail.to_owned())
     }
 }
@@ -36,7 +38,11 @@ impl Proposal for Change<'_> {
     }
 
     fn passed(&mut self, _: u64, entry: &Entry) -> Result<(), CoreError> {
-        if !entry.removes.is_empty() || entry.metadata.is_some() { Err(self.conflict()) } else { Ok(()) }
+        if !entry.removes.is_empty() || entry.metadata.is_some() {
+            Err(self.conflict())
+        } else {
+            Ok(())
+        }
     }
 
     fn skipped(&mut self, _next: u64) -> Result<(), CoreError> {
@@ -54,7 +60,13 @@ pub(super) async fn expire(
     for files in files.chunks(files_a_commit) {
         let commit_id = random::id();
         let entry = Bytes::from(commit_of_expired(commit_id, lake.store().now_ms(), files));
-        committer.commit_proposal(&mut Change { lake, commit_id, entry }).await?;
+        committer
+            .commit_proposal(&mut Change {
+                lake,
+                commit_id,
+                entry,
+            })
+            .await?;
     }
     Ok(())
 }
@@ -69,22 +81,50 @@ mod tests {
 
     #[s3mq_testkit::test]
     async fn a_change_is_given_up_where_another_took_files_away_and_not_where_one_added_some() {
-        let server = Server::start(s3mq_server::Config::in_memory("s3mq")).await.unwrap();
+        let server = Server::start(s3mq_server::Config::in_memory("s3mq"))
+            .await
+            .unwrap();
         let keys = server.credentials();
-        let config =
-            Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
-        let lake = Lake::new(&Store::connect(config).await.unwrap(), "queue".parse().unwrap()).unwrap();
+        let config = Config::of_server(
+            &server.endpoint(),
+            "s3mq",
+            &keys.access_key,
+            &keys.secret_key,
+        )
+        .unwrap();
+        let lake = Lake::new(
+            &Store::connect(config).await.unwrap(),
+            "queue".parse().unwrap(),
+        )
+        .unwrap();
         // Versions 0 (the table) and 1 (an end of stream).
-        Producer::open(&lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
-        let file = LiveFile { path: "part-1.parquet".to_owned(), size: 1, committed_ms: 0, origin: None };
+        Producer::open(&lake, ProducerOptions::default())
+            .await
+            .unwrap()
+            .finish()
+            .await
+            .unwrap();
+        let file = LiveFile {
+            path: "part-1.parquet".to_owned(),
+            size: 1,
+            committed_ms: 0,
+            origin: None,
+        };
         let others = [
             r#"{"add":{"path":"x","partitionValues":{},"size":1,"modificationTime":1,"dataChange":true}}"#,
             r#"{"remove":{"path":"x","dataChange":false}}"#,
         ];
         for (other, is_committed) in others.into_iter().zip([true, false]) {
-            let tip = *lake.list_versions(None, usize::MAX).await.unwrap().last().unwrap();
+            let tip = *lake
+                .list_versions(None, usize::MAX)
+                .await
+                .unwrap()
+                .last()
+                .unwrap();
             let mut committer = Committer::after(lake.clone(), tip, BootInstant::now());
-            lake.write_entry(tip + 1, Bytes::from(other), Uuid::new_v4()).await.unwrap();
+            lake.write_entry(tip + 1, Bytes::from(other), Uuid::new_v4())
+                .await
+                .unwrap();
             let expired = expire(&lake, &mut committer, &[&file], 1).await;
             assert_eq!(expired.is_ok(), is_committed, "{expired:?}");
             let versions = lake.list_versions(None, usize::MAX).await.unwrap();

@@ -1,13 +1,14 @@
-//! Compaction: merges many small data files into one, with the same rows in the same order. Consumers skip
-//! the merged file, since they get its rows from the original ones. The merged file expires with its youngest
-//! row, so that no row is removed too early.
+//! Compaction: merges many small data files into one, with the same rows in the same order.
+//! Consumers skip the merged file, since they get its rows from the original ones. The merged file
+//! expires with its youngest row, so that no row is removed too early.
 //!
-//! Only files that a producer of ours wrote are merged, and only once there are enough for one commit. So each row is
-//! rewritten once, and not in each round.
+//! Only files that a producer of ours wrote are merged, and only once there are enough for one
+//! commit. So each row is rewritten once, and not in each round.
 //!
-//! A snapshot has the files without an origin first, by their times, and then the producers' batches. Saved positions rely on
-//! that rule. So compaction takes the batches in the order of their commits, leaves none out, and gives the results rising
-//! times. A batch that can't be merged is added again as it is, with such a time and without its origin.
+//! A snapshot has the files without an origin first, by their times, and then the producers'
+//! batches. Saved positions rely on that rule. So compaction takes the batches in the order of
+//! their commits, leaves none out, and gives the results rising times. A batch that can't be merged
+//! is added again as it is, with such a time and without its origin.
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -36,7 +37,8 @@ const MAX_SMALL_BYTES: u64 = 4 << 20;
 const MAX_BYTES: u64 = 64 << 20;
 const GETS_AT_ONCE: usize = 64;
 
-/// Merges small files, `files_at_once` at a time or fewer if they reach [`MAX_BYTES`]. Returns how many were merged.
+/// Merges small files, `files_at_once` at a time or fewer if they reach [`MAX_BYTES`]. Returns how
+/// many were merged.
 pub(super) async fn compact(
     lake: &Lake,
     committer: &mut Committer,
@@ -50,15 +52,29 @@ pub(super) async fn compact(
             .map_err(|reason| Access::Maintain.refused(lake, reason))?,
         false => Layout::OURS,
     };
-    let batches: Vec<_> = files.iter().copied().filter(|file| file.origin.is_some()).collect();
+    let batches: Vec<_> = files
+        .iter()
+        .copied()
+        .filter(|file| file.origin.is_some())
+        .collect();
     // Sorting takes requests.
     if groups(&batches, files_at_once).is_empty() {
         return Ok(0);
     }
     let batches = commit_order::sort(lake, table.version, batches).await?;
-    let compacted = files.iter().filter(|file| file.origin.is_none() && is_data_file(&file.path));
+    let compacted = files
+        .iter()
+        .filter(|file| file.origin.is_none() && is_data_file(&file.path));
     let latest_ms = compacted.map(|file| file.committed_ms).max().unwrap_or(0);
-    let (mut compaction, mut merged) = (Compaction { lake, committer, layout, latest_ms }, 0);
+    let (mut compaction, mut merged) = (
+        Compaction {
+            lake,
+            committer,
+            layout,
+            latest_ms,
+        },
+        0,
+    );
     for group in groups(&batches, files_at_once) {
         merged += compaction.replace(group).await?;
     }
@@ -109,15 +125,21 @@ enum Fetched {
 }
 
 impl Compaction<'_> {
-    /// Merges each run of small, intact batches, all in one commit. Returns how many batches were merged.
+    /// Merges each run of small, intact batches, all in one commit. Returns how many batches were
+    /// merged.
     async fn replace(&mut self, batches: &[&LiveFile]) -> Result<u64, CoreError> {
         let lake = self.lake;
-        let fetches: Vec<_> = batches.iter().map(|file| fetch(lake, file, &self.layout)).collect();
+        let fetches: Vec<_> = batches
+            .iter()
+            .map(|file| fetch(lake, file, &self.layout))
+            .collect();
         let fetched: Vec<_> = stream::iter(fetches).buffered(GETS_AT_ONCE).collect().await;
-        // A store may refuse a corrupt file for ever. If it refuses many, the store is at fault, and a later
-        // round merges them.
+        // A store may refuse a corrupt file for ever. If it refuses many, the store is at fault,
+        // and a later round merges them.
         let tolerated = (batches.iter().filter(|file| is_small(file)).count() / 20).max(1);
-        let mut refused = fetched.iter().filter(|one| matches!(one, Fetched::Refused(_)));
+        let mut refused = fetched
+            .iter()
+            .filter(|one| matches!(one, Fetched::Refused(_)));
         if let Some(Fetched::Refused(error)) = refused.nth(tolerated) {
             return Err(error.clone());
         }
@@ -144,9 +166,20 @@ impl Compaction<'_> {
         }
         added.extend(merge(lake, run, &mut removed).await?);
         let (commit_id, first_ms) = (random::id(), youngest_ms.max(self.latest_ms + 1));
-        let entry =
-            Bytes::from(commit_of_compaction(commit_id, lake.store().now_ms(), &removed, &added, first_ms));
-        self.committer.commit_proposal(&mut Change { lake, commit_id, entry }).await?;
+        let entry = Bytes::from(commit_of_compaction(
+            commit_id,
+            lake.store().now_ms(),
+            &removed,
+            &added,
+            first_ms,
+        ));
+        self.committer
+            .commit_proposal(&mut Change {
+                lake,
+                commit_id,
+                entry,
+            })
+            .await?;
         self.latest_ms = first_ms + added.len() as i64 - 1;
         Ok(removed.len() as u64)
     }
@@ -168,7 +201,8 @@ async fn youngest_fetched_ms(
     Ok(youngest_ms(lake, &served).await?.max(refused_ms))
 }
 
-/// Returns what takes the place of a run of batches. If that is a new file, the batches are appended to `removed`.
+/// Returns what takes the place of a run of batches. If that is a new file, the batches are
+/// appended to `removed`.
 async fn merge<'a>(
     lake: &Lake,
     run: Vec<(&'a LiveFile, Opened)>,
@@ -178,7 +212,10 @@ async fn merge<'a>(
         return Ok(Vec::new());
     }
     let (files, opened): (Vec<_>, Vec<_>) = run.into_iter().unzip();
-    let (bytes, columns) = (files.iter().map(|file| file.size as usize).sum(), lake.stats_columns());
+    let (bytes, columns) = (
+        files.iter().map(|file| file.size as usize).sum(),
+        lake.stats_columns(),
+    );
     match offload(bytes, move || parquet_file::merge(opened, &columns)).await? {
         Ok(Encoded { body, stats }) => {
             let (path, size) = (name(random::id()), body.len() as u64);
@@ -193,14 +230,27 @@ async fn merge<'a>(
             }])
         }
         Err(problem) => {
-            tracing::warn!("{} data files of {} stay as they are: {problem}", files.len(), lake.describe());
-            Ok(files.into_iter().map(|file| unchanged(file, None)).collect())
+            tracing::warn!(
+                "{} data files of {} stay as they are: {problem}",
+                files.len(),
+                lake.describe()
+            );
+            Ok(files
+                .into_iter()
+                .map(|file| unchanged(file, None))
+                .collect())
         }
     }
 }
 
 fn unchanged(batch: &LiveFile, stats: Option<String>) -> CompactedFile {
-    CompactedFile { is_new: false, path: batch.path.clone(), size: batch.size, rows: rows(batch), stats }
+    CompactedFile {
+        is_new: false,
+        path: batch.path.clone(),
+        size: batch.size,
+        rows: rows(batch),
+        stats,
+    }
 }
 
 fn rows(batch: &LiveFile) -> u64 {
@@ -208,13 +258,19 @@ fn rows(batch: &LiveFile) -> u64 {
 }
 
 fn warn_unmerged(lake: &Lake, file: &LiveFile, problem: &str) {
-    tracing::warn!("{} is not compacted: {problem}", lake.describe_key(&lake.prefix().join(&file.path)));
+    tracing::warn!(
+        "{} is not compacted: {problem}",
+        lake.describe_key(&lake.prefix().join(&file.path))
+    );
 }
 
 async fn fetch(lake: &Lake, file: &LiveFile, layout: &Layout) -> Fetched {
     if !is_small(file) {
-        let stats =
-            if layout.rows().is_some() { read_stats(lake, &file.path, file.size).await } else { None };
+        let stats = if layout.rows().is_some() {
+            read_stats(lake, &file.path, file.size).await
+        } else {
+            None
+        };
         return Fetched::Large(stats.and_then(|stats| lake.stats_columns().restrict(&stats)));
     }
     match open(lake, file, layout.clone()).await {
@@ -224,13 +280,23 @@ async fn fetch(lake: &Lake, file: &LiveFile, layout: &Layout) -> Fetched {
     }
 }
 
-/// Fetches a file. The inner error says that it is missing or damaged: in the merged file, its damage would have a valid
-/// checksum.
-async fn open(lake: &Lake, file: &LiveFile, layout: Layout) -> Result<Result<Opened, String>, CoreError> {
-    let (key, rows) = (lake.prefix().join(&file.path), file.origin.map(|origin| origin.rows));
+/// Fetches a file. The inner error says that it is missing or damaged: in the merged file, its
+/// damage would have a valid checksum.
+async fn open(
+    lake: &Lake,
+    file: &LiveFile,
+    layout: Layout,
+) -> Result<Result<Opened, String>, CoreError> {
+    let (key, rows) = (
+        lake.prefix().join(&file.path),
+        file.origin.map(|origin| origin.rows),
+    );
     let Some(body) = lake.read_file_twice(&key).await? else {
         return Ok(Err("it is no longer there".to_owned()));
     };
     let bytes = parquet_file::opening_bytes(&body);
-    offload(bytes, move || parquet_file::open(body, rows, &layout)?.with_readable_pages()).await
+    offload(bytes, move || {
+        parquet_file::open(body, rows, &layout)?.with_readable_pages()
+    })
+    .await
 }

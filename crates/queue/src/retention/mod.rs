@@ -1,12 +1,13 @@
-//! Retention: removes old messages from the table, then from the log, then from the store. One round does all of it and
-//! ends.
+//! Retention: removes old messages from the table, then from the log, then from the store. One
+//! round does all of it and ends.
 //!
-//! A data file is deleted only once it has left the table and no remaining log entry adds it. So a consumer, which follows
-//! the log, finds the data files of all remaining entries. A consumer that is too slow meets versions that are gone, and
-//! its error names them.
+//! A data file is deleted only once it has left the table and no remaining log entry adds it. So a
+//! consumer, which follows the log, finds the data files of all remaining entries. A consumer that
+//! is too slow meets versions that are gone, and its error names them.
 //!
-//! A lease keeps rounds apart, but the table's correctness depends on the log alone: a round gives up a commit if another
-//! writer has removed files from the table meanwhile. A round may be interrupted at any moment, and the next one continues.
+//! A lease keeps rounds apart, but the table's correctness depends on the log alone: a round gives
+//! up a commit if another writer has removed files from the table meanwhile. A round may be
+//! interrupted at any moment, and the next one continues.
 
 mod age;
 mod append_only;
@@ -49,31 +50,32 @@ use crate::table::ownership::check_writable;
 pub struct RetentionOptions {
     /// How long messages and log entries are kept.
     pub retention: Duration,
-    /// How long a data file is kept after it has left the table, for readers of earlier versions. A data file
-    /// that was never committed is kept for as long. Producers rely on [`Self::MIN_DELETED_FILE_RETENTION`].
-    /// If the table's `delta.deletedFileRetentionDuration` is shorter, that applies.
+    /// How long a data file is kept after it has left the table, for readers of earlier versions. A
+    /// data file that was never committed is kept for as long. Producers rely on
+    /// [`Self::MIN_DELETED_FILE_RETENTION`]. If the table's `delta.deletedFileRetentionDuration` is
+    /// shorter, that applies.
     pub deleted_file_retention: Duration,
     /// Whether to merge small data files of s3mq.
     pub compact: bool,
-    /// The most data files that one commit removes. Compaction merges this many small files into one, as soon as there are
-    /// as many.
+    /// The most data files that one commit removes. Compaction merges this many small files into
+    /// one, as soon as there are as many.
     pub files_a_commit: usize,
     /// Whether to keep messages that a subscription hasn't acknowledged, however old they are.
     pub keep_unacknowledged: bool,
-    /// Whether to remove the append-only property from a table that has it. Otherwise such a table is
-    /// refused.
+    /// Whether to remove the append-only property from a table that has it. Otherwise such a table
+    /// is refused.
     pub clear_append_only: bool,
 }
 
 impl RetentionOptions {
-    /// The number of files that a commit of `s3mq maintain` removes. Its entry has some 250 bytes for each
-    /// file, and every consumer reads it.
+    /// The number of files that a commit of `s3mq maintain` removes. Its entry has some 250 bytes
+    /// for each file, and every consumer reads it.
     pub const FILES_A_COMMIT: usize = 1000;
-    /// The shortest retention. Producers rely on it: they don't check again whether a log entry that they have just seen is
-    /// still there.
+    /// The shortest retention. Producers rely on it: they don't check again whether a log entry
+    /// that they have just seen is still there.
     pub const MIN_RETENTION: Duration = crate::log::MIN_RETENTION;
-    /// The shortest time for which a data file is kept after it has left the table. Producers rely on it to find their own
-    /// files.
+    /// The shortest time for which a data file is kept after it has left the table. Producers rely
+    /// on it to find their own files.
     pub const MIN_DELETED_FILE_RETENTION: Duration = crate::log::MIN_DELETED_FILE_RETENTION;
 }
 
@@ -109,12 +111,14 @@ pub(crate) fn maintain<'a>(
         let Some(lease) = lake.store().unless_full(lease).await else {
             return Err(make_room(lake, &opened, options).await?);
         };
-        let lease = lease.map(Lease::released_on_drop).map_err(|error| match error {
-            CoreError::LeaseHeld { holder, .. } => {
-                lake.cannot("maintain", format!("{holder} is already maintaining it"))
-            }
-            error => lake.cannot("maintain", error.to_string()),
-        })?;
+        let lease = lease
+            .map(Lease::released_on_drop)
+            .map_err(|error| match error {
+                CoreError::LeaseHeld { holder, .. } => {
+                    lake.cannot("maintain", format!("{holder} is already maintaining it"))
+                }
+                error => lake.cannot("maintain", error.to_string()),
+            })?;
         let maintained = tokio::select! {
             biased;
             maintained = lake.store().unless_full(round(lake, options)) => match maintained {
@@ -130,15 +134,23 @@ pub(crate) fn maintain<'a>(
 
 async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, CoreError> {
     let before = lake.store().requests();
-    // The listing comes first: it takes long, and a producer's checkpoint meanwhile would supersede this round's.
+    // The listing comes first: it takes long, and a producer's checkpoint meanwhile would supersede
+    // this round's.
     let stored = Arc::new(StoredFiles::list(lake, options.deleted_file_retention).await?);
-    // Read the clock before the table: if this process freezes, it must not judge files that it doesn't know.
+    // Read the clock before the table: if this process freezes, it must not judge files that it
+    // doesn't know.
     let now_ms = lake.store().now_ms();
     let opened = open_for_removal(lake, options.clear_append_only).await?;
-    // Later rounds clean the log up to this checkpoint, and this round reads the table's files from it.
-    let entries = opened.version.saturating_sub(last_checkpoint(lake).await?.unwrap_or(0));
+    // Later rounds clean the log up to this checkpoint, and this round reads the table's files from
+    // it.
+    let entries = opened
+        .version
+        .saturating_sub(last_checkpoint(lake).await?.unwrap_or(0));
     let requests_at_once = requests_for(entries);
-    let making = CheckpointOptions { requests_at_once, ..CheckpointOptions::default() };
+    let making = CheckpointOptions {
+        requests_at_once,
+        ..CheckpointOptions::default()
+    };
     let listed = stored.clone();
     let is_deleted = Box::new(move |path: &str, removed_ms| listed.is_deleted(path, removed_ms));
     let (mut checkpoints, made) =
@@ -153,11 +165,13 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     expire(lake, &mut committer, &expired, options.files_a_commit).await?;
     let (expired_files, mut compacted_files) = (expired.len() as u64, 0);
     if options.compact {
-        compacted_files = compact(lake, &mut committer, &opened, &kept, options.files_a_commit).await?;
+        compacted_files =
+            compact(lake, &mut committer, &opened, &kept, options.files_a_commit).await?;
     }
 
-    // Without a new checkpoint, each query would replay the addition and the removal of every merged file. A
-    // checkpoint is kept for as long as the log, so a few files among many aren't worth one.
+    // Without a new checkpoint, each query would replay the addition and the removal of every
+    // merged file. A checkpoint is kept for as long as the log, so a few files among many aren't
+    // worth one.
     let named_files = (files.live.len() + files.removed.len()) as u64;
     let is_worth_a_checkpoint = compacted_files > named_files / 20;
     let (deleted_log_files, deleted_data_files) =
@@ -169,7 +183,13 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     }
     let mut requests = lake.store().requests().since(&before);
     requests.add(&checkpoints);
-    Ok(Maintained { expired_files, compacted_files, deleted_log_files, deleted_data_files, requests })
+    Ok(Maintained {
+        expired_files,
+        compacted_files,
+        deleted_log_files,
+        deleted_data_files,
+        requests,
+    })
 }
 
 /// The time before which messages have expired at `now_ms`, both of the store's clock.
@@ -192,8 +212,8 @@ async fn expires_ms(
     Ok(expires_ms)
 }
 
-/// Cleans the log and deletes unused data files, given the files that the table had at `known_ms`. Returns
-/// how many log files and data files were deleted. Needs no room in the store.
+/// Cleans the log and deletes unused data files, given the files that the table had at `known_ms`.
+/// Returns how many log files and data files were deleted. Needs no room in the store.
 async fn delete_old(
     lake: &Lake,
     files: TableFiles,
@@ -202,20 +222,38 @@ async fn delete_old(
     expires_ms: i64,
 ) -> Result<(u64, u64), CoreError> {
     let (of_log, oldest_ms) = log_cleanup::clean(lake, expires_ms).await?;
-    let Some(oldest_ms) = oldest_ms else { return Ok((of_log, 0)) };
-    Ok((of_log, stored.delete_unused(lake, files, oldest_ms.min(known_ms)).await?))
+    let Some(oldest_ms) = oldest_ms else {
+        return Ok((of_log, 0));
+    };
+    Ok((
+        of_log,
+        stored
+            .delete_unused(lake, files, oldest_ms.min(known_ms))
+            .await?,
+    ))
 }
 
-/// Does what a round can do on a full store, from the last checkpoint. Returns the error that says so.
-async fn make_room(lake: &Lake, table: &Opened, options: &RetentionOptions) -> Result<CoreError, CoreError> {
+/// Does what a round can do on a full store, from the last checkpoint. Returns the error that says
+/// so.
+async fn make_room(
+    lake: &Lake,
+    table: &Opened,
+    options: &RetentionOptions,
+) -> Result<CoreError, CoreError> {
     let expires_ms = expires_ms(lake, table, options, lake.store().now_ms()).await?;
     let mut deleted = (0, 0);
     if let Some(&version) = lake.list_checkpoints(None).await?.last()
         && let Some(known_ms) = lake.written_ms(&lake.entry_key(version)).await?
     {
         let stored = StoredFiles::list(lake, options.deleted_file_retention).await?;
-        deleted =
-            delete_old(lake, TableFiles::read(lake, version).await?, &stored, known_ms, expires_ms).await?;
+        deleted = delete_old(
+            lake,
+            TableFiles::read(lake, version).await?,
+            &stored,
+            known_ms,
+            expires_ms,
+        )
+        .await?;
     }
     let problem = format!(
         "the store is full, and expiring messages takes a commit; {} unused objects were deleted; run it again once there \

@@ -15,11 +15,11 @@ use crate::table::open::Opened;
 
 /// The shortest pause between two rounds of retention.
 const MIN_PAUSE: Duration = Duration::from_secs(5);
-/// The shortest pause to which compaction may speed up the rounds, since each round makes a checkpoint and
-/// lists the table.
+/// The shortest pause to which compaction may speed up the rounds, since each round makes a
+/// checkpoint and lists the table.
 const MIN_PAUSE_TO_COMPACT: Duration = Duration::from_secs(60);
-/// The pause for compaction is also at least this multiple of the last round's duration, since checkpoints
-/// grow with each removed file.
+/// The pause for compaction is also at least this multiple of the last round's duration, since
+/// checkpoints grow with each removed file.
 const PAUSE_IN_ROUNDS: u32 = 20;
 
 impl RetentionOptions {
@@ -35,9 +35,15 @@ impl RetentionOptions {
 /// The pause after a round that `took` so long, beside a producer with this commit interval.
 fn pause(options: &RetentionOptions, interval: Duration, took: Duration) -> Duration {
     let until_enough_files = interval.saturating_mul(options.files_a_commit as u32);
-    let to_compact = until_enough_files.max(MIN_PAUSE_TO_COMPACT).max(took * PAUSE_IN_ROUNDS);
+    let to_compact = until_enough_files
+        .max(MIN_PAUSE_TO_COMPACT)
+        .max(took * PAUSE_IN_ROUNDS);
     let pause = RetentionOptions::pause_for(options.retention);
-    if options.compact { pause.min(to_compact) } else { pause }
+    if options.compact {
+        pause.min(to_compact)
+    } else {
+        pause
+    }
 }
 
 /// Maintains a table until it is ended or dropped.
@@ -50,8 +56,14 @@ pub(crate) struct Rounds {
 }
 
 impl Rounds {
-    pub(crate) fn start(lake: &Lake, table: &Opened, options: RetentionOptions, interval: Duration) -> Self {
-        let ((closing, closes), (catching_up, caught_up)) = (oneshot::channel(), oneshot::channel());
+    pub(crate) fn start(
+        lake: &Lake,
+        table: &Opened,
+        options: RetentionOptions,
+        interval: Duration,
+    ) -> Self {
+        let ((closing, closes), (catching_up, caught_up)) =
+            (oneshot::channel(), oneshot::channel());
         let (place, lake, is_new) = (lake.describe(), lake.clone(), table.version == 0);
         let task = JoinSet::from_iter([async move {
             if timeout(MIN_PAUSE, closes).await.is_ok() && is_new {
@@ -70,10 +82,16 @@ impl Rounds {
                 next = run_round(&lake, &options, interval).await;
             }
         }]);
-        Self { place, task, closing, caught_up }
+        Self {
+            place,
+            task,
+            closing,
+            caught_up,
+        }
     }
 
-    /// Finishes a round that was overdue, since the table's producers may all be as short-lived as this one.
+    /// Finishes a round that was overdue, since the table's producers may all be as short-lived as
+    /// this one.
     pub(crate) async fn end(mut self, patience: Option<&Patience>) {
         if let Some(patience) = patience {
             let _ = self.closing.send(());
@@ -89,7 +107,8 @@ impl Rounds {
     }
 }
 
-/// The time since any process last worked on a round; `None` if none has, or if it was killed in the round.
+/// The time since any process last worked on a round; `None` if none has, or if it was killed in
+/// the round.
 async fn since_last_round(lake: &Lake) -> Option<Duration> {
     let lease = LeaseObject::<()>::new(lake.store(), lake.prefix().join(MAINTAINER));
     let (record, version) = lease.read_once().await.ok()??;
@@ -119,7 +138,16 @@ mod tests {
             keep_unacknowledged: false,
             clear_append_only: false,
         };
-        let after = |seconds| pause(&options, Duration::from_millis(100), Duration::from_secs(seconds));
-        assert_eq!([1, 60, 600].map(|seconds| after(seconds).as_secs()), [100, 1_200, 3_600]);
+        let after = |seconds| {
+            pause(
+                &options,
+                Duration::from_millis(100),
+                Duration::from_secs(seconds),
+            )
+        };
+        assert_eq!(
+            [1, 60, 600].map(|seconds| after(seconds).as_secs()),
+            [100, 1_200, 3_600]
+        );
     }
 }

@@ -20,8 +20,9 @@ use crate::log::lake::Lake;
 pub(super) struct TableFiles {
     /// The data files that the table has, the oldest first.
     pub live: Vec<LiveFile>,
-    /// The paths of data files that left the table, and when, in Unix milliseconds. Checkpoints drop them after the table's
-    /// `delta.deletedFileRetentionDuration`, or once we have deleted the file.
+    /// The paths of data files that left the table, and when, in Unix milliseconds. Checkpoints
+    /// drop them after the table's `delta.deletedFileRetentionDuration`, or once we have deleted
+    /// the file.
     pub removed: Vec<(String, i64)>,
 }
 
@@ -29,13 +30,23 @@ impl TableFiles {
     /// Reads the data files from the checkpoint of this version.
     pub(super) async fn read(lake: &Lake, version: u64) -> Result<Self, CoreError> {
         let failed = |detail: String| {
-            lake.cannot("maintain", format!("the checkpoint of version {version} can't be read: {detail}"))
+            lake.cannot(
+                "maintain",
+                format!("the checkpoint of version {version} can't be read: {detail}"),
+            )
         };
-        let checkpoint = lake.prefix().child("_delta_log").join(&checkpoint_name(version));
+        let checkpoint = lake
+            .prefix()
+            .child("_delta_log")
+            .join(&checkpoint_name(version));
         let Some(checkpoint) = lake.read_file(&checkpoint).await? else {
-            return Err(failed("it is missing, or split into several files".to_owned()));
+            return Err(failed(
+                "it is missing, or split into several files".to_owned(),
+            ));
         };
-        spawn_blocking(move || Self::parse(checkpoint)).await?.map_err(failed)
+        spawn_blocking(move || Self::parse(checkpoint))
+            .await?
+            .map_err(failed)
     }
 
     fn parse(checkpoint: Bytes) -> Result<Self, String> {
@@ -53,20 +64,29 @@ impl TableFiles {
             "sidecar.path",
         ];
         let columns = ProjectionMask::columns(builder.parquet_schema(), columns);
-        let reader = builder.with_projection(columns).build().map_err(|error| error.to_string())?;
+        let reader = builder
+            .with_projection(columns)
+            .build()
+            .map_err(|error| error.to_string())?;
         let mut files = Self::default();
         for rows in reader {
             let rows = rows.map_err(|error| error.to_string())?;
-            if rows.column_by_name("sidecar").is_some_and(|sidecars| sidecars.null_count() < rows.num_rows())
+            if rows
+                .column_by_name("sidecar")
+                .is_some_and(|sidecars| sidecars.null_count() < rows.num_rows())
             {
                 return Err("it has sidecars".to_owned());
             }
-            // A table that declares the feature was refused already. Merging such a file would bring its deleted rows back.
+            // A table that declares the feature was refused already. Merging such a file would
+            // bring its deleted rows back.
             let vectors = rows
                 .column_by_name("add")
                 .and_then(|adds| adds.as_struct_opt()?.column_by_name("deletionVector"));
             if vectors.is_some_and(|vectors| vectors.logical_null_count() < rows.num_rows()) {
-                return Err("a data file has a deletion vector; have its writer rewrite the file".to_owned());
+                return Err(
+                    "a data file has a deletion vector; have its writer rewrite the file"
+                        .to_owned(),
+                );
             }
             files
                 .take(&rows)
@@ -79,29 +99,47 @@ impl TableFiles {
     fn take(&mut self, rows: &RecordBatch) -> Option<()> {
         let adds = rows.column_by_name("add")?.as_struct_opt()?;
         let paths = adds.column_by_name("path")?.as_string_opt::<i32>()?;
-        let sizes = adds.column_by_name("size")?.as_primitive_opt::<Int64Type>()?;
-        let times = adds.column_by_name("modificationTime")?.as_primitive_opt::<Int64Type>()?;
-        let tags = adds.column_by_name("tags").and_then(|tags| tags.as_map_opt());
-        self.live.extend((0..rows.num_rows()).filter(|&row| adds.is_valid(row)).map(|row| LiveFile {
-            path: paths.value(row).to_owned(),
-            size: sizes.value(row) as u64,
-            committed_ms: times.value(row),
-            origin: tags.and_then(|tags| origin_of_tags(&tags_of(tags, row)?)),
-        }));
+        let sizes = adds
+            .column_by_name("size")?
+            .as_primitive_opt::<Int64Type>()?;
+        let times = adds
+            .column_by_name("modificationTime")?
+            .as_primitive_opt::<Int64Type>()?;
+        let tags = adds
+            .column_by_name("tags")
+            .and_then(|tags| tags.as_map_opt());
+        self.live.extend(
+            (0..rows.num_rows())
+                .filter(|&row| adds.is_valid(row))
+                .map(|row| LiveFile {
+                    path: paths.value(row).to_owned(),
+                    size: sizes.value(row) as u64,
+                    committed_ms: times.value(row),
+                    origin: tags.and_then(|tags| origin_of_tags(&tags_of(tags, row)?)),
+                }),
+        );
         // A table from which nothing was ever removed may have no such column.
-        let Some(removes) = rows.column_by_name("remove") else { return Some(()) };
+        let Some(removes) = rows.column_by_name("remove") else {
+            return Some(());
+        };
         let removes = removes.as_struct_opt()?;
         let paths = removes.column_by_name("path")?.as_string_opt::<i32>()?;
-        let times = removes.column_by_name("deletionTimestamp")?.as_primitive_opt::<Int64Type>()?;
+        let times = removes
+            .column_by_name("deletionTimestamp")?
+            .as_primitive_opt::<Int64Type>()?;
         let removed = (0..rows.num_rows()).filter(|&row| removes.is_valid(row));
-        self.removed.extend(removed.map(|row| (paths.value(row).to_owned(), times.value(row))));
+        self.removed
+            .extend(removed.map(|row| (paths.value(row).to_owned(), times.value(row))));
         Some(())
     }
 }
 
 fn tags_of(tags: &MapArray, row: usize) -> Option<HashMap<String, Option<String>>> {
     let tags = tags.is_valid(row).then(|| tags.value(row))?;
-    let (names, values) = (tags.column(0).as_string_opt::<i32>()?, tags.column(1).as_string_opt::<i32>()?);
+    let (names, values) = (
+        tags.column(0).as_string_opt::<i32>()?,
+        tags.column(1).as_string_opt::<i32>()?,
+    );
     Some(
         names
             .iter()

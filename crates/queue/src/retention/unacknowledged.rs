@@ -1,4 +1,5 @@
-//! Messages that a subscription hasn't acknowledged. Retention keeps them, or warns that it doesn't.
+//! Messages that a subscription hasn't acknowledged. Retention keeps them, or warns that it
+//! doesn't.
 
 use std::time::Duration;
 
@@ -13,10 +14,12 @@ use crate::table::open::Opened;
 /// The most time from a data file's `modificationTime` to the moment when the store has its commit.
 const COMMIT_TAKES: Duration = Duration::from_secs(600);
 
-/// The earliest `modificationTime` of data files with messages that a subscription hasn't acknowledged, in Unix
-/// milliseconds; `i64::MAX` if there are none.
+/// The earliest `modificationTime` of data files with messages that a subscription hasn't
+/// acknowledged, in Unix milliseconds; `i64::MAX` if there are none.
 pub(super) async fn since_ms(lake: &Lake, table: &Opened) -> Result<i64, CoreError> {
-    let Some((mark, name)) = slowest_subscription(lake, table).await? else { return Ok(i64::MAX) };
+    let Some((mark, name)) = slowest_subscription(lake, table).await? else {
+        return Ok(i64::MAX);
+    };
     if mark.is_in_snapshot() {
         tracing::info!("the subscription {name} keeps the whole table");
         return Ok(0);
@@ -24,19 +27,35 @@ pub(super) async fn since_ms(lake: &Lake, table: &Opened) -> Result<i64, CoreErr
     if mark.version > table.version {
         return Ok(i64::MAX);
     }
-    tracing::info!("the subscription {name} keeps what was committed from version {} on", mark.version);
+    tracing::info!(
+        "the subscription {name} keeps what was committed from version {} on",
+        mark.version
+    );
     // If that version is gone, the subscription has yet to acknowledge everything that is left.
     let written_ms = lake.written_ms(&lake.entry_key(mark.version)).await?;
     Ok(written_ms.map_or(0, |written_ms| written_ms - COMMIT_TAKES.as_millis() as i64))
 }
 
-/// Warns of each subscription with unacknowledged messages that were committed before `before_ms`, of the store's clock.
-pub(super) async fn warn_if_older(lake: &Lake, table: &Opened, before_ms: i64) -> Result<(), CoreError> {
+/// Warns of each subscription with unacknowledged messages that were committed before `before_ms`,
+/// of the store's clock.
+pub(super) async fn warn_if_older(
+    lake: &Lake,
+    table: &Opened,
+    before_ms: i64,
+) -> Result<(), CoreError> {
     let marks = mark_delete_positions(lake).await?;
-    let oldest = if marks.is_empty() { None } else { lake.oldest_version().await? };
+    let oldest = if marks.is_empty() {
+        None
+    } else {
+        lake.oldest_version().await?
+    };
     for (name, mark) in marks {
         // A snapshot has the rows of all earlier versions.
-        let mark = if mark.is_in_snapshot() { Position::default() } else { mark };
+        let mark = if mark.is_in_snapshot() {
+            Position::default()
+        } else {
+            mark
+        };
         let mark = mark.max(Position::of_version(oldest.unwrap_or(0)));
         if let Some(version) = first_older(lake, mark, table.version, before_ms).await? {
             tracing::warn!(
@@ -61,7 +80,11 @@ async fn first_older(
         if read.written_ms >= before_ms {
             break;
         }
-        let end = |(file, add): (u32, Add)| Position { version, file, message: add.rows.unwrap_or(u64::MAX) };
+        let end = |(file, add): (u32, Add)| Position {
+            version,
+            file,
+            message: add.rows.unwrap_or(u64::MAX),
+        };
         let adds = read.parse()?.map(|entry| entry.adds).unwrap_or_default();
         if (0..).zip(adds).map(end).any(|end| end > mark) {
             return Ok(Some(version));

@@ -1,5 +1,6 @@
-//! Deletes data files that are no longer needed by the table, by a remaining log entry or by a reader of an earlier
-//! version. That includes files of killed producers, which were never committed.
+//! Deletes data files that are no longer needed by the table, by a remaining log entry or by a
+//! reader of an earlier version. That includes files of killed producers, which were never
+//! committed.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -15,8 +16,8 @@ use crate::table::objects::{delete_all, list};
 /// Our data files in the store, by one listing.
 #[derive(Debug)]
 pub(super) struct StoredFiles {
-    /// When each file was stored, by its path within the table. Times are Unix milliseconds of the store's
-    /// clock.
+    /// When each file was stored, by its path within the table. Times are Unix milliseconds of the
+    /// store's clock.
     written_ms: HashMap<String, i64>,
     listed_ms: i64,
     grace_ms: i64,
@@ -26,8 +27,9 @@ impl StoredFiles {
     /// Lists the data files. `grace` is how long an unused file is kept.
     pub(super) async fn list(lake: &Lake, grace: Duration) -> Result<Self, CoreError> {
         let listed_ms = lake.store().now_ms();
-        // This offset skips the log, whose keys come before those of data files. The name of the data files' own directory
-        // wouldn't do: SeaweedFS leaves out a directory that the offset names.
+        // This offset skips the log, whose keys come before those of data files. The name of the
+        // data files' own directory wouldn't do: SeaweedFS leaves out a directory that the offset
+        // names.
         let first = lake.prefix().join("_delta_log~");
         let files = list(lake, Some(&first)).try_filter_map(|object| {
             let path = lake.relative(&object.location);
@@ -37,12 +39,16 @@ impl StoredFiles {
             .try_collect()
             .await
             .map_err(|error| lake.failed(format!("LIST of {}", lake.describe()), &error))?;
-        Ok(Self { written_ms, listed_ms, grace_ms: grace.as_millis() as i64 })
+        Ok(Self {
+            written_ms,
+            listed_ms,
+            grace_ms: grace.as_millis() as i64,
+        })
     }
 
-    /// Whether a file of ours that left the table at `removed_ms` has been deleted. A listing may lack a key,
-    /// so the answer is always `false` during the grace period, in which the file's `remove` is what protects
-    /// it.
+    /// Whether a file of ours that left the table at `removed_ms` has been deleted. A listing may
+    /// lack a key, so the answer is always `false` during the grace period, in which the file's
+    /// `remove` is what protects it.
     pub(super) fn is_deleted(&self, path: &str, removed_ms: i64) -> bool {
         !self.is_in_grace(removed_ms) && is_data_file(path) && !self.written_ms.contains_key(path)
     }
@@ -51,24 +57,38 @@ impl StoredFiles {
         removed_ms >= self.listed_ms - self.grace_ms
     }
 
-    /// Deletes the files that aren't in the table, didn't leave it within the grace, and were stored more than the grace
-    /// before the log's oldest entry, which was written at `oldest_ms`. A file is stored before the entry that adds its
-    /// messages is written, so no remaining entry needs one of these. Returns how many were deleted.
+    /// Deletes the files that aren't in the table, didn't leave it within the grace, and were
+    /// stored more than the grace before the log's oldest entry, which was written at `oldest_ms`.
+    /// A file is stored before the entry that adds its messages is written, so no remaining entry
+    /// needs one of these. Returns how many were deleted.
     pub(super) async fn delete_unused(
         &self,
         lake: &Lake,
         files: TableFiles,
         oldest_ms: i64,
     ) -> Result<u64, CoreError> {
-        // The log may have a file's whole URI. Its name is unique, and has no characters that are encoded there.
+        // The log may have a file's whole URI. Its name is unique, and has no characters that are
+        // encoded there.
         fn name(path: &str) -> Option<&str> {
             path.rsplit('/').next()
         }
         let mut unused: Vec<_> = {
-            let removed = files.removed.iter().filter(|(_, ms)| self.is_in_grace(*ms)).map(|(path, _)| path);
-            let used: HashSet<_> =
-                files.live.iter().map(|file| &file.path).chain(removed).map(|path| name(path)).collect();
-            let old = self.written_ms.iter().filter(|(_, ms)| **ms < oldest_ms - self.grace_ms);
+            let removed = files
+                .removed
+                .iter()
+                .filter(|(_, ms)| self.is_in_grace(*ms))
+                .map(|(path, _)| path);
+            let used: HashSet<_> = files
+                .live
+                .iter()
+                .map(|file| &file.path)
+                .chain(removed)
+                .map(|path| name(path))
+                .collect();
+            let old = self
+                .written_ms
+                .iter()
+                .filter(|(_, ms)| **ms < oldest_ms - self.grace_ms);
             old.filter(|(path, _)| !used.contains(&name(path)))
                 .map(|(path, _)| lake.prefix().join(path))
                 .collect()

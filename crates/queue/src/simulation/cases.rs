@@ -22,7 +22,8 @@ const REGISTRATION: &str = "00000000-0000-";
 /// A text in the key of a subscription's change marker.
 const CHANGE_MARKER: &str = "ffffffff-ffff-";
 
-/// Runs a history with each type of subscription. Further seeds, as in CI, add other clocks and kinds of producers.
+/// Runs a history with each type of subscription. Further seeds, as in CI, add other clocks and
+/// kinds of producers.
 fn each(history: impl AsyncFn(&mut World) + Copy) {
     for seed in seeds(0..4).take(12) {
         simulate(seed, history).unwrap_or_else(|problem| panic!("{problem}"));
@@ -37,7 +38,8 @@ impl World {
         sleep(15 * SECOND).await;
     }
 
-    /// Has a subscription acknowledge some messages, and leaves it with others that are old enough to expire.
+    /// Has a subscription acknowledge some messages, and leaves it with others that are old enough
+    /// to expire.
     async fn leave_a_backlog(&mut self) {
         self.stream().await;
         self.kill(Role::Consumer, usize::MAX);
@@ -55,19 +57,35 @@ impl World {
     }
 
     fn versions(&self) -> Vec<u64> {
-        let version = |key: &String| key.strip_prefix("t/_delta_log/")?.strip_suffix(".json")?.parse().ok();
-        self.bucket.lock().objects.keys().filter_map(version).collect()
+        let version = |key: &String| {
+            key.strip_prefix("t/_delta_log/")?
+                .strip_suffix(".json")?
+                .parse()
+                .ok()
+        };
+        self.bucket
+            .lock()
+            .objects
+            .keys()
+            .filter_map(version)
+            .collect()
     }
 
     /// Ends the consumers, and returns their objects in format 1 of the subscription state.
     fn state_without_its_table(&mut self) -> Objects {
         self.kill(Role::Consumer, usize::MAX);
         let mut objects = self.bucket.lock().objects.clone();
-        objects.retain(|key, _| key.starts_with("t/_s3mq/subscriptions/") && !key.contains(REGISTRATION));
+        objects.retain(|key, _| {
+            key.starts_with("t/_s3mq/subscriptions/") && !key.contains(REGISTRATION)
+        });
         objects.retain(|key, _| !key.contains(CHANGE_MARKER));
         for object in objects.values_mut() {
             let mut record: Value = serde_json::from_slice(&object.body).unwrap();
-            record["state"].as_object_mut().unwrap().remove("table").unwrap();
+            record["state"]
+                .as_object_mut()
+                .unwrap()
+                .remove("table")
+                .unwrap();
             object.body = record.to_string().into();
         }
         objects
@@ -95,7 +113,11 @@ fn a_cursor_without_a_table_is_adopted_unless_it_is_older_than_the_table() {
         world.bucket.lock().ledger.acknowledged.clear();
         world.consume().await;
         sleep(15 * SECOND).await;
-        assert_eq!(world.bucket.lock().ledger.acknowledged.len(), 0, "nothing comes again");
+        assert_eq!(
+            world.bucket.lock().ledger.acknowledged.len(),
+            0,
+            "nothing comes again"
+        );
 
         let state = world.state_without_its_table();
         world.clean().await;
@@ -108,12 +130,25 @@ fn a_cursor_without_a_table_is_adopted_unless_it_is_older_than_the_table() {
 fn a_position_beyond_the_log_or_before_it_is_refused() {
     each(async |world| {
         world.produce(Frozen::No).await;
-        let consumer = ConsumerOptions { start: Start::Version(99), ..ConsumerOptions::default() };
-        let options = SubscriptionOptions { consumer, ..SubscriptionOptions::default() };
-        let error = Subscription::open(&world.lake, name(), options).await.unwrap_err();
-        assert!(error.to_string().contains("would be at version 99"), "{error}");
+        let consumer = ConsumerOptions {
+            start: Start::Version(99),
+            ..ConsumerOptions::default()
+        };
+        let options = SubscriptionOptions {
+            consumer,
+            ..SubscriptionOptions::default()
+        };
+        let error = Subscription::open(&world.lake, name(), options)
+            .await
+            .unwrap_err();
+        assert!(
+            error.to_string().contains("would be at version 99"),
+            "{error}"
+        );
         world.age().await;
-        let error = seek_subscription(&world.lake, &name(), Start::Version(0)).await.unwrap_err();
+        let error = seek_subscription(&world.lake, &name(), Start::Version(0))
+            .await
+            .unwrap_err();
         assert!(error.to_string().contains("version 0 is gone"), "{error}");
     });
 }
@@ -144,7 +179,9 @@ fn clean_outlasts_a_consumer_that_has_long_been_idle() {
 fn clean_ends_live_processes_and_leaves_nothing() {
     each(async |world| {
         world.consume().await;
-        let mut producer = Producer::open(&world.lake, ProducerOptions::default()).await.unwrap();
+        let mut producer = Producer::open(&world.lake, ProducerOptions::default())
+            .await
+            .unwrap();
         let sending = tokio::spawn(async move {
             while producer.append(Batch::from_iter(["x"])).await.is_ok() {
                 sleep(SECOND / 5).await;
@@ -192,20 +229,36 @@ fn a_full_bucket_is_emptied() {
     each(async |world| {
         world.produce(Frozen::No).await;
         sleep(10 * SECOND).await;
-        make_checkpoint(&world.lake, 2, CheckpointOptions::default()).await.1.unwrap();
+        make_checkpoint(&world.lake, 2, CheckpointOptions::default())
+            .await
+            .1
+            .unwrap();
         sleep(2 * RETENTION).await;
-        let full =
-            *[(400, "XMinioAdminBucketQuotaExceeded", Of::Writes), (507, "XMinioStorageFull", Of::Writes)]
-                .choose(&mut world.random)
-                .unwrap();
+        let full = *[
+            (400, "XMinioAdminBucketQuotaExceeded", Of::Writes),
+            (507, "XMinioStorageFull", Of::Writes),
+        ]
+        .choose(&mut world.random)
+        .unwrap();
         world.bucket.lock().outage = Some(full);
         world.maintain(Frozen::No).await;
         sleep(SECOND).await;
         assert!(
-            world.lake.store().objects().head(&world.lake.entry_key(0)).await.is_err(),
+            world
+                .lake
+                .store()
+                .objects()
+                .head(&world.lake.entry_key(0))
+                .await
+                .is_err(),
             "the log is cleaned"
         );
-        assert!(lock_out_benches(&world.lake, true, "clean").await.unwrap().is_empty());
+        assert!(
+            lock_out_benches(&world.lake, true, "clean")
+                .await
+                .unwrap()
+                .is_empty()
+        );
         world.clean().await;
         assert_eq!(world.bucket.lock().objects.len(), 0);
         world.bucket.lock().outage = None;
@@ -249,7 +302,12 @@ fn frozen_producers_do_not_take_each_others_late_commits_for_the_log() {
     each(async |world| {
         for _ in 0..3 {
             world.produce(Frozen::No).await;
-            world.processes.last().unwrap().connection.freeze(Frozen::BeforeACommit);
+            world
+                .processes
+                .last()
+                .unwrap()
+                .connection
+                .freeze(Frozen::BeforeACommit);
         }
         sleep(3 * SECOND).await;
         world.age().await;
@@ -266,9 +324,13 @@ fn expired_versions_without_messages_are_no_loss() {
             subscription_type: world.subscription_type,
             ..SubscriptionOptions::default()
         };
-        let mut subscription = Subscription::open(&world.lake, name(), options.clone()).await.unwrap();
+        let mut subscription = Subscription::open(&world.lake, name(), options.clone())
+            .await
+            .unwrap();
         while subscription.acknowledged_messages() < 9 {
-            let Delivery::Messages(messages) = subscription.receive(9).await.unwrap() else { continue };
+            let Delivery::Messages(messages) = subscription.receive(9).await.unwrap() else {
+                continue;
+            };
             subscription.ack(&messages);
         }
         subscription.close().await.unwrap();
@@ -279,7 +341,9 @@ fn expired_versions_without_messages_are_no_loss() {
         }
         assert!(world.versions()[0] > 4, "{:?}", world.versions());
         world.produce_batches(Frozen::No, 1, SECOND).await;
-        let mut subscription = Subscription::open(&world.lake, name(), options).await.unwrap();
+        let mut subscription = Subscription::open(&world.lake, name(), options)
+            .await
+            .unwrap();
         let next = subscription.receive(9).await.unwrap();
         assert!(
             matches!(&next, Delivery::Messages(next) if next.iter().next() == Some(b"<<<9>>>")),
@@ -315,7 +379,8 @@ fn a_member_adds_no_dead_letter_that_an_earlier_owner_of_the_slot_has_added() {
         world.consume().await;
         world.produce_batches(Frozen::No, 1, SECOND).await;
         sleep(8 * SECOND).await;
-        // Message 12 will be the first of version 6. The consumer passes this commit when it adds message 6.
+        // Message 12 will be the first of version 6. The consumer passes this commit when it adds
+        // message 6.
         let table = world.bucket.lock().ledger.table.clone().unwrap();
         let (id, app_id) = (random::id(), format!("s/{table}/6.0.0"));
         let mut entry = commit_of_nothing(id, 0);
@@ -339,12 +404,18 @@ fn a_backlog_that_is_longer_than_the_window_comes_whole_through_trouble() {
             world.consume().await;
             world.kill(Role::Consumer, 1);
             world.produce_batches(Frozen::No, 1_200, SECOND / 100).await;
-            world.until("the producer to end", |world| world.processes.is_empty()).await;
+            world
+                .until("the producer to end", |world| world.processes.is_empty())
+                .await;
             assert!(world.versions().len() > 1_100);
             world.bucket.lock().is_a_cluster = true;
             world.consume().await;
             world.consume().await;
-            world.until("some messages", |world| !world.bucket.lock().ledger.acknowledged.is_empty()).await;
+            world
+                .until("some messages", |world| {
+                    !world.bucket.lock().ledger.acknowledged.is_empty()
+                })
+                .await;
             world.outage().await;
             world.kill(Role::Consumer, 1);
         })
@@ -361,7 +432,10 @@ fn producers_that_begin_together_stop_racing_for_versions() {
             let (connection, lake) = table(&world.bucket).await;
             // Start on a whole second, so that all producers have the same intervals.
             sleep(SECOND - Duration::from_nanos(s3mq_clock::monotonic_ns() % 1_000_000_000)).await;
-            producers.push((connection, Queue::from_checked(lake).producer().open().await.unwrap()));
+            producers.push((
+                connection,
+                Queue::from_checked(lake).producer().open().await.unwrap(),
+            ));
         }
         for second in 0..30 {
             if second == 20 {
@@ -375,7 +449,13 @@ fn producers_that_begin_together_stop_racing_for_versions() {
             }
         }
         let is_commit = |request: &&String| request.contains("PUT /s3mq/t/_delta_log/");
-        let puts = world.bucket.lock().requests.iter().filter(is_commit).count();
+        let puts = world
+            .bucket
+            .lock()
+            .requests
+            .iter()
+            .filter(is_commit)
+            .count();
         assert!((29..=31).contains(&puts), "{puts} PUTs for 30 commits");
         for (_, producer) in &producers {
             producer.close().await.unwrap();
@@ -401,7 +481,11 @@ fn a_late_entry_does_not_let_retention_delete_files_of_older_entries() {
         world.round(false).await;
         advance(720 * SECOND).await;
         assert!(world.versions()[0] > 1);
-        world.lake.write_entry(0, first, random::id()).await.unwrap();
+        world
+            .lake
+            .write_entry(0, first, random::id())
+            .await
+            .unwrap();
         world.round(false).await;
         world.bucket.lock().objects.remove(&key);
     });
@@ -413,7 +497,10 @@ fn the_preflight_finds_conditions_that_are_not_atomic() {
         for (is_racy, expected) in [(false, Ok(true)), (true, Err("If-None-Match: *"))] {
             world.bucket.lock().is_racy = is_racy;
             let key = format!("race-{is_racy}").into();
-            assert_eq!(storage::races_on(world.lake.store().objects().as_ref(), &key, true).await, expected);
+            assert_eq!(
+                storage::races_on(world.lake.store().objects().as_ref(), &key, true).await,
+                expected
+            );
         }
         world.bucket.lock().is_racy = false;
     })
@@ -426,20 +513,33 @@ fn the_rest_of_a_snapshot_that_has_expired_is_reported() {
         world.produce_batches(Frozen::No, 3, SECOND).await;
         sleep(8 * SECOND).await;
         // Another client cleans the log, and keeps the rows.
-        make_checkpoint(&world.lake, 4, CheckpointOptions::default()).await.1.unwrap();
+        make_checkpoint(&world.lake, 4, CheckpointOptions::default())
+            .await
+            .1
+            .unwrap();
         for version in 0..4 {
-            world.bucket.lock().objects.remove(world.lake.entry_key(version).as_ref());
+            world
+                .bucket
+                .lock()
+                .objects
+                .remove(world.lake.entry_key(version).as_ref());
         }
         world.bucket.lock().ledger.forget_table();
-        let mut subscription = Subscription::open(&world.lake, name(), Default::default()).await.unwrap();
-        let Delivery::Messages(first) = subscription.receive(1).await.unwrap() else { panic!() };
+        let mut subscription = Subscription::open(&world.lake, name(), Default::default())
+            .await
+            .unwrap();
+        let Delivery::Messages(first) = subscription.receive(1).await.unwrap() else {
+            panic!()
+        };
         assert!(first.positions().all(Position::is_in_snapshot));
         subscription.close().await.unwrap();
         for _ in 0..4 {
             world.round(false).await;
             advance(8 * RETENTION).await;
         }
-        let mut subscription = Subscription::open(&world.lake, name(), Default::default()).await.unwrap();
+        let mut subscription = Subscription::open(&world.lake, name(), Default::default())
+            .await
+            .unwrap();
         let next = timeout(9 * SECOND, subscription.receive(1)).await;
         assert!(matches!(next, Ok(Ok(Delivery::Removed(_)))), "{next:?}");
         subscription.close().await.unwrap();
@@ -451,8 +551,19 @@ fn the_rest_of_a_snapshot_that_has_expired_is_reported() {
 fn a_subscription_that_is_in_use_names_its_type() {
     simulate(2, async |world| {
         world.stream().await;
-        let error = Subscription::open(&world.lake, name(), Default::default()).await.unwrap_err();
-        assert!(matches!(error, CoreError::OtherType { existing: Shared, .. }), "{error}");
+        let error = Subscription::open(&world.lake, name(), Default::default())
+            .await
+            .unwrap_err();
+        assert!(
+            matches!(
+                error,
+                CoreError::OtherType {
+                    existing: Shared,
+                    ..
+                }
+            ),
+            "{error}"
+        );
     })
     .unwrap();
 }
@@ -465,7 +576,14 @@ fn a_commit_after_the_machine_has_slept_has_the_time_of_day() {
         let woken = std::time::UNIX_EPOCH + Duration::from_micros(s3mq_clock::wall_us() as u64);
         producer.send("after").await.unwrap();
         producer.close().await.unwrap();
-        let batch = queue.consumer().open().await.unwrap().receive_batch(1).await.unwrap();
+        let batch = queue
+            .consumer()
+            .open()
+            .await
+            .unwrap()
+            .receive_batch(1)
+            .await
+            .unwrap();
         assert!((woken..woken + SECOND).contains(&batch.commit_time().unwrap()));
     });
 }

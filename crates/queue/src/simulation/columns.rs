@@ -12,16 +12,26 @@ fn column(name: &str) -> String {
 }
 
 fn adding(queue: &Queue, name: &str) -> ProducerBuilder {
-    queue.producer().schema(Schema::from_json(column(name)).unwrap()).add_columns(true)
+    queue
+        .producer()
+        .schema(Schema::from_json(column(name)).unwrap())
+        .add_columns(true)
 }
 
 /// The names of the fields that aren't null in the first rows.
 async fn filled(queue: &Queue, rows: usize) -> Vec<String> {
     let (mut consumer, mut names) = (queue.consumer().open().await.unwrap(), Vec::new());
     for _ in 0..rows {
-        let message = timeout(60 * SECOND, consumer.receive()).await.unwrap().unwrap();
+        let message = timeout(60 * SECOND, consumer.receive())
+            .await
+            .unwrap()
+            .unwrap();
         let row: serde_json::Map<String, Value> = serde_json::from_slice(message.data()).unwrap();
-        names.extend(row.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, _)| name));
+        names.extend(
+            row.into_iter()
+                .filter(|(_, value)| !value.is_null())
+                .map(|(name, _)| name),
+        );
     }
     names
 }
@@ -32,7 +42,11 @@ fn no_column_is_lost_when_producers_add_theirs_at_once() {
         with_queue(seed, async |queue, _| {
             let names = ["a", "b", "b", "c", "d"];
             let produce = async |name: &str| {
-                let producer = adding(&queue, name).group_commit(seed % 2 == 1).open().await.unwrap();
+                let producer = adding(&queue, name)
+                    .group_commit(seed % 2 == 1)
+                    .open()
+                    .await
+                    .unwrap();
                 producer.send(json!({ name: 1 }).to_string()).await.unwrap();
                 producer.close().await.unwrap();
             };
@@ -48,13 +62,26 @@ fn no_column_is_lost_when_producers_add_theirs_at_once() {
 fn a_running_producer_takes_added_columns_and_keeps_its_order() {
     for is_in_group in [false, true] {
         with_queue(0, async |queue, _| {
-            let producer = adding(&queue, "a").group_commit(is_in_group).open().await.unwrap();
+            let producer = adding(&queue, "a")
+                .group_commit(is_in_group)
+                .open()
+                .await
+                .unwrap();
             for name in ["b", "c"] {
                 let row = json!({ name: 1 }).to_string();
                 producer.send(&row).await.unwrap_err();
-                adding(&queue, name).open().await.unwrap().close().await.unwrap();
+                adding(&queue, name)
+                    .open()
+                    .await
+                    .unwrap()
+                    .close()
+                    .await
+                    .unwrap();
                 producer.send(r#"{"a":1}"#).await.unwrap();
-                producer.send_all([(None, &br#"{"a":1}"#[..]), (None, row.as_bytes())]).await.unwrap();
+                producer
+                    .send_all([(None, &br#"{"a":1}"#[..]), (None, row.as_bytes())])
+                    .await
+                    .unwrap();
                 sleep(100 * SECOND).await;
             }
             producer.close().await.unwrap();
@@ -80,7 +107,10 @@ fn a_stream_of_bad_rows_is_no_stream_of_requests_or_of_waits() {
         bucket.lock().outage = Some((503, "ServiceUnavailable", Of::All));
         let since = Instant::now();
         for _ in 0..100 {
-            assert_eq!(producer.send(r#"{"b":1}"#).await.unwrap_err().row(), Some(0));
+            assert_eq!(
+                producer.send(r#"{"b":1}"#).await.unwrap_err().row(),
+                Some(0)
+            );
         }
         assert_eq!(since.elapsed().as_secs(), 5);
     });

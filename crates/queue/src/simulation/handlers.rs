@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 use crate::{
-    DeadLetter, ErrorKind, Message, Position, Queue, QueueSubscription, SubscriptionBuilder, SubscriptionType,
+    DeadLetter, ErrorKind, Message, Position, Queue, QueueSubscription, SubscriptionBuilder,
+    SubscriptionType,
 };
 
 pub(super) async fn queue(bucket: &Arc<Mutex<Bucket>>) -> Queue {
@@ -24,7 +25,10 @@ pub(super) fn with_queue(seed: u64, test: impl AsyncFnOnce(Queue, Arc<Mutex<Buck
 /// Commits one data file. A message's key is what precedes its `.`.
 pub(super) async fn send(queue: &Queue, messages: &[impl AsRef<str>]) {
     let producer = queue.producer().open().await.unwrap();
-    let keyed = messages.iter().map(AsRef::as_ref).map(|text| (key(text), text.as_bytes()));
+    let keyed = messages
+        .iter()
+        .map(AsRef::as_ref)
+        .map(|text| (key(text), text.as_bytes()));
     producer.send_all(keyed).await.unwrap();
     producer.close().await.unwrap();
 }
@@ -38,7 +42,10 @@ fn text(message: &Message) -> &str {
 }
 
 #[track_caller]
-pub(super) fn expect(subscription: &mut QueueSubscription, wanted: &str) -> impl Future<Output = Message> {
+pub(super) fn expect(
+    subscription: &mut QueueSubscription,
+    wanted: &str,
+) -> impl Future<Output = Message> {
     let caller = std::panic::Location::caller();
     async move {
         let message = subscription.receive_timeout(600 * SECOND).await.unwrap();
@@ -52,11 +59,22 @@ fn subscription(queue: &Queue, subscription_type: SubscriptionType) -> Subscript
 }
 
 async fn dead_letters(queue: &Queue) -> Vec<(String, DeadLetter)> {
-    let (mut consumer, mut all) =
-        (queue.dead_letters().unwrap().consumer().open().await.unwrap(), Vec::new());
+    let (mut consumer, mut all) = (
+        queue
+            .dead_letters()
+            .unwrap()
+            .consumer()
+            .open()
+            .await
+            .unwrap(),
+        Vec::new(),
+    );
     while let Some(message) = consumer.receive_timeout(10 * SECOND).await.unwrap() {
         assert_eq!(message.key(), key(text(&message)));
-        all.push((text(&message).to_owned(), message.dead_letter().unwrap().clone()));
+        all.push((
+            text(&message).to_owned(),
+            message.dead_letter().unwrap().clone(),
+        ));
     }
     all
 }
@@ -65,8 +83,14 @@ async fn dead_letters(queue: &Queue) -> Vec<(String, DeadLetter)> {
 fn a_backoff_doubles_up_to_its_limit_and_holds_only_its_key() {
     for subscription_type in [Exclusive, KeyShared] {
         with_queue(0, async |queue, _| {
-            send(&queue, &["ann.1", "ann.2", "bob.1", "keyless", "also keyless"]).await;
-            let builder = subscription(&queue, subscription_type).max_backoff(5 * SECOND).max_redeliveries(5);
+            send(
+                &queue,
+                &["ann.1", "ann.2", "bob.1", "keyless", "also keyless"],
+            )
+            .await;
+            let builder = subscription(&queue, subscription_type)
+                .max_backoff(5 * SECOND)
+                .max_redeliveries(5);
             let mut handler = builder.open().await.unwrap();
             expect(&mut handler, "ann.1").await.nack();
             expect(&mut handler, "bob.1").await.ack();
@@ -84,7 +108,9 @@ fn a_backoff_doubles_up_to_its_limit_and_holds_only_its_key() {
             let since = Instant::now();
             assert_eq!(expect(&mut handler, "ann.2").await.redeliveries(), 0);
             assert!(since.elapsed() < SECOND);
-            let [(message, dead)] = &dead_letters(&queue).await[..] else { panic!("not one dead letter") };
+            let [(message, dead)] = &dead_letters(&queue).await[..] else {
+                panic!("not one dead letter")
+            };
             assert_eq!((message.as_str(), dead.deliveries), ("ann.1", 6));
         });
     }
@@ -94,31 +120,47 @@ fn a_backoff_doubles_up_to_its_limit_and_holds_only_its_key() {
 fn a_delay_holds_its_key_and_a_plain_refusal_does_not() {
     with_queue(0, async |queue, _| {
         send(&queue, &["ann.1", "ann.2", "ann.3"]).await;
-        let mut handler = subscription(&queue, Exclusive).nack_delay(100 * SECOND).open().await.unwrap();
+        let mut handler = subscription(&queue, Exclusive)
+            .nack_delay(100 * SECOND)
+            .open()
+            .await
+            .unwrap();
         expect(&mut handler, "ann.1").await.nack();
         expect(&mut handler, "ann.2").await.nack_after(30 * SECOND);
         let since = Instant::now();
         expect(&mut handler, "ann.2").await.ack();
         assert_eq!(since.elapsed().as_secs(), 30);
-        expect(&mut handler, "ann.3").await.nack_after(Duration::MAX);
+        expect(&mut handler, "ann.3")
+            .await
+            .nack_after(Duration::MAX);
         expect(&mut handler, "ann.1").await.ack();
         handler.close().await.unwrap();
         let mut next = subscription(&queue, Exclusive).open().await.unwrap();
         assert!(next.receive_timeout(10 * SECOND).await.unwrap().is_none());
         // A crash ends the delay.
         drop(next);
-        expect(&mut subscription(&queue, Exclusive).open().await.unwrap(), "ann.3").await;
+        expect(
+            &mut subscription(&queue, Exclusive).open().await.unwrap(),
+            "ann.3",
+        )
+        .await;
     });
 }
 
 #[test]
 fn batches_that_waited_for_a_refused_one_stay_batches() {
     with_queue(0, async |queue, _| {
-        let messages: Vec<_> = (0..100).map(|number| format!("{}.{number}", number % 10)).collect();
+        let messages: Vec<_> = (0..100)
+            .map(|number| format!("{}.{number}", number % 10))
+            .collect();
         for _ in 0..3 {
             send(&queue, &messages).await;
         }
-        let mut handler = subscription(&queue, Exclusive).max_backoff(60 * SECOND).open().await.unwrap();
+        let mut handler = subscription(&queue, Exclusive)
+            .max_backoff(60 * SECOND)
+            .open()
+            .await
+            .unwrap();
         handler.receive_batch(1_000).await.unwrap().nack();
         for redeliveries in [1, 0, 0] {
             let batch = handler.receive_batch(1_000).await.unwrap();
@@ -133,12 +175,23 @@ fn bursts_of_a_held_key_do_not_keep_their_data_files() {
     with_queue(0, async |queue, _| {
         let burst = |file: usize| (file * 40..file * 40 + 40).map(|number| format!("ann.{number}"));
         for file in 0..3 {
-            send(&queue, &Vec::from_iter(burst(file).chain([format!("bob.{file}")]))).await;
+            send(
+                &queue,
+                &Vec::from_iter(burst(file).chain([format!("bob.{file}")])),
+            )
+            .await;
         }
         // The limit allows one file at a time.
-        let mut handler = subscription(&queue, KeyShared).max_inflight_bytes(1).open().await.unwrap();
+        let mut handler = subscription(&queue, KeyShared)
+            .max_inflight_bytes(1)
+            .open()
+            .await
+            .unwrap();
         expect(&mut handler, "ann.0").await.nack_after(20 * SECOND);
-        for wanted in ["bob.0", "bob.1", "bob.2"].map(String::from).into_iter().chain((0..3).flat_map(burst))
+        for wanted in ["bob.0", "bob.1", "bob.2"]
+            .map(String::from)
+            .into_iter()
+            .chain((0..3).flat_map(burst))
         {
             expect(&mut handler, &wanted).await.ack();
         }
@@ -150,19 +203,29 @@ fn bursts_of_a_held_key_do_not_keep_their_data_files() {
 /// For each key, the messages that weren't acknowledged, buried or refused for the last time.
 type Open = Arc<Mutex<BTreeMap<String, BTreeSet<u32>>>>;
 
-/// Fails at random for up to `turns` deliveries, and checks that no message comes before an earlier one of its key is done.
+/// Fails at random for up to `turns` deliveries, and checks that no message comes before an earlier
+/// one of its key is done.
 async fn handle(builder: SubscriptionBuilder, open: Open, mut random: SmallRng, turns: usize) {
     let mut handler = builder.open().await.unwrap();
     for _ in 0..turns {
         let max = *[1, 1, 7, 100].choose(&mut random).unwrap();
-        let Ok(batch) = timeout(12 * SECOND, handler.receive_batch(max)).await else { break };
+        let Ok(batch) = timeout(12 * SECOND, handler.receive_batch(max)).await else {
+            break;
+        };
         let batch = batch.unwrap();
         let parsed = |data| str::from_utf8(data).unwrap().split_once('.').unwrap();
-        let messages: Vec<(String, u32)> =
-            batch.data().map(parsed).map(|(key, number)| (key.to_owned(), number.parse().unwrap())).collect();
+        let messages: Vec<(String, u32)> = batch
+            .data()
+            .map(parsed)
+            .map(|(key, number)| (key.to_owned(), number.parse().unwrap()))
+            .collect();
         let mut after = open.lock().clone();
         for (key, number) in &messages {
-            assert_eq!(after.get_mut(key).unwrap().pop_first(), Some(*number), "of the key {key}");
+            assert_eq!(
+                after.get_mut(key).unwrap().pop_first(),
+                Some(*number),
+                "of the key {key}"
+            );
         }
         // The limit of redeliveries is never reached.
         match random.random_range(0..if batch.redeliveries() < 3 { 12 } else { 9 }) {
@@ -195,22 +258,42 @@ fn each_key_stays_in_order_through_refusals_and_changes_of_consumers() {
                     open.lock().entry(key.clone()).or_default().insert(number);
                     format!("{key}.{number}")
                 };
-                send(&queue, &Vec::from_iter((file * 80..file * 80 + 80).map(&mut message))).await;
+                send(
+                    &queue,
+                    &Vec::from_iter((file * 80..file * 80 + 80).map(&mut message)),
+                )
+                .await;
             }
             let mut handlers = tokio::task::JoinSet::new();
             for turns in [90, 25, usize::MAX] {
                 let subscription_type = if seed % 4 == 0 { Failover } else { KeyShared };
-                let builder =
-                    subscription(&self::queue(&bucket).await, subscription_type).max_backoff(4 * SECOND);
-                let builder = if seed % 2 == 0 { builder } else { builder.max_redeliveries(20) };
-                handlers.spawn(handle(builder, open.clone(), SmallRng::from_rng(&mut random), turns));
+                let builder = subscription(&self::queue(&bucket).await, subscription_type)
+                    .max_backoff(4 * SECOND);
+                let builder = if seed % 2 == 0 {
+                    builder
+                } else {
+                    builder.max_redeliveries(20)
+                };
+                handlers.spawn(handle(
+                    builder,
+                    open.clone(),
+                    SmallRng::from_rng(&mut random),
+                    turns,
+                ));
                 sleep(SECOND / 3).await;
             }
             handlers.join_all().await;
             let builder = queue.subscription("s").max_backoff(4 * SECOND);
             handle(builder, open.clone(), random, usize::MAX).await;
-            assert!(open.lock().values().all(BTreeSet::is_empty), "seed {seed}: {open:?}");
-            assert_eq!(queue.statistics("s").await.unwrap().backlog, 0, "seed {seed}");
+            assert!(
+                open.lock().values().all(BTreeSet::is_empty),
+                "seed {seed}: {open:?}"
+            );
+            assert_eq!(
+                queue.statistics("s").await.unwrap().backlog,
+                0,
+                "seed {seed}"
+            );
         });
     }
 }
@@ -220,8 +303,13 @@ fn a_buried_message_is_a_dead_letter_without_another_call() {
     for subscription_type in [Exclusive, Shared, KeyShared] {
         with_queue(0, async |queue, _| {
             send(&queue, &["ann.1", "ann.2", "ann.3", "ann.4", "ann.5"]).await;
-            let mut handler = subscription(&queue, subscription_type).open().await.unwrap();
-            expect(&mut handler, "ann.1").await.nack_after(Duration::ZERO);
+            let mut handler = subscription(&queue, subscription_type)
+                .open()
+                .await
+                .unwrap();
+            expect(&mut handler, "ann.1")
+                .await
+                .nack_after(Duration::ZERO);
             let first = expect(&mut handler, "ann.1").await;
             assert_eq!(first.dead_letter(), None);
             first.bury("no such account");
@@ -235,7 +323,9 @@ fn a_buried_message_is_a_dead_letter_without_another_call() {
             };
             assert_eq!(dead_letters(&queue).await, [("ann.1".to_owned(), dead)]);
 
-            expect(&mut handler, "ann.2").await.bury(&"€".repeat(10_000));
+            expect(&mut handler, "ann.2")
+                .await
+                .bury(&"€".repeat(10_000));
             handler.flush().await.unwrap();
             assert_eq!(queue.statistics("s").await.unwrap().backlog, 3);
             for wanted in ["ann.3", "ann.4", "ann.5"] {
@@ -243,9 +333,15 @@ fn a_buried_message_is_a_dead_letter_without_another_call() {
             }
             handler.close().await.unwrap();
             assert_eq!(queue.statistics("s").await.unwrap().backlog, 0);
-            let reasons: Vec<_> =
-                dead_letters(&queue).await.into_iter().map(|(_, dead)| dead.reason).collect();
-            assert_eq!(reasons[1..], [&"€".repeat(5_461), "ann.3", "ann.4", "ann.5"]);
+            let reasons: Vec<_> = dead_letters(&queue)
+                .await
+                .into_iter()
+                .map(|(_, dead)| dead.reason)
+                .collect();
+            assert_eq!(
+                reasons[1..],
+                [&"€".repeat(5_461), "ann.3", "ann.4", "ann.5"]
+            );
         });
     }
 }
@@ -254,7 +350,11 @@ fn a_buried_message_is_a_dead_letter_without_another_call() {
 fn with_a_backoff_a_key_waits_until_its_buried_message_is_a_dead_letter() {
     with_queue(0, async |queue, _| {
         send(&queue, &["ann.1", "ann.2", "bob.1"]).await;
-        let mut handler = subscription(&queue, Exclusive).max_backoff(SECOND).open().await.unwrap();
+        let mut handler = subscription(&queue, Exclusive)
+            .max_backoff(SECOND)
+            .open()
+            .await
+            .unwrap();
         expect(&mut handler, "ann.1").await.bury("bad");
         expect(&mut handler, "bob.1").await.ack();
         expect(&mut handler, "ann.2").await.ack();
@@ -272,14 +372,21 @@ fn a_crash_at_any_request_of_a_burial_leaves_one_dead_letter() {
             with_queue(0, async |queue, bucket| {
                 send(&queue, &["ann.1"]).await;
                 let (connection, lake) = table(&bucket).await;
-                let mut first =
-                    subscription(&Queue::from_checked(lake), subscription_type).open().await.unwrap();
+                let mut first = subscription(&Queue::from_checked(lake), subscription_type)
+                    .open()
+                    .await
+                    .unwrap();
                 let message = expect(&mut first, "ann.1").await;
                 message.bury("bad");
-                is_over = timeout(Duration::from_millis(crash_ms), first.flush()).await.is_ok();
+                is_over = timeout(Duration::from_millis(crash_ms), first.flush())
+                    .await
+                    .is_ok();
                 connection.freeze(Frozen::Now);
                 drop(first);
-                let mut next = subscription(&queue, subscription_type).open().await.unwrap();
+                let mut next = subscription(&queue, subscription_type)
+                    .open()
+                    .await
+                    .unwrap();
                 if let Some(again) = next.receive_timeout(10 * SECOND).await.unwrap() {
                     assert!(!is_over, "it came again after the flush");
                     again.bury("bad");
@@ -299,12 +406,22 @@ fn a_crash_at_any_request_of_a_burial_leaves_one_dead_letter() {
 fn a_message_that_two_handlers_bury_is_one_dead_letter() {
     with_queue(0, async |queue, _| {
         send(&queue, &["slow"]).await;
-        let mut handler = subscription(&queue, Exclusive).ack_timeout(SECOND).open().await.unwrap();
-        for delivery in [expect(&mut handler, "slow").await, expect(&mut handler, "slow").await] {
+        let mut handler = subscription(&queue, Exclusive)
+            .ack_timeout(SECOND)
+            .open()
+            .await
+            .unwrap();
+        for delivery in [
+            expect(&mut handler, "slow").await,
+            expect(&mut handler, "slow").await,
+        ] {
             delivery.bury("too slow");
         }
         assert!(handler.receive_timeout(5 * SECOND).await.unwrap().is_none());
-        assert_eq!((dead_letters(&queue).await.len(), handler.metrics().buried), (1, 1));
+        assert_eq!(
+            (dead_letters(&queue).await.len(), handler.metrics().buried),
+            (1, 1)
+        );
     });
 }
 
@@ -316,8 +433,17 @@ fn a_message_that_is_buried_again_after_a_seek_or_a_deletion_is_another_dead_let
             let reasons = ["first", "after a seek", "after another", "after a deletion"];
             for reason in reasons {
                 // The count outlives a consumer.
-                subscription(&queue, subscription_type).open().await.unwrap().close().await.unwrap();
-                let mut handler = subscription(&queue, subscription_type).open().await.unwrap();
+                subscription(&queue, subscription_type)
+                    .open()
+                    .await
+                    .unwrap()
+                    .close()
+                    .await
+                    .unwrap();
+                let mut handler = subscription(&queue, subscription_type)
+                    .open()
+                    .await
+                    .unwrap();
                 let message = expect(&mut handler, "ann.1").await;
                 message.bury(reason);
                 handler.close().await.unwrap();
@@ -326,7 +452,11 @@ fn a_message_that_is_buried_again_after_a_seek_or_a_deletion_is_another_dead_let
                     _ => _ = queue.seek_position("s", message.position()).await.unwrap(),
                 }
             }
-            let found: Vec<_> = dead_letters(&queue).await.into_iter().map(|(_, dead)| dead.reason).collect();
+            let found: Vec<_> = dead_letters(&queue)
+                .await
+                .into_iter()
+                .map(|(_, dead)| dead.reason)
+                .collect();
             assert_eq!(found, reasons);
         });
     }
@@ -343,7 +473,11 @@ fn a_message_that_cannot_be_buried_is_reported_and_kept() {
         handler.receive_timeout(60 * SECOND).await.unwrap_err();
         handler.flush().await.unwrap_err();
         handler.close().await.unwrap_err();
-        expect(&mut subscription(&queue, Exclusive).open().await.unwrap(), "bad").await;
+        expect(
+            &mut subscription(&queue, Exclusive).open().await.unwrap(),
+            "bad",
+        )
+        .await;
     });
 }
 
@@ -352,12 +486,28 @@ fn a_seek_to_a_position_delivers_that_message_next() {
     for subscription_type in [Exclusive, Shared, KeyShared] {
         with_queue(0, async |queue, _| {
             send(&queue, &["ann.1", "bob.1", "ann.2", "eve.1"]).await;
-            subscription(&queue, subscription_type).open().await.unwrap().close().await.unwrap();
-            let at = |version, file, message| Position { version, file, message };
-            for (to, rest) in [(at(1, 0, 2), &["ann.2", "eve.1"][..]), (at(1, 0, 4), &[]), (at(1, 1, 0), &[])]
-            {
+            subscription(&queue, subscription_type)
+                .open()
+                .await
+                .unwrap()
+                .close()
+                .await
+                .unwrap();
+            let at = |version, file, message| Position {
+                version,
+                file,
+                message,
+            };
+            for (to, rest) in [
+                (at(1, 0, 2), &["ann.2", "eve.1"][..]),
+                (at(1, 0, 4), &[]),
+                (at(1, 1, 0), &[]),
+            ] {
                 assert_eq!(queue.seek_position("s", to).await.unwrap(), to);
-                assert_eq!(queue.statistics("s").await.unwrap().backlog, rest.len() as u64);
+                assert_eq!(
+                    queue.statistics("s").await.unwrap().backlog,
+                    rest.len() as u64
+                );
                 let mut handler = queue.subscription("s").open().await.unwrap();
                 for wanted in rest {
                     expect(&mut handler, wanted).await.ack();
@@ -365,9 +515,14 @@ fn a_seek_to_a_position_delivers_that_message_next() {
                 assert!(handler.receive_timeout(5 * SECOND).await.unwrap().is_none());
                 handler.close().await.unwrap();
             }
-            for to in
-                [at(1, 0, 5), at(1, 1, 1), at(1, 2, 0), at(3, 0, 1), at(1, u32::MAX, 0), at(u64::MAX, 0, 0)]
-            {
+            for to in [
+                at(1, 0, 5),
+                at(1, 1, 1),
+                at(1, 2, 0),
+                at(3, 0, 1),
+                at(1, u32::MAX, 0),
+                at(u64::MAX, 0, 0),
+            ] {
                 assert_eq!(
                     queue.seek_position("s", to).await.unwrap_err().kind(),
                     ErrorKind::Invalid,
@@ -384,14 +539,26 @@ fn counting_the_backlog_of_a_snapshot_fetches_only_the_files_that_were_begun() {
         for _ in 0..8 {
             send(&queue, &["ann.1", "bob.1"]).await;
         }
-        let mut handler = subscription(&queue, KeyShared).start(StartAt::Snapshot).open().await.unwrap();
+        let mut handler = subscription(&queue, KeyShared)
+            .start(StartAt::Snapshot)
+            .open()
+            .await
+            .unwrap();
         for left in (11..16).rev() {
             handler.receive().await.unwrap().ack();
             handler.flush().await.unwrap();
             sleep(SECOND).await;
             bucket.lock().requests.clear();
             assert_eq!(handler.statistics().await.unwrap().backlog, left);
-            assert!(bucket.lock().requests.iter().filter(|line| line.contains("/part-")).count() <= 3);
+            assert!(
+                bucket
+                    .lock()
+                    .requests
+                    .iter()
+                    .filter(|line| line.contains("/part-"))
+                    .count()
+                    <= 3
+            );
         }
     });
 }

@@ -1,5 +1,5 @@
-//! The account of a simulation. It sees what the store sees, and reads it without the queue's code: a message
-//! is `<<<NUMBER>>>`, which appears literally in its data file.
+//! The account of a simulation. It sees what the store sees, and reads it without the queue's code:
+//! a message is `<<<NUMBER>>>`, which appears literally in its data file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -33,13 +33,16 @@ pub(super) struct Ledger {
     pub expired: BTreeSet<u64>,
     /// Messages that have left the table. The log may still have them, but a snapshot doesn't.
     removed: BTreeSet<u64>,
-    /// Whether the subscription is known to have existed since before the current round of retention.
+    /// Whether the subscription is known to have existed since before the current round of
+    /// retention.
     pub is_kept: bool,
     pub problems: Vec<String>,
-    /// Data files that the table has, with whether their rows were new, and those that entries in its log add.
+    /// Data files that the table has, with whether their rows were new, and those that entries in
+    /// its log add.
     live: BTreeMap<String, bool>,
     added: BTreeMap<String, u64>,
-    /// Entries that were written into a cleaned part of the log, until their writers take them back.
+    /// Entries that were written into a cleaned part of the log, until their writers take them
+    /// back.
     pub late: BTreeSet<String>,
     /// Entries that writers of a deleted table have put into this table's log.
     strays: BTreeSet<String>,
@@ -61,7 +64,13 @@ pub(super) fn message(number: u64) -> String {
 pub(super) fn messages_in(bytes: &[u8]) -> BTreeSet<u64> {
     let text = String::from_utf8_lossy(bytes);
     text.split("<<<")
-        .filter_map(|rest| rest.trim_start_matches('<').split_once(">>>")?.0.parse().ok())
+        .filter_map(|rest| {
+            rest.trim_start_matches('<')
+                .split_once(">>>")?
+                .0
+                .parse()
+                .ok()
+        })
         .collect()
 }
 
@@ -77,7 +86,14 @@ impl Ledger {
     }
 
     pub(super) fn forget_table(&mut self) {
-        (self.table, self.committed, self.live, self.added, self.late, self.is_kept) = Default::default();
+        (
+            self.table,
+            self.committed,
+            self.live,
+            self.added,
+            self.late,
+            self.is_kept,
+        ) = Default::default();
         (self.strays, self.has_strayed) = Default::default();
     }
 
@@ -88,14 +104,17 @@ impl Ledger {
         });
     }
 
-    /// A new subscription has begun with a snapshot, since the table has rows that are older than its log.
+    /// A new subscription has begun with a snapshot, since the table has rows that are older than
+    /// its log.
     pub(super) fn began_with_a_snapshot(&mut self) {
         self.expired.extend(&self.removed);
     }
 
     /// Damages one of the table's data files. `choose` gets their number, and returns an index.
     pub(super) fn damage(&mut self, objects: &Objects, choose: impl FnOnce(usize) -> usize) {
-        let key = (!self.live.is_empty()).then(|| self.live.keys().nth(choose(self.live.len()))).flatten();
+        let key = (!self.live.is_empty())
+            .then(|| self.live.keys().nth(choose(self.live.len())))
+            .flatten();
         if let Some((key, file)) = key.and_then(|key| objects.get_key_value(key)) {
             self.damaged.insert(key.clone(), messages_in(&file.body));
         }
@@ -107,7 +126,9 @@ impl Ledger {
 
     /// The number of a message that a consumer got. Some histories also send messages without one.
     pub(super) fn delivered(&mut self, bytes: &[u8]) -> Option<u64> {
-        let number = messages_in(bytes).pop_first().filter(|number| message(*number).as_bytes() == bytes);
+        let number = messages_in(bytes)
+            .pop_first()
+            .filter(|number| message(*number).as_bytes() == bytes);
         self.require(number.is_some() || !bytes.starts_with(b"<<<"), || {
             format!("a message arrives as {}", String::from_utf8_lossy(bytes))
         });
@@ -115,10 +136,15 @@ impl Ledger {
     }
 
     /// Checks a report of a lost data file, made by a consumer of the table with this id.
-    pub(super) fn called_file_lost(&mut self, objects: &Objects, table: Option<&str>, file: &LostFile) {
+    pub(super) fn called_file_lost(
+        &mut self,
+        objects: &Objects,
+        table: Option<&str>,
+        file: &LostFile,
+    ) {
         let key = format!("t/{}", file.path);
-        let is_true =
-            !file.path.is_empty() && (self.damaged.contains_key(&key) || !objects.contains_key(&key));
+        let is_true = !file.path.is_empty()
+            && (self.damaged.contains_key(&key) || !objects.contains_key(&key));
         let is_excused = table != self.table.as_deref() || self.has_strayed;
         self.require(is_true || is_excused, || format!("a false alarm: {file:?}"));
         self.lost_files.insert(file.path.clone());
@@ -133,7 +159,10 @@ impl Ledger {
 
     /// Checks a report of lost versions, made by a consumer of the table with this id.
     pub(super) fn called_lost(&mut self, table: Option<&str>, versions: &RangeInclusive<u64>) {
-        let is_true = self.committed.values().any(|version| versions.contains(version));
+        let is_true = self
+            .committed
+            .values()
+            .any(|version| versions.contains(version));
         let is_excused = table != self.table.as_deref() || self.has_strayed;
         self.require(is_true || is_excused, || {
             format!("versions {versions:?} are called lost, and had no message")
@@ -142,14 +171,20 @@ impl Ledger {
 
     /// Whether a stray entry is beyond the end of the log, because its writer was killed.
     pub(super) fn has_gap(&self, objects: &Objects) -> bool {
-        let follows =
-            |(_, version): (_, u64)| objects.contains_key(&format!("t/_delta_log/{:020}.json", version - 1));
+        let follows = |(_, version): (_, u64)| {
+            objects.contains_key(&format!("t/_delta_log/{:020}.json", version - 1))
+        };
         !self.strays.iter().filter_map(|key| entry(key)).all(follows)
     }
 
     /// Committed messages that aren't accounted for.
     pub(super) fn missing(&self) -> Vec<u64> {
-        let mut places = vec![&self.acknowledged, &self.dead_letters, &self.expired, &self.refused];
+        let mut places = vec![
+            &self.acknowledged,
+            &self.dead_letters,
+            &self.expired,
+            &self.refused,
+        ];
         places.extend(self.damaged.values());
         self.committed
             .keys()
@@ -162,21 +197,36 @@ impl Ledger {
 impl bucket::Ledger for Ledger {
     fn written(&mut self, objects: &Objects, key: &str, body: &[u8], now_ms: i64) {
         let text = String::from_utf8_lossy(body);
-        let is_changed = |rest: &str| rest.trim_start_matches(char::is_numeric).starts_with(DAMAGED_END);
-        self.require(!text.split("<<<").skip(1).any(is_changed), || format!("{key} has a changed message"));
+        let is_changed = |rest: &str| {
+            rest.trim_start_matches(char::is_numeric)
+                .starts_with(DAMAGED_END)
+        };
+        self.require(!text.split("<<<").skip(1).any(is_changed), || {
+            format!("{key} has a changed message")
+        });
         // `clean` also deletes a table that was made after it had started.
         if key == "t/_s3mq/marker.json" && text.contains("\"deleting\":true") {
             self.forget_table();
         }
-        let Some((table, version)) = entry(key) else { return };
-        let actions: Vec<Value> =
-            serde_json::Deserializer::from_slice(body).into_iter().map(Result::unwrap).collect();
+        let Some((table, version)) = entry(key) else {
+            return;
+        };
+        let actions: Vec<Value> = serde_json::Deserializer::from_slice(body)
+            .into_iter()
+            .map(Result::unwrap)
+            .collect();
         let named = actions[0]["commitInfo"]["s3mq.tableId"].as_str();
-        if table == "t" && named.zip(self.table.as_deref()).is_some_and(|(named, id)| named != id) {
+        if table == "t"
+            && named
+                .zip(self.table.as_deref())
+                .is_some_and(|(named, id)| named != id)
+        {
             self.has_strayed |= self.strays.insert(key.to_owned());
             return;
         }
-        let later = objects.range(key.to_owned()..).filter(|(key, _)| !self.strays.contains(*key));
+        let later = objects
+            .range(key.to_owned()..)
+            .filter(|(key, _)| !self.strays.contains(*key));
         let mut later = later.filter_map(|(key, _)| entry(key));
         if self.table.is_some() && later.next().is_some_and(|(same, _)| same == table) {
             self.late.insert(key.to_owned());
@@ -191,12 +241,19 @@ impl bucket::Ledger for Ledger {
             };
             let messages = |key: &String| objects.get(key).map(|file| messages_in(&file.body));
             if table != "t" {
-                for number in file("add").and_then(|(key, _)| messages(&key)).unwrap_or_default() {
+                for number in file("add")
+                    .and_then(|(key, _)| messages(&key))
+                    .unwrap_or_default()
+                {
                     let is_new = self.dead_letters.insert(number);
-                    // In a deleted log, or by straying into the next, a group commit may add a file again.
+                    // In a deleted log, or by straying into the next, a group commit may add a file
+                    // again.
                     let is_stray = self.has_strayed && !self.committed.contains_key(&number);
-                    let may_repeat = self.was_subscription_deleted || self.table.is_none() || is_stray;
-                    self.require(is_new || may_repeat, || format!("message {number} is a dead letter twice"));
+                    let may_repeat =
+                        self.was_subscription_deleted || self.table.is_none() || is_stray;
+                    self.require(is_new || may_repeat, || {
+                        format!("message {number} is a dead letter twice")
+                    });
                 }
             } else if let Some(id) = action["metaData"]["id"].as_str() {
                 self.table.get_or_insert(id.to_owned());
@@ -208,14 +265,18 @@ impl bucket::Ledger for Ledger {
                 for number in messages(&key).filter(|_| is_new).unwrap_or_default() {
                     self.order.push(number);
                     let before = self.committed.insert(number, version);
-                    self.require(before.is_none(), || format!("message {number} is committed twice"));
+                    self.require(before.is_none(), || {
+                        format!("message {number} is committed twice")
+                    });
                 }
-                // A compaction adds a file again that it cannot merge. No consumer fetches it for that entry.
+                // A compaction adds a file again that it cannot merge. No consumer fetches it for
+                // that entry.
                 if self.live.insert(key.clone(), is_new).is_none() {
                     self.added.insert(key, version);
                 }
             } else if let Some((key, expires)) = file("remove") {
-                self.removed.extend(messages(&key).filter(|_| expires).unwrap_or_default());
+                self.removed
+                    .extend(messages(&key).filter(|_| expires).unwrap_or_default());
                 // A compacted file is younger than its messages.
                 let is_compacted = self.live.remove(&key) == Some(false);
                 if let Some(file) = objects.get(&key).filter(|_| expires && !is_compacted) {
@@ -227,32 +288,47 @@ impl bucket::Ledger for Ledger {
 
     fn deleted(&mut self, key: &str, age_ms: i64) {
         let is_needed = self.live.contains_key(key) || self.added.contains_key(key);
-        self.require(!is_needed, || format!("{key} is deleted while the table or its log has it"));
-        let is_of_the_table = self.table.is_some() && !self.late.remove(key) && !self.strays.remove(key);
+        self.require(!is_needed, || {
+            format!("{key} is deleted while the table or its log has it")
+        });
+        let is_of_the_table =
+            self.table.is_some() && !self.late.remove(key) && !self.strays.remove(key);
         if let Some(("t", version)) = entry(key).filter(|_| is_of_the_table) {
             self.require_old(key, age_ms);
             self.added.retain(|_, added| *added != version);
-            let messages = self.committed.iter().filter(|(_, added)| **added == version && !self.is_kept);
+            let messages = self
+                .committed
+                .iter()
+                .filter(|(_, added)| **added == version && !self.is_kept);
             self.expired.extend(messages.map(|(number, _)| number));
         }
     }
 
     /// An object as the store returns it. The ledger itself reads what was written.
     fn as_read(&self, key: &str, body: &Bytes) -> Bytes {
-        let end = self.damaged.contains_key(key).then(|| body.windows(3).position(|bytes| bytes == b">>>"));
-        let Some(end) = end.flatten() else { return body.clone() };
-        [&body[..end], DAMAGED_END.as_bytes(), &body[end + 3..]].concat().into()
+        let end = self
+            .damaged
+            .contains_key(key)
+            .then(|| body.windows(3).position(|bytes| bytes == b">>>"));
+        let Some(end) = end.flatten() else {
+            return body.clone();
+        };
+        [&body[..end], DAMAGED_END.as_bytes(), &body[end + 3..]]
+            .concat()
+            .into()
     }
 
     fn table(&self) -> Option<String> {
         self.table.clone()
     }
 
-    /// No condition can keep a late deletion from reaching the next table, nor a first entry from landing among the
-    /// remains of the previous table (crates/queue/rare-cases.md).
+    /// No condition can keep a late deletion from reaching the next table, nor a first entry from
+    /// landing among the remains of the previous table (crates/queue/rare-cases.md).
     fn is_too_late(&self, objects: &Objects, request: &Parts, table: Option<String>) -> bool {
         match request.method == Method::PUT && entry(request.uri.path()) == Some(("/s3mq/t", 0)) {
-            true => self.table.is_none() && objects.keys().any(|key| key.starts_with("t/_delta_log/")),
+            true => {
+                self.table.is_none() && objects.keys().any(|key| key.starts_with("t/_delta_log/"))
+            }
             false => request.method == Method::POST && self.table.is_some() && table != self.table,
         }
     }

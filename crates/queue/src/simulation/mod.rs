@@ -1,7 +1,8 @@
-//! The whole queue in one thread on a paused clock: producers, a subscription, retention and `clean`, while
-//! processes freeze and die, the store fails, files rot, and clocks disagree. A seed decides what happens and
-//! when, and gives the same requests every time. Any change of the queue's requests changes what a seed does,
-//! so a race that a seed has found is kept as a history in `cases`, and not as the seed's number.
+//! The whole queue in one thread on a paused clock: producers, a subscription, retention and
+//! `clean`, while processes freeze and die, the store fails, files rot, and clocks disagree. A seed
+//! decides what happens and when, and gives the same requests every time. Any change of the queue's
+//! requests changes what a seed does, so a race that a seed has found is kept as a history in
+//! `cases`, and not as the seed's number.
 //!
 //! `S3MQ_SIMULATION_SEEDS=FIRST..END` chooses the seeds.
 
@@ -79,8 +80,8 @@ struct World {
     /// The table as the operator reaches it. The operator is never frozen.
     lake: Lake,
     subscription_type: SubscriptionType,
-    /// Whether the subscription has dead letters. Without them, more data files have a refused message than
-    /// consumers have room for.
+    /// Whether the subscription has dead letters. Without them, more data files have a refused
+    /// message than consumers have room for.
     has_dead_letters: bool,
     lease: Duration,
     processes: Vec<Process>,
@@ -95,7 +96,12 @@ fn name() -> SubscriptionName {
 async fn connect(bucket: &Arc<Mutex<Bucket>>, timeout: Duration) -> (Arc<Connection>, Store) {
     let connection = Connection::open(bucket);
     let config = Config::of_server(&connection.serve(), "s3mq", "key", "secret").unwrap();
-    (connection, Store::connect(config.with_timeouts(timeout, timeout, timeout)).await.unwrap())
+    (
+        connection,
+        Store::connect(config.with_timeouts(timeout, timeout, timeout))
+            .await
+            .unwrap(),
+    )
 }
 
 async fn table(bucket: &Arc<Mutex<Bucket>>) -> (Arc<Connection>, Lake) {
@@ -103,17 +109,30 @@ async fn table(bucket: &Arc<Mutex<Bucket>>) -> (Arc<Connection>, Lake) {
     table_with_timeouts(bucket, 86_400 * SECOND).await
 }
 
-async fn table_with_timeouts(bucket: &Arc<Mutex<Bucket>>, timeout: Duration) -> (Arc<Connection>, Lake) {
+async fn table_with_timeouts(
+    bucket: &Arc<Mutex<Bucket>>,
+    timeout: Duration,
+) -> (Arc<Connection>, Lake) {
     let (connection, store) = connect(bucket, timeout).await;
-    (connection, Lake::new(&store, "t".parse().unwrap()).unwrap().without_notifications())
+    (
+        connection,
+        Lake::new(&store, "t".parse().unwrap())
+            .unwrap()
+            .without_notifications(),
+    )
 }
 
 impl World {
-    async fn start<F, E: ToString>(&mut self, role: Role, frozen: Frozen, run: impl FnOnce(Lake) -> F)
-    where
+    async fn start<F, E: ToString>(
+        &mut self,
+        role: Role,
+        frozen: Frozen,
+        run: impl FnOnce(Lake) -> F,
+    ) where
         F: Future<Output = Result<(), E>> + Send + 'static,
     {
-        self.history.push(format!("start {role:?}, frozen: {frozen:?}"));
+        self.history
+            .push(format!("start {role:?}, frozen: {frozen:?}"));
         let (connection, lake) = table(&self.bucket).await;
         let lacks_a_table = role == Role::Maintainer && self.bucket.lock().ledger.table.is_none();
         connection.freeze(frozen);
@@ -141,7 +160,9 @@ impl World {
         self.next_message = numbers.end;
         let wall_us = s3mq_clock::wall_us() + 1_000 * SKEWS_MS.choose(&mut self.random).unwrap();
         let options = ProducerOptions {
-            anchor: format!("{wall_us}:{}:host", s3mq_clock::monotonic_ns()).parse().unwrap(),
+            anchor: format!("{wall_us}:{}:host", s3mq_clock::monotonic_ns())
+                .parse()
+                .unwrap(),
             group_commit: self.random.random_bool(0.5).then_some(pause),
             columns: vec![OptionalColumn::Key],
             checkpoint_interval: if self.random.random_bool(0.2) { 5 } else { 0 },
@@ -161,8 +182,10 @@ impl World {
             }
             producer.finish().await?;
             let ledger = &mut bucket.lock().ledger;
-            let versions: Vec<_> =
-                numbers.clone().map(|number| ledger.committed.get(&number).copied()).collect();
+            let versions: Vec<_> = numbers
+                .clone()
+                .map(|number| ledger.committed.get(&number).copied())
+                .collect();
             let is_whole = versions[0].is_some() && versions.is_sorted();
             let is_deleted = ledger.table.as_deref() != lake.table_id();
             ledger.require(is_whole || is_deleted, || {
@@ -195,16 +218,23 @@ impl World {
                 .await
                 .is_ok_and(|stats| stats.read_position.version > 0);
         self.bucket.lock().ledger.is_kept = is_kept;
-        self.start(Role::Maintainer, frozen, async move |lake| maintain(&lake, &options).map_ok(drop).await)
-            .await;
+        self.start(Role::Maintainer, frozen, async move |lake| {
+            maintain(&lake, &options).map_ok(drop).await
+        })
+        .await;
     }
 
     fn running(&mut self, role: Role) -> impl Iterator<Item = &mut Process> {
-        self.processes.iter_mut().filter(move |process| process.role == role && !process.task.is_finished())
+        self.processes
+            .iter_mut()
+            .filter(move |process| process.role == role && !process.task.is_finished())
     }
 
     fn freeze(&mut self, role: Role, how: Frozen, count: usize) {
-        self.history.push(format!("freeze {} {role:?}: {how:?}", if count == 1 { "a" } else { "each" }));
+        self.history.push(format!(
+            "freeze {} {role:?}: {how:?}",
+            if count == 1 { "a" } else { "each" }
+        ));
         self.bucket.lock().ledger.may_redeliver |= role == Role::Consumer;
         for process in self.running(role).take(count) {
             process.connection.freeze(how);
@@ -216,14 +246,18 @@ impl World {
         self.freeze(role, Frozen::Now, count);
         self.history.push(format!("kill {role:?}"));
         self.processes
-            .extract_if(.., |process| process.role == role && !process.task.is_finished())
+            .extract_if(.., |process| {
+                process.role == role && !process.task.is_finished()
+            })
             .take(count)
             .for_each(|process| process.task.abort());
     }
 
     async fn thaw(&mut self) {
         self.history.push("thaw".to_owned());
-        self.processes.iter().for_each(|process| process.connection.freeze(Frozen::No));
+        self.processes
+            .iter()
+            .for_each(|process| process.connection.freeze(Frozen::No));
         sleep(SECOND).await;
     }
 
@@ -231,7 +265,9 @@ impl World {
     fn upset(&mut self, what: &str) {
         self.history.push(what.to_owned());
         self.bucket.lock().ledger.may_redeliver = true;
-        self.processes.iter_mut().for_each(|process| process.may_fail = true);
+        self.processes
+            .iter_mut()
+            .for_each(|process| process.may_fail = true);
     }
 
     /// Lets so much time pass that retention deletes what was stored before.
@@ -250,12 +286,21 @@ impl World {
         let had_table = self.bucket.lock().ledger.table.is_some();
         self.bucket.lock().ledger.forget_table();
         let cleaned = delete_tables(std::slice::from_ref(&self.lake)).await;
-        // A consumer that has yet to see a table goes on with the next, until it finds its subscription deleted.
-        let outlives = self.running(Role::Consumer).any(|process| process.lake.table_id().is_none());
+        // A consumer that has yet to see a table goes on with the next, until it finds its
+        // subscription deleted.
+        let outlives = self
+            .running(Role::Consumer)
+            .any(|process| process.lake.table_id().is_none());
         self.bucket.lock().ledger.was_subscription_deleted |= outlives;
-        // `clean` may refuse because of such a consumer, or if a frozen producer hasn't marked what it left.
+        // `clean` may refuse because of such a consumer, or if a frozen producer hasn't marked what
+        // it left.
         let may_refuse = !had_table || outlives;
-        self.bucket.lock().ledger.require(cleaned.is_ok() || may_refuse, || format!("clean: {cleaned:?}"));
+        self.bucket
+            .lock()
+            .ledger
+            .require(cleaned.is_ok() || may_refuse, || {
+                format!("clean: {cleaned:?}")
+            });
     }
 
     async fn delete_subscription(&mut self, how: Frozen) {
@@ -270,10 +315,9 @@ impl World {
         if delete_subscription(&self.lake, &name()).await.is_ok() {
             self.thaw().await;
             let left = list_subscriptions(&self.lake).await.unwrap_or_default();
-            self.bucket
-                .lock()
-                .ledger
-                .require(left.is_empty(), || "a deleted subscription is back".to_owned());
+            self.bucket.lock().ledger.require(left.is_empty(), || {
+                "a deleted subscription is back".to_owned()
+            });
         }
     }
 
@@ -286,8 +330,10 @@ impl World {
             (404, "", Of::Reads),
             (404, "NoSuchKey", Of::ReadsOfDataFiles),
         ];
-        let (kind, length) =
-            (kinds.choose(&mut self.random).copied(), SECOND * self.random.random_range(5..70) / 10);
+        let (kind, length) = (
+            kinds.choose(&mut self.random).copied(),
+            SECOND * self.random.random_range(5..70) / 10,
+        );
         self.history.push(format!("{kind:?} for {length:?}"));
         self.bucket.lock().outage = kind;
         sleep(length).await;
@@ -297,29 +343,45 @@ impl World {
 
     fn damage(&mut self) {
         self.history.push("a data file rots".to_owned());
-        let Bucket { objects, ledger, .. } = &mut *self.bucket.lock();
+        let Bucket {
+            objects, ledger, ..
+        } = &mut *self.bucket.lock();
         ledger.damage(objects, |files| self.random.random_range(0..files));
     }
 
     /// Takes the results of the processes that have ended.
     fn collect(&mut self) {
-        for process in self.processes.extract_if(.., |process| process.task.is_finished()) {
-            let Err(error) = process.task.now_or_never().unwrap().unwrap() else { continue };
-            self.history.push(format!("{:?} ends: {error}", process.role));
+        for process in self
+            .processes
+            .extract_if(.., |process| process.task.is_finished())
+        {
+            let Err(error) = process.task.now_or_never().unwrap().unwrap() else {
+                continue;
+            };
+            self.history
+                .push(format!("{:?} ends: {error}", process.role));
             let ledger = &mut self.bucket.lock().ledger;
             let is_excused = process.may_fail || ledger.table.is_none() || ledger.has_strayed;
             // Whatever else has happened, nobody may take a table that is there for deleted.
             let is_excused = is_excused
-                && !(error.contains("made anew") && process.lake.table_id() == ledger.table.as_deref());
+                && !(error.contains("made anew")
+                    && process.lake.table_id() == ledger.table.as_deref());
             ledger.require(is_excused, || format!("a healthy process ends: {error}"));
         }
     }
 
     async fn step(&mut self) {
-        let role = *[Role::Producer, Role::Consumer].choose(&mut self.random).unwrap();
-        let how = *[Frozen::BeforeAPut, Frozen::BeforeACommit, Frozen::AfterAPut, Frozen::Now]
+        let role = *[Role::Producer, Role::Consumer]
             .choose(&mut self.random)
             .unwrap();
+        let how = *[
+            Frozen::BeforeAPut,
+            Frozen::BeforeACommit,
+            Frozen::AfterAPut,
+            Frozen::Now,
+        ]
+        .choose(&mut self.random)
+        .unwrap();
         match self.random.random_range(0..28) {
             0..5 => self.produce(Frozen::No).await,
             5..9 => self.consume().await,
@@ -353,7 +415,10 @@ impl World {
         self.bucket.lock().unlisted.1 = 0;
         self.thaw().await;
         self.until("producers and retention to end", |world| {
-            world.processes.iter().all(|process| process.role == Role::Consumer)
+            world
+                .processes
+                .iter()
+                .all(|process| process.role == Role::Consumer)
         })
         .await;
         self.kill(Role::Consumer, usize::MAX);
@@ -364,17 +429,23 @@ impl World {
         self.stop_all().await;
         self.consume().await;
         self.until("all messages to come, or a gap to be reported", |world| {
-            let Bucket { objects, ledger, .. } = &*world.bucket.lock();
+            let Bucket {
+                objects, ledger, ..
+            } = &*world.bucket.lock();
             ledger.missing().is_empty() || (ledger.has_gap(objects) && world.processes.is_empty())
         })
         .await;
         self.kill(Role::Consumer, usize::MAX);
         self.clean().await;
-        let Bucket { objects, ledger, .. } = &mut *self.bucket.lock();
+        let Bucket {
+            objects, ledger, ..
+        } = &mut *self.bucket.lock();
         let left: Vec<_> = objects.keys().filter(|key| key.starts_with("t/")).collect();
         let has_killed = self.history.iter().any(|step| step == "kill Producer");
         let is_unmarked = has_killed && left.iter().all(|key| !key.contains("_delta_log"));
-        ledger.require(left.is_empty() || is_unmarked, || format!("clean leaves {left:?}"));
+        ledger.require(left.is_empty() || is_unmarked, || {
+            format!("clean leaves {left:?}")
+        });
     }
 
     async fn until(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) {
@@ -385,7 +456,9 @@ impl World {
         }
         let (is_done, ledger) = (is_done(self), &mut self.bucket.lock().ledger);
         let missing = ledger.missing();
-        ledger.require(is_done, || format!("waited in vain for {what}; missing: {missing:?}"));
+        ledger.require(is_done, || {
+            format!("waited in vain for {what}; missing: {missing:?}")
+        });
     }
 }
 
@@ -395,7 +468,10 @@ fn simulate(seed: u64, history: impl AsyncFn(&mut World)) -> Result<Bucket, Stri
 }
 
 async fn in_a_new_world(seed: u64, history: impl AsyncFn(&mut World)) -> Result<Bucket, String> {
-    let (mut random, bucket) = (SmallRng::seed_from_u64(seed), Arc::<Mutex<Bucket>>::default());
+    let (mut random, bucket) = (
+        SmallRng::seed_from_u64(seed),
+        Arc::<Mutex<Bucket>>::default(),
+    );
     bucket.lock().ahead_ms = *SKEWS_MS.choose(&mut random).unwrap();
     let subscription_type = [Exclusive, Failover, Shared, KeyShared][seed as usize % 4];
     let (_, lake) = table(&bucket).await;
@@ -419,9 +495,10 @@ async fn in_a_new_world(seed: u64, history: impl AsyncFn(&mut World)) -> Result<
     bucket.ledger.require(has_ended, || "it hangs".to_owned());
     match bucket.ledger.problems.first() {
         None => Ok(bucket),
-        Some(problem) => {
-            Err(format!("seed {seed} ({subscription_type}): {problem}\n    {}", world.history.join("\n    ")))
-        }
+        Some(problem) => Err(format!(
+            "seed {seed} ({subscription_type}): {problem}\n    {}",
+            world.history.join("\n    ")
+        )),
     }
 }
 
@@ -453,14 +530,19 @@ fn seeds_nothing_is_lost_while_tables_stores_and_processes_come_and_go() {
     let mut sent = Counts::default();
     for seed in seeds.clone() {
         match simulate(seed, at_random) {
-            Ok(Bucket { ledger, requests, .. }) => {
+            Ok(Bucket {
+                ledger, requests, ..
+            }) => {
                 messages += ledger.acknowledged.union(&ledger.dead_letters).count();
                 sent.add(&requests);
             }
             Err(failure) => failures.push(failure),
         }
     }
-    println!("seeds {seeds:?}: {messages} messages, {sent:?}, {} seeds failed", failures.len());
+    println!(
+        "seeds {seeds:?}: {messages} messages, {sent:?}, {} seeds failed",
+        failures.len()
+    );
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
@@ -470,7 +552,14 @@ fn a_seed_gives_the_same_requests_every_time() {
     for seed in seeds(20..23).take(12) {
         let [first, second] = [(); 2].map(|()| simulate(seed, at_random).unwrap().requests);
         assert!(first.len() > 100, "seed {seed}: {first:?}");
-        assert_eq!(first.iter().zip(&second).find(|(first, second)| first != second), None, "seed {seed}");
+        assert_eq!(
+            first
+                .iter()
+                .zip(&second)
+                .find(|(first, second)| first != second),
+            None,
+            "seed {seed}"
+        );
         assert_eq!(first.len(), second.len(), "seed {seed}");
     }
 }

@@ -28,12 +28,19 @@ impl Admin {
     }
 
     /// Lists one key below `prefix`. The error says what to do.
-    pub(crate) fn diagnose<'a>(&'a self, prefix: &'a Prefix) -> BoxFuture<'a, Result<(), StoreError>> {
+    pub(crate) fn diagnose<'a>(
+        &'a self,
+        prefix: &'a Prefix,
+    ) -> BoxFuture<'a, Result<(), StoreError>> {
         Box::pin(async move {
             if self.config.is_directory_bucket() {
                 return self.probe_in_session(prefix).await;
             }
-            let list = self.client.list_objects_v2().bucket(&self.config.bucket).prefix(prefix.directory());
+            let list = self
+                .client
+                .list_objects_v2()
+                .bucket(&self.config.bucket)
+                .prefix(prefix.directory());
             // The SDK knows only the request and retry timeouts.
             tokio::select! {
                 biased;
@@ -48,33 +55,42 @@ impl Admin {
     /// Lists through the queue's client, so that its session is what is tested.
     async fn probe_in_session(&self, prefix: &Prefix) -> Result<(), StoreError> {
         let directory = prefix.directory();
-        let one = || PaginatedListOptions { max_keys: Some(1), ..PaginatedListOptions::default() };
+        let one = || PaginatedListOptions {
+            max_keys: Some(1),
+            ..PaginatedListOptions::default()
+        };
         let list = || self.objects.pages.list_paginated(Some(&directory), one());
         let listed = self.objects.retry("LIST", &directory, list).await;
-        listed.map(drop).map_err(|error| StoreError::from_request(&self.config, "LIST", &error))
+        listed
+            .map(drop)
+            .map_err(|error| StoreError::from_request(&self.config, "LIST", &error))
     }
 
     /// Creates the bucket, unless it exists and is ours.
     pub(crate) fn ensure_bucket(&self) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
             if self.config.is_directory_bucket() {
-                let problem =
-                    "s3mq doesn't create directory buckets; use the AWS console or `aws s3api create-bucket`";
+                let problem = "s3mq doesn't create directory buckets; use the AWS console or `aws s3api create-bucket`";
                 return Err(StoreError::other(problem.to_owned()));
             }
             let mut request = self.client.create_bucket().bucket(&self.config.bucket);
             let region = &self.config.region;
-            // AWS requires the region in the request, except for us-east-1; other servers don't know their region.
+            // AWS requires the region in the request, except for us-east-1; other servers don't
+            // know their region.
             if self.config.is_aws() && region != "us-east-1" {
                 let place = BucketLocationConstraint::from(region.as_str());
                 request = request.create_bucket_configuration(
-                    CreateBucketConfiguration::builder().location_constraint(place).build(),
+                    CreateBucketConfiguration::builder()
+                        .location_constraint(place)
+                        .build(),
                 );
             }
             match request.send().await {
                 Ok(_) => Ok(()),
                 Err(error)
-                    if error.as_service_error().is_some_and(|e| e.is_bucket_already_owned_by_you()) =>
+                    if error
+                        .as_service_error()
+                        .is_some_and(|e| e.is_bucket_already_owned_by_you()) =>
                 {
                     Ok(())
                 }

@@ -1,9 +1,10 @@
 //! The outages of the store.
 //!
-//! The store has an outage while a request waits ([`Availability::begin_request`]) and no answer comes, or only temporary errors (5xx
-//! other than 501 and 505, 429, 408 or a code that says so). A large body that is moving counts as an answer.
-//! Code that waits for something that *others* do, such as a consumer waiting for messages,
-//! must not count that time ([`AvailableTime`]). The time in which this process was frozen is no part of an outage.
+//! The store has an outage while a request waits ([`Availability::begin_request`]) and no answer
+//! comes, or only temporary errors (5xx other than 501 and 505, 429, 408 or a code that says so). A
+//! large body that is moving counts as an answer. Code that waits for something that *others* do,
+//! such as a consumer waiting for messages, must not count that time ([`AvailableTime`]). The time
+//! in which this process was frozen is no part of an outage.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,9 +17,11 @@ use super::freezes::{Freezes, LOOK_INTERVAL};
 use s3mq_clock::monotonic_ns;
 
 const MIN_OUTAGE_NS: u64 = 1_000_000_000;
-/// An outage of this length is logged while it lasts, and counts as a stall with any commit interval.
+/// An outage of this length is logged while it lasts, and counts as a stall with any commit
+/// interval.
 pub(super) const WARN_AFTER: Duration = Duration::from_secs(5);
-/// The shortest sleep between two readings of an [`AvailableTime`], which stands still during an outage.
+/// The shortest sleep between two readings of an [`AvailableTime`], which stands still during an
+/// outage.
 pub(super) const MIN_PAUSE: Duration = Duration::from_millis(20);
 
 /// The outages of one [`super::Store`].
@@ -33,7 +36,8 @@ impl std::panic::UnwindSafe for Availability {}
 #[derive(Debug, Default)]
 struct State {
     asking: u32,
-    /// If requests are waiting: since when there has been no answer, in nanoseconds of the monotonic clock.
+    /// If requests are waiting: since when there has been no answer, in nanoseconds of the
+    /// monotonic clock.
     unanswered_since_ns: u64,
     is_warned_of: bool,
     /// How the last attempt failed; `None` if the store has answered since.
@@ -55,10 +59,12 @@ pub(super) enum Failure {
     Refused(u16, String),
 }
 
-/// A span in which a request waited and the store did not answer, in nanoseconds of the monotonic clock.
+/// A span in which a request waited and the store did not answer, in nanoseconds of the monotonic
+/// clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outage {
-    /// When the last answer before the outage came, or when the first request was sent that was not answered.
+    /// When the last answer before the outage came, or when the first request was sent that was not
+    /// answered.
     pub from_ns: u64,
     /// When the first answer after the outage came, or when the last waiting request was given up.
     pub until_ns: u64,
@@ -82,7 +88,8 @@ pub struct StoreStalls {
 }
 
 impl StoreStalls {
-    /// The length above which an outage is a stall: ten commit intervals, but at least one second and at most five.
+    /// The length above which an outage is a stall: ten commit intervals, but at least one second
+    /// and at most five.
     pub fn threshold(commit_interval: Duration) -> Duration {
         (commit_interval * 10).clamp(Duration::from_nanos(MIN_OUTAGE_NS), WARN_AFTER)
     }
@@ -100,12 +107,17 @@ pub(super) struct Excused<'a>(&'a Availability, Grace);
 
 impl Drop for Excused<'_> {
     fn drop(&mut self) {
-        self.0.state.lock().uploads.retain(|(_, grace)| !Arc::ptr_eq(grace, &self.1));
+        self.0
+            .state
+            .lock()
+            .uploads
+            .retain(|(_, grace)| !Arc::ptr_eq(grace, &self.1));
     }
 }
 
 impl Availability {
-    /// Calls `use_it` with the state and the current time, after taking any freeze out of the current outage.
+    /// Calls `use_it` with the state and the current time, after taking any freeze out of the
+    /// current outage.
     fn with_state<T>(&self, use_it: impl FnOnce(&mut State, u64) -> T) -> T {
         let (mut state, now_ns) = (self.state.lock(), monotonic_ns());
         if state.asking == 0 {
@@ -115,16 +127,20 @@ impl Availability {
         use_it(&mut state, now_ns)
     }
 
-    /// Marks a request that waits for an answer from now on. Meanwhile its caller must [`sleep`](Self::sleep), or the wait
-    /// is taken for a freeze.
+    /// Marks a request that waits for an answer from now on. Meanwhile its caller must
+    /// [`sleep`](Self::sleep), or the wait is taken for a freeze.
     pub(super) fn begin_request(&self) -> PendingRequest<'_> {
         self.with_state(State::begin_request);
         PendingRequest(self)
     }
 
-    /// Leaves up to `grace` of an upload's silence out of the current outage. If the upload fails, that time counts after all.
+    /// Leaves up to `grace` of an upload's silence out of the current outage. If the upload fails,
+    /// that time counts after all.
     pub(super) fn excuse(&self, grace: Grace) -> Excused<'_> {
-        self.state.lock().uploads.push((monotonic_ns(), grace.clone()));
+        self.state
+            .lock()
+            .uploads
+            .push((monotonic_ns(), grace.clone()));
         Excused(self, grace)
     }
 
@@ -140,7 +156,10 @@ impl Availability {
     pub(super) fn answered(&self) {
         let ended = self.with_state(State::answered);
         if let Some(outage) = ended {
-            tracing::warn!("the store answers again, after {:.1} s", outage.length().as_secs_f64());
+            tracing::warn!(
+                "the store answers again, after {:.1} s",
+                outage.length().as_secs_f64()
+            );
         }
     }
 
@@ -149,11 +168,16 @@ impl Availability {
         self.state.lock().failure = Some(how);
     }
 
-    /// What the store did instead of answering, and in brackets the error of the connection or the store, if there is one.
+    /// What the store did instead of answering, and in brackets the error of the connection or the
+    /// store, if there is one.
     pub(crate) fn failure(&self) -> (String, String) {
         match &self.state.lock().failure {
             Some(Failure::Refused(status, said)) => {
-                let said = if said.is_empty() { String::new() } else { format!(" ({said})") };
+                let said = if said.is_empty() {
+                    String::new()
+                } else {
+                    format!(" ({said})")
+                };
                 (format!("has answered nothing but status {status}"), said)
             }
             Some(Failure::NoAnswer(said)) => ("has not answered".to_owned(), format!(" ({said})")),
@@ -176,7 +200,8 @@ impl Availability {
         !std::mem::replace(&mut self.state.lock().is_warned_of, true)
     }
 
-    /// The total length of all outages of more than a second so far, plus the current one, however short it is.
+    /// The total length of all outages of more than a second so far, plus the current one, however
+    /// short it is.
     pub fn unanswered(&self) -> Duration {
         self.with_state(|state, now_ns| state.unanswered(now_ns))
     }
@@ -186,10 +211,15 @@ impl Availability {
         self.with_state(|state, now_ns| state.stalls(threshold, now_ns))
     }
 
-    /// Returns how many outages have ended, and which of them after the first `seen` were longer than `threshold`.
+    /// Returns how many outages have ended, and which of them after the first `seen` were longer
+    /// than `threshold`.
     pub fn ended_since(&self, seen: usize, threshold: Duration) -> (usize, Vec<Outage>) {
         let state = self.state.lock();
-        let new = state.kept.iter().skip(seen).filter(|outage| outage.length() > threshold);
+        let new = state
+            .kept
+            .iter()
+            .skip(seen)
+            .filter(|outage| outage.length() > threshold);
         (state.kept.len(), new.copied().collect())
     }
 }
@@ -231,16 +261,22 @@ impl State {
 
     /// The time since the last answer, without what an upload excuses.
     fn silence_ns(&self, now_ns: u64) -> u64 {
-        let excused = self
-            .uploads
-            .iter()
-            .map(|(began_ns, grace)| now_ns.saturating_sub(*began_ns).min(grace.lock().as_nanos() as u64));
-        now_ns.saturating_sub(self.unanswered_since_ns).saturating_sub(excused.max().unwrap_or(0))
+        let excused = self.uploads.iter().map(|(began_ns, grace)| {
+            now_ns
+                .saturating_sub(*began_ns)
+                .min(grace.lock().as_nanos() as u64)
+        });
+        now_ns
+            .saturating_sub(self.unanswered_since_ns)
+            .saturating_sub(excused.max().unwrap_or(0))
     }
 
     fn keep(&mut self, now_ns: u64) -> Outage {
         let length_ns = self.silence_ns(now_ns);
-        let outage = Outage { from_ns: now_ns - length_ns, until_ns: now_ns };
+        let outage = Outage {
+            from_ns: now_ns - length_ns,
+            until_ns: now_ns,
+        };
         if length_ns > MIN_OUTAGE_NS {
             self.kept.push(outage);
             self.kept_ns += length_ns;
@@ -259,12 +295,21 @@ impl State {
 
     /// The time without freezes, and the outages up to then.
     fn readings(&mut self, now_ns: u64) -> (u64, Duration) {
-        (now_ns.saturating_sub(self.freezes.total_ns()), self.unanswered(now_ns))
+        (
+            now_ns.saturating_sub(self.freezes.total_ns()),
+            self.unanswered(now_ns),
+        )
     }
 
     fn stalls(&self, threshold: Duration, now_ns: u64) -> StoreStalls {
-        let lengths = self.kept.iter().map(|outage| outage.length()).chain([self.outage(now_ns)]);
-        let stalls = lengths.filter(|&length| length > threshold).map(|length| length.as_secs_f64());
+        let lengths = self
+            .kept
+            .iter()
+            .map(|outage| outage.length())
+            .chain([self.outage(now_ns)]);
+        let stalls = lengths
+            .filter(|&length| length > threshold)
+            .map(|length| length.as_secs_f64());
         stalls.fold(StoreStalls::default(), |all, seconds| StoreStalls {
             count: all.count + 1,
             longest_seconds: all.longest_seconds.max(seconds),
@@ -273,8 +318,9 @@ impl State {
     }
 }
 
-/// A stopwatch that stands still while the store doesn't answer. It leaves out outages up to a maximum in total, so that
-/// every wait comes to an end. It also leaves out the freezes of this process during requests.
+/// A stopwatch that stands still while the store doesn't answer. It leaves out outages up to a
+/// maximum in total, so that every wait comes to an end. It also leaves out the freezes of this
+/// process during requests.
 #[derive(Clone, Copy, Debug)]
 pub struct AvailableTime<'a> {
     availability: &'a Availability,
@@ -286,14 +332,23 @@ pub struct AvailableTime<'a> {
 impl<'a> AvailableTime<'a> {
     pub(super) fn begin(availability: &'a Availability, max_left_out: Duration) -> Self {
         let (began_ns, unanswered_before) = availability.with_state(State::readings);
-        Self { availability, max_left_out, began_ns, unanswered_before }
+        Self {
+            availability,
+            max_left_out,
+            began_ns,
+            unanswered_before,
+        }
     }
 
     /// The time since the start, without outages.
     pub fn elapsed(&self) -> Duration {
         let (now_ns, unanswered) = self.availability.with_state(State::readings);
         let passed = Duration::from_nanos(now_ns.saturating_sub(self.began_ns));
-        passed.saturating_sub(unanswered.saturating_sub(self.unanswered_before).min(self.max_left_out))
+        passed.saturating_sub(
+            unanswered
+                .saturating_sub(self.unanswered_before)
+                .min(self.max_left_out),
+        )
     }
 
     /// Waits until [`AvailableTime::elapsed`] has reached `limit`.
@@ -303,7 +358,8 @@ impl<'a> AvailableTime<'a> {
             if left.is_zero() {
                 return;
             }
-            // During an outage the time that is left doesn't shrink, and it may be tiny: avoid a busy loop.
+            // During an outage the time that is left doesn't shrink, and it may be tiny: avoid a
+            // busy loop.
             self.availability.sleep(left.max(MIN_PAUSE)).await;
         }
     }
@@ -325,12 +381,22 @@ mod tests {
         assert_eq!(state.outage(100 * SECOND), Duration::ZERO);
         state.begin_request(100 * SECOND);
         assert_eq!(state.outage(103 * SECOND), seconds(3));
-        assert_eq!(state.answered(103 * SECOND), None, "nobody was warned of it");
+        assert_eq!(
+            state.answered(103 * SECOND),
+            None,
+            "nobody was warned of it"
+        );
         state.leave(103 * SECOND);
         // An hour in which nothing is asked.
         state.begin_request(3_703 * SECOND);
         assert_eq!(state.unanswered(3_703 * SECOND), seconds(3));
-        assert_eq!(state.kept, [Outage { from_ns: 100 * SECOND, until_ns: 103 * SECOND }]);
+        assert_eq!(
+            state.kept,
+            [Outage {
+                from_ns: 100 * SECOND,
+                until_ns: 103 * SECOND
+            }]
+        );
     }
 
     #[test]
@@ -340,11 +406,26 @@ mod tests {
         state.begin_request(5 * SECOND);
         state.answered(6 * SECOND);
         state.leave(6 * SECOND);
-        assert_eq!(state.outage(8 * SECOND), seconds(2), "the other one still waits");
-        assert_eq!(state.unanswered(8 * SECOND), seconds(8), "the one that is going on counts");
+        assert_eq!(
+            state.outage(8 * SECOND),
+            seconds(2),
+            "the other one still waits"
+        );
+        assert_eq!(
+            state.unanswered(8 * SECOND),
+            seconds(8),
+            "the one that is going on counts"
+        );
         state.answered(8 * SECOND + SECOND / 2);
         let stalls = state.stalls(seconds(4), 9 * SECOND);
-        assert_eq!(stalls, StoreStalls { count: 1, longest_seconds: 6.0, total_seconds: 6.0 });
+        assert_eq!(
+            stalls,
+            StoreStalls {
+                count: 1,
+                longest_seconds: 6.0,
+                total_seconds: 6.0
+            }
+        );
         assert_eq!(state.stalls(seconds(1), 9 * SECOND).count, 2);
     }
 
@@ -370,8 +451,14 @@ mod tests {
 
     #[test]
     fn a_stall_is_ten_intervals_and_whatever_is_warned_of_is_one() {
-        assert_eq!(StoreStalls::threshold(Duration::from_millis(10)), seconds(1));
-        assert_eq!(StoreStalls::threshold(Duration::from_millis(300)), seconds(3));
+        assert_eq!(
+            StoreStalls::threshold(Duration::from_millis(10)),
+            seconds(1)
+        );
+        assert_eq!(
+            StoreStalls::threshold(Duration::from_millis(300)),
+            seconds(3)
+        );
         assert_eq!(StoreStalls::threshold(seconds(1)), WARN_AFTER);
         assert_eq!(StoreStalls::threshold(seconds(60)), WARN_AFTER);
     }
@@ -388,7 +475,13 @@ mod tests {
         let passed = Duration::from_nanos(monotonic_ns());
         availability.state.lock().kept_ns = 20 * SECOND;
         let (all, some) = (clock(seconds(60)).elapsed(), clock(seconds(5)).elapsed());
-        assert!((passed - seconds(20)..passed - seconds(19)).contains(&all), "{all:?} of {passed:?}");
-        assert!((passed - seconds(5)..passed - seconds(4)).contains(&some), "{some:?} of {passed:?}");
+        assert!(
+            (passed - seconds(20)..passed - seconds(19)).contains(&all),
+            "{all:?} of {passed:?}"
+        );
+        assert!(
+            (passed - seconds(5)..passed - seconds(4)).contains(&some),
+            "{some:?} of {passed:?}"
+        );
     }
 }

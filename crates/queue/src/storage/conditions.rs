@@ -1,4 +1,5 @@
-//! The tests of conditional PUTs that only `s3mq check` runs, since they take too many requests for a preflight.
+//! The tests of conditional PUTs that only `s3mq check` runs, since they take too many requests for
+//! a preflight.
 
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, future, stream};
@@ -10,7 +11,8 @@ use super::preflight::{PREFLIGHT, check_cleanup, refused};
 use super::races::{not_atomic, races_on};
 use super::{Prefix, RequestFailed, Store, StoreError};
 
-/// A race shows a fault of its first PUT. If one PUT in twenty has it, this many races miss it once in 700 times.
+/// A race shows a fault of its first PUT. If one PUT in twenty has it, this many races miss it once
+/// in 700 times.
 const MANY_RACES: usize = 128;
 const RACES_AT_ONCE: usize = 8;
 
@@ -33,17 +35,21 @@ pub(crate) async fn check_conditions(
     stop: BoxFuture<'_, ()>,
 ) -> Result<Option<Conditions>, StoreError> {
     let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
-    let mut keys = Vec::from_iter((0..MANY_RACES).map(|key| directory.join(&format!("race-{key}"))));
+    let mut keys =
+        Vec::from_iter((0..MANY_RACES).map(|key| directory.join(&format!("race-{key}"))));
     let (objects, single) = (store.objects().as_ref(), directory.join("object"));
-    let has_if_match = has_if_match(store, &single).await.map_err(|error| refused(store, "PUT", error))?;
+    let has_if_match = has_if_match(store, &single)
+        .await
+        .map_err(|error| refused(store, "PUT", error))?;
     // Races that have begun are finished, so that no object appears after the deletion.
     let races = stream::iter(keys.clone())
         .take_until(stop)
         .map(|key| async move { races_on(objects, &key, has_if_match).await });
     let races: Vec<_> = races.buffer_unordered(RACES_AT_ONCE).collect().await;
     keys.push(single);
-    let deleted =
-        objects.delete_stream(stream::iter(keys).map(Ok).boxed()).try_for_each(|_| future::ready(Ok(())));
+    let deleted = objects
+        .delete_stream(stream::iter(keys).map(Ok).boxed())
+        .try_for_each(|_| future::ready(Ok(())));
     check_cleanup(store, &directory, deleted.await).await?;
     Ok((races.len() == MANY_RACES).then(|| Conditions {
         has_if_match,
@@ -60,7 +66,9 @@ async fn has_if_match(store: &Store, key: &Path) -> Result<bool, Error> {
     let first = UpdateVersion::from(objects.put(key, "first".into()).await?);
     for body in ["second", "third"] {
         // An answer may get lost, so the content decides.
-        if let Err(error) = objects.put_opts(key, body.into(), PutMode::Update(first.clone()).into()).await
+        if let Err(error) = objects
+            .put_opts(key, body.into(), PutMode::Update(first.clone()).into())
+            .await
             && RequestFailed::among_causes(&error).is_some_and(|failed| failed.is_retryable)
         {
             return Err(error);
@@ -69,7 +77,8 @@ async fn has_if_match(store: &Store, key: &Path) -> Result<bool, Error> {
     Ok(objects.get(key).await?.bytes().await? == "second")
 }
 
-/// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before September 2025.
+/// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before
+/// September 2025.
 pub(crate) fn check_if_match<'a>(
     store: &'a Store,
     prefix: &'a Prefix,
@@ -77,14 +86,24 @@ pub(crate) fn check_if_match<'a>(
     Box::pin(async move {
         let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
         let key = directory.join("missing");
-        let version = UpdateVersion { e_tag: Some(format!("\"{}\"", random::id().simple())), version: None };
+        let version = UpdateVersion {
+            e_tag: Some(format!("\"{}\"", random::id().simple())),
+            version: None,
+        };
         let put = store
             .objects()
-            .put_opts(&key, PutPayload::from_static(b"x"), PutMode::Update(version).into())
+            .put_opts(
+                &key,
+                PutPayload::from_static(b"x"),
+                PutMode::Update(version).into(),
+            )
             .await;
         check_cleanup(store, &directory, store.objects().delete(&key).await).await?;
         match put {
-            Err(error) if RequestFailed::among_causes(&error).is_some_and(|failed| failed.is_retryable) => {
+            Err(error)
+                if RequestFailed::among_causes(&error)
+                    .is_some_and(|failed| failed.is_retryable) =>
+            {
                 Err(refused(store, "PUT with If-Match", error))
             }
             put => Ok(put.is_ok()),

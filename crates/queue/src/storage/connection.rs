@@ -51,8 +51,8 @@ pub(super) struct ConnectionState {
 }
 
 impl ConnectionState {
-    /// Notes that the store lacks `start-after`. Such a store counts as unsorted too: either way, finding the end of a log
-    /// takes a full listing.
+    /// Notes that the store lacks `start-after`. Such a store counts as unsorted too: either way,
+    /// finding the end of a log takes a full listing.
     pub(super) fn note_no_start_after(&self) {
         self.lacks_start_after.store(true, Relaxed);
         self.is_unsorted.store(true, Relaxed);
@@ -76,7 +76,8 @@ impl ConnectionState {
             // The GET that follows the HEAD shows whether the 404 came from the store.
             Some(_) if is_foreign && method == "HEAD" => {}
             Some(status) if is_foreign || outcome.is_temporary() || is_transient(status) => {
-                self.availability.failed(Failure::Refused(status, outcome.code_and_message()));
+                self.availability
+                    .failed(Failure::Refused(status, outcome.code_and_message()));
             }
             Some(_) => self.availability.answered(),
         }
@@ -98,7 +99,9 @@ impl ConnectionState {
             bytes_sent: sent,
             bytes_received: received,
         };
-        self.requests.lock().add_row(Target::new(uri.path(), uri.query()), row);
+        self.requests
+            .lock()
+            .add_row(Target::new(uri.path(), uri.query()), row);
     }
 
     /// Counts an attempt whose answer isn't waited for.
@@ -107,7 +110,14 @@ impl ConnectionState {
     }
 
     pub(super) fn count_unanswered(&self, purpose: Purpose, target: Target, bytes_sent: u64) {
-        let row = RequestRow { purpose, attempts: 1, failed: 0, throttled: 0, bytes_sent, bytes_received: 0 };
+        let row = RequestRow {
+            purpose,
+            attempts: 1,
+            failed: 0,
+            throttled: 0,
+            bytes_sent,
+            bytes_received: 0,
+        };
         self.requests.lock().add_row(target, row);
     }
 
@@ -118,9 +128,13 @@ impl ConnectionState {
         {
             let _ = self.server.set(server.to_owned());
         }
-        if let Some(date) = text(headers, DATE).and_then(|date| Date::parse(date, text(headers, SERVER))) {
+        if let Some(date) =
+            text(headers, DATE).and_then(|date| Date::parse(date, text(headers, SERVER)))
+        {
             self.date.lock().observe(date);
-            self.clock.lock().observe(date, asked_us, s3mq_clock::wall_us());
+            self.clock
+                .lock()
+                .observe(date, asked_us, s3mq_clock::wall_us());
         }
     }
 
@@ -128,7 +142,8 @@ impl ConnectionState {
     pub(super) fn note_encryption(&self, headers: &http::HeaderMap) {
         if let Some(encryption) = text(headers, "x-amz-server-side-encryption") {
             let bucket_key = text(headers, "x-amz-server-side-encryption-bucket-key-enabled");
-            self.calls_kms.get_or_init(|| calls_kms(encryption, bucket_key));
+            self.calls_kms
+                .get_or_init(|| calls_kms(encryption, bucket_key));
         }
     }
 }
@@ -142,8 +157,8 @@ pub(super) fn text(headers: &http::HeaderMap, name: impl AsHeaderName) -> Option
 pub(super) enum Refusal {
     #[error("the store offers none")]
     NotOffered,
-    /// The store denied the request, with this error code. A store without a stream would have taken the request for a
-    /// listing, which is allowed.
+    /// The store denied the request, with this error code. A store without a stream would have
+    /// taken the request for a listing, which is allowed.
     #[error("the store refuses them ({0}); allow s3:ListenBucketNotification")]
     Denied(String),
 }
@@ -156,8 +171,16 @@ mod tests {
     fn refusals_are_answers_and_none_at_all_is_a_failure() {
         let state = ConnectionState::default();
         for status in [Some(200), Some(412), Some(404), Some(503), None] {
-            let outcome = Outcome { status, ..Outcome::default() };
-            state.record("PUT", &http::Uri::from_static("/b/q/_delta_log/1.json"), &outcome, [10, 0]);
+            let outcome = Outcome {
+                status,
+                ..Outcome::default()
+            };
+            state.record(
+                "PUT",
+                &http::Uri::from_static("/b/q/_delta_log/1.json"),
+                &outcome,
+                [10, 0],
+            );
         }
         let requests = state.requests.lock().all.clone();
         assert_eq!((requests.total(), requests.rows[0].failed), (5, 2));

@@ -1,7 +1,8 @@
 //! Counts every attempt on the wire, beneath both clients' retries.
 //!
-//! `object_store` sends through [`CountingService`], the AWS SDK reports through [`CountingInterceptor`]. Bodies are
-//! counted by their declared length: a transfer that breaks off halfway counts as whole. Headers and TLS are not counted.
+//! `object_store` sends through [`CountingService`], the AWS SDK reports through
+//! [`CountingInterceptor`]. Bodies are counted by their declared length: a transfer that breaks off
+//! halfway counts as whole. Headers and TLS are not counted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,9 @@ use aws_sdk_s3::config::interceptors::FinalizerInterceptorContextRef;
 use aws_sdk_s3::config::{ConfigBag, Intercept, RuntimeComponents};
 use aws_sdk_s3::error::BoxError;
 use http::header::CONTENT_LENGTH;
-use object_store::client::{HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService};
+use object_store::client::{
+    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+};
 
 use super::availability::Failure;
 use super::connection::{ConnectionState, text};
@@ -42,7 +45,8 @@ struct Cancelled<'a> {
 
 impl Drop for Cancelled<'_> {
     fn drop(&mut self) {
-        self.state.count_unanswered(self.purpose, self.target, self.sent);
+        self.state
+            .count_unanswered(self.purpose, self.target, self.sent);
     }
 }
 
@@ -57,48 +61,71 @@ impl HttpService for CountingService {
             Some(
                 self.state
                     .line
-                    .upload(sent, matches!(target, Target::DataFile), self.stall_timeout / 2)
+                    .upload(
+                        sent,
+                        matches!(target, Target::DataFile),
+                        self.stall_timeout / 2,
+                    )
                     .await,
             )
         } else {
             None
         };
         let grace = upload.as_ref().map(|upload| Arc::new(upload.grace.into()));
-        let _excused = grace.clone().map(|grace| self.state.availability.excuse(grace));
-        request.extensions_mut().insert(Sender { state: Some(self.state.clone()), grace });
+        let _excused = grace
+            .clone()
+            .map(|grace| self.state.availability.excuse(grace));
+        request.extensions_mut().insert(Sender {
+            state: Some(self.state.clone()),
+            grace,
+        });
         let asked_us = s3mq_clock::wall_us();
         // A cancelled GET of an entry counts as a miss.
         let purpose = Purpose::of(method.as_str(), uri.path(), uri.query(), Some(404));
 
-        let cancelled = Cancelled { state: &self.state, purpose, target, sent };
+        let cancelled = Cancelled {
+            state: &self.state,
+            purpose,
+            target,
+            sent,
+        };
         let response = self.inner.execute(request).await;
         std::mem::forget(cancelled);
         match (upload, &response) {
             (Some(upload), Ok(answer)) if answer.status().is_success() => upload.succeeded(),
-            (Some(upload), Err(error)) if error.kind() == HttpErrorKind::Timeout => upload.timed_out(),
+            (Some(upload), Err(error)) if error.kind() == HttpErrorKind::Timeout => {
+                upload.timed_out()
+            }
             _ => {}
         }
         if let Err(error) = &response
             && is_out_of_files(error)
         {
             // Nothing was sent, so this is no failure of the store.
-            note(Outcome { is_out_of_files: true, ..Outcome::default() });
+            note(Outcome {
+                is_out_of_files: true,
+                ..Outcome::default()
+            });
             return response;
         }
-        let mismatch = response.as_ref().err().and_then(|error| Mismatch::of(error));
+        let mismatch = response
+            .as_ref()
+            .err()
+            .and_then(|error| Mismatch::of(error));
         let (status, received) = match &response {
             Ok(response) => {
                 self.state.inspect_headers(response.headers(), asked_us);
                 if method == http::Method::PUT {
                     self.state.note_encryption(response.headers());
                 }
-                let length = text(response.headers(), CONTENT_LENGTH).and_then(|length| length.parse().ok());
+                let length =
+                    text(response.headers(), CONTENT_LENGTH).and_then(|length| length.parse().ok());
                 (Some(response.status().as_u16()), length.unwrap_or(0))
             }
             Err(error) => {
-                self.state
-                    .availability
-                    .failed(Failure::NoAnswer(one_line(error) + &Mismatch::advice(mismatch, self.wording)));
+                self.state.availability.failed(Failure::NoAnswer(
+                    one_line(error) + &Mismatch::advice(mismatch, self.wording),
+                ));
                 (None, 0)
             }
         };
@@ -106,24 +133,38 @@ impl HttpService for CountingService {
         let (response, outcome) = match response {
             // DeleteObjects is answered with 200 even if some keys could not be deleted.
             Ok(response)
-                if is_listing || method == http::Method::POST || response.status().as_u16() >= 300 =>
+                if is_listing
+                    || method == http::Method::POST
+                    || response.status().as_u16() >= 300 =>
             {
                 inspect_response(response, is_listing).await
             }
-            response => (response, Outcome { status, mismatch, ..Outcome::default() }),
+            response => (
+                response,
+                Outcome {
+                    status,
+                    mismatch,
+                    ..Outcome::default()
+                },
+            ),
         };
-        // If the body broke off, the outcome has no status, so that the request is retried. It is counted with the status
-        // that came before the body.
-        let counted = Outcome { status: outcome.status.or(status), ..outcome.clone() };
-        self.state.record(method.as_str(), &uri, &counted, [sent, received]);
+        // If the body broke off, the outcome has no status, so that the request is retried. It is
+        // counted with the status that came before the body.
+        let counted = Outcome {
+            status: outcome.status.or(status),
+            ..outcome.clone()
+        };
+        self.state
+            .record(method.as_str(), &uri, &counted, [sent, received]);
         note(outcome);
         response
     }
 }
 
-/// Reads the body of an answer to find out its outcome, and returns the answer with the same body. The outcome is empty if
-/// the body broke off. S3 may answer a listing with 200 and then fail, which `object_store` would read as an empty listing:
-/// the status of such an answer is replaced by that of an error.
+/// Reads the body of an answer to find out its outcome, and returns the answer with the same body.
+/// The outcome is empty if the body broke off. S3 may answer a listing with 200 and then fail,
+/// which `object_store` would read as an empty listing: the status of such an answer is replaced by
+/// that of an error.
 async fn inspect_response(
     response: HttpResponse,
     is_listing: bool,
@@ -173,8 +214,12 @@ impl Intercept for CountingInterceptor {
             let received = response
                 .and_then(|response| response.headers().get("content-length")?.parse().ok())
                 .unwrap_or(0);
-            let outcome = Outcome { status, ..Outcome::default() };
-            self.0.record(request.method(), &uri, &outcome, [sent, received]);
+            let outcome = Outcome {
+                status,
+                ..Outcome::default()
+            };
+            self.0
+                .record(request.method(), &uri, &outcome, [sent, received]);
         }
         Ok(())
     }

@@ -1,7 +1,8 @@
-//! One identity for both clients: [`Keys`] has the credentials of the AWS SDK's chain, also for `object_store`, whose own
-//! chain could find others.
+//! One identity for both clients: [`Keys`] has the credentials of the AWS SDK's chain, also for
+//! `object_store`, whose own chain could find others.
 //!
-//! Temporary credentials are renewed in the background, so that the time it takes is in no request's latency.
+//! Temporary credentials are renewed in the background, so that the time it takes is in no
+//! request's latency.
 
 mod login;
 
@@ -23,15 +24,16 @@ use super::outcome::one_line;
 use super::remedy::{Remedy, Wording};
 use super::variables::Variables;
 
-/// Credentials are renewed half way to their expiry, but no earlier than this long before the expiry: until then, an
-/// instance role and `aws login` give the same credentials again.
+/// Credentials are renewed half way to their expiry, but no earlier than this long before the
+/// expiry: until then, an instance role and `aws login` give the same credentials again.
 const RENEW_BEFORE_EXPIRY: Duration = Duration::from_secs(300);
-/// Each connection renews up to this much later, so that the processes of a bench don't all ask at one moment.
+/// Each connection renews up to this much later, so that the processes of a bench don't all ask at
+/// one moment.
 const MAX_JITTER: Duration = Duration::from_secs(120);
 /// The shortest pause between two renewals.
 const RENEW_AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// This close to the expiry, requests wait for the renewal: they might arrive too late. The margin is at most a quarter of
-/// the lifetime.
+/// This close to the expiry, requests wait for the renewal: they might arrive too late. The margin
+/// is at most a quarter of the lifetime.
 const WAIT_BEFORE_EXPIRY: Duration = Duration::from_secs(10);
 
 async fn provider(
@@ -39,35 +41,46 @@ async fn provider(
     variables: &Variables,
     login: Option<&Login>,
 ) -> SharedCredentialsProvider {
-    let region = login.and_then(|login| login.region.as_ref()).unwrap_or(&config.region);
+    let region = login
+        .and_then(|login| login.region.as_ref())
+        .unwrap_or(&config.region);
     let region = aws_sdk_s3::config::Region::new(region.clone());
     match &config.credentials {
-        Credentials::Static { access_key, secret_key } => {
-            SharedCredentialsProvider::new(aws_credential_types::Credentials::new(
-                access_key,
-                secret_key,
-                session_token(access_key, variables),
-                None,
-                "s3mq configuration",
-            ))
-        }
+        Credentials::Static {
+            access_key,
+            secret_key,
+        } => SharedCredentialsProvider::new(aws_credential_types::Credentials::new(
+            access_key,
+            secret_key,
+            session_token(access_key, variables),
+            None,
+            "s3mq configuration",
+        )),
         // The chain would prefer the keys of the environment.
         Credentials::Chain if let Some(profile) = variables.given("AWS_PROFILE") => {
             let of_profile = aws_config::profile::ProfileFileCredentialsProvider::builder();
-            let settings = aws_config::provider_config::ProviderConfig::default().with_region(Some(region));
-            SharedCredentialsProvider::new(of_profile.configure(&settings).profile_name(profile).build())
+            let settings =
+                aws_config::provider_config::ProviderConfig::default().with_region(Some(region));
+            SharedCredentialsProvider::new(
+                of_profile
+                    .configure(&settings)
+                    .profile_name(profile)
+                    .build(),
+            )
         }
         Credentials::Chain => {
-            let chain = aws_config::default_provider::credentials::DefaultCredentialsChain::builder()
-                .region(region)
-                .build()
-                .await;
+            let chain =
+                aws_config::default_provider::credentials::DefaultCredentialsChain::builder()
+                    .region(region)
+                    .build()
+                    .await;
             SharedCredentialsProvider::new(chain)
         }
     }
 }
 
-/// The token that the environment has beside this access key. Another key's token would get requests refused.
+/// The token that the environment has beside this access key. Another key's token would get
+/// requests refused.
 fn session_token(access_key: &str, variables: &Variables) -> Option<String> {
     let pairs = [
         ("MINIO_S3_ACCESS_KEY", "MINIO_S3_SESSION_TOKEN"),
@@ -94,7 +107,8 @@ pub(super) struct Keys {
 struct Source {
     provider: SharedCredentialsProvider,
     variables: Arc<Variables>,
-    /// How long a renewal may take. The first credentials have no limit, since a person may be typing a code.
+    /// How long a renewal may take. The first credentials have no limit, since a person may be
+    /// typing a code.
     timeout: Duration,
     jitter: Duration,
     wording: Wording,
@@ -120,7 +134,8 @@ impl Times {
     fn new(expiry: SystemTime, now: SystemTime, jitter: Duration) -> Self {
         let left = expiry.duration_since(now).unwrap_or_default();
         Self {
-            renew_at: now + (left - (RENEW_BEFORE_EXPIRY - jitter).min(left / 2)).max(RENEW_AGAIN_AFTER),
+            renew_at: now
+                + (left - (RENEW_BEFORE_EXPIRY - jitter).min(left / 2)).max(RENEW_AGAIN_AFTER),
             wait_from: now + (left - WAIT_BEFORE_EXPIRY.min(left / 4)),
             expiry,
         }
@@ -133,8 +148,7 @@ fn now() -> SystemTime {
 
 /// Rejects control characters, on which the signer panics.
 fn fits_headers(texts: &[&str]) -> Result<(), StoreError> {
-    let problem =
-        "the access key, session token or region contains a line break or control character; remove it";
+    let problem = "the access key, session token or region contains a line break or control character; remove it";
     match texts.iter().any(|text| text.contains(char::is_control)) {
         true => Err(StoreError::new(Cause::Credentials, problem.to_owned())),
         false => Ok(()),
@@ -152,13 +166,21 @@ impl Source {
             None => self.provider.provide_credentials().await,
         };
         let given = given.map_err(|error| self.explain(&error))?;
-        fits_headers(&[given.access_key_id(), given.session_token().unwrap_or_default()])?;
+        fits_headers(&[
+            given.access_key_id(),
+            given.session_token().unwrap_or_default(),
+        ])?;
         let credential = Arc::new(AwsCredential {
             key_id: given.access_key_id().to_owned(),
             secret_key: given.secret_access_key().to_owned(),
             token: given.session_token().map(str::to_owned),
         });
-        Ok(Held { credential, times: given.expiry().map(|expiry| Times::new(expiry, now(), self.jitter)) })
+        Ok(Held {
+            credential,
+            times: given
+                .expiry()
+                .map(|expiry| Times::new(expiry, now(), self.jitter)),
+        })
     }
 
     fn explain(&self, error: &CredentialsError) -> StoreError {
@@ -184,8 +206,12 @@ impl Source {
 }
 
 impl Keys {
-    /// Fetches the credentials at once, so that missing credentials are reported before anything is started.
-    pub(super) async fn find(config: &Settings, variables: Arc<Variables>) -> Result<Self, StoreError> {
+    /// Fetches the credentials at once, so that missing credentials are reported before anything is
+    /// started.
+    pub(super) async fn find(
+        config: &Settings,
+        variables: Arc<Variables>,
+    ) -> Result<Self, StoreError> {
         fits_headers(&[&config.region])?;
         let login = match config.credentials {
             Credentials::Chain => Login::find(&variables).await,
@@ -206,11 +232,18 @@ impl Keys {
 
     async fn new(source: Source) -> Result<Self, StoreError> {
         let held = Arc::new(Mutex::new(source.fetch(source.turn().await).await?));
-        Ok(Self { source: Arc::new(source), held, renewing: Arc::default() })
+        Ok(Self {
+            source: Arc::new(source),
+            held,
+            renewing: Arc::default(),
+        })
     }
 
     fn due(&self) -> Option<Times> {
-        self.held.lock().times.filter(|times| times.renew_at <= now())
+        self.held
+            .lock()
+            .times
+            .filter(|times| times.renew_at <= now())
     }
 
     async fn current(&self) -> Result<Arc<AwsCredential>, StoreError> {
@@ -223,7 +256,8 @@ impl Keys {
                 let keys = self.clone();
                 tokio::spawn(async move {
                     let _renewing = renewing;
-                    // If the credentials have expired meanwhile, the next request asks again and gets the error.
+                    // If the credentials have expired meanwhile, the next request asks again and
+                    // gets the error.
                     let _ = keys.renew().await;
                 });
             }
@@ -234,7 +268,9 @@ impl Keys {
 
     /// Fails only if the old credentials have expired.
     async fn renew(&self) -> Result<(), StoreError> {
-        let Some(times) = self.due() else { return Ok(()) };
+        let Some(times) = self.due() else {
+            return Ok(());
+        };
         let timeout = self.source.timeout;
         let silent = |_| {
             StoreError::other(format!(
@@ -243,11 +279,17 @@ impl Keys {
             ))
         };
         let turn = self.source.turn().await;
-        match tokio::time::timeout(timeout, self.source.fetch(turn)).await.map_err(silent).flatten() {
+        match tokio::time::timeout(timeout, self.source.fetch(turn))
+            .await
+            .map_err(silent)
+            .flatten()
+        {
             Ok(held) => *self.held.lock() = held,
             Err(error) if now() < times.expiry => {
                 tracing::warn!("the credentials could not be renewed yet: {error}");
-                let renew_at = Times::new(times.expiry, now(), self.source.jitter).renew_at.min(times.expiry);
+                let renew_at = Times::new(times.expiry, now(), self.source.jitter)
+                    .renew_at
+                    .min(times.expiry);
                 self.held.lock().times = Some(Times { renew_at, ..times });
             }
             Err(error) => return Err(error),
@@ -263,7 +305,10 @@ impl CredentialProvider for Keys {
     async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
         self.current().await.map_err(|error| {
             let path = "any request, as the credentials could not be renewed".to_owned();
-            object_store::Error::Unauthenticated { path, source: Box::new(error) }
+            object_store::Error::Unauthenticated {
+                path,
+                source: Box::new(error),
+            }
         })
     }
 }
@@ -274,9 +319,22 @@ impl ProvideCredentials for Keys {
         Self: 'a,
     {
         future::ProvideCredentials::new(async {
-            let held = self.current().await.map_err(CredentialsError::provider_error)?;
-            let AwsCredential { key_id, secret_key, token } = &*held;
-            Ok(aws_credential_types::Credentials::new(key_id, secret_key, token.clone(), None, "s3mq"))
+            let held = self
+                .current()
+                .await
+                .map_err(CredentialsError::provider_error)?;
+            let AwsCredential {
+                key_id,
+                secret_key,
+                token,
+            } = &*held;
+            Ok(aws_credential_types::Credentials::new(
+                key_id,
+                secret_key,
+                token.clone(),
+                None,
+                "s3mq",
+            ))
         })
     }
 }
@@ -303,7 +361,13 @@ mod tests {
             future::ProvideCredentials::new(async {
                 let key = self.0.lock().await.recv().await.flatten();
                 let key = key.ok_or_else(|| CredentialsError::provider_error("none today"))?;
-                Ok(aws_credential_types::Credentials::new(key, "secret", None, Some(now() + HOUR), "test"))
+                Ok(aws_credential_types::Credentials::new(
+                    key,
+                    "secret",
+                    None,
+                    Some(now() + HOUR),
+                    "test",
+                ))
             })
         }
     }
@@ -335,8 +399,12 @@ mod tests {
     /// The key that each client gets without waiting.
     fn at_once(keys: &Keys) -> [Option<String>; 2] {
         [
-            keys.get_credential().now_or_never().map(|got| got.unwrap().key_id.clone()),
-            keys.provide_credentials().now_or_never().map(|got| got.unwrap().access_key_id().to_owned()),
+            keys.get_credential()
+                .now_or_never()
+                .map(|got| got.unwrap().key_id.clone()),
+            keys.provide_credentials()
+                .now_or_never()
+                .map(|got| got.unwrap().access_key_id().to_owned()),
         ]
     }
 
@@ -368,14 +436,27 @@ mod tests {
 
         let (keys, give) = aged(0).await;
         give.send(None).unwrap();
-        assert!(keys.current().await.unwrap_err().to_string().contains("none today"));
+        assert!(
+            keys.current()
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("none today")
+        );
     }
 
     #[s3mq_testkit::test]
     async fn a_renewal_that_hangs_is_given_up() {
         let (keys, _silent) = aged(0).await;
-        let failed = tokio::time::timeout(2 * HOUR, keys.current()).await.unwrap();
-        assert!(failed.unwrap_err().to_string().contains("did not answer in 3600s"));
+        let failed = tokio::time::timeout(2 * HOUR, keys.current())
+            .await
+            .unwrap();
+        assert!(
+            failed
+                .unwrap_err()
+                .to_string()
+                .contains("did not answer in 3600s")
+        );
     }
 
     #[s3mq_testkit::test]
@@ -388,7 +469,13 @@ mod tests {
         (source.login, source.timeout) = (Some(login), timeout);
 
         let began = tokio::time::Instant::now();
-        assert!(keys.current().await.unwrap_err().to_string().contains("did not answer in 5s"));
+        assert!(
+            keys.current()
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("did not answer in 5s")
+        );
         assert!(began.elapsed() >= login::LONGEST_TURN + timeout);
         // The renewal that was given up is still there to take the first answer.
         give.send(Some("late")).unwrap();
@@ -405,7 +492,11 @@ mod tests {
             (16_000, MAX_JITTER, 8_000, 12_000),
             (0, MAX_JITTER, 1_000, 0),
         ] {
-            let expected = Times { renew_at: at(renew_at), wait_from: at(wait_from), expiry: at(expiry) };
+            let expected = Times {
+                renew_at: at(renew_at),
+                wait_from: at(wait_from),
+                expiry: at(expiry),
+            };
             assert_eq!(Times::new(at(expiry), at(0), jitter), expected);
         }
     }
@@ -416,14 +507,22 @@ mod tests {
         let (secret, token) = ("a-very-secret-key", "a-very-secret-token");
         let config = Config::of_server("http://127.0.0.1:1", "s3mq", "key", secret).unwrap();
         let store = Store::connect(config.clone()).await.unwrap();
-        let given =
-            aws_credential_types::Credentials::new("key", secret, Some(token.to_owned()), None, "test");
+        let given = aws_credential_types::Credentials::new(
+            "key",
+            secret,
+            Some(token.to_owned()),
+            None,
+            "test",
+        );
         let keys = keys_of(given).await;
         let credential = keys.get_credential().await.unwrap();
         assert_eq!(credential.token.as_deref(), Some(token));
-        for shown in
-            [format!("{config:?}"), format!("{store:?}"), format!("{keys:?}"), format!("{credential:?}")]
-        {
+        for shown in [
+            format!("{config:?}"),
+            format!("{store:?}"),
+            format!("{keys:?}"),
+            format!("{credential:?}"),
+        ] {
             assert!(!shown.contains(secret) && !shown.contains(token), "{shown}");
         }
     }

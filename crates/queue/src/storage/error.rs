@@ -66,7 +66,11 @@ pub(crate) const CHECK: &str = "check the endpoint";
 
 impl StoreError {
     pub(crate) fn new(cause: Cause, message: String) -> Self {
-        Self { cause, remedy: None, message }
+        Self {
+            cause,
+            remedy: None,
+            message,
+        }
     }
 
     pub(crate) fn other(message: String) -> Self {
@@ -76,11 +80,19 @@ impl StoreError {
     /// The store has a fault that rules out a queue.
     pub(super) fn unsuitable(config: &Settings, fault: &str) -> Self {
         let remedy = Remedy::OtherStore;
-        Self::other(format!("{} {fault}; {}", config.describe(), remedy.words(config.wording))).with(remedy)
+        Self::other(format!(
+            "{} {fault}; {}",
+            config.describe(),
+            remedy.words(config.wording)
+        ))
+        .with(remedy)
     }
 
     fn with(self, remedy: Remedy) -> Self {
-        Self { remedy: Some(remedy), ..self }
+        Self {
+            remedy: Some(remedy),
+            ..self
+        }
     }
 
     /// Converts an error of the AWS SDK.
@@ -90,22 +102,33 @@ impl StoreError {
     {
         let place = config.describe();
         let unreachable = |detail: &str, mismatch: Option<Mismatch>| {
-            let advice =
-                mismatch.map_or(CHECK.to_owned(), |mismatch| mismatch.words(config.wording).to_owned());
+            let advice = mismatch.map_or(CHECK.to_owned(), |mismatch| {
+                mismatch.words(config.wording).to_owned()
+            });
             let text = format!("the store does not answer: {detail}; {advice} ({place})");
-            Self { cause: Cause::Unreachable, remedy: mismatch.map(Mismatch::remedy), message: text }
+            Self {
+                cause: Cause::Unreachable,
+                remedy: mismatch.map(Mismatch::remedy),
+                message: text,
+            }
         };
         if is_out_of_files(error) {
             return Self::out_of_files();
         }
-        if matches!(error, SdkError::DispatchFailure(_) | SdkError::TimeoutError(_)) {
+        if matches!(
+            error,
+            SdkError::DispatchFailure(_) | SdkError::TimeoutError(_)
+        ) {
             return unreachable(&one_line(error), Mismatch::of(error));
         }
         let Some(response) = error.raw_response() else {
             return Self::other(format!("{place}: {}", one_line(error)));
         };
         let header = |name: &str| response.headers().get(name);
-        let (status, body) = (response.status().as_u16(), response.body().bytes().unwrap_or_default());
+        let (status, body) = (
+            response.status().as_u16(),
+            response.body().bytes().unwrap_or_default(),
+        );
         let answer = Outcome::of(status, header, body);
         let body = String::from_utf8_lossy(body);
         if answer.mismatch.is_some() {
@@ -113,16 +136,20 @@ impl StoreError {
         }
         let is_no_error = !body.is_empty() && !body.contains("<Error>") && answer.code.is_none();
         if is_no_error && matches!(status, 200..=299 | 404 | 405) {
-            let kind = header("content-type").map(|kind| format!(", {}", compact(kind))).unwrap_or_default();
+            let kind = header("content-type")
+                .map(|kind| format!(", {}", compact(kind)))
+                .unwrap_or_default();
             return Self::no_s3_server(&place, &format!("answers {status}{kind}"));
         }
         Self::from_answer(config, &answer).unwrap_or_else(|| match status {
-            status if is_transient(status) || answer.is_temporary() => {
-                Self::new(Cause::Failing, format!("{place} fails: {}", one_line(error)))
-            }
-            _ if answer.code.is_some() || answer.is_denied() => {
-                Self::other(format!("{method} on {place}: {}", refusal(method, &answer, false)))
-            }
+            status if is_transient(status) || answer.is_temporary() => Self::new(
+                Cause::Failing,
+                format!("{place} fails: {}", one_line(error)),
+            ),
+            _ if answer.code.is_some() || answer.is_denied() => Self::other(format!(
+                "{method} on {place}: {}",
+                refusal(method, &answer, false)
+            )),
             _ => Self::other(format!("{place}: {}", one_line(error))),
         })
     }
@@ -130,22 +157,33 @@ impl StoreError {
     /// Converts an error of `object_store`; `what` describes the request.
     pub(super) fn from_request(config: &Settings, what: &str, error: &object_store::Error) -> Self {
         let outcome = RequestFailed::among_causes(error).map(|failed| &failed.outcome);
-        outcome.and_then(|outcome| Self::from_answer(config, outcome)).unwrap_or_else(|| Self {
-            remedy: outcome.and_then(|outcome| outcome.mismatch).map(Mismatch::remedy),
-            ..Self::new(Cause::new(error), format!("{what} on {}: {}", config.describe(), one_line(error)))
-        })
+        outcome
+            .and_then(|outcome| Self::from_answer(config, outcome))
+            .unwrap_or_else(|| Self {
+                remedy: outcome
+                    .and_then(|outcome| outcome.mismatch)
+                    .map(Mismatch::remedy),
+                ..Self::new(
+                    Cause::new(error),
+                    format!("{what} on {}: {}", config.describe(), one_line(error)),
+                )
+            })
     }
 
     /// A probe got no answer within the stall timeout.
     pub(super) fn silent(config: &Settings) -> Self {
         let (seconds, place) = (config.stall_timeout.as_secs_f64(), config.describe());
         let detail = format!("timed out after {seconds} s (the stall timeout)");
-        Self::new(Cause::Unreachable, format!("the store does not answer: {detail}; {CHECK} ({place})"))
+        Self::new(
+            Cause::Unreachable,
+            format!("the store does not answer: {detail}; {CHECK} ({place})"),
+        )
     }
 
     fn out_of_files() -> Self {
         Self::other(
-            "this process can't open another file or connection; raise the limit (ulimit -n)".to_owned(),
+            "this process can't open another file or connection; raise the limit (ulimit -n)"
+                .to_owned(),
         )
     }
 
@@ -164,8 +202,8 @@ impl StoreError {
         .with(Remedy::Region)
     }
 
-    /// The error for a refusal whose cause is known from the status, code or headers of the answer. Its text says what to
-    /// do.
+    /// The error for a refusal whose cause is known from the status, code or headers of the answer.
+    /// Its text says what to do.
     pub(super) fn from_answer(config: &Settings, answer: &Outcome) -> Option<Self> {
         let place = &config.describe();
         if answer.is_out_of_files {
@@ -173,23 +211,47 @@ impl StoreError {
         }
         let code = answer.code.as_deref().unwrap_or_default();
         let message = answer.message.as_deref().unwrap_or_default();
-        let said = if message.is_empty() { code.to_owned() } else { format!("{code}: {message}") };
+        let said = if message.is_empty() {
+            code.to_owned()
+        } else {
+            format!("{code}: {message}")
+        };
         let redirect = answer.status.filter(|status| (300..400).contains(status));
-        // Some stores name their region in every error, and accept a request that is signed for any region.
-        if let Some(region) = answer.region.as_ref().filter(|region| **region != config.region)
+        // Some stores name their region in every error, and accept a request that is signed for any
+        // region.
+        if let Some(region) = answer
+            .region
+            .as_ref()
+            .filter(|region| **region != config.region)
             && (redirect.is_some() || code == "AuthorizationHeaderMalformed")
         {
             return Some(Self::wrong_region(config, &format!("it is in {region}")));
         }
-        let location = answer.location.as_deref().filter(|location| !location.is_empty());
+        let location = answer
+            .location
+            .as_deref()
+            .filter(|location| !location.is_empty());
         if let Some(location) = location.filter(|_| redirect.is_some()) {
-            let scheme = if location.starts_with("//") { "http:" } else { "" };
+            let scheme = if location.starts_with("//") {
+                "http:"
+            } else {
+                ""
+            };
             let target = Url::parse(&format!("{scheme}{location}"));
-            let host = target.as_ref().map(|target| &target[..Position::AfterPort]).unwrap_or_default();
+            let host = target
+                .as_ref()
+                .map(|target| &target[..Position::AfterPort])
+                .unwrap_or_default();
             // A redirect within the same host leads to a login page.
-            let is_here = config.endpoint.as_ref().is_some_and(|own| &own[..Position::AfterPort] == host);
+            let is_here = config
+                .endpoint
+                .as_ref()
+                .is_some_and(|own| &own[..Position::AfterPort] == host);
             if host.is_empty() || is_here {
-                return Some(Self::no_s3_server(place, &format!("redirects to {location}")));
+                return Some(Self::no_s3_server(
+                    place,
+                    &format!("redirects to {location}"),
+                ));
             }
             return Some(Self::other(format!(
                 "{place} redirects to {host}, where signed requests are not sent; if the store is there, give that as \
@@ -210,8 +272,11 @@ impl StoreError {
             }
             "NoSuchBucket" => {
                 return Some(
-                    Self::other(format!("no {place}; {}", config.words(Remedy::CreateBucket)))
-                        .with(Remedy::CreateBucket),
+                    Self::other(format!(
+                        "no {place}; {}",
+                        config.words(Remedy::CreateBucket)
+                    ))
+                    .with(Remedy::CreateBucket),
                 );
             }
             "SecondLevelDomainForbidden" | "VirtualHostDomainRequired" => {
@@ -246,7 +311,11 @@ impl StoreError {
             }
             _ => {
                 let status = redirect?;
-                let said = if said.is_empty() { said } else { format!(" ({said})") };
+                let said = if said.is_empty() {
+                    said
+                } else {
+                    format!(" ({said})")
+                };
                 return Some(Self::other(format!(
                     "{place} answers {status}{said}, a redirect that doesn't say where to; check the endpoint, and \
                      on AWS {}",
@@ -264,37 +333,60 @@ mod tests {
     use crate::storage::Config;
 
     fn settings(config: Config) -> Settings {
-        Settings { config, wording: |_| None }
+        Settings {
+            config,
+            wording: |_| None,
+        }
     }
 
     #[test]
     fn credentials_that_renew_themselves_are_advised_where_there_are_any() {
-        let answer = Outcome { code: Some("ExpiredToken".to_owned()), ..Outcome::default() };
-        let expired =
-            |config: &Config| StoreError::from_answer(&settings(config.clone()), &answer).unwrap().message;
+        let answer = Outcome {
+            code: Some("ExpiredToken".to_owned()),
+            ..Outcome::default()
+        };
+        let expired = |config: &Config| {
+            StoreError::from_answer(&settings(config.clone()), &answer)
+                .unwrap()
+                .message
+        };
         let server = Config::of_server("http://127.0.0.1:9000", "bucket", "key", "secret").unwrap();
         assert!(!expired(&server).contains("SSO"));
-        assert!(expired(&Config { endpoint: None, ..server }).contains("SSO"));
+        assert!(
+            expired(&Config {
+                endpoint: None,
+                ..server
+            })
+            .contains("SSO")
+        );
     }
 
     #[test]
     fn a_wrong_region_is_known_by_the_field_that_names_the_right_one() {
         let config = Config::of_server("http://127.0.0.1:9000", "bucket", "key", "secret").unwrap();
         for (code, region, remedy) in [
-            ("AuthorizationHeaderMalformed", "garage", Some(Remedy::Region)),
+            (
+                "AuthorizationHeaderMalformed",
+                "garage",
+                Some(Remedy::Region),
+            ),
             ("AuthorizationHeaderMalformed", "us-east-1", None),
             ("InvalidAccessKeyId", "garage", None),
             ("InvalidRegionName", "", Some(Remedy::Region)),
         ] {
-            let body =
-                format!("<Error><Code>{code}</Code><Message>No.</Message><Region>{region}</Region></Error>");
+            let body = format!(
+                "<Error><Code>{code}</Code><Message>No.</Message><Region>{region}</Region></Error>"
+            );
             let diagnosis = StoreError::from_answer(
                 &settings(config.clone()),
                 &Outcome::of(400, |_| None, body.as_bytes()),
             )
             .unwrap();
             assert_eq!(diagnosis.remedy, remedy, "{body}");
-            assert!(remedy.is_none() || diagnosis.message.contains(region), "{diagnosis}");
+            assert!(
+                remedy.is_none() || diagnosis.message.contains(region),
+                "{diagnosis}"
+            );
         }
     }
 }

@@ -8,17 +8,26 @@ use rustix::io::Errno;
 use super::xml::ErrorBody;
 
 /// An error and its causes, including those that an [`io::Error`] wraps, which its `source` skips.
-pub(super) fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    std::iter::successors(Some(error), |&cause| match cause.downcast_ref().and_then(io::Error::get_ref) {
-        Some(wrapped) => Some(wrapped),
-        None => cause.source(),
+pub(super) fn chain<'a>(
+    error: &'a (dyn Error + 'static),
+) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |&cause| {
+        match cause.downcast_ref().and_then(io::Error::get_ref) {
+            Some(wrapped) => Some(wrapped),
+            None => cause.source(),
+        }
     })
 }
 
 /// Whether this process or the system has run out of file descriptors.
 pub(super) fn is_out_of_files(error: &(dyn Error + 'static)) -> bool {
-    let mut numbers = chain(error).filter_map(|cause| cause.downcast_ref::<io::Error>()?.raw_os_error());
-    numbers.any(|number| [Errno::MFILE, Errno::NFILE].map(Errno::raw_os_error).contains(&number))
+    let mut numbers =
+        chain(error).filter_map(|cause| cause.downcast_ref::<io::Error>()?.raw_os_error());
+    numbers.any(|number| {
+        [Errno::MFILE, Errno::NFILE]
+            .map(Errno::raw_os_error)
+            .contains(&number)
+    })
 }
 
 pub(super) fn compact(text: &str) -> String {
@@ -32,7 +41,9 @@ pub(super) fn compact(text: &str) -> String {
     let text = match (text.find("<?xml").or_else(|| text.find("<Error>")), code) {
         (Some(start), Some(code)) => {
             let message = message.unwrap_or_default();
-            let end = text.rfind("</Error>").map_or(text.len(), |at| at + "</Error>".len());
+            let end = text
+                .rfind("</Error>")
+                .map_or(text.len(), |at| at + "</Error>".len());
             format!("{}{code} {message}{}", &text[..start], &text[end..])
         }
         _ => text.to_owned(),
@@ -44,9 +55,13 @@ pub(super) fn compact(text: &str) -> String {
 /// Drops the tags of a proxy's error page.
 fn without_html(text: &str) -> String {
     let lowercase = text.to_ascii_lowercase();
-    let start = lowercase.find("<!doctype html").or_else(|| lowercase.find("<html"));
+    let start = lowercase
+        .find("<!doctype html")
+        .or_else(|| lowercase.find("<html"));
     let (before, page) = text.split_at(start.unwrap_or(text.len()));
-    let words = page.split('<').filter_map(|tagged| Some(tagged.split_once('>')?.1));
+    let words = page
+        .split('<')
+        .filter_map(|tagged| Some(tagged.split_once('>')?.1));
     words.fold(before.to_owned(), |all, words| all + " " + words)
 }
 
@@ -56,7 +71,10 @@ mod tests {
 
     #[test]
     fn an_error_page_becomes_plain_text() {
-        assert_eq!(compact("413: <HTML><h1>Too\x07large</h1><hr>nginx</HTML>"), "413: Too large nginx");
+        assert_eq!(
+            compact("413: <HTML><h1>Too\x07large</h1><hr>nginx</HTML>"),
+            "413: Too large nginx"
+        );
     }
 
     #[test]

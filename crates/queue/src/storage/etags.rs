@@ -1,6 +1,8 @@
-//! The form in which a store takes an ETag in `If-Match`. HTTP has it in quotes, but Ceph 16 refuses every such PUT.
+//! The form in which a store takes an ETag in `If-Match`. HTTP has it in quotes, but Ceph 16
+//! refuses every such PUT.
 //!
-//! A refusal alone may be a lost race. So the bare form is used only after a test on an object that nobody else writes.
+//! A refusal alone may be a lost race. So the bare form is used only after a test on an object that
+//! nobody else writes.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -11,11 +13,15 @@ use s3mq_seam::random;
 use super::{PREFLIGHT, Store, one_line};
 
 pub(super) fn unquote(version: &mut UpdateVersion) {
-    version.e_tag.iter_mut().for_each(|tag| tag.retain(|character| character != '"'));
+    version
+        .e_tag
+        .iter_mut()
+        .for_each(|tag| tag.retain(|character| character != '"'));
 }
 
 impl Store {
-    /// Call this when the store has refused the current ETag of `key`. Returns whether ETags are sent bare from now on.
+    /// Call this when the store has refused the current ETag of `key`. Returns whether ETags are
+    /// sent bare from now on.
     pub(crate) async fn switch_to_bare_etags(&self, key: &Path) -> bool {
         if !self.state.takes_bare_etags.load(Relaxed) {
             let directories = key.parts().take(key.parts().count().saturating_sub(1));
@@ -23,13 +29,17 @@ impl Store {
                 directories.take_while(|part| !["_s3mq", PREFLIGHT].contains(&part.as_ref())),
             );
             let key = table.join(PREFLIGHT).join(random::id().to_string());
-            let is_needed = Box::pin(self.needs_bare_etags(&key)).await.inspect_err(|error| {
-                tracing::warn!(
-                    "which ETags the store takes is unknown ({}); allow writing {key}",
-                    one_line(error)
-                );
-            });
-            self.state.takes_bare_etags.fetch_or(is_needed.unwrap_or(false), Relaxed);
+            let is_needed = Box::pin(self.needs_bare_etags(&key))
+                .await
+                .inspect_err(|error| {
+                    tracing::warn!(
+                        "which ETags the store takes is unknown ({}); allow writing {key}",
+                        one_line(error)
+                    );
+                });
+            self.state
+                .takes_bare_etags
+                .fetch_or(is_needed.unwrap_or(false), Relaxed);
             // `clean` knows the object as temporary if it stays.
             let _ = self.objects().delete(&key).await;
         }

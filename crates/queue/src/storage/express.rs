@@ -1,6 +1,8 @@
-//! Directory buckets (S3 Express One Zone): requests are signed with the keys of a session from CreateSession.
+//! Directory buckets (S3 Express One Zone): requests are signed with the keys of a session from
+//! CreateSession.
 //!
-//! `object_store` has sessions too, but always asks AWS's public endpoint for them, whichever endpoint is configured.
+//! `object_store` has sessions too, but always asks AWS's public endpoint for them, whichever
+//! endpoint is configured.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +21,8 @@ use super::config::Config;
 use super::outcome::{Outcome, note};
 use super::xml::ErrorBody;
 
-/// A session lasts five minutes. It is renewed well before, in the background, and not used in its last seconds.
+/// A session lasts five minutes. It is renewed well before, in the background, and not used in its
+/// last seconds.
 const RENEW_AFTER: Duration = Duration::from_secs(240);
 const USE_FOR: Duration = Duration::from_secs(290);
 /// The pause after a renewal has failed.
@@ -45,8 +48,8 @@ struct Session {
     created: BootInstant,
 }
 
-/// A failed CreateSession. It stands for the answer to the request that needed it, and is retried or reported like such an
-/// answer.
+/// A failed CreateSession. It stands for the answer to the request that needed it, and is retried
+/// or reported like such an answer.
 enum NoSession {
     Refused(Box<HttpResponse>),
     Failed(HttpError),
@@ -72,7 +75,10 @@ impl SessionSigner {
     }
 
     fn younger_than(&self, age: Duration) -> Option<Arc<Session>> {
-        self.current.lock().clone().filter(|session| session.created.elapsed() < age)
+        self.current
+            .lock()
+            .clone()
+            .filter(|session| session.created.elapsed() < age)
     }
 
     async fn session(&self) -> Result<Arc<Session>, NoSession> {
@@ -117,25 +123,43 @@ impl SessionSigner {
             secret_access_key: String,
             session_token: String,
         }
-        let (url, created) = (format!("{}?session", self.config.bucket_url()), BootInstant::now());
-        let mut request = http::Request::get(url).body(HttpRequestBody::empty()).map_err(failed)?;
+        let (url, created) = (
+            format!("{}?session", self.config.bucket_url()),
+            BootInstant::now(),
+        );
+        let mut request = http::Request::get(url)
+            .body(HttpRequestBody::empty())
+            .map_err(failed)?;
         let own_keys = self.credentials.get_credential().await.map_err(|error| {
             // The credentials have expired. Fail at once, as requests to ordinary buckets do.
-            note(Outcome { status: Some(400), ..Default::default() });
+            note(Outcome {
+                status: Some(400),
+                ..Default::default()
+            });
             failed(error)
         })?;
         self.sign(&mut request, &own_keys);
-        let answer = self.inner.execute(request).await.map_err(NoSession::Failed)?;
+        let answer = self
+            .inner
+            .execute(request)
+            .await
+            .map_err(NoSession::Failed)?;
         if !answer.status().is_success() {
             return Err(NoSession::Refused(Box::new(answer)));
         }
         // If the body breaks off, the request that waits has had no answer, and is retried.
         note(Default::default());
-        let body = answer.into_body().bytes().await.map_err(NoSession::Failed)?;
+        let body = answer
+            .into_body()
+            .bytes()
+            .await
+            .map_err(NoSession::Failed)?;
         let Ok(Answer { credentials }) = quick_xml::de::from_reader(&body[..]) else {
-            note(Outcome { status: Some(501), ..Default::default() });
-            let problem =
-                "the answer to CreateSession has no keys; only a directory bucket's name may end in --x-s3";
+            note(Outcome {
+                status: Some(501),
+                ..Default::default()
+            });
+            let problem = "the answer to CreateSession has no keys; only a directory bucket's name may end in --x-s3";
             return Err(failed(std::io::Error::other(problem)));
         };
         HeaderValue::try_from(&credentials.access_key_id).map_err(failed)?;
@@ -146,12 +170,18 @@ impl SessionSigner {
             secret_key: credentials.secret_access_key,
             token: None,
         };
-        Ok(Session { keys, token, created })
+        Ok(Session {
+            keys,
+            token,
+            created,
+        })
     }
 
     /// Signs for the service `s3`, as `object_store` does for directory buckets.
     fn sign(&self, request: &mut HttpRequest, keys: &AwsCredential) {
-        AwsAuthorizer::new(keys, "s3", &self.config.region).with_sign_payload(false).authorize(request, None);
+        AwsAuthorizer::new(keys, "s3", &self.config.region)
+            .with_sign_payload(false)
+            .authorize(request, None);
     }
 
     /// Returns the answer, and whether it says that the session has ended.
@@ -161,7 +191,9 @@ impl SessionSigner {
             Err(NoSession::Refused(answer)) => return Ok((*answer, false)),
             Err(NoSession::Failed(error)) => return Err(error),
         };
-        request.headers_mut().insert("x-amz-s3session-token", session.token.clone());
+        request
+            .headers_mut()
+            .insert("x-amz-s3session-token", session.token.clone());
         self.sign(&mut request, &session.keys);
         let answer = self.inner.execute(request).await?;
         if !matches!(answer.status().as_u16(), 400 | 403) {
@@ -171,7 +203,9 @@ impl SessionSigner {
         let body = body.bytes().await?;
         let code = ErrorBody::of(&String::from_utf8_lossy(&body)).code;
         let has_ended = code.is_some_and(|code| ENDED.contains(&code.as_str()));
-        self.current.lock().take_if(|current| has_ended && Arc::ptr_eq(current, &session));
+        self.current
+            .lock()
+            .take_if(|current| has_ended && Arc::ptr_eq(current, &session));
         Ok((HttpResponse::from_parts(parts, body.into()), has_ended))
     }
 }
@@ -180,8 +214,8 @@ impl SessionSigner {
 impl HttpService for SessionSigner {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         match self.send(request.clone()).await? {
-            // Retry with a new session. A session can expire unnoticed, since our clock stands still while the host is
-            // suspended.
+            // Retry with a new session. A session can expire unnoticed, since our clock stands
+            // still while the host is suspended.
             (_, true) => Ok(self.send(request).await?.0),
             (answer, false) => Ok(answer),
         }
@@ -197,7 +231,8 @@ mod tests {
 
     const CREATION: Duration = Duration::from_secs(3);
 
-    /// A store that is slow to create sessions, which it numbers. It answers other requests at once, with their session.
+    /// A store that is slow to create sessions, which it numbers. It answers other requests at
+    /// once, with their session.
     #[derive(Debug, Default)]
     struct SlowSessions(Mutex<u32>);
 
@@ -211,20 +246,40 @@ mod tests {
             *self.0.lock() += 1;
             let keys = "<AccessKeyId>a</AccessKeyId><SecretAccessKey>b</SecretAccessKey>";
             let token = format!("<SessionToken>{}</SessionToken>", self.0.lock());
-            Ok(HttpResponse::new(format!("<R><Credentials>{keys}{token}</Credentials></R>").into()))
+            Ok(HttpResponse::new(
+                format!("<R><Credentials>{keys}{token}</Credentials></R>").into(),
+            ))
         }
     }
 
     #[s3mq_testkit::test]
     async fn requests_share_a_session_and_wait_for_the_next_only_when_it_has_ended() {
-        let config =
-            Config::of_server("http://127.0.0.1:1", "queue--use1-az4--x-s3", "key", "secret").unwrap();
-        let keys = AwsCredential { key_id: "key".to_owned(), secret_key: "secret".to_owned(), token: None };
+        let config = Config::of_server(
+            "http://127.0.0.1:1",
+            "queue--use1-az4--x-s3",
+            "key",
+            "secret",
+        )
+        .unwrap();
+        let keys = AwsCredential {
+            key_id: "key".to_owned(),
+            secret_key: "secret".to_owned(),
+            token: None,
+        };
         let keys = Arc::new(StaticCredentialProvider::new(keys));
         let client = SessionSigner::around(HttpClient::new(SlowSessions::default()), config, keys);
         let get = async |_| {
-            let request = http::Request::get("http://127.0.0.1:1/").body(HttpRequestBody::empty()).unwrap();
-            client.execute(request).await.unwrap().into_body().bytes().await.unwrap()
+            let request = http::Request::get("http://127.0.0.1:1/")
+                .body(HttpRequestBody::empty())
+                .unwrap();
+            client
+                .execute(request)
+                .await
+                .unwrap()
+                .into_body()
+                .bytes()
+                .await
+                .unwrap()
         };
         let zero = Duration::ZERO;
         for (pause, session, waited) in [
@@ -235,7 +290,10 @@ mod tests {
         ] {
             sleep(pause).await;
             let began = BootInstant::now();
-            assert_eq!(futures::future::join_all((0..4).map(get)).await, [session; 4]);
+            assert_eq!(
+                futures::future::join_all((0..4).map(get)).await,
+                [session; 4]
+            );
             assert_eq!(began.elapsed(), waited);
         }
     }

@@ -1,5 +1,6 @@
-//! Finds the time in which this process didn't run: it was stopped, or frozen between two invocations. No clock leaves that
-//! out. So waiting code looks at the clock often, and a long gap between two looks was a freeze.
+//! Finds the time in which this process didn't run: it was stopped, or frozen between two
+//! invocations. No clock leaves that out. So waiting code looks at the clock often, and a long gap
+//! between two looks was a freeze.
 
 use std::time::Duration;
 
@@ -31,11 +32,15 @@ impl Freezes {
         self.looked_ns = now_ns;
     }
 
-    /// Returns for how long the process was frozen since the last look. One interval of a gap counts as running time, so
-    /// that the waits of a starved process end too.
+    /// Returns for how long the process was frozen since the last look. One interval of a gap
+    /// counts as running time, so that the waits of a starved process end too.
     pub(crate) fn look(&mut self, now_ns: u64) -> u64 {
         let gap_ns = now_ns.saturating_sub(self.looked_ns);
-        let frozen_ns = if gap_ns > MIN_FREEZE_NS { gap_ns - LOOK_INTERVAL_NS } else { 0 };
+        let frozen_ns = if gap_ns > MIN_FREEZE_NS {
+            gap_ns - LOOK_INTERVAL_NS
+        } else {
+            0
+        };
         self.looked_ns += gap_ns;
         self.total_ns += frozen_ns;
         frozen_ns

@@ -1,7 +1,9 @@
-//! Hedged requests: a request that takes much longer than recent ones is sent once more, and the first answer counts. This
-//! cuts the tail of S3's response times, and overtakes a GET that MinIO has put to sleep on a locked key.
+//! Hedged requests: a request that takes much longer than recent ones is sent once more, and the
+//! first answer counts. This cuts the tail of S3's response times, and overtakes a GET that MinIO
+//! has put to sleep on a locked key.
 //!
-//! Hedges have a budget, and none is sent while the store fails or throttles. They are counted under purposes of their own.
+//! Hedges have a budget, and none is sent while the store fails or throttles. They are counted
+//! under purposes of their own.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,10 +16,11 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Store;
 
-/// Bodies up to each of these sizes are compared with each other. Larger ones aren't hedged: their time is bandwidth, which
-/// a second transfer would only share.
+/// Bodies up to each of these sizes are compared with each other. Larger ones aren't hedged: their
+/// time is bandwidth, which a second transfer would only share.
 const SIZE_CLASSES: [u64; 3] = [64 << 10, 256 << 10, 1 << 20];
-/// How many recent response times are kept, and after how many new ones the delay is calculated again.
+/// How many recent response times are kept, and after how many new ones the delay is calculated
+/// again.
 const WINDOW: usize = 64;
 const UPDATE_EVERY: usize = 8;
 /// The most hedges that can be saved up.
@@ -36,7 +39,8 @@ pub(super) fn is_hedge() -> bool {
     HEDGE.try_with(|()| ()).is_ok()
 }
 
-/// What is hedged. A PUT costs as much as twelve GETs on S3, so only real stragglers get a second one.
+/// What is hedged. A PUT costs as much as twelve GETs on S3, so only real stragglers get a second
+/// one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hedge {
     Get,
@@ -54,7 +58,8 @@ impl Hedge {
         }
     }
 
-    /// The most hedges of one request. A GET gets two, since its first hedge may meet the same lock as the GET did.
+    /// The most hedges of one request. A GET gets two, since its first hedge may meet the same lock
+    /// as the GET did.
     fn most(self) -> u32 {
         match self {
             Self::Get => 2,
@@ -62,11 +67,12 @@ impl Hedge {
         }
     }
 
-    /// How long a request runs before it is hedged. Below the fixed minimum, a delay is more likely this host's scheduler
-    /// than the store.
+    /// How long a request runs before it is hedged. Below the fixed minimum, a delay is more likely
+    /// this host's scheduler than the store.
     fn delay(self, p50: Duration, p90: Duration) -> Duration {
         match self {
-            // If more than a tenth of the GETs sleep on a lock, p90 is the time of a sleeping GET, so it needs a cap.
+            // If more than a tenth of the GETs sleep on a lock, p90 is the time of a sleeping GET,
+            // so it needs a cap.
             Self::Get => p90.clamp(p50 * 3, p50 * 5).max(Duration::from_millis(5)),
             Self::BacklogGet => (p90 * 3).max(Duration::from_millis(100)),
             Self::Put => (p90 * 2).max(Duration::from_millis(100)),
@@ -91,7 +97,9 @@ impl Hedging {
     }
 
     fn is_paused(&self) -> bool {
-        self.failed_at.lock().is_some_and(|at| at.elapsed() < PAUSE_AFTER_A_FAILURE)
+        self.failed_at
+            .lock()
+            .is_some_and(|at| at.elapsed() < PAUSE_AFTER_A_FAILURE)
     }
 }
 
@@ -128,8 +136,9 @@ impl Recent {
 }
 
 impl Store {
-    /// Runs the request that `send(false)` makes, with a body of about `bytes`, and `send(true)` beside it if it is slow.
-    /// Returns the first answer, and whether it came from a hedge. The error of a hedge is ignored.
+    /// Runs the request that `send(false)` makes, with a body of about `bytes`, and `send(true)`
+    /// beside it if it is slow. Returns the first answer, and whether it came from a hedge. The
+    /// error of a hedge is ignored.
     pub(crate) async fn hedged<T: Send + 'static, E: Send + 'static, F>(
         &self,
         hedge: Hedge,
@@ -140,16 +149,23 @@ impl Store {
         F: Future<Output = Result<T, E>> + Send + 'static,
     {
         let (hedging, sent) = (&self.state.hedging, Instant::now());
-        // Trait objects keep `FuturesUnordered` and the spawned task from being compiled again for each caller.
+        // Trait objects keep `FuturesUnordered` and the spawned task from being compiled again for
+        // each caller.
         let mut first = send(false).boxed();
         let Some(class) = SIZE_CLASSES.iter().position(|most| bytes <= *most) else {
             return Ok((first.await?, false));
         };
         let recent = &hedging.recent[hedge as usize][class];
-        let delay = recent.lock().percentiles.filter(|_| self.hedges).map(|(p50, p90)| hedge.delay(p50, p90));
+        let delay = recent
+            .lock()
+            .percentiles
+            .filter(|_| self.hedges)
+            .map(|(p50, p90)| hedge.delay(p50, p90));
         let (mut hedges, mut turn) = (FuturesUnordered::new(), 0);
         let (answer, is_of_a_hedge) = loop {
-            let due = delay.filter(|_| turn < hedge.most()).map(|delay| sent + delay * 3_u32.pow(turn));
+            let due = delay
+                .filter(|_| turn < hedge.most())
+                .map(|delay| sent + delay * 3_u32.pow(turn));
             tokio::select! {
                 biased;
                 answer = &mut first => break (answer, false),
@@ -180,14 +196,18 @@ impl Store {
         Ok((answer?, is_of_a_hedge))
     }
 
-    /// Waits for the PUTs that lost to another one, so that no object appears after the caller has ended.
+    /// Waits for the PUTs that lost to another one, so that no object appears after the caller has
+    /// ended.
     pub(crate) async fn hedged_puts_ended(&self) {
         self.state.hedging.losing_puts.closed().await;
     }
 
     /// The median time of recent small GETs; `None` while there were too few.
     pub(crate) fn usual_get(&self) -> Option<Duration> {
-        self.state.hedging.recent[Hedge::Get as usize][0].lock().percentiles.map(|(p50, _)| p50)
+        self.state.hedging.recent[Hedge::Get as usize][0]
+            .lock()
+            .percentiles
+            .map(|(p50, _)| p50)
     }
 }
 
@@ -220,7 +240,8 @@ mod tests {
     async fn slow_requests_are_hedged_within_the_budget() {
         let (store, mut won) = (warmed_up(Hedge::Get, 1).await, 0);
         for i in 0..1_000 {
-            won += u32::from(request(&store, Hedge::Get, 1, if i % 3 == 0 { 900 } else { 10 }).await);
+            won +=
+                u32::from(request(&store, Hedge::Get, 1, if i % 3 == 0 { 900 } else { 10 }).await);
         }
         assert!((100..=110).contains(&won), "{won}");
     }
@@ -233,7 +254,15 @@ mod tests {
         tokio::time::sleep(PAUSE_AFTER_A_FAILURE).await;
         assert!(request(&store, Hedge::Get, 1, 900).await);
         assert!(!request(&store.with_hedging(false), Hedge::Get, 1, 900).await);
-        assert!(!request(&warmed_up(Hedge::Get, 8 << 20).await, Hedge::Get, 8 << 20, 900).await);
+        assert!(
+            !request(
+                &warmed_up(Hedge::Get, 8 << 20).await,
+                Hedge::Get,
+                8 << 20,
+                900
+            )
+            .await
+        );
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,7 +1,8 @@
-//! The HTTP clients of both S3 clients. They connect to the endpoint directly, without the environment's proxies, and trust
-//! the same certificates. The SDK's own HTTP client, which `just layers` compares, can't skip the check of a certificate.
-//! So it is used only with the system's certificate authorities; otherwise the SDK sends through the same kind of HTTP
-//! client as `object_store` ([`SdkAdapter`]).
+//! The HTTP clients of both S3 clients. They connect to the endpoint directly, without the
+//! environment's proxies, and trust the same certificates. The SDK's own HTTP client, which
+//! `just layers` compares, can't skip the check of a certificate. So it is used only with the
+//! system's certificate authorities; otherwise the SDK sends through the same kind of HTTP client
+//! as `object_store` ([`SdkAdapter`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,12 @@ use super::transfer::timed;
 
 /// The client of the simulated world; `None` in the real one.
 fn simulated(read_timeout: Duration) -> Option<HttpClient> {
-    Some(*s3mq_seam::world()?.http_client(read_timeout).downcast().ok()?)
+    Some(
+        *s3mq_seam::world()?
+            .http_client(read_timeout)
+            .downcast()
+            .ok()?,
+    )
 }
 
 /// The HTTP clients for the queue's requests and for the SDK's.
@@ -41,7 +47,10 @@ pub(super) fn clients(config: &Config) -> Result<(HttpClient, SharedHttpClient),
     }
     let pool = Pool::shared(config)?;
     let of_sdk = match config.trust {
-        Trust::System => pool.of_sdk.get_or_init(|| direct(!config.plain_http())).clone(),
+        Trust::System => pool
+            .of_sdk
+            .get_or_init(|| direct(!config.plain_http()))
+            .clone(),
         Trust::Also(_) | Trust::Anyone => SdkAdapter(pool.clone().client()).into_shared(),
     };
     Ok((pool.client(), of_sdk))
@@ -65,10 +74,14 @@ pub(super) async fn stream_client(
 fn direct(uses_tls: bool) -> SharedHttpClient {
     // Reading the system's certificates takes much of a short command's time.
     let trusted = TrustStore::empty().with_native_roots(uses_tls);
-    let tls = TlsContext::builder().with_trust_store(trusted).build().unwrap_or_default();
+    let tls = TlsContext::builder()
+        .with_trust_store(trusted)
+        .build()
+        .unwrap_or_default();
     Builder::new().build_with_connector_fn(move |settings, components| {
-        let mut connector =
-            Connector::builder().tls_provider(Provider::Rustls(CryptoMode::AwsLc)).tls_context(tls.clone());
+        let mut connector = Connector::builder()
+            .tls_provider(Provider::Rustls(CryptoMode::AwsLc))
+            .tls_context(tls.clone());
         connector.set_connector_settings(settings.cloned());
         connector.set_sleep_impl(components.and_then(RuntimeComponents::sleep_impl));
         connector.set_proxy_config(Some(ProxyConfig::disabled()));
@@ -81,7 +94,11 @@ fn direct(uses_tls: bool) -> SharedHttpClient {
 struct SdkAdapter(HttpClient);
 
 impl SdkHttpClient for SdkAdapter {
-    fn http_connector(&self, _: &HttpConnectorSettings, _: &RuntimeComponents) -> SharedHttpConnector {
+    fn http_connector(
+        &self,
+        _: &HttpConnectorSettings,
+        _: &RuntimeComponents,
+    ) -> SharedHttpConnector {
         SharedHttpConnector::new(self.clone())
     }
 }
@@ -90,16 +107,28 @@ impl SdkHttpConnector for SdkAdapter {
     fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
         let client = self.0.clone();
         HttpConnectorFuture::new(async move {
-            let user = |error: &dyn std::fmt::Display| ConnectorError::user(error.to_string().into());
-            let (parts, body) = request.try_into_http1x().map_err(|error| user(&error))?.into_parts();
-            let body = body.bytes().ok_or_else(|| user(&"a body that is not in memory"))?;
+            let user =
+                |error: &dyn std::fmt::Display| ConnectorError::user(error.to_string().into());
+            let (parts, body) = request
+                .try_into_http1x()
+                .map_err(|error| user(&error))?
+                .into_parts();
+            let body = body
+                .bytes()
+                .ok_or_else(|| user(&"a body that is not in memory"))?;
             let request = http::Request::from_parts(parts, Bytes::copy_from_slice(body).into());
-            let answer = client.execute(request).await.map_err(|error| match error.kind() {
-                HttpErrorKind::Timeout => ConnectorError::timeout(error.into()),
-                _ => ConnectorError::io(error.into()),
-            })?;
+            let answer = client
+                .execute(request)
+                .await
+                .map_err(|error| match error.kind() {
+                    HttpErrorKind::Timeout => ConnectorError::timeout(error.into()),
+                    _ => ConnectorError::io(error.into()),
+                })?;
             let (parts, body) = answer.into_parts();
-            let body = body.bytes().await.map_err(|error| ConnectorError::io(error.into()))?;
+            let body = body
+                .bytes()
+                .await
+                .map_err(|error| ConnectorError::io(error.into()))?;
             HttpResponse::try_from(http::Response::from_parts(parts, SdkBody::from(body)))
                 .map_err(|error| ConnectorError::other(error.into(), None))
         })

@@ -13,7 +13,10 @@ use super::config::{Config, Trust};
 use super::error::StoreError;
 use super::transfer::WatchBody;
 
-pub(super) fn build(config: &Config, builder: reqwest::ClientBuilder) -> Result<HttpClient, StoreError> {
+pub(super) fn build(
+    config: &Config,
+    builder: reqwest::ClientBuilder,
+) -> Result<HttpClient, StoreError> {
     let builder = builder
         .user_agent(concat!("s3mq/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(config.connect_timeout())
@@ -32,8 +35,12 @@ pub(super) fn build(config: &Config, builder: reqwest::ClientBuilder) -> Result<
         .danger_accept_invalid_certs(config.trust == Trust::Anyone);
     // `Config::resolve` has already checked that the authorities can be read.
     let authorities = config.trust.authorities().unwrap_or_default();
-    let builder = authorities.into_iter().fold(builder, reqwest::ClientBuilder::add_root_certificate);
-    let client = builder.build().map_err(|error| StoreError::other(super::one_line(&error)))?;
+    let builder = authorities
+        .into_iter()
+        .fold(builder, reqwest::ClientBuilder::add_root_certificate);
+    let client = builder
+        .build()
+        .map_err(|error| StoreError::other(super::one_line(&error)))?;
     Ok(HttpClient::new(Client(client)))
 }
 
@@ -48,10 +55,17 @@ impl HttpService for Client {
             return self.0.call(request).await;
         };
         let failed = |error: reqwest::Error| {
-            let kind = if error.is_timeout() { HttpErrorKind::Timeout } else { HttpErrorKind::Request };
+            let kind = if error.is_timeout() {
+                HttpErrorKind::Timeout
+            } else {
+                HttpErrorKind::Request
+            };
             HttpError::new(kind, error.without_url())
         };
-        let request = request.map(|body| reqwest::Body::wrap(watch(body))).try_into().map_err(failed)?;
+        let request = request
+            .map(|body| reqwest::Body::wrap(watch(body)))
+            .try_into()
+            .map_err(failed)?;
         let answer = http::Response::from(self.0.execute(request).await.map_err(failed)?);
         Ok(answer.map(|body| HttpResponseBody::new(body.map_err(failed))))
     }
@@ -62,7 +76,8 @@ struct ShuffledAddresses;
 impl Resolve for ShuffledAddresses {
     fn resolve(&self, name: Name) -> Resolving {
         Box::pin(async move {
-            let mut addresses: Vec<_> = tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
+            let mut addresses: Vec<_> =
+                tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
             addresses.shuffle(&mut rand::rng());
             Ok(Box::new(addresses.into_iter()) as Addrs)
         })

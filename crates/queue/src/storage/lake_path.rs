@@ -8,8 +8,9 @@ use object_store::path::Path;
 /// Names of a table's own directories: Delta's log, and what s3mq keeps beside it.
 const RESERVED: [&str; 2] = ["_delta_log", "_s3mq"];
 
-/// A key prefix without slashes at its ends: never empty, no empty or dot segments. Listings and deletions below it must
-/// add the closing slash ([`Prefix::directory`]): `queue/1000` must not match `queue/10000/part.parquet`.
+/// A key prefix without slashes at its ends: never empty, no empty or dot segments. Listings and
+/// deletions below it must add the closing slash ([`Prefix::directory`]): `queue/1000` must not
+/// match `queue/10000/part.parquet`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prefix(Path);
 
@@ -26,13 +27,20 @@ impl Prefix {
 
     /// A key or prefix below this one. `name` may have several segments.
     pub fn join(&self, name: &str) -> Path {
-        name.split('/').fold(self.0.clone(), |path, segment| path.join(segment))
+        name.split('/')
+            .fold(self.0.clone(), |path, segment| path.join(segment))
     }
 
     /// The prefix with `segments` appended; the prefix itself if there are none.
     pub(crate) fn below(&self, segments: &str) -> Result<Self, String> {
-        let below = if segments.is_empty() { self.to_string() } else { format!("{self}/{segments}") };
-        Path::parse(below).map(Self).map_err(|error| error.to_string())
+        let below = if segments.is_empty() {
+            self.to_string()
+        } else {
+            format!("{self}/{segments}")
+        };
+        Path::parse(below)
+            .map(Self)
+            .map_err(|error| error.to_string())
     }
 
     /// The prefix with one segment appended.
@@ -50,18 +58,24 @@ impl FromStr for Prefix {
         if trimmed.is_empty() {
             return Err("is empty; it must name a place below the bucket".to_owned());
         }
-        // Some libraries percent-decode a table's path once, some twice, some not at all: each would use another key.
+        // Some libraries percent-decode a table's path once, some twice, some not at all: each
+        // would use another key.
         if trimmed.contains('%') {
             return Err(format!(
                 "`{text}` has a `%`, which Delta clients decode in different ways; use another path"
             ));
         }
-        if let Some(reserved) = trimmed.split('/').find(|segment| RESERVED.contains(segment)) {
-            return Err(format!("`{text}` is within a `{reserved}`, which is reserved; use another path"));
+        if let Some(reserved) = trimmed
+            .split('/')
+            .find(|segment| RESERVED.contains(segment))
+        {
+            return Err(format!(
+                "`{text}` is within a `{reserved}`, which is reserved; use another path"
+            ));
         }
         match Path::parse(trimmed) {
-            // `Path::parse` drops another slash at either end, and would take a path of nothing but slashes for the whole
-            // bucket.
+            // `Path::parse` drops another slash at either end, and would take a path of nothing but
+            // slashes for the whole bucket.
             Ok(path) if path.as_ref() == trimmed => Ok(Self(path)),
             _ => Err(format!(
                 "`{text}` has an empty, `.` or `..` segment, or a character that S3 keys should not have"
@@ -90,13 +104,21 @@ impl FromStr for LakePath {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let Some((scheme, rest)) = text.split_once("://") else {
-            return Ok(Self { bucket: None, prefix: text.parse()? });
+            return Ok(Self {
+                bucket: None,
+                prefix: text.parse()?,
+            });
         };
         let problem = match rest.split_once('/').unwrap_or((rest, "")) {
             _ if !matches!(scheme, "s3" | "s3a") => "is not an S3 location",
             ("", _) => "has no bucket",
             (_, "") => "has no path below the bucket",
-            (bucket, path) => return Ok(Self { bucket: Some(bucket.to_owned()), prefix: path.parse()? }),
+            (bucket, path) => {
+                return Ok(Self {
+                    bucket: Some(bucket.to_owned()),
+                    prefix: path.parse()?,
+                });
+            }
         };
         Err(format!("`{text}` {problem}; give s3://BUCKET/PATH"))
     }
@@ -118,9 +140,15 @@ mod tests {
     #[test]
     fn lake_paths_name_a_bucket_or_not() {
         let path: LakePath = "s3://bucket/a/b/".parse().unwrap();
-        assert_eq!((path.bucket.as_deref(), path.prefix.to_string().as_str()), (Some("bucket"), "a/b"));
+        assert_eq!(
+            (path.bucket.as_deref(), path.prefix.to_string().as_str()),
+            (Some("bucket"), "a/b")
+        );
         let path: LakePath = "a/b".parse().unwrap();
-        assert_eq!((path.bucket, path.prefix.directory().as_str()), (None, "a/b/"));
+        assert_eq!(
+            (path.bucket, path.prefix.directory().as_str()),
+            (None, "a/b/")
+        );
     }
 
     #[test]
@@ -156,6 +184,9 @@ mod tests {
         let prefix: Prefix = "queue/1000".parse().unwrap();
         assert!(!"queue/10000/x".starts_with(&prefix.directory()));
         assert_eq!(prefix.child("5").to_string(), "queue/1000/5");
-        assert_eq!(prefix.join("_delta_log/0.json").as_ref(), "queue/1000/_delta_log/0.json");
+        assert_eq!(
+            prefix.join("_delta_log/0.json").as_ref(),
+            "queue/1000/_delta_log/0.json"
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! What large transfers show of the line to the store: how busy it is, and how long the next upload may take.
+//! What large transfers show of the line to the store: how busy it is, and how long the next upload
+//! may take.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -25,9 +26,11 @@ pub(crate) enum Direction {
 #[derive(Debug, Default)]
 pub(super) struct Line {
     usage: [Mutex<Usage>; 2],
-    /// The speed of the latest upload in bytes a second; `None` before the first, and after one has timed out.
+    /// The speed of the latest upload in bytes a second; `None` before the first, and after one has
+    /// timed out.
     upload_speed: Mutex<Option<f64>>,
-    /// After a timeout, data files take turns until one succeeds. Together, they might time out again and again.
+    /// After a timeout, data files take turns until one succeeds. Together, they might time out
+    /// again and again.
     takes_turns: AtomicBool,
     turn: tokio::sync::Mutex<()>,
 }
@@ -55,7 +58,10 @@ pub struct Transferred {
 
 impl Usage {
     fn busy(&self) -> Duration {
-        self.busy_before + self.busy_since.map_or(Duration::ZERO, |since| since.elapsed())
+        self.busy_before
+            + self
+                .busy_since
+                .map_or(Duration::ZERO, |since| since.elapsed())
     }
 }
 
@@ -88,22 +94,43 @@ impl Line {
 
     /// The uploads and the downloads.
     pub(super) fn totals(&self) -> [Transferred; 2] {
-        self.usage.each_ref().map(Mutex::lock).map(|usage| Transferred {
-            bytes: usage.bytes,
-            busy: usage.busy(),
-            held_back: usage.held_back,
-        })
+        self.usage
+            .each_ref()
+            .map(Mutex::lock)
+            .map(|usage| Transferred {
+                bytes: usage.bytes,
+                busy: usage.busy(),
+                held_back: usage.held_back,
+            })
     }
 
     /// Waits until a large upload may begin.
-    pub(super) async fn upload(&self, bytes: u64, is_data_file: bool, max_grace: Duration) -> Uploading<'_> {
+    pub(super) async fn upload(
+        &self,
+        bytes: u64,
+        is_data_file: bool,
+        max_grace: Duration,
+    ) -> Uploading<'_> {
         let waits = || is_data_file && self.takes_turns.load(Relaxed);
-        let turn = if waits() { Some(self.turn.lock().await).filter(|_| waits()) } else { None };
-        let slowest =
-            self.upload_speed.lock().map_or(0.0, |speed| speed / SLOWDOWN).max(MIN_BYTES_PER_SECOND);
+        let turn = if waits() {
+            Some(self.turn.lock().await).filter(|_| waits())
+        } else {
+            None
+        };
+        let slowest = self
+            .upload_speed
+            .lock()
+            .map_or(0.0, |speed| speed / SLOWDOWN)
+            .max(MIN_BYTES_PER_SECOND);
         let grace = Duration::from_secs_f64(bytes as f64 / slowest).min(max_grace);
         self.begin(Direction::Up);
-        Uploading { line: self, bytes, grace, began: Instant::now(), _turn: turn }
+        Uploading {
+            line: self,
+            bytes,
+            grace,
+            began: Instant::now(),
+            _turn: turn,
+        }
     }
 }
 
@@ -120,7 +147,8 @@ pub(super) struct Uploading<'a> {
 impl Uploading<'_> {
     pub(super) fn succeeded(&self) {
         self.line.carried(Direction::Up, self.bytes);
-        *self.line.upload_speed.lock() = Some(self.bytes as f64 / self.began.elapsed().as_secs_f64());
+        *self.line.upload_speed.lock() =
+            Some(self.bytes as f64 / self.began.elapsed().as_secs_f64());
         self.line.takes_turns.store(false, Relaxed);
     }
 

@@ -8,8 +8,11 @@ use super::error_text::chain;
 use super::remedy::{Remedy, Wording};
 
 /// What TLS servers answer to plain HTTP, with no code for it: those written in Go, nginx, Apache.
-const WANTS_TLS: [&str; 3] =
-    ["HTTP request to an HTTPS server", "HTTP request was sent to HTTPS port", "SSL-enabled server port"];
+const WANTS_TLS: [&str; 3] = [
+    "HTTP request to an HTTPS server",
+    "HTTP request was sent to HTTPS port",
+    "SSL-enabled server port",
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mismatch {
@@ -29,12 +32,13 @@ impl Mismatch {
                 return Some(Self::NoPlainHttp);
             }
             match cause.downcast_ref()? {
-                rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => Some(Self::NoTls),
+                rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
+                    Some(Self::NoTls)
+                }
                 rustls::Error::InvalidCertificate(problem) => match problem {
                     CertificateError::UnknownIssuer => Some(Self::UnknownIssuer),
-                    CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-                        Some(Self::OtherHost)
-                    }
+                    CertificateError::NotValidForName
+                    | CertificateError::NotValidForNameContext { .. } => Some(Self::OtherHost),
                     CertificateError::Other(_) => Some(Self::NotForServers),
                     _ => None,
                 },
@@ -45,7 +49,8 @@ impl Mismatch {
 
     /// The mismatch that an answer shows.
     pub(super) fn of_answer(status: u16, body: &str) -> Option<Self> {
-        (status == 400 && WANTS_TLS.iter().any(|words| body.contains(words))).then_some(Self::NoPlainHttp)
+        (status == 400 && WANTS_TLS.iter().any(|words| body.contains(words)))
+            .then_some(Self::NoPlainHttp)
     }
 
     /// What to do about the mismatch.
@@ -54,7 +59,9 @@ impl Mismatch {
             Self::NoTls => "the endpoint doesn't use TLS: is it http://?",
             Self::NoPlainHttp => "the endpoint doesn't accept plain HTTP: is it https://?",
             Self::UnknownIssuer => Remedy::TrustAuthority.words(wording),
-            Self::OtherHost => "its certificate was issued for a different host name: is the endpoint right?",
+            Self::OtherHost => {
+                "its certificate was issued for a different host name: is the endpoint right?"
+            }
             Self::NotForServers => {
                 "its certificate may be a CA certificate; give the server its own certificate, signed by that CA"
             }
@@ -63,11 +70,17 @@ impl Mismatch {
 
     /// The advice to append to an error message; empty without a mismatch.
     pub(super) fn advice(mismatch: Option<Self>, wording: Wording) -> String {
-        mismatch.map(|mismatch| format!("; {}", mismatch.words(wording))).unwrap_or_default()
+        mismatch
+            .map(|mismatch| format!("; {}", mismatch.words(wording)))
+            .unwrap_or_default()
     }
 
     pub(super) fn remedy(self) -> Remedy {
-        if self == Self::UnknownIssuer { Remedy::TrustAuthority } else { Remedy::Endpoint }
+        if self == Self::UnknownIssuer {
+            Remedy::TrustAuthority
+        } else {
+            Remedy::Endpoint
+        }
     }
 }
 
@@ -80,10 +93,23 @@ mod tests {
 
     #[test]
     fn the_type_of_an_error_decides_and_not_its_words() {
-        let of = |problem| Mismatch::of(&io::Error::other(io::Error::other(rustls::Error::from(problem))));
+        let of = |problem| {
+            Mismatch::of(&io::Error::other(io::Error::other(rustls::Error::from(
+                problem,
+            ))))
+        };
         let other = rustls::OtherError(Arc::new(io::Error::other("CaUsedAsEndEntity")));
-        assert_eq!(of(CertificateError::Other(other)), Some(Mismatch::NotForServers));
-        assert_eq!(of(CertificateError::UnknownIssuer), Some(Mismatch::UnknownIssuer));
-        assert_eq!(Mismatch::of(&io::Error::other("cannot reach https://host/UnknownIssuer")), None);
+        assert_eq!(
+            of(CertificateError::Other(other)),
+            Some(Mismatch::NotForServers)
+        );
+        assert_eq!(
+            of(CertificateError::UnknownIssuer),
+            Some(Mismatch::UnknownIssuer)
+        );
+        assert_eq!(
+            Mismatch::of(&io::Error::other("cannot reach https://host/UnknownIssuer")),
+            None
+        );
     }
 }

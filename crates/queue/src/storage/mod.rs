@@ -1,7 +1,7 @@
-//! Access to the S3 store. One [`Config`] builds both clients: the [`object_store`] one that carries the queue's traffic
-//! and the AWS SDK one that administers the bucket, so that both talk to the same endpoint with the same credentials. They
-//! take nothing from the environment except the variables that [`Config::resolve`] and [`UploadSettings`] name, and
-//! [`Credentials`].
+//! Access to the S3 store. One [`Config`] builds both clients: the [`object_store`] one that
+//! carries the queue's traffic and the AWS SDK one that administers the bucket, so that both talk
+//! to the same endpoint with the same credentials. They take nothing from the environment except
+//! the variables that [`Config::resolve`] and [`UploadSettings`] name, and [`Credentials`].
 
 mod admin;
 mod availability;
@@ -49,7 +49,8 @@ use self::connection::ConnectionState;
 use self::counting::{CountingInterceptor, CountingService};
 use self::retry::RetryingStore;
 use aws_sdk_s3::config::{
-    BehaviorVersion, IdentityCache, Region, RequestChecksumCalculation, StalledStreamProtectionConfig,
+    BehaviorVersion, IdentityCache, Region, RequestChecksumCalculation,
+    StalledStreamProtectionConfig,
 };
 use futures::future::BoxFuture;
 use object_store::aws::{AmazonS3Builder, S3ConditionalPut};
@@ -91,7 +92,9 @@ pub(crate) use variables::Variables;
 pub(crate) use window::{SLOW_TRANSFER, Window};
 
 pub use crate::compat::StorageError;
-pub use crate::compat::storage::{if_match_creates, preflight, preflight_for, round_trips, round_trips_of};
+pub use crate::compat::storage::{
+    if_match_creates, preflight, preflight_for, round_trips, round_trips_of,
+};
 
 /// A connection to one bucket: the two clients, and the counts of their requests. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -117,9 +120,15 @@ impl HttpConnector for PrebuiltConnector {
 }
 
 impl Store {
-    /// Another connection to the same store, on which `reads` limits and observes the GETs of the queue's client.
+    /// Another connection to the same store, on which `reads` limits and observes the GETs of the
+    /// queue's client.
     pub(crate) async fn connect_observed(&self, reads: ObservedReads) -> Result<Self, StoreError> {
-        Self::connect_with(Settings::clone(&self.config), self.variables.clone(), Some(reads)).await
+        Self::connect_with(
+            Settings::clone(&self.config),
+            self.variables.clone(),
+            Some(reads),
+        )
+        .await
     }
 
     pub(crate) fn connect_with(
@@ -145,7 +154,11 @@ impl Store {
             stall_timeout: config.stall_timeout,
         });
         if config.is_directory_bucket() {
-            client = express::SessionSigner::around(client, config.config.clone(), Arc::new(keys.clone()));
+            client = express::SessionSigner::around(
+                client,
+                config.config.clone(),
+                Arc::new(keys.clone()),
+            );
             state.note_no_start_after();
         }
         let mut builder = AmazonS3Builder::new()
@@ -157,10 +170,16 @@ impl Store {
             .with_conditional_put(S3ConditionalPut::ETagMatch)
             .with_unsigned_payload(config.unsigned_payload())
             // The client's own retries are off: `retry` does them.
-            .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
+            .with_retry(RetryConfig {
+                max_retries: 0,
+                ..RetryConfig::default()
+            })
             .with_allow_http(config.plain_http())
             .with_http_connector(PrebuiltConnector(client));
-        let endpoint = config.endpoint.as_ref().map(|url| url.as_str().trim_end_matches('/'));
+        let endpoint = config
+            .endpoint
+            .as_ref()
+            .map(|url| url.as_str().trim_end_matches('/'));
         if let Some(endpoint) = config.bucket_endpoint() {
             builder = builder.with_endpoint(endpoint);
         }
@@ -184,7 +203,8 @@ impl Store {
             // Some S3-compatible servers don't know the checksums the SDK adds by default.
             .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
             .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
-            // A simulated store sends simulated dates, but checks signatures by the machine's clock.
+            // A simulated store sends simulated dates, but checks signatures by the machine's
+            // clock.
             .disable_clock_skew_correction(s3mq_seam::is_simulated().then_some(true))
             .timeout_config(timeouts.build())
             .interceptor(CountingInterceptor(state.clone()));
@@ -206,7 +226,11 @@ impl Store {
             has_succeeded: Arc::default(),
         };
         Ok(Self {
-            admin: Admin { client, config: config.clone(), objects: objects.clone() },
+            admin: Admin {
+                client,
+                config: config.clone(),
+                objects: objects.clone(),
+            },
             retrying: objects.clone(),
             objects: Arc::new(objects),
             config,
@@ -217,20 +241,30 @@ impl Store {
         })
     }
 
-    /// Sets whether slow GETs and slow PUTs of data files are sent a second time. They are by default.
+    /// Sets whether slow GETs and slow PUTs of data files are sent a second time. They are by
+    /// default.
     #[must_use]
     pub fn with_hedging(self, hedges: bool) -> Self {
         Self { hedges, ..self }
     }
 
     pub(crate) fn without_notifications(&self) -> Self {
-        Self { listens: false, ..self.clone() }
+        Self {
+            listens: false,
+            ..self.clone()
+        }
     }
 
     /// The same store, except that objects with this file name are reported as not found.
     pub(crate) fn hiding(&self, name: &'static str) -> Self {
-        let objects = RetryingStore { hidden: Some(name), ..self.retrying.clone() };
-        Self { objects: Arc::new(objects), ..self.clone() }
+        let objects = RetryingStore {
+            hidden: Some(name),
+            ..self.retrying.clone()
+        };
+        Self {
+            objects: Arc::new(objects),
+            ..self.clone()
+        }
     }
 
     /// The configuration both clients were built from.
@@ -249,7 +283,10 @@ impl Store {
     }
 
     /// The error for a failed request whose cause is known and won't go away by itself.
-    pub(crate) fn diagnosis(&self, error: &(dyn std::error::Error + 'static)) -> Option<StoreError> {
+    pub(crate) fn diagnosis(
+        &self,
+        error: &(dyn std::error::Error + 'static),
+    ) -> Option<StoreError> {
         StoreError::from_answer(&self.config, &RequestFailed::among_causes(error)?.outcome)
     }
 
@@ -276,13 +313,20 @@ impl Store {
         self.state.server.get().cloned()
     }
 
-    /// Whether the store calls KMS for each object that is written or read, as SSE-KMS does without a bucket key. The
-    /// store's answers to PUTs show this, even for a bucket's default encryption. Until an answer does, the
-    /// [`UploadSettings`] decide.
+    /// Whether the store calls KMS for each object that is written or read, as SSE-KMS does without
+    /// a bucket key. The store's answers to PUTs show this, even for a bucket's default encryption.
+    /// Until an answer does, the [`UploadSettings`] decide.
     pub fn calls_kms(&self) -> bool {
-        let is_asked_for = || UploadSettings::of(&self.variables).is_ok_and(|uploads| uploads.calls_kms());
+        let is_asked_for =
+            || UploadSettings::of(&self.variables).is_ok_and(|uploads| uploads.calls_kms());
         // Directory buckets always have a bucket key.
-        !self.config.is_directory_bucket() && self.state.calls_kms.get().copied().unwrap_or_else(is_asked_for)
+        !self.config.is_directory_bucket()
+            && self
+                .state
+                .calls_kms
+                .get()
+                .copied()
+                .unwrap_or_else(is_asked_for)
     }
 
     /// The difference between the store's clock and this host's, estimated from the answers so far.
@@ -295,11 +339,13 @@ impl Store {
         self.state.date.lock().now_us().div_euclid(1_000)
     }
 
-    /// How long ago an object was written, by the store's own dates; `None` if one is missing or they are out of order.
+    /// How long ago an object was written, by the store's own dates; `None` if one is missing or
+    /// they are out of order.
     pub(crate) fn age_of(&self, object: &object_store::ObjectMeta) -> Option<Duration> {
         // `object_store` gives 1970 for an answer without `Last-Modified`.
         let written_ms = object.last_modified.timestamp_millis();
-        let age_ms = (written_ms > 0 && self.clock().is_some()).then(|| self.now_ms() - written_ms)?;
+        let age_ms =
+            (written_ms > 0 && self.clock().is_some()).then(|| self.now_ms() - written_ms)?;
         age_ms.try_into().ok().map(Duration::from_millis)
     }
 
@@ -308,15 +354,16 @@ impl Store {
         &self.state.availability
     }
 
-    /// Whether messages may be held up in the store: a file is being downloaded, or requests have had no answer for half a
-    /// second.
+    /// Whether messages may be held up in the store: a file is being downloaded, or requests have
+    /// had no answer for half a second.
     pub fn is_awaited(&self) -> bool {
         Arc::strong_count(&self.state.downloads) > 1
             || self.availability().outage() > Duration::from_millis(500)
     }
 
-    /// Whether the store lists objects sorted by key, as far as is known; not all stores do. Listings of [`Store::objects`]
-    /// are always sorted: if the store doesn't sort them, they are read to the end first.
+    /// Whether the store lists objects sorted by key, as far as is known; not all stores do.
+    /// Listings of [`Store::objects`] are always sorted: if the store doesn't sort them, they are
+    /// read to the end first.
     pub fn lists_in_order(&self) -> bool {
         !self.state.is_unsorted.load(Relaxed)
     }
@@ -326,18 +373,23 @@ impl Store {
         self.lists_in_order() && !self.state.lacks_start_after.load(Relaxed)
     }
 
-    /// Copies what another connection has learned about the same store: whether its listings are sorted, which ETags
-    /// it takes, and how it encrypts.
+    /// Copies what another connection has learned about the same store: whether its listings are
+    /// sorted, which ETags it takes, and how it encrypts.
     pub fn learn_from(&self, other: &Self) {
-        self.state.takes_bare_etags.fetch_or(other.state.takes_bare_etags.load(Relaxed), Relaxed);
-        self.state.is_unsorted.fetch_or(!other.lists_in_order(), Relaxed);
+        self.state
+            .takes_bare_etags
+            .fetch_or(other.state.takes_bare_etags.load(Relaxed), Relaxed);
+        self.state
+            .is_unsorted
+            .fetch_or(!other.lists_in_order(), Relaxed);
         if let Some(&calls_kms) = other.state.calls_kms.get() {
             let _ = self.state.calls_kms.set(calls_kms);
         }
     }
 
-    /// Runs `work`, which lists objects. Runs it a second time if it failed and the store turned out to list unsorted
-    /// meanwhile: the objects that `work` had already received can't be sorted any more.
+    /// Runs `work`, which lists objects. Runs it a second time if it failed and the store turned
+    /// out to list unsorted meanwhile: the objects that `work` had already received can't be sorted
+    /// any more.
     pub(crate) async fn again_if_unsorted<T, E, F>(&self, work: impl Fn() -> F) -> Result<T, E>
     where
         F: Future<Output = Result<T, E>>,
@@ -349,8 +401,8 @@ impl Store {
         }
     }
 
-    /// Runs requests of delta-rs's kernel, which goes on even if some of them fail. Fails with the length of the outage if
-    /// the store answers nothing for the stall timeout.
+    /// Runs requests of delta-rs's kernel, which goes on even if some of them fail. Fails with the
+    /// length of the outage if the store answers nothing for the stall timeout.
     pub(crate) async fn unless_stalled<T>(
         &self,
         what: impl Fn() -> String,
@@ -361,7 +413,8 @@ impl Store {
         tokio::select! {
             biased;
             done = requests => match availability.outage() {
-                // The last request failed because of the outage, but the kernel doesn't always pass that error on.
+                // The last request failed because of the outage, but the kernel doesn't always pass
+                // that error on.
                 outage if outage >= timeout => Err(outage),
                 _ => Ok(done),
             },

@@ -1,8 +1,9 @@
-//! MinIO's stream of notifications (`ListenBucketNotification`): a GET of the bucket that stays open, and gets a line of
-//! JSON for each new object. Events are hints. They may be lost, late or doubled, and a failure of the stream is no outage
-//! of the store.
+//! MinIO's stream of notifications (`ListenBucketNotification`): a GET of the bucket that stays
+//! open, and gets a line of JSON for each new object. Events are hints. They may be lost, late or
+//! doubled, and a failure of the stream is no outage of the store.
 //!
-//! The stream is also how MinIO and its forks are told from other stores, whatever they or a proxy call them.
+//! The stream is also how MinIO and its forks are told from other stores, whatever they or a proxy
+//! call them.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -25,14 +26,16 @@ use super::{Prefix, Store, one_line};
 const MAX_UNREAD: usize = 256;
 /// The longest line that is accepted. An event has about a kilobyte.
 const MAX_LINE_BYTES: usize = 1 << 20;
-/// How often the store is asked to send an empty line, and after how long without one the stream counts as dead.
+/// How often the store is asked to send an empty line, and after how long without one the stream
+/// counts as dead.
 const PING_SECONDS: u64 = 10;
 const SILENCE: Duration = Duration::from_secs(3 * PING_SECONDS);
 /// The longest pauses before the first and before any later attempt to connect again.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(30);
-/// Servers that aren't asked for notifications, by the start of their `Server` header: they would answer with a listing, and
-/// bill it. All other servers are asked, since a reverse proxy may have renamed MinIO.
+/// Servers that aren't asked for notifications, by the start of their `Server` header: they would
+/// answer with a listing, and bill it. All other servers are asked, since a reverse proxy may have
+/// renamed MinIO.
 const WITHOUT_A_STREAM: [&str; 3] = ["AmazonS3", "SeaweedFS", "s3mq/"];
 
 /// An object that was written.
@@ -50,8 +53,8 @@ enum Ended {
 }
 
 impl Store {
-    /// The objects that are written below `directory` from about now on, for as long as the receiver lives. The channel is
-    /// closed if the store sends no notifications.
+    /// The objects that are written below `directory` from about now on, for as long as the
+    /// receiver lives. The channel is closed if the store sends no notifications.
     pub(crate) fn listen(&self, directory: &Prefix) -> mpsc::Receiver<Created> {
         let (events, receiver) = mpsc::channel(MAX_UNREAD);
         if self.why_no_notifications().is_none() {
@@ -71,19 +74,22 @@ impl Store {
     /// Why no notifications are listened for; `None` if they are, or would be.
     pub fn why_no_notifications(&self) -> Option<String> {
         match self.refusal() {
-            None | Some(Refusal::Denied(_)) if !self.listens => Some("they are switched off".to_owned()),
+            None | Some(Refusal::Denied(_)) if !self.listens => {
+                Some("they are switched off".to_owned())
+            }
             refusal => refusal.map(ToString::to_string),
         }
     }
 
-    /// Whether a GET may sleep while its key is written, as on the servers that have MinIO's stream. True until the store
-    /// has said that it has no stream. Other stores say so at once, while MinIO answers only with its first event.
+    /// Whether a GET may sleep while its key is written, as on the servers that have MinIO's
+    /// stream. True until the store has said that it has no stream. Other stores say so at once,
+    /// while MinIO answers only with its first event.
     pub fn may_lock_keys(&self) -> bool {
         !matches!(self.refusal(), Some(Refusal::NotOffered))
     }
 
-    /// Settles [`Store::may_lock_keys`] in the background, with one request, unless it was sent already. The credentials must
-    /// allow listing `directory`.
+    /// Settles [`Store::may_lock_keys`] in the background, with one request, unless it was sent
+    /// already. The credentials must allow listing `directory`.
     pub fn probe_key_lock(&self, directory: &Prefix) {
         if self.refusal().is_none() && !self.state.has_listened.swap(true, Relaxed) {
             let (store, directory) = (self.clone(), directory.directory());
@@ -106,7 +112,8 @@ impl Store {
     fn refusal(&self) -> Option<&Refusal> {
         // A model of the embedded server may have a stream.
         let has_none = self.state.server.get().is_some_and(|server| {
-            WITHOUT_A_STREAM.iter().any(|name| server.starts_with(name)) && !server.contains("modelled")
+            WITHOUT_A_STREAM.iter().any(|name| server.starts_with(name))
+                && !server.contains("modelled")
         });
         match has_none || self.config.is_aws() || self.config.is_directory_bucket() {
             true => Some(&Refusal::NotOffered),
@@ -132,7 +139,9 @@ impl Store {
                 Err(ended) => ended,
             };
             match ended {
-                Ended::Broken(why) => tracing::info!("notifications stopped, connecting again: {why}"),
+                Ended::Broken(why) => {
+                    tracing::info!("notifications stopped, connecting again: {why}")
+                }
                 Ended::Refused(why) => {
                     tracing::info!("polling without notifications: {why}");
                     let _ = self.state.notifications_refused.set(why);
@@ -152,22 +161,38 @@ impl Store {
             config.bucket_url(),
             utf8_percent_encode(directory, NON_ALPHANUMERIC)
         );
-        let mut request =
-            http::Request::get(url).body(HttpRequestBody::empty()).map_err(|error| broken(&error))?;
-        let keys =
-            self.retrying.pages.credentials().get_credential().await.map_err(|error| broken(&error))?;
+        let mut request = http::Request::get(url)
+            .body(HttpRequestBody::empty())
+            .map_err(|error| broken(&error))?;
+        let keys = self
+            .retrying
+            .pages
+            .credentials()
+            .get_credential()
+            .await
+            .map_err(|error| broken(&error))?;
         AwsAuthorizer::new(&keys, "s3", &config.region).authorize(&mut request, None);
-        let client =
-            super::http::stream_client(config.clone(), SILENCE).await.map_err(|error| broken(&error))?;
+        let client = super::http::stream_client(config.clone(), SILENCE)
+            .await
+            .map_err(|error| broken(&error))?;
         self.state.count_sent(super::Purpose::Listen, 0);
-        let answer = client.execute(request).await.map_err(|error| broken(&error))?;
-        let kind = answer.headers().get(CONTENT_TYPE).map(|kind| kind.as_bytes()).unwrap_or_default();
+        let answer = client
+            .execute(request)
+            .await
+            .map_err(|error| broken(&error))?;
+        let kind = answer
+            .headers()
+            .get(CONTENT_TYPE)
+            .map(|kind| kind.as_bytes())
+            .unwrap_or_default();
         match answer.status().as_u16() {
             200 if kind.starts_with(b"text/event-stream") => Ok(answer),
             status if is_transient(status) => Err(Ended::Broken(format!("status {status}"))),
             status @ (401 | 403) => {
                 let body = answer.into_body().bytes().await.unwrap_or_default();
-                let code = Outcome::of(status, |_| None, &body).code.unwrap_or_else(|| status.to_string());
+                let code = Outcome::of(status, |_| None, &body)
+                    .code
+                    .unwrap_or_else(|| status.to_string());
                 Err(Ended::Refused(Refusal::Denied(code)))
             }
             _ => Err(Ended::Refused(Refusal::NotOffered)),
@@ -183,8 +208,14 @@ async fn read_events(stream: HttpResponse, mut forward: impl FnMut(Created)) -> 
             Some(Err(error)) => return Ended::Broken(one_line(&error)),
             None => return Ended::Broken("the store closed the stream".to_owned()),
         }
-        let whole = unread.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
-        unread[..whole].split_inclusive(|byte| *byte == b'\n').flat_map(parse).for_each(&mut forward);
+        let whole = unread
+            .iter()
+            .rposition(|byte| *byte == b'\n')
+            .map_or(0, |last| last + 1);
+        unread[..whole]
+            .split_inclusive(|byte| *byte == b'\n')
+            .flat_map(parse)
+            .for_each(&mut forward);
         unread.drain(..whole);
     }
     Ended::Broken("a line has no end".to_owned())
@@ -213,7 +244,12 @@ fn parse(line: &[u8]) -> impl Iterator<Item = Created> + use<> {
     }
     let Line { records } = serde_json::from_slice(line).unwrap_or_default();
     let objects = records.into_iter().map(|record| record.s3.object);
-    objects.filter_map(|Object { key, size }| Some(Created { key: Path::parse(key).ok()?, size }))
+    objects.filter_map(|Object { key, size }| {
+        Some(Created {
+            key: Path::parse(key).ok()?,
+            size,
+        })
+    })
 }
 
 #[cfg(test)]
@@ -222,10 +258,20 @@ mod tests {
 
     #[test]
     fn events_are_read_and_anything_else_is_passed_over() {
-        let event = br#"  {"Records":[{"eventName":"x","s3":{"object":{"key":"a b/%41.json","size":7}}}]}"#;
-        let created = Created { key: Path::parse("a b/%41.json").unwrap(), size: 7 };
+        let event =
+            br#"  {"Records":[{"eventName":"x","s3":{"object":{"key":"a b/%41.json","size":7}}}]}"#;
+        let created = Created {
+            key: Path::parse("a b/%41.json").unwrap(),
+            size: 7,
+        };
         assert_eq!(parse(event).collect::<Vec<_>>(), [created]);
-        for other in [&br#"{"Records":null}"#[..], b" \n", b"<Error/>", b"\xff", &event[..40]] {
+        for other in [
+            &br#"{"Records":null}"#[..],
+            b" \n",
+            b"<Error/>",
+            b"\xff",
+            &event[..40],
+        ] {
             assert_eq!(parse(other).count(), 0);
         }
     }

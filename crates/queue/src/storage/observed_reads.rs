@@ -1,6 +1,6 @@
-//! The GETs of a checkpoint. Few are in flight at once, and an observer sees what they read, to count the data files. Log
-//! entries are kept in memory after the first read, since delta-rs's kernel reads each of them twice
-//! (`docs/decisions/0005`).
+//! The GETs of a checkpoint. Few are in flight at once, and an observer sees what they read, to
+//! count the data files. Log entries are kept in memory after the first read, since delta-rs's
+//! kernel reads each of them twice (`docs/decisions/0005`).
 
 use std::collections::HashMap;
 use std::fmt;
@@ -16,7 +16,8 @@ use tokio::sync::Semaphore;
 
 /// Observes the objects that are read.
 pub(crate) trait ReadObserver: fmt::Debug + Send + Sync {
-    /// Called after an object was read whole. Returns whether to keep the object for the next read; it must never change.
+    /// Called after an object was read whole. Returns whether to keep the object for the next read;
+    /// it must never change.
     fn read(&self, location: &Path, body: &[u8]) -> bool;
 }
 
@@ -50,9 +51,21 @@ pub(super) struct CachedObject {
 }
 
 impl From<CachedObject> for GetResult {
-    fn from(CachedObject { meta, range, attributes, body }: CachedObject) -> Self {
+    fn from(
+        CachedObject {
+            meta,
+            range,
+            attributes,
+            body,
+        }: CachedObject,
+    ) -> Self {
         let payload = GetResultPayload::Stream(stream::iter([Ok(body)]).boxed());
-        Self { payload, meta, range, attributes }
+        Self {
+            payload,
+            meta,
+            range,
+            attributes,
+        }
     }
 }
 
@@ -79,21 +92,39 @@ impl ObservedReads {
         let mut kept = self.kept.lock();
         if kept.bytes + read.body.len() <= MAX_KEPT_BYTES {
             kept.bytes += read.body.len();
-            // A copy, since the body may be a slice of a larger buffer and would keep all of it in memory.
+            // A copy, since the body may be a slice of a larger buffer and would keep all of it in
+            // memory.
             let body = Bytes::copy_from_slice(&read.body);
-            let before = kept.objects.insert(location, CachedObject { body, ..read.clone() });
+            let before = kept.objects.insert(
+                location,
+                CachedObject {
+                    body,
+                    ..read.clone()
+                },
+            );
             kept.bytes -= before.map_or(0, |before| before.body.len());
         }
     }
 
-    /// Returns an object that needn't be fetched: a provided one or a kept one. A kept object is returned only once.
+    /// Returns an object that needn't be fetched: a provided one or a kept one. A kept object is
+    /// returned only once.
     pub(super) fn take(&self, location: &Path) -> Option<CachedObject> {
         if let Some(body) = self.known.lock().remove(location) {
             let size = body.len() as u64;
             let last_modified = Default::default();
-            let meta =
-                ObjectMeta { location: location.clone(), last_modified, size, e_tag: None, version: None };
-            let known = CachedObject { meta, range: 0..size, attributes: Attributes::default(), body };
+            let meta = ObjectMeta {
+                location: location.clone(),
+                last_modified,
+                size,
+                e_tag: None,
+                version: None,
+            };
+            let known = CachedObject {
+                meta,
+                range: 0..size,
+                attributes: Attributes::default(),
+                body,
+            };
             self.note(location.clone(), &known);
             return Some(known);
         }

@@ -1,4 +1,5 @@
-//! The outcome of an attempt, noted where the answer is seen, and the error of a request that failed for good.
+//! The outcome of an attempt, noted where the answer is seen, and the error of a request that
+//! failed for good.
 
 use std::cell::RefCell;
 use std::error::Error;
@@ -12,8 +13,9 @@ use super::xml::ErrorBody;
 
 pub(super) const NO_SUCH_KEY: &str = "NoSuchKey";
 
-/// Codes of temporary errors, whatever the HTTP status, of a whole request or of one key of a DeleteObjects request.
-/// Others, such as `AccessDenied`, are permanent. From S3's "List of error codes".
+/// Codes of temporary errors, whatever the HTTP status, of a whole request or of one key of a
+/// DeleteObjects request. Others, such as `AccessDenied`, are permanent. From S3's "List of error
+/// codes".
 const RETRYABLE_CODES: [&str; 6] = [
     "ConditionalRequestConflict",
     "InternalError",
@@ -36,8 +38,12 @@ const THROTTLING_CODES: [&str; 9] = [
 ];
 
 /// Codes of a write for which there is no room: MinIO's, Ceph's, and that of status 507.
-const FULL_CODES: [&str; 4] =
-    ["XMinioAdminBucketQuotaExceeded", "XMinioStorageFull", "QuotaExceeded", "InsufficientStorage"];
+const FULL_CODES: [&str; 4] = [
+    "XMinioAdminBucketQuotaExceeded",
+    "XMinioStorageFull",
+    "QuotaExceeded",
+    "InsufficientStorage",
+];
 
 tokio::task_local! {
     /// The outcome of the current attempt.
@@ -47,7 +53,8 @@ tokio::task_local! {
 /// The outcome of one HTTP attempt.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
-    /// The HTTP status; `None` if no answer came, or if the body of an error or a listing broke off.
+    /// The HTTP status; `None` if no answer came, or if the body of an error or a listing broke
+    /// off.
     pub status: Option<u16>,
     /// S3's error code and message, if the answer has them.
     pub code: Option<String>,
@@ -71,7 +78,11 @@ pub(crate) struct Outcome {
 impl Outcome {
     /// Whether the error code, or status 429, means that the same request may succeed later.
     pub(super) fn is_temporary(&self) -> bool {
-        self.is_throttled() || self.code.as_deref().is_some_and(|code| RETRYABLE_CODES.contains(&code))
+        self.is_throttled()
+            || self
+                .code
+                .as_deref()
+                .is_some_and(|code| RETRYABLE_CODES.contains(&code))
     }
 
     /// Whether the credentials are valid, but don't allow the request.
@@ -82,48 +93,86 @@ impl Outcome {
         }
     }
 
-    /// Whether the key service failed. MinIO answers 404 for a missing key, which doesn't mean that the object is missing.
+    /// Whether the key service failed. MinIO answers 404 for a missing key, which doesn't mean that
+    /// the object is missing.
     pub(super) fn is_of_kms(&self) -> bool {
-        self.code.as_deref().is_some_and(|code| code.to_lowercase().starts_with("kms"))
+        self.code
+            .as_deref()
+            .is_some_and(|code| code.to_lowercase().starts_with("kms"))
     }
 
-    /// Whether this is a 404 without one of S3's codes for it, as from a gateway that has no route to the store.
+    /// Whether this is a 404 without one of S3's codes for it, as from a gateway that has no route
+    /// to the store.
     pub(super) fn is_foreign_404(&self) -> bool {
-        let is_s3s = self.code.as_deref().is_some_and(|code| code.starts_with("NoSuch")) || self.is_of_kms();
+        let is_s3s = self
+            .code
+            .as_deref()
+            .is_some_and(|code| code.starts_with("NoSuch"))
+            || self.is_of_kms();
         self.status == Some(404) && !is_s3s
     }
 
-    /// Whether this is a 404 that doesn't prove an object's absence, such as a gateway's or one with `NoSuchBucket`.
+    /// Whether this is a 404 that doesn't prove an object's absence, such as a gateway's or one
+    /// with `NoSuchBucket`.
     pub(super) fn is_unproven_404(&self) -> bool {
         self.status == Some(404) && self.code.as_deref() != Some(NO_SUCH_KEY) && !self.is_of_kms()
     }
 
     /// Whether the bucket or the store is full.
     pub(super) fn is_full(&self) -> bool {
-        self.status == Some(507) || self.code.as_deref().is_some_and(|code| FULL_CODES.contains(&code))
+        self.status == Some(507)
+            || self
+                .code
+                .as_deref()
+                .is_some_and(|code| FULL_CODES.contains(&code))
     }
 
     /// Whether the store throttled the request.
     pub(crate) fn is_throttled(&self) -> bool {
-        self.status == Some(429) || self.code.as_deref().is_some_and(|code| THROTTLING_CODES.contains(&code))
+        self.status == Some(429)
+            || self
+                .code
+                .as_deref()
+                .is_some_and(|code| THROTTLING_CODES.contains(&code))
     }
 
-    /// The outcome of a DeleteObjects request, from its answer (`DeleteResult`). If several keys failed, a permanent error
-    /// takes precedence over a temporary one. A key that didn't exist counts as deleted.
+    /// The outcome of a DeleteObjects request, from its answer (`DeleteResult`). If several keys
+    /// failed, a permanent error takes precedence over a temporary one. A key that didn't exist
+    /// counts as deleted.
     pub(super) fn from_deletion(status: u16, body: &[u8]) -> Self {
         let body = String::from_utf8_lossy(body);
         let Some(errors) = ErrorBody::from_deletion(&body) else {
             return Self::from_error(status, ErrorBody::of(&body));
         };
-        let errors = errors.into_iter().map(|error| Self::from_error(status, error));
+        let errors = errors
+            .into_iter()
+            .map(|error| Self::from_error(status, error));
         let errors = errors.filter(|error| error.code.as_deref() != Some("NoSuchKey"));
-        let done = Self { status: Some(status), is_deleted: true, ..Self::default() };
+        let done = Self {
+            status: Some(status),
+            is_deleted: true,
+            ..Self::default()
+        };
         errors.min_by_key(Self::is_temporary).unwrap_or(done)
     }
 
-    fn from_error(status: u16, ErrorBody { code, message, region }: ErrorBody) -> Self {
-        let [code, message, region] = [code, message, region].map(|text| text.as_deref().map(compact));
-        Self { status: Some(status), code, message, region, ..Self::default() }
+    fn from_error(
+        status: u16,
+        ErrorBody {
+            code,
+            message,
+            region,
+        }: ErrorBody,
+    ) -> Self {
+        let [code, message, region] =
+            [code, message, region].map(|text| text.as_deref().map(compact));
+        Self {
+            status: Some(status),
+            code,
+            message,
+            region,
+            ..Self::default()
+        }
     }
 
     /// The result of a DeleteObjects request for which the client returned `error`.
@@ -133,21 +182,34 @@ impl Outcome {
             _ if self.is_deleted => Ok(()),
             None => Err(error),
             Some("AccessDenied") => Err(object_store::Error::PermissionDenied { path, source }),
-            Some(_) => Err(object_store::Error::Generic { store: "S3", source }),
+            Some(_) => Err(object_store::Error::Generic {
+                store: "S3",
+                source,
+            }),
         }
     }
 
     /// The error code and message, as far as the answer has them.
     pub(super) fn code_and_message(&self) -> String {
-        [&self.code, &self.message].into_iter().flatten().map(String::as_str).collect::<Vec<_>>().join(": ")
+        [&self.code, &self.message]
+            .into_iter()
+            .flatten()
+            .map(String::as_str)
+            .collect::<Vec<_>>()
+            .join(": ")
     }
 
     /// The outcome of an attempt, from its answer.
-    pub(super) fn of<'a>(status: u16, header: impl Fn(&str) -> Option<&'a str>, body: &[u8]) -> Self {
+    pub(super) fn of<'a>(
+        status: u16,
+        header: impl Fn(&str) -> Option<&'a str>,
+        body: &[u8],
+    ) -> Self {
         let body = String::from_utf8_lossy(body);
         let date = header("date").and_then(|date| httpdate::parse_http_date(date).ok());
-        let date_seconds =
-            date.and_then(|date| date.duration_since(UNIX_EPOCH).ok()).map(|date| date.as_secs() as i64);
+        let date_seconds = date
+            .and_then(|date| date.duration_since(UNIX_EPOCH).ok())
+            .map(|date| date.as_secs() as i64);
         let error = Self::from_error(status, ErrorBody::of(&body));
         let region = header("x-amz-bucket-region").map(compact).or(error.region);
         Self {
@@ -174,7 +236,8 @@ pub(super) async fn with_outcome<T>(attempt: impl Future<Output = T>) -> (T, Out
     OUTCOME.scope(RefCell::default(), noted).await
 }
 
-/// A request that failed for good. Its text has the method and the key if there was more than one attempt.
+/// A request that failed for good. Its text has the method and the key if there was more than one
+/// attempt.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
 pub(crate) struct RequestFailed {
@@ -184,7 +247,8 @@ pub(crate) struct RequestFailed {
     pub outcome: Outcome,
     /// How long the store had answered nothing, if the request was given up for that reason.
     pub outage: Option<Duration>,
-    /// Whether the last failure was retryable: the request was given up, but might have succeeded later.
+    /// Whether the last failure was retryable: the request was given up, but might have succeeded
+    /// later.
     pub is_retryable: bool,
     /// Whether the last attempt took longer than the request timeout.
     pub is_timed_out: bool,
@@ -193,12 +257,13 @@ pub(crate) struct RequestFailed {
 impl RequestFailed {
     /// The failed request among the causes of an error.
     pub(crate) fn among_causes<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
-        std::iter::successors(Some(error), |cause| (*cause).source()).find_map(|cause| cause.downcast_ref())
+        std::iter::successors(Some(error), |cause| (*cause).source())
+            .find_map(|cause| cause.downcast_ref())
     }
 }
 
-/// Whether an answer of this status means that the same request may succeed later. 501 (not implemented) and 505 (HTTP
-/// version not supported) never will.
+/// Whether an answer of this status means that the same request may succeed later. 501 (not
+/// implemented) and 505 (HTTP version not supported) never will.
 pub(super) fn is_transient(status: u16) -> bool {
     matches!(status, 408 | 429 | 500 | 502..=504 | 506..)
 }
@@ -225,17 +290,23 @@ pub(super) fn refusal(method: &str, answer: &Outcome, has_sessions: bool) -> Str
         "PUT" => {
             "; the policy must allow s3:PutObject there, and if it requires encryption, set AWS_SERVER_SIDE_ENCRYPTION"
         }
-        "GET" => "; the policy must allow s3:GetObject there, and s3:ListBucket to see that a key is absent",
+        "GET" => {
+            "; the policy must allow s3:GetObject there, and s3:ListBucket to see that a key is absent"
+        }
         "LIST" => "; the policy must allow s3:ListBucket for that prefix",
         "DELETE" => "; the policy must allow s3:DeleteObject there",
         _ => "; the policy must allow that",
     };
-    let verdict = if answer.is_denied() { "access denied" } else { "refused" };
+    let verdict = if answer.is_denied() {
+        "access denied"
+    } else {
+        "refused"
+    };
     format!("{verdict} (status {status}, {said}){advice}")
 }
 
-/// An error and its causes on one line. Each cause is named once, backtraces are left out (delta-rs's kernel adds one), and
-/// an S3 error body is reduced to its code and message.
+/// An error and its causes on one line. Each cause is named once, backtraces are left out
+/// (delta-rs's kernel adds one), and an S3 error body is reduced to its code and message.
 pub fn one_line(error: &(dyn Error + 'static)) -> String {
     // The client's own words around a failed request add nothing.
     if error.is::<object_store::Error>()

@@ -1,12 +1,15 @@
-//! Bounds the sockets of the whole process. All stores with the same host and settings share one [`Pool`].
+//! Bounds the sockets of the whole process. All stores with the same host and settings share one
+//! [`Pool`].
 //!
-//! A pool keeps a few connections for steady traffic, whose requests never wait. Further requests are a *burst*, as when a
-//! backlog is read. They take turns for the places of the process, and their connections are closed soon afterwards.
+//! A pool keeps a few connections for steady traffic, whose requests never wait. Further requests
+//! are a *burst*, as when a backlog is read. They take turns for the places of the process, and
+//! their connections are closed soon afterwards.
 //!
-//! No request waits for a future that isn't polled, as delta-rs's kernel and cancelled calls leave them: each request of a
-//! burst has a task, which reads the whole answer. A pool also has reserved places for bursts, so that it goes on while
-//! another host hangs or another runtime stands still. The reserved places are divided into [`lane`]s, so that a commit or a
-//! lease never waits behind data files.
+//! No request waits for a future that isn't polled, as delta-rs's kernel and cancelled calls leave
+//! them: each request of a burst has a task, which reads the whole answer. A pool also has reserved
+//! places for bursts, so that it goes on while another host hangs or another runtime stands still.
+//! The reserved places are divided into [`lane`]s, so that a commit or a lease never waits behind
+//! data files.
 
 use std::sync::{Arc, LazyLock, OnceLock, Weak};
 use std::time::Duration;
@@ -37,21 +40,23 @@ const BURST_IDLE: Duration = Duration::from_secs(2);
 const RESERVED: usize = 4;
 const LANES: usize = 6;
 
-static PLACES: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(burst_places())));
+static PLACES: LazyLock<Arc<Semaphore>> =
+    LazyLock::new(|| Arc::new(Semaphore::new(burst_places())));
 /// The places of notification streams. A listener that gets no place polls instead.
 pub(super) static STREAMS: LazyLock<Semaphore> =
     LazyLock::new(|| Semaphore::new(share_of_open_files(8).clamp(2, 1024)));
 
 static POOLS: Mutex<Vec<(Key, Weak<Pool>)>> = Mutex::new(Vec::new());
-/// Keeps the connections of the latest burst through its gaps. The connections of any other burst are closed with its last
-/// request.
+/// Keeps the connections of the latest burst through its gaps. The connections of any other burst
+/// are closed with its last request.
 static LATEST_BURST: Mutex<Option<Arc<HttpClient>>> = Mutex::new(None);
 
 fn burst_places() -> usize {
     share_of_open_files(4).clamp(2, 1024)
 }
 
-/// Data files, the log and all else (such as leases) each have one lane for reads and one for writes.
+/// Data files, the log and all else (such as leases) each have one lane for reads and one for
+/// writes.
 fn lane(request: &HttpRequest) -> usize {
     let path = request.uri().path();
     let objects = match Target::new(path, None) {
@@ -102,17 +107,27 @@ impl Pool {
         };
         let mut pools = POOLS.lock();
         pools.retain(|(_, pool)| pool.strong_count() > 0);
-        if let Some(pool) =
-            pools.iter().filter(|(known, _)| *known == key).find_map(|(_, pool)| pool.upgrade())
+        if let Some(pool) = pools
+            .iter()
+            .filter(|(known, _)| *known == key)
+            .find_map(|(_, pool)| pool.upgrade())
         {
             return Ok(pool);
         }
-        let pool = Arc::new(Self::new(config, share_of_open_files(16).clamp(4, 32), PLACES.clone())?);
+        let pool = Arc::new(Self::new(
+            config,
+            share_of_open_files(16).clamp(4, 32),
+            PLACES.clone(),
+        )?);
         pools.push((key, Arc::downgrade(&pool)));
         Ok(pool)
     }
 
-    fn new(config: &Config, steady_places: usize, places: Arc<Semaphore>) -> Result<Self, StoreError> {
+    fn new(
+        config: &Config,
+        steady_places: usize,
+        places: Arc<Semaphore>,
+    ) -> Result<Self, StoreError> {
         let steady = reqwest::Client::builder();
         Ok(Self {
             config: config.clone(),
@@ -132,7 +147,10 @@ impl Pool {
         HttpClient::new(Pooled(self))
     }
 
-    async fn send_in_burst(self: Arc<Self>, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    async fn send_in_burst(
+        self: Arc<Self>,
+        request: HttpRequest,
+    ) -> Result<HttpResponse, HttpError> {
         let client = self.burst_client().await?;
         let reserved = &self.reserved[lane(&request)];
         let _place = tokio::select! {
@@ -143,7 +161,10 @@ impl Pool {
         let (head, body) = client.execute(request).await?.into_parts();
         // A body that breaks off is an error of the body, as in any other answer.
         let body = stream::iter([body.bytes().await.map(Frame::data)]);
-        Ok(HttpResponse::from_parts(head, HttpResponseBody::new(StreamBody::new(body))))
+        Ok(HttpResponse::from_parts(
+            head,
+            HttpResponseBody::new(StreamBody::new(body)),
+        ))
     }
 
     async fn burst_client(&self) -> Result<Arc<HttpClient>, HttpError> {
@@ -154,10 +175,15 @@ impl Pool {
                 let config = self.config.clone();
                 let builder = reqwest::Client::builder();
                 // A request that gets a free connection while it connects leaves a spare one.
-                let builder = builder.pool_idle_timeout(BURST_IDLE).pool_max_idle_per_host(burst_places());
+                let builder = builder
+                    .pool_idle_timeout(BURST_IDLE)
+                    .pool_max_idle_per_host(burst_places());
                 // Reading the system's certificates takes many milliseconds.
                 let built = spawn_blocking(move || build(&config, builder)).await;
-                Arc::new(timed(built.map_err(unsent)?.map_err(unsent)?, self.config.request_timeout))
+                Arc::new(timed(
+                    built.map_err(unsent)?.map_err(unsent)?,
+                    self.config.request_timeout,
+                ))
             }
         };
         *known = Arc::downgrade(&client);
@@ -179,7 +205,10 @@ impl HttpService for Pooled {
         let Ok(place) = self.0.steady_places.clone().try_acquire_owned() else {
             // Dropping the set cancels the request.
             let mut task = JoinSet::from_iter([self.0.clone().send_in_burst(request)]);
-            let ended = task.join_next().await.unwrap_or_else(|| unreachable!("the set has a task"));
+            let ended = task
+                .join_next()
+                .await
+                .unwrap_or_else(|| unreachable!("the set has a task"));
             return ended.map_err(unsent)?;
         };
         // The connection is in use for as long as the body lives.
@@ -219,9 +248,17 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let endpoint = format!("http://{}", listener.local_addr().unwrap());
             let config = Config::of_server(&endpoint, "s3mq", "key", "secret").unwrap();
-            let (answers, held, sockets) =
-                (watch::Sender::new(answers), Default::default(), Default::default());
-            let server = Arc::new(Self { config, answers, held, sockets });
+            let (answers, held, sockets) = (
+                watch::Sender::new(answers),
+                Default::default(),
+                Default::default(),
+            );
+            let server = Arc::new(Self {
+                config,
+                answers,
+                held,
+                sockets,
+            });
             let serving = server.clone();
             tokio::spawn(async move {
                 while let Ok((mut socket, _)) = listener.accept().await {
@@ -232,9 +269,16 @@ mod tests {
                         while let Ok(length @ 1..) = socket.read(&mut request).await {
                             if String::from_utf8_lossy(&request[..length]).contains("held") {
                                 server.held.send_modify(|held| *held += 1);
-                                server.answers.subscribe().wait_for(|answers| *answers).await.unwrap();
+                                server
+                                    .answers
+                                    .subscribe()
+                                    .wait_for(|answers| *answers)
+                                    .await
+                                    .unwrap();
                             }
-                            let _ = socket.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").await;
+                            let _ = socket
+                                .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
+                                .await;
                         }
                         server.sockets.send_modify(|open| *open -= 1);
                     });
@@ -248,23 +292,33 @@ mod tests {
         }
 
         async fn send(&self, client: &HttpClient, method: &str, key: &str) {
-            let request =
-                http::Request::builder().method(method).uri(format!("{}/{key}", self.config.bucket_url()));
-            let answer = client.execute(request.body(HttpRequestBody::empty()).unwrap()).await.unwrap();
+            let request = http::Request::builder()
+                .method(method)
+                .uri(format!("{}/{key}", self.config.bucket_url()));
+            let answer = client
+                .execute(request.body(HttpRequestBody::empty()).unwrap())
+                .await
+                .unwrap();
             assert_eq!(answer.into_body().bytes().await.unwrap(), "ok");
         }
     }
 
     async fn until(count: &watch::Sender<usize>, holds: impl Fn(usize) -> bool) {
         let mut count = count.subscribe();
-        let waited = tokio::time::timeout(Duration::from_secs(60), count.wait_for(|count| holds(*count)));
+        let waited = tokio::time::timeout(
+            Duration::from_secs(60),
+            count.wait_for(|count| holds(*count)),
+        );
         waited.await.unwrap().unwrap();
     }
 
     #[tokio::test]
     async fn a_burst_is_bounded_holds_up_no_write_and_no_other_host_and_leaves_few_sockets() {
-        let (hanging, other, places) =
-            (Server::start(false).await, Server::start(true).await, Arc::new(Semaphore::new(10)));
+        let (hanging, other, places) = (
+            Server::start(false).await,
+            Server::start(true).await,
+            Arc::new(Semaphore::new(10)),
+        );
         let (client, of_other) = (hanging.client(&places), other.client(&places));
         let burst = join_all((0..100).map(|_| hanging.send(&client, "GET", FILE)));
         let meanwhile = async {
@@ -304,8 +358,13 @@ mod tests {
     async fn requests_that_are_not_polled_hold_up_no_others() {
         let server = Server::start(true).await;
         let client = server.client(&Arc::new(Semaphore::new(1)));
-        let mut left: Vec<_> = (0..20).map(|_| Box::pin(server.send(&client, "GET", FILE))).collect();
-        assert!(left.iter_mut().all(|request| request.now_or_never().is_none()));
+        let mut left: Vec<_> = (0..20)
+            .map(|_| Box::pin(server.send(&client, "GET", FILE)))
+            .collect();
+        assert!(
+            left.iter_mut()
+                .all(|request| request.now_or_never().is_none())
+        );
         server.send(&client, "GET", FILE).await;
     }
 

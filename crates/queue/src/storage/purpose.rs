@@ -68,7 +68,8 @@ impl Purpose {
     }
 }
 
-/// The kind of object that an attempt concerns. A [`Purpose`] doesn't tell a lease from a data file.
+/// The kind of object that an attempt concerns. A [`Purpose`] doesn't tell a lease from a data
+/// file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Target {
     DataFile,
@@ -78,7 +79,8 @@ pub(super) enum Target {
 
 impl Target {
     pub(super) fn new(path: &str, query: Option<&str>) -> Self {
-        let lists_subscriptions = query.is_some_and(|query| query.contains("%2F_s3mq%2Fsubscriptions"));
+        let lists_subscriptions =
+            query.is_some_and(|query| query.contains("%2F_s3mq%2Fsubscriptions"));
         if lists_subscriptions || path.contains("/_s3mq/subscriptions/") {
             Self::Subscription
         } else if path.ends_with(".parquet") && !path.contains("/_delta_log/") {
@@ -97,10 +99,26 @@ mod tests {
     fn a_lease_is_no_data_file() {
         for (path, query, target) in [
             ("/bucket/q/batches/7/a.parquet", None, Target::DataFile),
-            ("/bucket/q/_delta_log/00000000000000000007.checkpoint.parquet", None, Target::Other),
-            ("/bucket/q/_s3mq/subscriptions/a/cursor.json", None, Target::Subscription),
-            ("/bucket", Some("list-type=2&prefix=q%2F_s3mq%2Fsubscriptions%2Fa%2F"), Target::Subscription),
-            ("/bucket", Some("list-type=2&prefix=q%2F_delta_log%2F"), Target::Other),
+            (
+                "/bucket/q/_delta_log/00000000000000000007.checkpoint.parquet",
+                None,
+                Target::Other,
+            ),
+            (
+                "/bucket/q/_s3mq/subscriptions/a/cursor.json",
+                None,
+                Target::Subscription,
+            ),
+            (
+                "/bucket",
+                Some("list-type=2&prefix=q%2F_s3mq%2Fsubscriptions%2Fa%2F"),
+                Target::Subscription,
+            ),
+            (
+                "/bucket",
+                Some("list-type=2&prefix=q%2F_delta_log%2F"),
+                Target::Other,
+            ),
         ] {
             assert_eq!(Target::new(path, query), target, "{path} {query:?}");
         }
@@ -110,13 +128,37 @@ mod tests {
     fn attempts_are_sorted_by_what_they_are_for() {
         let entry = "/bucket/q/_delta_log/00000000000000000007.json";
         for (method, path, query, status, purpose) in [
-            ("PUT", "/bucket/q/part-1.parquet", None, Some(200), Purpose::DataPut),
+            (
+                "PUT",
+                "/bucket/q/part-1.parquet",
+                None,
+                Some(200),
+                Purpose::DataPut,
+            ),
             ("PUT", entry, None, Some(412), Purpose::CommitPut),
             ("GET", entry, None, Some(200), Purpose::CommitGetHit),
             ("GET", entry, None, Some(404), Purpose::CommitGetMiss),
-            ("GET", "/bucket/q/part-1.parquet", None, Some(200), Purpose::DataGet),
-            ("GET", "/bucket", Some("list-type=2&prefix=q"), Some(200), Purpose::List),
-            ("GET", "/bucket/q/_delta_log/_last_checkpoint", None, Some(404), Purpose::Checkpoint),
+            (
+                "GET",
+                "/bucket/q/part-1.parquet",
+                None,
+                Some(200),
+                Purpose::DataGet,
+            ),
+            (
+                "GET",
+                "/bucket",
+                Some("list-type=2&prefix=q"),
+                Some(200),
+                Purpose::List,
+            ),
+            (
+                "GET",
+                "/bucket/q/_delta_log/_last_checkpoint",
+                None,
+                Some(404),
+                Purpose::Checkpoint,
+            ),
             (
                 "PUT",
                 "/bucket/q/_delta_log/00000000000000000007.checkpoint.parquet",
@@ -124,11 +166,27 @@ mod tests {
                 Some(200),
                 Purpose::Checkpoint,
             ),
-            ("POST", "/bucket", Some("delete"), Some(200), Purpose::Delete),
+            (
+                "POST",
+                "/bucket",
+                Some("delete"),
+                Some(200),
+                Purpose::Delete,
+            ),
             ("HEAD", "/bucket", None, Some(200), Purpose::Other),
-            ("PUT", "/bucket/q/part", Some("partNumber=1&uploadId=x"), Some(200), Purpose::Other),
+            (
+                "PUT",
+                "/bucket/q/part",
+                Some("partNumber=1&uploadId=x"),
+                Some(200),
+                Purpose::Other,
+            ),
         ] {
-            assert_eq!(Purpose::of(method, path, query, status), purpose, "{method} {path}");
+            assert_eq!(
+                Purpose::of(method, path, query, status),
+                purpose,
+                "{method} {path}"
+            );
         }
     }
 }

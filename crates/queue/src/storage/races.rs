@@ -39,10 +39,15 @@ pub(crate) async fn races_on(
     }
 }
 
-/// The versions that simultaneous PUTs with one condition have written. Only successes count: throttling, conflicts and lost
-/// answers can leave a race without a winner, but never give it two.
+/// The versions that simultaneous PUTs with one condition have written. Only successes count:
+/// throttling, conflicts and lost answers can leave a race without a winner, but never give it two.
 async fn race(objects: &dyn ObjectStore, key: &Path, mode: PutMode) -> Vec<UpdateVersion> {
     // Each body is new, since an ETag may be its hash.
     let put = |_| objects.put_opts(key, random::id().to_string().into(), mode.clone().into());
-    future::join_all((0..RACERS).map(put)).await.into_iter().flatten().map(UpdateVersion::from).collect()
+    future::join_all((0..RACERS).map(put))
+        .await
+        .into_iter()
+        .flatten()
+        .map(UpdateVersion::from)
+        .collect()
 }

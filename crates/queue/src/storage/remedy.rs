@@ -21,7 +21,8 @@ pub const REQUEST_TIMEOUT: &str = "(the request timeout)";
 /// The limit of all attempts of a request.
 pub const RETRY_TIMEOUT: &str = "(the retry timeout)";
 
-/// A change of settings that removes the cause of an error. It displays as the words that the error has for it.
+/// A change of settings that removes the cause of an error. It displays as the words that the error
+/// has for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Remedy {

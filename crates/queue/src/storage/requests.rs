@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::purpose::{Purpose, Target};
 
-/// All attempts, and those among them that concern one kind of object. The rest is mostly for the log.
+/// All attempts, and those among them that concern one kind of object. The rest is mostly for the
+/// log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RequestBreakdown {
@@ -44,8 +45,8 @@ pub struct RequestRow {
     pub attempts: u64,
     /// How many attempts got no answer, or a status other than 2xx, 3xx, 404 and 412.
     pub failed: u64,
-    /// How many attempts the store throttled (`SlowDown`, 429). These also count as failed, except for DeleteObjects, which
-    /// may be answered 200 with such a code.
+    /// How many attempts the store throttled (`SlowDown`, 429). These also count as failed, except
+    /// for DeleteObjects, which may be answered 200 with such a code.
     pub throttled: u64,
     /// Body bytes sent.
     pub bytes_sent: u64,
@@ -66,7 +67,11 @@ impl RequestRow {
 impl Requests {
     /// Attempts sent for one purpose.
     pub fn attempts(&self, purpose: Purpose) -> u64 {
-        self.rows.iter().filter(|row| row.purpose == purpose).map(|row| row.attempts).sum()
+        self.rows
+            .iter()
+            .filter(|row| row.purpose == purpose)
+            .map(|row| row.attempts)
+            .sum()
     }
 
     /// What has been sent since `earlier`, an older reading of the same counters.
@@ -87,7 +92,11 @@ impl Requests {
     }
 
     fn add_row(&mut self, row: RequestRow) {
-        match self.rows.iter_mut().find(|mine| mine.purpose == row.purpose) {
+        match self
+            .rows
+            .iter_mut()
+            .find(|mine| mine.purpose == row.purpose)
+        {
             Some(mine) => mine.change(&row, u64::wrapping_add),
             None => {
                 let place = self.rows.partition_point(|mine| mine.purpose < row.purpose);

@@ -1,7 +1,8 @@
 //! The one place that decides whether a request is retried, after which pause and until when.
 //!
-//! Every request of `object_store`'s client goes through [`RetryingStore`], including those of delta-rs and its kernel; the
-//! client's own retries are off. The outcome of an attempt is recorded where the answer is seen (`counting`).
+//! Every request of `object_store`'s client goes through [`RetryingStore`], including those of
+//! delta-rs and its kernel; the client's own retries are off. The outcome of an attempt is recorded
+//! where the answer is seen (`counting`).
 
 mod absence;
 mod listing;
@@ -22,8 +23,9 @@ use object_store::aws::AmazonS3;
 use object_store::client::{HttpError, HttpErrorKind};
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, Error as StoreError, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
-    ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, UploadPart,
+    CopyOptions, Error as StoreError, GetOptions, GetResult, ListResult, MultipartUpload,
+    ObjectMeta, ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+    UploadPart,
 };
 use s3mq_clock::monotonic_ns;
 use s3mq_seam::random;
@@ -35,12 +37,15 @@ use super::config::Settings;
 use super::connection::ConnectionState;
 use super::mismatch::Mismatch;
 use super::observed_reads::{CachedObject, ObservedReads};
-use super::outcome::{OUTCOME, Outcome, RequestFailed, is_transient, note, one_line, refusal, with_outcome};
+use super::outcome::{
+    OUTCOME, Outcome, RequestFailed, is_transient, note, one_line, refusal, with_outcome,
+};
 use super::remedy::Remedy;
 
 /// The longest pause before the first retry.
 const FIRST_BACKOFF: Duration = Duration::from_millis(10);
-/// The longest pause between two attempts. It is short so that the end of an outage is noticed soon.
+/// The longest pause between two attempts. It is short so that the end of an outage is noticed
+/// soon.
 pub(crate) const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// For how long a 404 that isn't from the store is retried before any request has succeeded.
 const FIRST_404S: Duration = Duration::from_secs(3);
@@ -61,8 +66,9 @@ pub(crate) async fn counting_attempts<T>(requests: impl Future<Output = T>) -> (
     ATTEMPTS.scope(Cell::new(0), counted).await
 }
 
-/// Exponential backoff with full jitter: each pause is random, between zero and a maximum that doubles every time. The
-/// jitter keeps producers that lost to the same commit from colliding again. The field is the next pause's maximum.
+/// Exponential backoff with full jitter: each pause is random, between zero and a maximum that
+/// doubles every time. The jitter keeps producers that lost to the same commit from colliding
+/// again. The field is the next pause's maximum.
 #[derive(Debug)]
 pub(crate) struct Backoff(pub Duration);
 
@@ -76,11 +82,13 @@ impl Backoff {
 
 /// A store whose requests are retried.
 ///
-/// A failure is retryable if the same request may succeed a little later: no answer came, the answer was a temporary error
-/// (5xx other than 501 and 505, 429, 408, or a code that says so), a body broke off, or a 404 isn't the store's
-/// (`absence`). The request is retried for the retry timeout, which only counts time in which the store answers other
-/// requests, or until an outage has lasted for the stall timeout. A PUT whose answer was lost is sent again. So a
-/// conditional PUT may be answered "exists" because of its own object, and the caller has to read what is there.
+/// A failure is retryable if the same request may succeed a little later: no answer came, the
+/// answer was a temporary error (5xx other than 501 and 505, 429, 408, or a code that says so), a
+/// body broke off, or a 404 isn't the store's (`absence`). The request is retried for the retry
+/// timeout, which only counts time in which the store answers other requests, or until an outage
+/// has lasted for the stall timeout. A PUT whose answer was lost is sent again. So a conditional
+/// PUT may be answered "exists" because of its own object, and the caller has to read what is
+/// there.
 #[derive(Clone, Debug)]
 pub(super) struct RetryingStore {
     pub(super) inner: Arc<dyn ObjectStore>,
@@ -91,16 +99,24 @@ pub(super) struct RetryingStore {
     pub(super) reads: Option<ObservedReads>,
     /// The file name of objects that are reported as not found, in any directory.
     pub(super) hidden: Option<&'static str>,
-    /// Whether a request has succeeded. Before that, a foreign 404 more likely means a wrong endpoint.
+    /// Whether a request has succeeded. Before that, a foreign 404 more likely means a wrong
+    /// endpoint.
     pub(super) has_succeeded: Arc<AtomicBool>,
 }
 
 impl RetryingStore {
     async fn get(&self, location: Path, options: GetOptions) -> Result<GetResult> {
-        if self.hidden.is_some_and(|hidden| location.filename() == Some(hidden)) {
-            return Err(StoreError::NotFound { path: location.to_string(), source: "it is hidden".into() });
+        if self
+            .hidden
+            .is_some_and(|hidden| location.filename() == Some(hidden))
+        {
+            return Err(StoreError::NotFound {
+                path: location.to_string(),
+                source: "it is hidden".into(),
+            });
         }
-        let (inner, is_head, is_whole) = (self.inner.clone(), options.head, options.range.is_none());
+        let (inner, is_head, is_whole) =
+            (self.inner.clone(), options.head, options.range.is_none());
         let reads = self.reads.clone().filter(|_| is_whole && !is_head);
         if let Some(kept) = reads.as_ref().and_then(|reads| reads.take(&location)) {
             return Ok(kept.into());
@@ -110,12 +126,20 @@ impl RetryingStore {
             if is_head {
                 return Ok(result);
             }
-            let (meta, range, attributes) =
-                (result.meta.clone(), result.range.clone(), result.attributes.clone());
+            let (meta, range, attributes) = (
+                result.meta.clone(),
+                result.range.clone(),
+                result.attributes.clone(),
+            );
             let body = result.bytes().await.inspect_err(|_| {
                 let _ = OUTCOME.try_with(|noted| noted.borrow_mut().is_cut_off = true);
             })?;
-            let read = CachedObject { meta, range, attributes, body };
+            let read = CachedObject {
+                meta,
+                range,
+                attributes,
+                body,
+            };
             if let Some(reads) = reads {
                 reads.note(location, &read);
             }
@@ -124,13 +148,15 @@ impl RetryingStore {
         let Some(ObservedReads { permits, .. }) = self.reads.clone() else {
             return get.await;
         };
-        // In a task of its own: the kernel may start one GET and not poll it again until it has read another file, which
-        // would wait for the permit of the first GET.
+        // In a task of its own: the kernel may start one GET and not poll it again until it has
+        // read another file, which would wait for the permit of the first GET.
         let task = tokio::spawn(with_outcome(async move {
             let _permit = permits.acquire_owned().await;
             get.await
         }));
-        let (result, outcome) = task.await.map_err(|source| StoreError::JoinError { source })?;
+        let (result, outcome) = task
+            .await
+            .map_err(|source| StoreError::JoinError { source })?;
         note(outcome);
         result
     }
@@ -154,9 +180,19 @@ impl RetryingStore {
             let seconds = (monotonic_ns() - started_ns) as f64 / 1e9;
             let text = match attempts {
                 ..=1 => detail,
-                _ => format!("{detail} ({}, {attempts} attempts in {seconds:.1} s)", request()),
+                _ => format!(
+                    "{detail} ({}, {attempts} attempts in {seconds:.1} s)",
+                    request()
+                ),
             };
-            RequestFailed { text, attempts, outcome, outage, is_retryable, is_timed_out: false }
+            RequestFailed {
+                text,
+                attempts,
+                outcome,
+                outage,
+                is_retryable,
+                is_timed_out: false,
+            }
         };
         let (mut attempts, mut last) = (0, Outcome::default());
         let mut retry_timeout = self.config.retry_timeout;
@@ -165,22 +201,31 @@ impl RetryingStore {
             let _ = ATTEMPTS.try_with(|counted| counted.set(counted.get() + 1));
             let attempt_and_pause = async {
                 let sent = tokio::time::Instant::now();
-                let tried_before = if attempts == 1 { Duration::ZERO } else { tried.elapsed() };
+                let tried_before = if attempts == 1 {
+                    Duration::ZERO
+                } else {
+                    tried.elapsed()
+                };
                 let (result, outcome) = with_outcome(attempt()).await;
                 // Behind a proxy, a 503 may have no code.
                 if method == "GET" && (outcome.is_throttled() || outcome.status == Some(503)) {
                     self.state.throttle.throttled(sent);
                 }
-                let Err(error) = result else { return Some(result) };
-                let reads_as_absent =
-                    matches!((method, &error), ("GET" | "HEAD", object_store::Error::NotFound { .. }));
+                let Err(error) = result else {
+                    return Some(result);
+                };
+                let reads_as_absent = matches!(
+                    (method, &error),
+                    ("GET" | "HEAD", object_store::Error::NotFound { .. })
+                );
                 let is_doubtful_404 =
                     outcome.is_foreign_404() || (reads_as_absent && outcome.is_unproven_404());
                 let is_retryable = is_retryable(method, &error, &outcome)
                     || (is_doubtful_404
                         && (self.has_succeeded.load(Relaxed) || tried.elapsed() < FIRST_404S));
                 last = outcome;
-                // An attempt counts for one request timeout at most, so that a long transfer that breaks off is retried too.
+                // An attempt counts for one request timeout at most, so that a long transfer that
+                // breaks off is retried too.
                 let took = tried.elapsed().saturating_sub(tried_before);
                 retry_timeout =
                     retry_timeout.saturating_add(took.saturating_sub(self.config.request_timeout));
@@ -202,8 +247,11 @@ impl RetryingStore {
                             format!("the store answers {status}, {}", last.code_and_message())
                         }
                         _ if last.is_foreign_404() => {
-                            let code =
-                                last.code.as_ref().map(|code| format!(" ({code})")).unwrap_or_default();
+                            let code = last
+                                .code
+                                .as_ref()
+                                .map(|code| format!(" ({code})"))
+                                .unwrap_or_default();
                             format!(
                                 "a 404 that is not from the store{code}; check the endpoint and any gateway in between"
                             )
@@ -242,8 +290,8 @@ impl RetryingStore {
 
     /// What to do if attempts time out before the whole answer has come.
     fn timeout_advice(&self) -> String {
-        let [one, all] =
-            [self.config.request_timeout, self.config.retry_timeout].map(|limit| limit.as_secs_f64());
+        let [one, all] = [self.config.request_timeout, self.config.retry_timeout]
+            .map(|limit| limit.as_secs_f64());
         format!(
             "; an attempt may go without progress for {one} s {}, and all attempts together {all} s {}",
             self.config.words(Remedy::RequestTimeout),
@@ -259,9 +307,11 @@ fn is_retryable(method: &str, error: &StoreError, outcome: &Outcome) -> bool {
         _ if !matches!(error, StoreError::Generic { .. }) => false,
         None => !outcome.is_out_of_files,
         Some(status) if is_transient(status) => true,
-        // The store answered with success, but the client reports an error. The answers to other methods than GET and PUT
-        // are XML, which may have been cut off as well.
-        Some(200..=299) => outcome.code.is_none() && (outcome.is_cut_off || !matches!(method, "GET" | "PUT")),
+        // The store answered with success, but the client reports an error. The answers to other
+        // methods than GET and PUT are XML, which may have been cut off as well.
+        Some(200..=299) => {
+            outcome.code.is_none() && (outcome.is_cut_off || !matches!(method, "GET" | "PUT"))
+        }
         Some(_) => false,
     }
 }
@@ -269,32 +319,43 @@ fn is_retryable(method: &str, error: &StoreError, outcome: &Outcome) -> bool {
 /// Whether an attempt timed out.
 fn is_timeout(error: &(dyn Error + 'static)) -> bool {
     let causes = std::iter::successors(Some(error), |cause| (*cause).source());
-    let mut kinds = causes.filter_map(|cause| cause.downcast_ref::<HttpError>()).map(HttpError::kind);
+    let mut kinds = causes
+        .filter_map(|cause| cause.downcast_ref::<HttpError>())
+        .map(HttpError::kind);
     kinds.any(|kind| kind == HttpErrorKind::Timeout)
 }
 
-/// Returns the error with a [`RequestFailed`] as its source. Answers such as "not found" are returned unchanged. A
-/// failure that only has the status of such an answer becomes a generic error.
+/// Returns the error with a [`RequestFailed`] as its source. Answers such as "not found" are
+/// returned unchanged. A failure that only has the status of such an answer becomes a generic
+/// error.
 fn wrapped(
     error: StoreError,
     is_no_answer: bool,
     failed: impl FnOnce(&StoreError) -> RequestFailed,
 ) -> StoreError {
     match &error {
-        StoreError::Generic { store, .. } => StoreError::Generic { store, source: Box::new(failed(&error)) },
-        _ if is_no_answer => StoreError::Generic { store: "S3", source: Box::new(failed(&error)) },
-        StoreError::PermissionDenied { path, .. } => {
-            StoreError::PermissionDenied { path: path.clone(), source: Box::new(failed(&error)) }
-        }
-        StoreError::Unauthenticated { path, .. } => {
-            StoreError::Unauthenticated { path: path.clone(), source: Box::new(failed(&error)) }
-        }
+        StoreError::Generic { store, .. } => StoreError::Generic {
+            store,
+            source: Box::new(failed(&error)),
+        },
+        _ if is_no_answer => StoreError::Generic {
+            store: "S3",
+            source: Box::new(failed(&error)),
+        },
+        StoreError::PermissionDenied { path, .. } => StoreError::PermissionDenied {
+            path: path.clone(),
+            source: Box::new(failed(&error)),
+        },
+        StoreError::Unauthenticated { path, .. } => StoreError::Unauthenticated {
+            path: path.clone(),
+            source: Box::new(failed(&error)),
+        },
         _ => error,
     }
 }
 
-/// Waits until the store has answered nothing for `timeout`, and returns how long that outage has lasted. Logs a warning
-/// after [`WARN_AFTER`].
+/// Waits until the store has answered nothing for `timeout`, and returns how long that outage has
+/// lasted. Logs a warning after [`WARN_AFTER`].
 pub(super) async fn stall(
     availability: &Availability,
     timeout: Duration,
@@ -308,7 +369,11 @@ pub(super) async fn stall(
         if outage >= timeout {
             return outage;
         }
-        next = if outage < WARN_AFTER { WARN_AFTER.min(timeout) } else { timeout } - outage;
+        next = if outage < WARN_AFTER {
+            WARN_AFTER.min(timeout)
+        } else {
+            timeout
+        } - outage;
         if outage >= WARN_AFTER && availability.take_warning() {
             let (answer, said) = availability.failure();
             tracing::warn!(
@@ -330,7 +395,10 @@ impl fmt::Display for RetryingStore {
 #[async_trait]
 impl ObjectStore for RetryingStore {
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
-        let _download = location.as_ref().ends_with(".parquet").then(|| self.state.downloads.clone());
+        let _download = location
+            .as_ref()
+            .ends_with(".parquet")
+            .then(|| self.state.downloads.clone());
         let get = || self.get_or_confirm_absence(location, options.clone());
         self.retry("GET", location.as_ref(), get).await
     }
@@ -347,7 +415,8 @@ impl ObjectStore for RetryingStore {
             super::etags::unquote(version);
         }
         self.retry("PUT", location.as_ref(), || {
-            self.inner.put_opts(location, payload.clone(), options.clone())
+            self.inner
+                .put_opts(location, payload.clone(), options.clone())
         })
         .await
     }
@@ -358,10 +427,17 @@ impl ObjectStore for RetryingStore {
         location: &Path,
         _: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
-        Ok(Box::new(OnePut { store: self.clone(), location: location.clone(), parts: Vec::new() }))
+        Ok(Box::new(OnePut {
+            store: self.clone(),
+            location: location.clone(),
+            parts: Vec::new(),
+        }))
     }
 
-    fn delete_stream(&self, locations: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
+    fn delete_stream(
+        &self,
+        locations: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
         let store = self.clone();
         locations
             .try_chunks(MAX_KEYS_PER_DELETE)
@@ -372,9 +448,15 @@ impl ObjectStore for RetryingStore {
                     let first = keys.first().map(ToString::to_string).unwrap_or_default();
                     let delete = || async {
                         let sent = stream::iter(keys.clone().into_iter().map(Ok)).boxed();
-                        let deleted = store.inner.delete_stream(sent).try_for_each(|_| future::ready(Ok(())));
-                        let Err(error) = deleted.await else { return Ok(()) };
-                        // The client reports a key that didn't exist as an error, and returns only the first error.
+                        let deleted = store
+                            .inner
+                            .delete_stream(sent)
+                            .try_for_each(|_| future::ready(Ok(())));
+                        let Err(error) = deleted.await else {
+                            return Ok(());
+                        };
+                        // The client reports a key that didn't exist as an error, and returns only
+                        // the first error.
                         OUTCOME.with(|noted| noted.borrow().deletion(error))
                     };
                     store.retry("DELETE", &first, delete).await?;
@@ -399,11 +481,15 @@ impl ObjectStore for RetryingStore {
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
         let place = prefix.map(ToString::to_string).unwrap_or_default();
-        self.retry("LIST", &place, || self.inner.list_with_delimiter(prefix)).await
+        self.retry("LIST", &place, || self.inner.list_with_delimiter(prefix))
+            .await
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
-        self.retry("COPY", to.as_ref(), || self.inner.copy_opts(from, to, options.clone())).await
+        self.retry("COPY", to.as_ref(), || {
+            self.inner.copy_opts(from, to, options.clone())
+        })
+        .await
     }
 }
 
@@ -423,8 +509,13 @@ impl MultipartUpload for OnePut {
     }
 
     async fn complete(&mut self) -> Result<PutResult> {
-        let body: PutPayload = std::mem::take(&mut self.parts).into_iter().flatten().collect();
-        self.store.put_opts(&self.location, body, PutOptions::default()).await
+        let body: PutPayload = std::mem::take(&mut self.parts)
+            .into_iter()
+            .flatten()
+            .collect();
+        self.store
+            .put_opts(&self.location, body, PutOptions::default())
+            .await
     }
 
     async fn abort(&mut self) -> Result<()> {

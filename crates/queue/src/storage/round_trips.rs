@@ -1,4 +1,5 @@
-//! Measures the store alone: how long each request of the queue takes, and how soon a reader can have a new object.
+//! Measures the store alone: how long each request of the queue takes, and how soon a reader can
+//! have a new object.
 
 use std::time::Duration;
 
@@ -26,8 +27,8 @@ pub enum Trip {
     AbsentGet,
     /// A LIST of what [`Trip::Put`] wrote.
     List,
-    /// A conditional PUT and a GET of its key that is sent in the first half of the PUT, until both are answered.
-    /// [`Trip::ConditionalPut`] must come before it.
+    /// A conditional PUT and a GET of its key that is sent in the first half of the PUT, until both
+    /// are answered. [`Trip::ConditionalPut`] must come before it.
     GetDuringPut,
     /// From sending a conditional PUT to its notification. Left out if none comes.
     Notification,
@@ -55,8 +56,8 @@ impl Trip {
 
 /// A GET during a PUT may take a third of a second, so it is measured at most this often.
 const MAX_COLLISIONS: usize = 20;
-/// How long a notification is waited for after its PUT, and how many may fail to come. The first PUT may be faster than the
-/// start of the stream.
+/// How long a notification is waited for after its PUT, and how many may fail to come. The first
+/// PUT may be faster than the start of the stream.
 const EVENT_TIMEOUT: Duration = Duration::from_millis(500);
 const MAX_MISSED_EVENTS: usize = 3;
 
@@ -72,14 +73,17 @@ pub struct RoundTrip {
 impl RoundTrip {
     /// The nearest-rank percentile, in microseconds.
     pub fn percentile_us(&self, percentile: f64) -> u64 {
-        let rank = (percentile / 100.0 * self.sorted_us.len() as f64).ceil().max(1.0) as usize;
+        let rank = (percentile / 100.0 * self.sorted_us.len() as f64)
+            .ceil()
+            .max(1.0) as usize;
         self.sorted_us.get(rank - 1).copied().unwrap_or(0)
     }
 }
 
-/// Advice for a store that takes about 40 ms to answer small GETs, but much less to answer PUTs. Nagle's algorithm at the
-/// store holds the last, short packet of an answer back until the client has acknowledged the one before, and the client's
-/// kernel delays that acknowledgement by some 40 ms (RFC 896, RFC 1122 section 4.2.3.2).
+/// Advice for a store that takes about 40 ms to answer small GETs, but much less to answer PUTs.
+/// Nagle's algorithm at the store holds the last, short packet of an answer back until the client
+/// has acknowledged the one before, and the client's kernel delays that acknowledgement by some
+/// 40 ms (RFC 896, RFC 1122 section 4.2.3.2).
 pub fn advice_on_slow_gets(get_us: u64, put_us: u64) -> Option<&'static str> {
     let is_delayed = (35_000..60_000).contains(&get_us) && put_us < get_us / 3;
     is_delayed.then_some(
@@ -88,7 +92,8 @@ pub fn advice_on_slow_gets(get_us: u64, put_us: u64) -> Option<&'static str> {
     )
 }
 
-/// Measures the round trips, and deletes the objects that it wrote. Returns `None` if `stop` completes first.
+/// Measures the round trips, and deletes the objects that it wrote. Returns `None` if `stop`
+/// completes first.
 pub(crate) async fn measure_round_trips(
     trips: &[Trip],
     store: &Store,
@@ -110,7 +115,10 @@ pub(crate) async fn measure_round_trips(
     };
     let listing = store.objects().list(Some(directory.path()));
     let written = listing.map_ok(|object| object.location).boxed();
-    let deleted = store.objects().delete_stream(written).try_for_each(|_| future::ready(Ok(())));
+    let deleted = store
+        .objects()
+        .delete_stream(written)
+        .try_for_each(|_| future::ready(Ok(())));
     let Some(measured) = measured else {
         if !matches!(tokio::time::timeout(STOP_GRACE, deleted).await, Ok(Ok(())))
             && let Some(left) = left_below(store, &directory).await
@@ -139,28 +147,43 @@ async fn measure(
     let body = PutPayload::from(vec![b'x'; body_bytes]);
     let mut all = Vec::new();
     for &trip in trips {
-        let count = if trip == Trip::GetDuringPut { count.min(MAX_COLLISIONS) } else { count };
-        let half_a_put_ns = Trip::ConditionalPut.among(&all).map_or(0, |put| put.percentile_us(50.0) * 500);
+        let count = if trip == Trip::GetDuringPut {
+            count.min(MAX_COLLISIONS)
+        } else {
+            count
+        };
+        let half_a_put_ns = Trip::ConditionalPut
+            .among(&all)
+            .map_or(0, |put| put.percentile_us(50.0) * 500);
         let (mut times_us, mut missed, mut events) = (Vec::with_capacity(count + 1), 0, None);
         while times_us.len() <= count && missed <= MAX_MISSED_EVENTS {
             let (i, start_ns) = (times_us.len() + missed, monotonic_ns());
             let now = |()| Some(monotonic_ns());
             let ended_ns = match trip {
-                Trip::Put => objects.put(&key("put", i), body.clone()).await.map(drop).map(now),
-                Trip::ConditionalPut => create_own(objects, &key("create", i), body_bytes).await.map(now),
+                Trip::Put => objects
+                    .put(&key("put", i), body.clone())
+                    .await
+                    .map(drop)
+                    .map(now),
+                Trip::ConditionalPut => create_own(objects, &key("create", i), body_bytes)
+                    .await
+                    .map(now),
                 Trip::Get => read(objects, &key("put", i)).await.map(now),
                 Trip::AbsentGet => read_if_there(objects, &key("absent", i)).await.map(now),
-                // With an offset, like the consumer's listings. It returns the `put-` objects, since `put--0` sorts before
-                // them.
+                // With an offset, like the consumer's listings. It returns the `put-` objects,
+                // since `put--0` sorts before them.
                 Trip::List => {
-                    let mut listing = objects.list_with_offset(Some(directory.path()), &key("put-", 0));
+                    let mut listing =
+                        objects.list_with_offset(Some(directory.path()), &key("put-", 0));
                     listing.try_next().await.map(drop).map(now)
                 }
-                Trip::GetDuringPut => {
-                    collide(objects, &key("during", i), start_ns + half_a_put_ns * (i as u64 % 3 + 1) / 3)
-                        .await
-                        .map(now)
-                }
+                Trip::GetDuringPut => collide(
+                    objects,
+                    &key("during", i),
+                    start_ns + half_a_put_ns * (i as u64 % 3 + 1) / 3,
+                )
+                .await
+                .map(now),
                 Trip::Notification => {
                     let events = events.get_or_insert_with(|| store.listen(directory));
                     notified(objects, &key("notified", i), events).await
@@ -170,7 +193,8 @@ async fn measure(
                 Some(ended_ns) => times_us.push((ended_ns - start_ns) / 1_000),
                 None => missed += 1,
             }
-            // Stop only between requests: a PUT that is dropped might still be applied after the objects were deleted.
+            // Stop only between requests: a PUT that is dropped might still be applied after the
+            // objects were deleted.
             if stop.clone().now_or_never().is_some() {
                 return Ok(None);
             }
@@ -179,14 +203,21 @@ async fn measure(
             // The first round trip has warmed up the connection.
             let mut sorted_us = times_us.split_off(1);
             sorted_us.sort_unstable();
-            all.push(RoundTrip { request: trip.name(), sorted_us });
+            all.push(RoundTrip {
+                request: trip.name(),
+                sorted_us,
+            });
         }
     }
     Ok(Some(all))
 }
 
 /// Creates an object, and GETs it at `get_at_ns`.
-async fn collide(objects: &dyn ObjectStore, key: &Path, get_at_ns: u64) -> object_store::Result<()> {
+async fn collide(
+    objects: &dyn ObjectStore,
+    key: &Path,
+    get_at_ns: u64,
+) -> object_store::Result<()> {
     let get = async {
         Timer::new().until_ns(get_at_ns).await;
         read_if_there(objects, key).await
@@ -208,13 +239,21 @@ async fn notified(
         while events.recv().await?.key != *key {}
         Some(monotonic_ns())
     };
-    let (put, event) =
-        future::join(create_own(objects, key, 1), tokio::time::timeout(EVENT_TIMEOUT, event)).await;
+    let (put, event) = future::join(
+        create_own(objects, key, 1),
+        tokio::time::timeout(EVENT_TIMEOUT, event),
+    )
+    .await;
     put.map(|()| event.ok().flatten())
 }
 
-/// Creates an object whose key nobody else uses. If it exists, the answer to an earlier attempt was lost.
-async fn create_own(objects: &dyn ObjectStore, key: &Path, bytes: usize) -> object_store::Result<()> {
+/// Creates an object whose key nobody else uses. If it exists, the answer to an earlier attempt was
+/// lost.
+async fn create_own(
+    objects: &dyn ObjectStore,
+    key: &Path,
+    bytes: usize,
+) -> object_store::Result<()> {
     match create(objects, key, "x".repeat(bytes)).await {
         Err(Error::AlreadyExists { .. }) => Ok(()),
         other => other,

@@ -1,8 +1,10 @@
-//! How far this host's clock is from the store's, by the `Date` of every answer. No request is sent for it.
+//! How far this host's clock is from the store's, by the `Date` of every answer. No request is sent
+//! for it.
 //!
-//! An answer with date `D`, in whole seconds, asked for at local time `a` and received at `b`, puts the store's clock
-//! minus ours between `D - b` and `D + 1 s - a`. Answers around the turn of a second narrow that to about a round trip.
-//! AWS rounds some dates up and others down, so its dates stand for two seconds.
+//! An answer with date `D`, in whole seconds, asked for at local time `a` and received at `b`, puts
+//! the store's clock minus ours between `D - b` and `D + 1 s - a`. Answers around the turn of a
+//! second narrow that to about a round trip. AWS rounds some dates up and others down, so its dates
+//! stand for two seconds.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -21,8 +23,15 @@ pub(super) struct Date {
 impl Date {
     pub(super) fn parse(header: &str, server: Option<&str>) -> Option<Self> {
         let us = unix_us(httpdate::parse_http_date(header).ok()?)?;
-        let earliest_us = if server == Some("AmazonS3") { us - 1_000_000 } else { us };
-        Some(Self { earliest_us, latest_us: us + 1_000_000 })
+        let earliest_us = if server == Some("AmazonS3") {
+            us - 1_000_000
+        } else {
+            us
+        };
+        Some(Self {
+            earliest_us,
+            latest_us: us + 1_000_000,
+        })
     }
 }
 
@@ -31,8 +40,8 @@ impl Date {
 pub(super) struct OffsetBounds(Option<(i64, i64)>);
 
 impl OffsetBounds {
-    /// Narrows the bounds with an answer: its `Date` header, and when its request was sent and the answer was received by
-    /// our wall clock.
+    /// Narrows the bounds with an answer: its `Date` header, and when its request was sent and the
+    /// answer was received by our wall clock.
     pub(super) fn observe(&mut self, date: Date, asked_us: i64, received_us: i64) {
         let new = (date.earliest_us - received_us, date.latest_us - asked_us);
         let (lower_us, upper_us) = self.0.unwrap_or(new);
@@ -51,8 +60,8 @@ impl OffsetBounds {
     }
 }
 
-/// The store's time by its latest answer, whatever has happened to our wall clock: that answer's `Date`, and when it came on
-/// the boot-time clock, in microseconds.
+/// The store's time by its latest answer, whatever has happened to our wall clock: that answer's
+/// `Date`, and when it came on the boot-time clock, in microseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LastDate(Option<(Date, i64)>);
 
@@ -61,11 +70,13 @@ impl LastDate {
         self.0 = Some((date, boottime_us()));
     }
 
-    /// The store's time in Unix microseconds. A date has whole seconds, and our wall clock gives the rest if it agrees with
-    /// the date.
+    /// The store's time in Unix microseconds. A date has whole seconds, and our wall clock gives
+    /// the rest if it agrees with the date.
     pub(super) fn now_us(self) -> i64 {
         let wall_us = s3mq_clock::wall_us();
-        let Some((date, came_us)) = self.0 else { return wall_us };
+        let Some((date, came_us)) = self.0 else {
+            return wall_us;
+        };
         let since_us = boottime_us() - came_us;
         wall_us.clamp(date.earliest_us + since_us, date.latest_us + since_us)
     }
@@ -76,7 +87,9 @@ fn boottime_us() -> i64 {
 }
 
 fn unix_us(time: SystemTime) -> Option<i64> {
-    time.duration_since(UNIX_EPOCH).ok().map(|since| since.as_micros() as i64)
+    time.duration_since(UNIX_EPOCH)
+        .ok()
+        .map(|since| since.as_micros() as i64)
 }
 
 /// The difference between the store's clock and this host's.
@@ -86,7 +99,8 @@ pub struct StoreClock {
     pub offset_us: i64,
     /// The offset is right to within this, in microseconds.
     pub uncertainty_us: i64,
-    /// No single offset fits all answers: one of the clocks was stepped or drifts, or the store has several.
+    /// No single offset fits all answers: one of the clocks was stepped or drifts, or the store has
+    /// several.
     pub stepped: bool,
 }
 
@@ -128,10 +142,18 @@ mod tests {
         let mut bounds = OffsetBounds::default();
         assert_eq!(bounds.estimate(), None);
         for question in 0..150 {
-            ask(&mut bounds, 250_000, 1_700_000_000_000_000 + question * 10_000, 500);
+            ask(
+                &mut bounds,
+                250_000,
+                1_700_000_000_000_000 + question * 10_000,
+                500,
+            );
         }
         let clock = bounds.estimate().unwrap();
-        assert!(clock.uncertainty_us < 6_000 && (clock.offset_us - 250_000).abs() < 6_000, "{clock:?}");
+        assert!(
+            clock.uncertainty_us < 6_000 && (clock.offset_us - 250_000).abs() < 6_000,
+            "{clock:?}"
+        );
     }
 
     #[test]
@@ -151,9 +173,17 @@ mod tests {
             let date = httpdate::fmt_http_date(
                 UNIX_EPOCH + Duration::from_secs((asked_us / 1_000_000 + question % 2) as u64),
             );
-            bounds.observe(Date::parse(&date, Some("AmazonS3")).unwrap(), asked_us, asked_us + 1_000);
+            bounds.observe(
+                Date::parse(&date, Some("AmazonS3")).unwrap(),
+                asked_us,
+                asked_us + 1_000,
+            );
         }
-        let StoreClock { offset_us, uncertainty_us, stepped } = bounds.estimate().unwrap();
+        let StoreClock {
+            offset_us,
+            uncertainty_us,
+            stepped,
+        } = bounds.estimate().unwrap();
         assert!(!stepped && offset_us.abs() <= uncertainty_us && uncertainty_us < 20_000);
     }
 }

@@ -1,5 +1,6 @@
-//! Limits the GETs in flight that read a backlog. The limit is halved when the store throttles, and grows by one for each
-//! round of answers, like TCP's congestion window. Requests at the end of the log never wait for it.
+//! Limits the GETs in flight that read a backlog. The limit is halved when the store throttles, and
+//! grows by one for each round of answers, like TCP's congestion window. Requests at the end of the
+//! log never wait for it.
 
 use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
@@ -15,7 +16,8 @@ const MIN_IN_FLIGHT: usize = 2;
 
 /// This process's limit of open files, divided by `parts`.
 pub(super) fn share_of_open_files(parts: u64) -> usize {
-    usize::try_from(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / parts).unwrap_or(usize::MAX)
+    usize::try_from(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / parts)
+        .unwrap_or(usize::MAX)
 }
 
 #[derive(Debug)]
@@ -28,31 +30,44 @@ pub(super) struct Throttle {
 #[derive(Debug)]
 struct State {
     size: f64,
-    /// The permits that exist, taken or not. Permits beyond `size` are given up as their requests end.
+    /// The permits that exist, taken or not. Permits beyond `size` are given up as their requests
+    /// end.
     issued: usize,
     shrunk_at: Option<Instant>,
 }
 
 impl Default for Throttle {
     fn default() -> Self {
-        // Each request needs a connection, and macOS allows a process only 256 open files by default.
+        // Each request needs a connection, and macOS allows a process only 256 open files by
+        // default.
         Self::of(share_of_open_files(4).clamp(MIN_IN_FLIGHT, MAX_IN_FLIGHT))
     }
 }
 
 impl Throttle {
     fn of(max: usize) -> Self {
-        let state = State { size: max as f64, issued: max, shrunk_at: None };
-        Self { permits: Semaphore::new(max), max, state: Mutex::new(state) }
+        let state = State {
+            size: max as f64,
+            issued: max,
+            shrunk_at: None,
+        };
+        Self {
+            permits: Semaphore::new(max),
+            max,
+            state: Mutex::new(state),
+        }
     }
 
-    /// Notes that the store throttled a GET that was sent at `sent`. All GETs that were in flight together count once.
+    /// Notes that the store throttled a GET that was sent at `sent`. All GETs that were in flight
+    /// together count once.
     pub(super) fn throttled(&self, sent: Instant) {
         let mut state = self.state.lock();
         if state.shrunk_at < Some(sent) {
             state.size = (state.size / 2.0).max(MIN_IN_FLIGHT as f64);
             state.shrunk_at = Some(Instant::now());
-            state.issued -= self.permits.forget_permits(state.issued.saturating_sub(state.size as usize));
+            state.issued -= self
+                .permits
+                .forget_permits(state.issued.saturating_sub(state.size as usize));
         }
     }
 
@@ -78,8 +93,8 @@ impl Throttle {
 }
 
 impl Store {
-    /// Runs one of many GETs when there is room for it. The GET keeps its place while it is retried. Poll the future without
-    /// pauses, as a task does: other GETs wait for its place.
+    /// Runs one of many GETs when there is room for it. The GET keeps its place while it is
+    /// retried. Poll the future without pauses, as a task does: other GETs wait for its place.
     pub(crate) async fn in_turn<T>(&self, request: impl Future<Output = T>) -> T {
         self.state.throttle.run(request).await
     }
@@ -99,14 +114,17 @@ mod tests {
 
     use super::*;
 
-    /// Sends 5,000 GETs of 30 ms to a store that throttles those beyond `capacity` at once. Returns the most in flight
-    /// during the last thousand, and how many attempts were throttled.
+    /// Sends 5,000 GETs of 30 ms to a store that throttles those beyond `capacity` at once. Returns
+    /// the most in flight during the last thousand, and how many attempts were throttled.
     async fn send(throttle: &Throttle, capacity: usize) -> (usize, usize) {
         let [in_flight, most, throttled] = &[0; 3].map(Cell::new);
         let get = |number| async move {
             loop {
                 in_flight.set(in_flight.get() + 1);
-                most.set(most.get().max(if number >= 4_000 { in_flight.get() } else { 0 }));
+                most.set(
+                    most.get()
+                        .max(if number >= 4_000 { in_flight.get() } else { 0 }),
+                );
                 let (sent, is_throttled) = (Instant::now(), in_flight.get() > capacity);
                 tokio::time::sleep(Duration::from_millis(30)).await;
                 in_flight.set(in_flight.get() - 1);
@@ -127,7 +145,10 @@ mod tests {
         let throttle = Throttle::of(64);
         assert_eq!(send(&throttle, usize::MAX).await, (64, 0));
         let (most, throttled) = send(&throttle, 15).await;
-        assert!((15..=18).contains(&most) && throttled < 500, "{most} in flight, {throttled} throttled");
+        assert!(
+            (15..=18).contains(&most) && throttled < 500,
+            "{most} in flight, {throttled} throttled"
+        );
         assert_eq!(send(&throttle, usize::MAX).await, (64, 0));
     }
 }

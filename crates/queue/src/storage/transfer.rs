@@ -1,10 +1,11 @@
 //! The request timeout, which doesn't count the time in which a body is moving.
 //!
-//! Each byte of a body pays for the time that it would take on the slowest line that we support. An attempt times out
-//! once it has run for the request timeout beyond what its bytes have paid for.
+//! Each byte of a body pays for the time that it would take on the slowest line that we support. An
+//! attempt times out once it has run for the request timeout beyond what its bytes have paid for.
 //!
-//! The end of an upload can't be watched, since sockets and proxies buffer megabytes. So an upload gets a *grace* on top,
-//! which follows from the speed of the upload before it, and then from its own.
+//! The end of an upload can't be watched, since sockets and proxies buffer megabytes. So an upload
+//! gets a *grace* on top, which follows from the speed of the upload before it, and then from its
+//! own.
 
 use std::io;
 use std::pin::Pin;
@@ -16,8 +17,8 @@ use bytes::Bytes;
 use http::header::CONTENT_LENGTH;
 use hyper::body::{Body, Frame, SizeHint};
 use object_store::client::{
-    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody,
-    HttpService,
+    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse,
+    HttpResponseBody, HttpService,
 };
 use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep_until};
@@ -31,8 +32,8 @@ const PIECE_BYTES: usize = 64 << 10;
 /// Buffers take the first pieces of an upload within this time, even if the store is frozen.
 const FILLING_BUFFERS: Duration = Duration::from_secs(1);
 
-/// An extension of a request, which the HTTP client applies to the body. `object_store`'s own type of body can't be
-/// watched. The test kit's client knows this type too.
+/// An extension of a request, which the HTTP client applies to the body. `object_store`'s own type
+/// of body can't be watched. The test kit's client knows this type too.
 pub(super) type WatchBody = Arc<dyn Fn(HttpRequestBody) -> HttpResponseBody + Send + Sync>;
 
 /// An extension of a request: whose request it is, and the grace of its upload.
@@ -77,7 +78,9 @@ impl HttpService for Timed {
                     attempt: attempt.clone(),
                 })
             };
-            request.extensions_mut().insert::<WatchBody>(Arc::new(watch));
+            request
+                .extensions_mut()
+                .insert::<WatchBody>(Arc::new(watch));
         }
         let mut timer = Box::pin(sleep_until(attempt.deadline()));
         let answer = tokio::select! {
@@ -86,10 +89,21 @@ impl HttpService for Timed {
             error = std::future::poll_fn(|context| attempt.poll_timeout(&mut timer, context)) => return Err(error),
         };
         let length = text(answer.headers(), CONTENT_LENGTH).and_then(|length| length.parse().ok());
-        let state =
-            attempt.state.clone().filter(|_| answer.status().is_success() && length.is_some_and(is_large));
-        state.iter().for_each(|state| state.line.begin(Direction::Down));
-        Ok(answer.map(|body| HttpResponseBody::new(Download { body, attempt, timer, state })))
+        let state = attempt
+            .state
+            .clone()
+            .filter(|_| answer.status().is_success() && length.is_some_and(is_large));
+        state
+            .iter()
+            .for_each(|state| state.line.begin(Direction::Down));
+        Ok(answer.map(|body| {
+            HttpResponseBody::new(Download {
+                body,
+                attempt,
+                timer,
+                state,
+            })
+        }))
     }
 }
 
@@ -106,18 +120,29 @@ struct Attempt {
 impl Attempt {
     fn moved(&self, direction: Direction, bytes: usize) {
         // Large transfers share the line.
-        let sharing = self.state.as_ref().map_or(1, |state| state.line.transfers(direction).max(1));
+        let sharing = self
+            .state
+            .as_ref()
+            .map_or(1, |state| state.line.transfers(direction).max(1));
         let mut paid_until = self.paid_until.lock();
-        *paid_until = Instant::now()
-            .min(*paid_until + Duration::from_secs_f64(bytes as f64 / MIN_BYTES_PER_SECOND) * sharing);
+        *paid_until = Instant::now().min(
+            *paid_until + Duration::from_secs_f64(bytes as f64 / MIN_BYTES_PER_SECOND) * sharing,
+        );
     }
 
-    /// Notes that the store takes the upload, and allows for the buffers to drain at half the speed so far.
+    /// Notes that the store takes the upload, and allows for the buffers to drain at half the speed
+    /// so far.
     fn note_speed(&self, carried: usize, buffered: usize) {
-        let (Some(state), Some(grace)) = (&self.state, &self.grace) else { return };
+        let (Some(state), Some(grace)) = (&self.state, &self.grace) else {
+            return;
+        };
         state.availability.answered();
         let speed = carried as f64 / self.began.elapsed().as_secs_f64();
-        let draining = if speed < MIN_BYTES_PER_SECOND { 0.0 } else { 2.0 * buffered as f64 / speed };
+        let draining = if speed < MIN_BYTES_PER_SECOND {
+            0.0
+        } else {
+            2.0 * buffered as f64 / speed
+        };
         *grace.lock() = Duration::from_secs_f64(draining).max(self.first_grace);
     }
 
@@ -125,10 +150,17 @@ impl Attempt {
         const NEVER: Duration = Duration::from_secs(1 << 30);
         *self.paid_until.lock()
             + self.timeout.min(NEVER)
-            + self.grace.as_ref().map_or(Duration::ZERO, |grace| *grace.lock())
+            + self
+                .grace
+                .as_ref()
+                .map_or(Duration::ZERO, |grace| *grace.lock())
     }
 
-    fn poll_timeout(&self, timer: &mut Pin<Box<Sleep>>, context: &mut Context<'_>) -> Poll<HttpError> {
+    fn poll_timeout(
+        &self,
+        timer: &mut Pin<Box<Sleep>>,
+        context: &mut Context<'_>,
+    ) -> Poll<HttpError> {
         loop {
             ready!(timer.as_mut().poll(context));
             if self.deadline() <= timer.deadline() {
@@ -148,7 +180,8 @@ struct Upload {
     body: HttpRequestBody,
     /// The rest of the body's current frame.
     left: Bytes,
-    /// The bytes that the buffers took at once, and those that they took later, as the line made room.
+    /// The bytes that the buffers took at once, and those that they took later, as the line made
+    /// room.
     buffered: usize,
     carried: usize,
     attempt: Arc<Attempt>,
@@ -159,7 +192,13 @@ impl Body for Upload {
     type Error = HttpError;
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled {
-        let Self { body, left, attempt, buffered, carried } = self.get_mut();
+        let Self {
+            body,
+            left,
+            attempt,
+            buffered,
+            carried,
+        } = self.get_mut();
         while left.is_empty() {
             let Some(frame) = ready!(Pin::new(&mut *body).poll_frame(context)) else {
                 return Poll::Ready(None);
@@ -195,11 +234,21 @@ impl Body for Download {
     type Error = HttpError;
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled {
-        let Self { body, attempt, timer, state } = self.get_mut();
+        let Self {
+            body,
+            attempt,
+            timer,
+            state,
+        } = self.get_mut();
         let Poll::Ready(frame) = Pin::new(body).poll_frame(context) else {
-            return attempt.poll_timeout(timer, context).map(|error| Some(Err(error)));
+            return attempt
+                .poll_timeout(timer, context)
+                .map(|error| Some(Err(error)));
         };
-        if let Some(data) = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref()) {
+        if let Some(data) = frame
+            .as_ref()
+            .and_then(|frame| frame.as_ref().ok()?.data_ref())
+        {
             attempt.moved(Direction::Down, data.len());
             if let Some(state) = state {
                 state.line.carried(Direction::Down, data.len() as u64);
@@ -216,6 +265,8 @@ impl Body for Download {
 
 impl Drop for Download {
     fn drop(&mut self) {
-        self.state.iter().for_each(|state| state.line.end(Direction::Down));
+        self.state
+            .iter()
+            .for_each(|state| state.line.end(Direction::Down));
     }
 }

@@ -15,7 +15,11 @@ impl Variables {
 
     /// The value of a variable; `None` if it is unset or empty.
     pub(crate) fn get(&self, name: &str) -> Option<String> {
-        self.0.get(name).cloned().or_else(|| s3mq_seam::variable(name)).filter(|value| !value.is_empty())
+        self.0
+            .get(name)
+            .cloned()
+            .or_else(|| s3mq_seam::variable(name))
+            .filter(|value| !value.is_empty())
     }
 
     /// The value that takes precedence over the environment, if any.

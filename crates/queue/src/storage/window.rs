@@ -1,9 +1,10 @@
-//! How many bytes of data files a producer or a consumer has in flight. One connection to S3 carries under 100 MB/s, so a
-//! heavy topic needs many transfers at once. On a line that is full, more transfers only take memory.
+//! How many bytes of data files a producer or a consumer has in flight. One connection to S3
+//! carries under 100 MB/s, so a heavy topic needs many transfers at once. On a line that is full,
+//! more transfers only take memory.
 //!
-//! A window decides after each *round*, in which about its size has passed through it. It doubles if much of it was in
-//! transfer, and the program waited for that. It halves if little was in transfer,
-//! or if the last doubling has only made each transfer slower.
+//! A window decides after each *round*, in which about its size has passed through it. It doubles
+//! if much of it was in transfer, and the program waited for that. It halves if little was in
+//! transfer, or if the last doubling has only made each transfer slower.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -15,14 +16,15 @@ use super::Store;
 use super::connection::ConnectionState;
 use super::line::Direction;
 
-/// By how much all windows of a process may widen together. Encoding and decoding can double the memory of a file.
+/// By how much all windows of a process may widen together. Encoding and decoding can double the
+/// memory of a file.
 const MAX_EXTRA_BYTES: u64 = 160 << 20;
 /// No window widens beyond this size, which keeps a producer or a consumer within 512 MiB.
 const MAX_BYTES: usize = 192 << 20;
 /// The widenings together take at most the process's memory limit divided by this number.
 const PARTS_OF_THE_MEMORY: u64 = 8;
-/// The shares of a window that are in transfer, on average, when it is too narrow and too wide. Even in a full window,
-/// about half of the files wait for an earlier file or for their commit.
+/// The shares of a window that are in transfer, on average, when it is too narrow and too wide.
+/// Even in a full window, about half of the files wait for an earlier file or for their commit.
 const BUSY: f64 = 0.3;
 const IDLE: f64 = 0.08;
 /// A program that waits for less than this share of a round has nothing to gain.
@@ -40,7 +42,11 @@ fn budget() -> Arc<Semaphore> {
     static OF_THE_PROCESS: LazyLock<Arc<Semaphore>> =
         LazyLock::new(|| budget_within(s3mq_limits::memory_bytes()));
     // Simulated processes share their statics.
-    if s3mq_seam::is_simulated() { budget_within(None) } else { OF_THE_PROCESS.clone() }
+    if s3mq_seam::is_simulated() {
+        budget_within(None)
+    } else {
+        OF_THE_PROCESS.clone()
+    }
 }
 
 fn budget_within(memory_bytes: Option<u64>) -> Arc<Semaphore> {
@@ -105,18 +111,32 @@ impl Window {
         least: usize,
         budget: Option<Arc<Semaphore>>,
     ) -> Self {
-        Self { connection, direction, least, budget, widenings: Vec::new(), round: None, resting_rounds: 0 }
+        Self {
+            connection,
+            direction,
+            least,
+            budget,
+            widenings: Vec::new(),
+            round: None,
+            resting_rounds: 0,
+        }
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.least + self.widenings.iter().map(|one| one.bytes.num_permits()).sum::<usize>()
+        self.least
+            + self
+                .widenings
+                .iter()
+                .map(|one| one.bytes.num_permits())
+                .sum::<usize>()
     }
 
     pub(crate) fn is_widened(&self) -> bool {
         !self.widenings.is_empty()
     }
 
-    /// Gives all widenings back once no round has ended for long. Never completes if there are none. Cancel safe.
+    /// Gives all widenings back once no round has ended for long. Never completes if there are
+    /// none. Cancel safe.
     pub(crate) async fn narrow_when_idle(&mut self) {
         let Some(round) = self.round.as_ref().filter(|_| self.is_widened()) else {
             return std::future::pending().await;
@@ -125,12 +145,15 @@ impl Window {
         (self.widenings, self.round) = (Vec::new(), None);
     }
 
-    /// Notes a file whose transfer `took` so long, and how long the program `waited` for it. A consumer does so when it
-    /// delivers the file, so that a slow handler makes the round long and the window idle.
+    /// Notes a file whose transfer `took` so long, and how long the program `waited` for it. A
+    /// consumer does so when it delivers the file, so that a slow handler makes the round long and
+    /// the window idle.
     pub(crate) fn passed(&mut self, bytes: usize, took: Duration, waited: Duration) {
         let now = Instant::now();
-        let mut round =
-            self.round.take().unwrap_or_else(|| Round::since(now.checked_sub(took).unwrap_or(now)));
+        let mut round = self
+            .round
+            .take()
+            .unwrap_or_else(|| Round::since(now.checked_sub(took).unwrap_or(now)));
         round.transfers += 1;
         round.bytes += bytes;
         round.took += took;
@@ -148,7 +171,11 @@ impl Window {
         let in_transfer = round.byte_seconds / length.max(each).as_secs_f64();
         let speed = round.bytes as f64 / round.took.as_secs_f64();
         self.resting_rounds = self.resting_rounds.saturating_sub(1);
-        if self.widenings.pop_if(|last| speed < last.min_speed).is_some() {
+        if self
+            .widenings
+            .pop_if(|last| speed < last.min_speed)
+            .is_some()
+        {
             self.resting_rounds = RESTING_ROUNDS;
         }
         while in_transfer < IDLE * self.bytes() as f64 && self.widenings.pop().is_some() {}
@@ -163,15 +190,23 @@ impl Window {
 
     /// Doubles the window as far as the limits allow, and returns whether they allowed anything.
     fn widen(&mut self, speed: f64) -> bool {
-        let Some(budget) = self.budget.clone() else { return false };
-        let more = self.bytes().min(budget.available_permits()).min(MAX_BYTES.saturating_sub(self.bytes()));
+        let Some(budget) = self.budget.clone() else {
+            return false;
+        };
+        let more = self
+            .bytes()
+            .min(budget.available_permits())
+            .min(MAX_BYTES.saturating_sub(self.bytes()));
         if more == 0 {
             return false;
         }
         let share = more as f64 / self.bytes() as f64;
         let min_speed = speed * (1.0 + MIN_GAIN * share) / (1.0 + share);
-        self.widenings
-            .extend(budget.try_acquire_many_owned(more as u32).map(|bytes| Widening { bytes, min_speed }));
+        self.widenings.extend(
+            budget
+                .try_acquire_many_owned(more as u32)
+                .map(|bytes| Widening { bytes, min_speed }),
+        );
         true
     }
 }
@@ -188,14 +223,18 @@ mod tests {
         Window::new(Arc::default(), Direction::Down, 4 * FILE, budget)
     }
 
-    /// Passes files through connections of 80 MB/s that share a `line`, for a program with this `demand`. Returns the
-    /// smallest and the largest size of the window in MiB, once it has settled.
+    /// Passes files through connections of 80 MB/s that share a `line`, for a program with this
+    /// `demand`. Returns the smallest and the largest size of the window in MiB, once it has
+    /// settled.
     async fn settle(window: &mut Window, line: f64, demand: f64) -> [usize; 2] {
         let mut sizes = Vec::new();
         for _ in 0..400 {
             let at_once = (window.bytes() / FILE) as f64;
             let speed = (line / at_once).min(80e6);
-            tokio::time::sleep(Duration::from_secs_f64(FILE as f64 / (speed * at_once).min(demand))).await;
+            tokio::time::sleep(Duration::from_secs_f64(
+                FILE as f64 / (speed * at_once).min(demand),
+            ))
+            .await;
             let waited = (FILE as f64 / (speed * at_once) - FILE as f64 / demand).max(0.0);
             window.passed(
                 FILE,
@@ -220,7 +259,11 @@ mod tests {
             (ANY, ANY, [192, 192]),
             (ANY, 20e6, [32, 32]),
         ] {
-            assert_eq!(settle(&mut window, line, demand).await, sizes, "line {line}, demand {demand}");
+            assert_eq!(
+                settle(&mut window, line, demand).await,
+                sizes,
+                "line {line}, demand {demand}"
+            );
         }
     }
 
@@ -239,7 +282,10 @@ mod tests {
         let mut window = window(None);
         for (demand, seconds) in [(20e6, 0), (ANY, 10)] {
             assert_eq!(settle(&mut window, ANY, demand).await, [32, 32]);
-            assert_eq!(window.connection.line.totals()[1].held_back.as_secs(), seconds);
+            assert_eq!(
+                window.connection.line.totals()[1].held_back.as_secs(),
+                seconds
+            );
         }
     }
 

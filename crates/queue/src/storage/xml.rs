@@ -16,7 +16,9 @@ impl ErrorBody {
     pub(super) fn of(body: &str) -> Self {
         // Every listing comes through here, and needn't be parsed twice.
         let start = body.find("<Error>").or_else(|| body.find("<Error "));
-        start.and_then(|start| quick_xml::de::from_str(&body[start..]).ok()).unwrap_or_default()
+        start
+            .and_then(|start| quick_xml::de::from_str(&body[start..]).ok())
+            .unwrap_or_default()
     }
 
     /// The errors of single keys; `None` unless `body` is a whole `<DeleteResult>`.
@@ -28,7 +30,9 @@ impl ErrorBody {
                 errors: Vec<ErrorBody>,
             },
         }
-        quick_xml::de::from_str(body).ok().map(|Answer::DeleteResult { errors }| errors)
+        quick_xml::de::from_str(body)
+            .ok()
+            .map(|Answer::DeleteResult { errors }| errors)
     }
 }
 
@@ -38,17 +42,24 @@ mod tests {
 
     #[test]
     fn entities_and_character_data_become_text() {
-        let body =
-            "<Error xmlns='x'><Code><![CDATA[No]]></Code><Message>&#39;a&#39; &amp; b</Message></Error>";
+        let body = "<Error xmlns='x'><Code><![CDATA[No]]></Code><Message>&#39;a&#39; &amp; b</Message></Error>";
         let error = ErrorBody::of(body);
-        assert_eq!((error.code.as_deref(), error.message.as_deref()), (Some("No"), Some("'a' & b")));
+        assert_eq!(
+            (error.code.as_deref(), error.message.as_deref()),
+            (Some("No"), Some("'a' & b"))
+        );
     }
 
     #[test]
     fn only_a_whole_result_counts_as_a_deletion() {
         let keys = "<Error><Code>SlowDown</Code></Error><Deleted><Key>a</Key></Deleted>".repeat(2);
         let count = |body: &str| ErrorBody::from_deletion(body).map(|errors| errors.len());
-        assert_eq!(count(&format!("<?xml version='1.0'?><DeleteResult>{keys}</DeleteResult>")), Some(2));
+        assert_eq!(
+            count(&format!(
+                "<?xml version='1.0'?><DeleteResult>{keys}</DeleteResult>"
+            )),
+            Some(2)
+        );
         assert_eq!(count(&format!("<DeleteResult>{keys}")), None);
         assert_eq!(count("<Error><Code>InternalError</Code></Error>"), None);
     }

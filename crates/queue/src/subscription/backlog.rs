@@ -1,6 +1,6 @@
-//! Counts the messages that a subscription hasn't acknowledged, exactly. Where messages were dispatched, each
-//! data file is compared with the cursors. For later versions only the sum matters, and checkpoints have it
-//! for most of them.
+//! Counts the messages that a subscription hasn't acknowledged, exactly. Where messages were
+//! dispatched, each data file is compared with the cursors. For later versions only the sum
+//! matters, and checkpoints have it for most of them.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -36,8 +36,8 @@ const FILES_AT_ONCE: usize = 256;
 const BYTES_AT_ONCE: u32 = 64 << 20;
 /// How much of a file is decoded at a time.
 const PART_BYTES: usize = 16 << 20;
-/// If a cursor has moved by more versions than this, counting the rest anew is quicker than subtracting the
-/// passed versions.
+/// If a cursor has moved by more versions than this, counting the rest anew is quicker than
+/// subtracting the passed versions.
 const FAR: u64 = 20_000;
 
 #[derive(Debug, Default)]
@@ -78,50 +78,92 @@ impl Backlog {
         state: &State,
         cursors: &BTreeMap<Slot, Cursor>,
     ) -> Result<Counted, CoreError> {
-        let &State { subscription_type, skips_change_commits, .. } = state;
+        let &State {
+            subscription_type,
+            skips_change_commits,
+            ..
+        } = state;
         if self.skips_change_commits != skips_change_commits {
-            *self = Self { skips_change_commits, ..Self::default() };
+            *self = Self {
+                skips_change_commits,
+                ..Self::default()
+            };
         }
-        // In a table of bytes, the latest schema decides which rows are messages. In a table of rows, every
-        // row is a message.
-        if self.layout.get().is_some_and(|layout| layout.rows().is_none()) {
+        // In a table of bytes, the latest schema decides which rows are messages. In a table of
+        // rows, every row is a message.
+        if self
+            .layout
+            .get()
+            .is_some_and(|layout| layout.rows().is_none())
+        {
             self.layout = Arc::default();
         }
-        let mark = cursors.values().map(Cursor::mark_delete).min().unwrap_or_default();
+        let mark = cursors
+            .values()
+            .map(Cursor::mark_delete)
+            .min()
+            .unwrap_or_default();
         // Try a GET first, since a LIST of a long log is slow.
         let known = match lake.read_entry(mark.version.saturating_sub(1)).await? {
             Some(_) => Some(mark.version.saturating_sub(1)),
             None => lake.oldest_version().await?,
         };
-        let Some(known) = known else { return Ok(Counted::default()) };
+        let Some(known) = known else {
+            return Ok(Counted::default());
+        };
         let first = known.max(mark.version);
         let end = latest_version(lake, known.max(self.unread.0.end.saturating_sub(1))).await? + 1;
-        let mut counted = Counted { next_version: end, first_version: first, ..Counted::default() };
-        let Some(read) = cursors.values().map(Cursor::read).max() else { return Ok(counted) };
+        let mut counted = Counted {
+            next_version: end,
+            first_version: first,
+            ..Counted::default()
+        };
+        let Some(read) = cursors.values().map(Cursor::read).max() else {
+            return Ok(counted);
+        };
         let unread = version_after(read).max(first).min(end);
 
         let offsets = Position::of_version(first).offset()..Position::of_version(unread).offset();
         let gaps = cursors.values().flat_map(|cursor| cursor.gaps(&offsets));
-        let open: RangeSet<u64> =
-            gaps.map(|gap| Position::of(gap.start).version..version_after(gap.end)).collect();
+        let open: RangeSet<u64> = gaps
+            .map(|gap| Position::of(gap.start).version..version_after(gap.end))
+            .collect();
         let snapshot = mark.snapshot_order().map(|order| (mark.version, order));
-        // Before and after these offsets all slots agree, so the keys of the messages there don't matter.
-        let keyed = if subscription_type == SubscriptionType::KeyShared { mark.offset()..read } else { 0..0 };
+        // Before and after these offsets all slots agree, so the keys of the messages there don't
+        // matter.
+        let keyed = if subscription_type == SubscriptionType::KeyShared {
+            mark.offset()..read
+        } else {
+            0..0
+        };
         self.files.retain(|version, files| {
             open.contains(version)
-                && files
-                    .iter()
-                    .all(|file| file.slots.is_some() || file.messages == 0 || !overlaps(file.first, &keyed))
+                && files.iter().all(|file| {
+                    file.slots.is_some() || file.messages == 0 || !overlaps(file.first, &keyed)
+                })
                 && files.iter().all(|file| {
                     file.first.snapshot_order()
-                        == snapshot.filter(|(of, _)| of == version).map(|(_, order)| order)
+                        == snapshot
+                            .filter(|(of, _)| of == version)
+                            .map(|(_, order)| order)
                 })
         });
-        let new: Vec<_> =
-            open.into_iter().flatten().filter(|version| !self.files.contains_key(version)).collect();
+        let new: Vec<_> = open
+            .into_iter()
+            .flatten()
+            .filter(|version| !self.files.contains_key(version))
+            .collect();
         let counter = Reader::new(lake, state, self.layout.clone());
-        let reader = Reader { keyed, snapshot, ..counter.clone() };
-        reader.read(new, |version, files| drop(self.files.insert(version, files))).await?;
+        let reader = Reader {
+            keyed,
+            snapshot,
+            ..counter.clone()
+        };
+        reader
+            .read(new, |version, files| {
+                drop(self.files.insert(version, files))
+            })
+            .await?;
         for file in self.files.values().flatten() {
             file.count(subscription_type, cursors, &mut counted);
         }
@@ -129,7 +171,11 @@ impl Backlog {
         Ok(counted)
     }
 
-    async fn count_unread(&mut self, reader: &Reader, versions: Range<u64>) -> Result<u64, CoreError> {
+    async fn count_unread(
+        &mut self,
+        reader: &Reader,
+        versions: Range<u64>,
+    ) -> Result<u64, CoreError> {
         let (before, messages) = self.unread.clone();
         let passed = before.start..versions.start;
         let is_near = (before.start..before.end).contains(&versions.start)
@@ -157,12 +203,14 @@ fn overlaps(file: Position, offsets: &Range<Offset>) -> bool {
 
 /// The first version that begins at this offset or after it.
 fn version_after(offset: Offset) -> u64 {
-    offset.checked_sub(1).map_or(0, |last| Position::of(last).version + 1)
+    offset
+        .checked_sub(1)
+        .map_or(0, |last| Position::of(last).version + 1)
 }
 
 impl File {
-    /// Counts a data file's messages. Fails if the file is damaged; `None` if it is intact, but its rows
-    /// don't fit `layout`.
+    /// Counts a data file's messages. Fails if the file is damaged; `None` if it is intact, but its
+    /// rows don't fit `layout`.
     fn decode(
         first: Position,
         file: Bytes,
@@ -171,12 +219,20 @@ impl File {
         layout: &Layout,
         with_slots: bool,
     ) -> Result<Option<Self>, String> {
-        let opened = parquet_file::open(file, add.rows, layout)?.in_partition(&add.partition_values);
+        let opened =
+            parquet_file::open(file, add.rows, layout)?.in_partition(&add.partition_values);
         if layout.rows().is_some() && !with_slots && deleted.is_none() {
-            return Ok(Some(Self { first, messages: opened.rows(), slots: None }));
+            return Ok(Some(Self {
+                first,
+                messages: opened.rows(),
+                slots: None,
+            }));
         }
-        let (mut decoder, mut messages, mut slots) =
-            (opened.decoder(0, PART_BYTES).without(deleted), 0, Vec::new());
+        let (mut decoder, mut messages, mut slots) = (
+            opened.decoder(0, PART_BYTES).without(deleted),
+            0,
+            Vec::new(),
+        );
         loop {
             let part = decoder.next_part()?;
             if part.mismatch.is_some() {
@@ -189,8 +245,14 @@ impl File {
             }
             if part.is_last {
                 let mut counts = vec![0; SLOTS.into()];
-                slots.iter().for_each(|slot| counts[usize::from(*slot)] += 1);
-                return Ok(Some(Self { first, messages, slots: with_slots.then_some((slots, counts)) }));
+                slots
+                    .iter()
+                    .for_each(|slot| counts[usize::from(*slot)] += 1);
+                return Ok(Some(Self {
+                    first,
+                    messages,
+                    slots: with_slots.then_some((slots, counts)),
+                }));
             }
         }
     }
@@ -203,14 +265,19 @@ impl File {
     ) {
         let all = self.first.offset()..self.first.skip(self.messages).offset();
         // Any one slot stands for all if the keys were not needed.
-        let only = subscription_type.slot_of_file(self.first).or(self.slots.is_none().then_some(0));
-        for (slot, cursor) in cursors.iter().filter(|(slot, _)| only.is_none_or(|only| only == **slot)) {
+        let only = subscription_type
+            .slot_of_file(self.first)
+            .or(self.slots.is_none().then_some(0));
+        for (slot, cursor) in cursors
+            .iter()
+            .filter(|(slot, _)| only.is_none_or(|only| only == **slot))
+        {
             let within = |offsets: Range<Offset>| match &self.slots {
                 None => (offsets.end - offsets.start) as u64,
                 Some((_, counts)) if offsets == all => counts[usize::from(*slot)].into(),
                 Some((slots, _)) => {
-                    let slots =
-                        &slots[(offsets.start - all.start) as usize..(offsets.end - all.start) as usize];
+                    let slots = &slots
+                        [(offsets.start - all.start) as usize..(offsets.end - all.start) as usize];
                     slots.iter().filter(|of| *of == slot).count() as u64
                 }
             };
@@ -238,19 +305,34 @@ struct Reader {
 
 impl Reader {
     fn new(lake: &Lake, state: &State, layout: Arc<OnceCell<Layout>>) -> Self {
-        let (skips_change_commits, reading) = (state.skips_change_commits, state.reading(Reading::ANY));
+        let (skips_change_commits, reading) =
+            (state.skips_change_commits, state.reading(Reading::ANY));
         let room = Arc::new(Semaphore::new(BYTES_AT_ONCE as usize));
-        Self { lake: lake.clone(), keyed: 0..0, snapshot: None, skips_change_commits, reading, layout, room }
+        Self {
+            lake: lake.clone(),
+            keyed: 0..0,
+            snapshot: None,
+            skips_change_commits,
+            reading,
+            layout,
+            room,
+        }
     }
 
     async fn sum_by_checkpoints(&self, versions: Range<u64>) -> Result<u64, CoreError> {
-        let Some(Totals { versions: covered, messages }) = between_checkpoints(&self.lake, &versions).await?
+        let Some(Totals {
+            versions: covered,
+            messages,
+        }) = between_checkpoints(&self.lake, &versions).await?
         else {
             return Ok(self.sum(versions).await?.0);
         };
         let (too_many, too_few) = (covered.start..versions.start, versions.start..covered.start);
-        let ((too_many, are_there), (too_few, _), (after, _)) =
-            futures::try_join!(self.sum(too_many), self.sum(too_few), self.sum(covered.end..versions.end))?;
+        let ((too_many, are_there), (too_few, _), (after, _)) = futures::try_join!(
+            self.sum(too_many),
+            self.sum(too_few),
+            self.sum(covered.end..versions.end)
+        )?;
         match are_there {
             true => Ok((messages + too_few + after).saturating_sub(too_many)),
             false => Ok(self.sum(versions).await?.0),
@@ -269,36 +351,55 @@ impl Reader {
     }
 
     /// Calls `each` with the files of each version. Versions that the log lacks are skipped.
-    async fn read(&self, versions: Vec<u64>, mut each: impl FnMut(u64, Vec<File>)) -> Result<(), CoreError> {
-        let entries = stream::try_unfold(Entries::new(&self.lake, versions), |mut entries| async move {
-            Ok::<_, CoreError>(entries.next().await?.map(|read| (read, entries)))
-        });
+    async fn read(
+        &self,
+        versions: Vec<u64>,
+        mut each: impl FnMut(u64, Vec<File>),
+    ) -> Result<(), CoreError> {
+        let entries = stream::try_unfold(
+            Entries::new(&self.lake, versions),
+            |mut entries| async move {
+                Ok::<_, CoreError>(entries.next().await?.map(|read| (read, entries)))
+            },
+        );
         let reader = self.clone();
         let files = entries.map_ok(move |read| {
             let reader = reader.clone();
             async move {
-                let Some(entry) = read.parse()? else { return Ok(None) };
-                let adds =
-                    if entry.is_change() && reader.skips_change_commits { Vec::new() } else { entry.adds };
-                Ok(Some((read.version, reader.files(read.version, adds).await?)))
+                let Some(entry) = read.parse()? else {
+                    return Ok(None);
+                };
+                let adds = if entry.is_change() && reader.skips_change_commits {
+                    Vec::new()
+                } else {
+                    entry.adds
+                };
+                Ok(Some((
+                    read.version,
+                    reader.files(read.version, adds).await?,
+                )))
             }
         });
         let mut files = files.try_buffer_unordered(FILES_AT_ONCE).boxed();
         while let Some(read) = files.try_next().await? {
-            read.into_iter().for_each(|(version, files)| each(version, files));
+            read.into_iter()
+                .for_each(|(version, files)| each(version, files));
         }
         Ok(())
     }
 
     async fn files(self, version: u64, adds: Vec<Add>) -> Result<Vec<File>, CoreError> {
         let (start, adds) = match self.snapshot {
-            Some((of, order)) if of == version => {
-                (Position::of_snapshot(version, order), live_files(&self.lake, version, order).await?)
-            }
+            Some((of, order)) if of == version => (
+                Position::of_snapshot(version, order),
+                live_files(&self.lake, version, order).await?,
+            ),
             _ => (Position::of_version(version), adds),
         };
-        let files: Vec<_> =
-            (start.file..).zip(adds).map(|(file, add)| (Position { file, ..start }, add)).collect();
+        let files: Vec<_> = (start.file..)
+            .zip(adds)
+            .map(|(file, add)| (Position { file, ..start }, add))
+            .collect();
         let files = stream::iter(files).map(move |(first, add)| self.clone().file(first, add));
         files.buffered(FILES_AT_ONCE).boxed().try_collect().await
     }
@@ -307,26 +408,55 @@ impl Reader {
         let with_slots = overlaps(first, &self.keyed);
         // In a file of ours, each row is a message.
         if let Some(origin) = add.whole_origin().filter(|_| !with_slots) {
-            return Ok(File { first, messages: origin.rows, slots: None });
+            return Ok(File {
+                first,
+                messages: origin.rows,
+                slots: None,
+            });
         }
         let lake = &self.lake;
-        let key = lake.data_key(&add.path).map_err(|problem| lake.cannot("open", problem))?;
-        // Opening the table takes longer than decoding a file, so guess that a file of s3mq has bytes, as
-        // most do.
-        let guesses = add.origin.is_some() && !self.layout.initialized() && self.reading == Reading::ANY;
-        let layout = if guesses { Layout::OURS } else { self.layout().await? };
-        if let Some(messages) = add.live_rows().filter(|_| layout.rows().is_some() && !with_slots) {
-            return Ok(File { first, messages, slots: None });
+        let key = lake
+            .data_key(&add.path)
+            .map_err(|problem| lake.cannot("open", problem))?;
+        // Opening the table takes longer than decoding a file, so guess that a file of s3mq has
+        // bytes, as most do.
+        let guesses =
+            add.origin.is_some() && !self.layout.initialized() && self.reading == Reading::ANY;
+        let layout = if guesses {
+            Layout::OURS
+        } else {
+            self.layout().await?
+        };
+        if let Some(messages) = add
+            .live_rows()
+            .filter(|_| layout.rows().is_some() && !with_slots)
+        {
+            return Ok(File {
+                first,
+                messages,
+                slots: None,
+            });
         }
-        let _room = self.room.acquire_many(add.size.min(BYTES_AT_ONCE.into()) as u32).await;
+        let _room = self
+            .room
+            .acquire_many(add.size.min(BYTES_AT_ONCE.into()) as u32)
+            .await;
         // The messages of a file that is deleted or broken are no backlog.
-        let nothing = File { first, messages: 0, slots: None };
+        let nothing = File {
+            first,
+            messages: 0,
+            slots: None,
+        };
         let read = lake.read_backlog_file(&key, add.size).await;
-        let Some(bytes) = read.map_err(|error| lake.failed_file(&key, &error))? else { return Ok(nothing) };
+        let Some(bytes) = read.map_err(|error| lake.failed_file(&key, &error))? else {
+            return Ok(nothing);
+        };
         let deleted = deleted_rows(lake, &add).await?;
         let decode = |layout| {
             let (bytes, add, deleted) = (bytes.clone(), add.clone(), deleted.clone());
-            offload(bytes.len(), move || File::decode(first, bytes, &add, deleted, &layout, with_slots))
+            offload(bytes.len(), move || {
+                File::decode(first, bytes, &add, deleted, &layout, with_slots)
+            })
         };
         let mut file = decode(layout).await?;
         if guesses && matches!(file, Ok(Some(File { messages: 0, .. }))) {
@@ -346,8 +476,13 @@ impl Reader {
     async fn layout_at(&self, version: u64) -> Result<Layout, CoreError> {
         let lake = &self.lake.keeping_log();
         let table = open(lake).await?;
-        let latest = self.reading.clone().layout(lake, &table.protocol, &table.metadata)?;
-        let Some(mut replay) = Replay::new(&table, &latest) else { return Ok(latest) };
+        let latest = self
+            .reading
+            .clone()
+            .layout(lake, &table.protocol, &table.metadata)?;
+        let Some(mut replay) = Replay::new(&table, &latest) else {
+            return Ok(latest);
+        };
         replay.begin(lake, version).await?;
         Ok(replay.own_layout().map_or(latest, |own| Layout::clone(own)))
     }
@@ -355,7 +490,9 @@ impl Reader {
     async fn layout(&self) -> Result<Layout, CoreError> {
         let of_table = || async {
             let table = open(&self.lake).await?;
-            self.reading.clone().layout(&self.lake, &table.protocol, &table.metadata)
+            self.reading
+                .clone()
+                .layout(&self.lake, &table.protocol, &table.metadata)
         };
         self.layout.get_or_try_init(of_table).await.cloned()
     }

@@ -1,5 +1,6 @@
-//! Checks a subscription's saved positions against the table before they are used. The state may have outlived its table: a
-//! holder's renewal brings a deleted object back on stores that accept `If-Match` for a missing key.
+//! Checks a subscription's saved positions against the table before they are used. The state may
+//! have outlived its table: a holder's renewal brings a deleted object back on stores that accept
+//! `If-Match` for a missing key.
 
 use super::directory::{cursor_object, take_from_members};
 use super::state::State;
@@ -12,9 +13,9 @@ use crate::storage::MAX_SKEW_MS;
 use crate::table::earlier_ids::{HadId, had_id};
 use crate::table::open::{Opened, open_if_there};
 
-/// Binds `lake` to its table, and deletes the subscription if it belongs to an earlier table. Fails if its
-/// position, or `start` for a new subscription, is beyond the log: the messages up to there would be skipped.
-/// Returns the table, if there is one.
+/// Binds `lake` to its table, and deletes the subscription if it belongs to an earlier table. Fails
+/// if its position, or `start` for a new subscription, is beyond the log: the messages up to there
+/// would be skipped. Returns the table, if there is one.
 pub(super) async fn bind(
     lake: &Lake,
     name: &SubscriptionName,
@@ -22,8 +23,12 @@ pub(super) async fn bind(
 ) -> Result<Option<Opened>, CoreError> {
     let cursor = cursor_object(lake, name);
     loop {
-        // Read the cursor before the table, so that the log has at least what the cursor has passed.
-        let mut saved = cursor.read().await?.filter(|(record, _)| !record.state.is_deleted);
+        // Read the cursor before the table, so that the log has at least what the cursor has
+        // passed.
+        let mut saved = cursor
+            .read()
+            .await?
+            .filter(|(record, _)| !record.state.is_deleted);
         if let Some((record, _)) = &mut saved {
             take_from_members(lake, name, &mut record.state).await?;
         }
@@ -54,7 +59,11 @@ pub(super) async fn bind(
                  an earlier version, or seek it to one"
             );
             return Err(match is_asked_for {
-                true => CoreError::OutsideLog { action: "consume", place: lake.describe(), detail: problem },
+                true => CoreError::OutsideLog {
+                    action: "consume",
+                    place: lake.describe(),
+                    detail: problem,
+                },
                 false => lake.cannot("consume", problem),
             });
         }
@@ -62,9 +71,15 @@ pub(super) async fn bind(
     }
 }
 
-/// Fails if [`is_stale`] could show neither that the subscription's table was replaced, nor that it only got a new id.
+/// Fails if [`is_stale`] could show neither that the subscription's table was replaced, nor that it
+/// only got a new id.
 fn refuse_unknown_id(lake: &Lake, name: &SubscriptionName, state: &State) -> Result<(), CoreError> {
-    if state.table.as_ref().zip(lake.identity()).is_none_or(|(id, table)| table.has(id)) {
+    if state
+        .table
+        .as_ref()
+        .zip(lake.identity())
+        .is_none_or(|(id, table)| table.has(id))
+    {
         return Ok(());
     }
     let version = state.mark_delete().version;
@@ -76,19 +91,23 @@ fn refuse_unknown_id(lake: &Lake, name: &SubscriptionName, state: &State) -> Res
     Err(lake.cannot("consume", problem))
 }
 
-/// Whether `state` is known to belong to an earlier table in the place of `table`. If it names an earlier id of the same
-/// table, `lake` accepts that id from now on.
+/// Whether `state` is known to belong to an earlier table in the place of `table`. If it names an
+/// earlier id of the same table, `lake` accepts that id from now on.
 pub(super) async fn is_stale(
     lake: &Lake,
     name: &SubscriptionName,
     state: &State,
     table: Option<&Opened>,
 ) -> Result<bool, CoreError> {
-    let Some(table) = table else { return Ok(state.table.is_some() || state.read_until().version > 1) };
+    let Some(table) = table else {
+        return Ok(state.table.is_some() || state.read_until().version > 1);
+    };
     let Some(id) = &state.table else {
-        // Format 1 of the subscription state names no table. A cursor can't have advanced in a table that was
-        // created after the cursor was written.
-        return Ok(state.read_until().version > 1 && is_created_after_save(lake, name, table).await?);
+        // Format 1 of the subscription state names no table. A cursor can't have advanced in a
+        // table that was created after the cursor was written.
+        return Ok(
+            state.read_until().version > 1 && is_created_after_save(lake, name, table).await?
+        );
     };
     Ok(match had_id(lake, table, id).await? {
         HadId::Yes => {
@@ -100,7 +119,8 @@ pub(super) async fn is_stale(
         HadId::No => true,
         HadId::Unknown { unchanged_since } => {
             let read_until = state.read_until().version;
-            // A new id that was drawn after the last save would have shown in the versions from the position on.
+            // A new id that was drawn after the last save would have shown in the versions from the
+            // position on.
             read_until > table.version + 1
                 || (unchanged_since.is_some_and(|version| version < read_until)
                     && is_created_after_save(lake, name, table).await?)
@@ -114,7 +134,9 @@ async fn is_created_after_save(
     name: &SubscriptionName,
     table: &Opened,
 ) -> Result<bool, CoreError> {
-    let Some(saved_ms) = lake.written_ms(&name.object_key(lake, CURSOR)).await? else { return Ok(false) };
+    let Some(saved_ms) = lake.written_ms(&name.object_key(lake, CURSOR)).await? else {
+        return Ok(false);
+    };
     let first_ms = lake.written_ms(&lake.entry_key(0)).await?;
     let is_later = |created_ms: i64| created_ms >= saved_ms + 1_000;
     let created_ms = table.metadata.created_time.unwrap_or(i64::MAX);

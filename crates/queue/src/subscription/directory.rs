@@ -1,6 +1,7 @@
-//! Finds the subscriptions of a table and their members. Their objects are overwritten all the time, and a MinIO cluster
-//! leaves such keys out of some listings. So a listing only adds to what is known: members are named in the assignment, and
-//! each subscription has a registration, an object that is written once.
+//! Finds the subscriptions of a table and their members. Their objects are overwritten all the
+//! time, and a MinIO cluster leaves such keys out of some listings. So a listing only adds to what
+//! is known: members are named in the assignment, and each subscription has a registration, an
+//! object that is written once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +20,8 @@ use crate::log::subscription_keys::{
 };
 use crate::storage::StoreError;
 
-/// A registration has the form of a member that has left, so that earlier releases know it as ours. Their
-/// coordinators delete it.
+/// A registration has the form of a member that has left, so that earlier releases know it as ours.
+/// Their coordinators delete it.
 const REGISTRATION: Uuid = Uuid::nil();
 /// The change marker also has the form of a member that has left.
 const CHANGE_MARKER: Uuid = Uuid::max();
@@ -39,21 +40,37 @@ pub(super) fn change_marker(lake: &Lake, name: &SubscriptionName) -> LeaseObject
 
 /// Writes the registration of a subscription, unless it has one.
 pub(super) async fn register(lake: &Lake, name: &SubscriptionName) -> Result<(), CoreError> {
-    member_object(lake, name, REGISTRATION).read_or_fence(State::default()).await.map(drop)
+    member_object(lake, name, REGISTRATION)
+        .read_or_fence(State::default())
+        .await
+        .map(drop)
 }
 
 async fn keys(lake: &Lake, directory: &Path) -> object_store::Result<Vec<Path>> {
-    lake.store().objects().list(Some(directory)).map_ok(|object| object.location).try_collect().await
+    lake.store()
+        .objects()
+        .list(Some(directory))
+        .map_ok(|object| object.location)
+        .try_collect()
+        .await
 }
 
 /// The names that one listing shows, each with whether it is registered.
-pub(super) async fn listed_names(lake: &Lake) -> Result<BTreeMap<SubscriptionName, bool>, CoreError> {
+pub(super) async fn listed_names(
+    lake: &Lake,
+) -> Result<BTreeMap<SubscriptionName, bool>, CoreError> {
     let keys = keys(lake, &lake.prefix().join(&format!("_s3mq/{DIRECTORY}"))).await;
-    let keys = keys
-        .map_err(|error| lake.failed(format!("LIST of the subscriptions of {}", lake.describe()), &error))?;
+    let keys = keys.map_err(|error| {
+        lake.failed(
+            format!("LIST of the subscriptions of {}", lake.describe()),
+            &error,
+        )
+    })?;
     let named = |key: &Path| {
         let relative = lake.relative(key);
-        let name = relative.strip_prefix("_s3mq/").filter(|name| is_of_subscription(name))?;
+        let name = relative
+            .strip_prefix("_s3mq/")
+            .filter(|name| is_of_subscription(name))?;
         let name: SubscriptionName = name.split('/').nth(1)?.parse().ok()?;
         Some((*key == name.member_key(lake, REGISTRATION), name))
     };
@@ -65,7 +82,9 @@ pub(super) async fn listed_names(lake: &Lake) -> Result<BTreeMap<SubscriptionNam
 }
 
 /// Lists the subscriptions of a table.
-pub(crate) fn list_subscriptions(lake: &Lake) -> BoxFuture<'_, Result<Vec<SubscriptionName>, CoreError>> {
+pub(crate) fn list_subscriptions(
+    lake: &Lake,
+) -> BoxFuture<'_, Result<Vec<SubscriptionName>, CoreError>> {
     Box::pin(async move {
         let mut names = Vec::new();
         for name in listed_names(lake).await?.into_keys() {
@@ -83,31 +102,43 @@ pub(crate) fn list_subscriptions(lake: &Lake) -> BoxFuture<'_, Result<Vec<Subscr
     })
 }
 
-/// The state of a subscription from all of its objects, who holds its cursor, and how many consumers it has besides the
-/// [unassigned ones](count_unassigned). Sends no LIST.
+/// The state of a subscription from all of its objects, who holds its cursor, and how many
+/// consumers it has besides the [unassigned ones](count_unassigned). Sends no LIST.
 pub(super) async fn read(
     lake: &Lake,
     name: &SubscriptionName,
 ) -> Result<(State, Option<String>, usize), CoreError> {
     let read_cursor = || async {
-        let cursor = cursor_object(lake, name).read().await?.map(|(cursor, _)| cursor);
+        let cursor = cursor_object(lake, name)
+            .read()
+            .await?
+            .map(|(cursor, _)| cursor);
         cursor
             .filter(|cursor| !cursor.state.is_deleted)
-            .ok_or_else(|| CoreError::Missing { name: name.clone(), place: lake.describe() })
+            .ok_or_else(|| CoreError::Missing {
+                name: name.clone(),
+                place: lake.describe(),
+            })
     };
     let mut cursor = read_cursor().await?;
     loop {
         let mut state = cursor.state.clone();
         let members = take_from_members(lake, name, &mut state).await?;
-        // An owner lacks a slot if it has saved nothing yet, or if a newer assignment has the slot's cursor.
-        if members.as_ref().is_some_and(|members| !members.had_all_slots) {
+        // An owner lacks a slot if it has saved nothing yet, or if a newer assignment has the
+        // slot's cursor.
+        if members
+            .as_ref()
+            .is_some_and(|members| !members.had_all_slots)
+        {
             let newer = read_cursor().await?;
             if newer.state.slots != cursor.state.slots {
                 cursor = newer;
                 continue;
             }
         }
-        let consumers = members.map_or(usize::from(cursor.holder.is_some()), |members| members.consumers);
+        let consumers = members.map_or(usize::from(cursor.holder.is_some()), |members| {
+            members.consumers
+        });
         return Ok((state, cursor.holder, consumers));
     }
 }
@@ -119,7 +150,8 @@ pub(super) struct Members {
     had_all_slots: bool,
 }
 
-/// Updates `state` with the cursors that the members it names have saved. Returns `None` for a type without members.
+/// Updates `state` with the cursors that the members it names have saved. Returns `None` for a type
+/// without members.
 pub(super) async fn take_from_members(
     lake: &Lake,
     name: &SubscriptionName,
@@ -135,7 +167,10 @@ pub(super) async fn take_from_members(
             members.insert(id, record.state);
         }
     }
-    Ok(Some(Members { consumers, had_all_slots: state.update_from(&members) }))
+    Ok(Some(Members {
+        consumers,
+        had_all_slots: state.update_from(&members),
+    }))
 }
 
 /// How many members hold a lease although the assignment doesn't name them. Only a LIST finds them.
@@ -169,8 +204,13 @@ pub(super) async fn member_ids(
         };
         CoreError::LeaseStore { key, error }
     })?;
-    let listed = keys.iter().filter_map(|key| member_of(&format!("{MEMBERS}/{}", key.filename()?)));
-    Ok(listed.filter(|id| ![REGISTRATION, CHANGE_MARKER].contains(id)).chain(assignment.members()).collect())
+    let listed = keys
+        .iter()
+        .filter_map(|key| member_of(&format!("{MEMBERS}/{}", key.filename()?)));
+    Ok(listed
+        .filter(|id| ![REGISTRATION, CHANGE_MARKER].contains(id))
+        .chain(assignment.members())
+        .collect())
 }
 
 /// How a lease names its holder to people.

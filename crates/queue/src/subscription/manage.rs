@@ -30,7 +30,15 @@ pub(crate) fn seek_subscription<'a>(
 ) -> BoxFuture<'a, Result<Position, CoreError>> {
     match start {
         Start::Version(version) => seek_position(lake, name, Position::of_version(version)),
-        start => Box::pin(seek(lake, name, ConsumerOptions { start, ..ConsumerOptions::default() }, None)),
+        start => Box::pin(seek(
+            lake,
+            name,
+            ConsumerOptions {
+                start,
+                ..ConsumerOptions::default()
+            },
+            None,
+        )),
     }
 }
 
@@ -42,7 +50,11 @@ pub(crate) fn seek_snapshot<'a>(
     Box::pin(seek(
         lake,
         name,
-        ConsumerOptions { from_snapshot: true, with_earlier_ends: false, ..at_latest() },
+        ConsumerOptions {
+            from_snapshot: true,
+            with_earlier_ends: false,
+            ..at_latest()
+        },
         None,
     ))
 }
@@ -58,7 +70,10 @@ pub(crate) fn seek_position<'a>(
 }
 
 fn at_latest() -> ConsumerOptions {
-    ConsumerOptions { start: Start::Latest, ..ConsumerOptions::default() }
+    ConsumerOptions {
+        start: Start::Latest,
+        ..ConsumerOptions::default()
+    }
 }
 
 /// Moves the cursor to `wanted`, or else to where a consumer with these options begins.
@@ -69,14 +84,21 @@ async fn seek(
     wanted: Option<Position>,
 ) -> Result<Position, CoreError> {
     let lake = &lake.bound();
-    let options = ConsumerOptions { reading: Reading::ANY, ..options };
+    let options = ConsumerOptions {
+        reading: Reading::ANY,
+        ..options
+    };
     let opened = Consumer::open(lake, options).await?;
     let next = opened.latest().map_or(0, |latest| latest + 1);
     let first = wanted.unwrap_or(opened.first_position());
     drop(opened);
     let version = first.version;
     let is_within_version = wanted.is_some_and(|wanted| wanted != Position::of_version(version));
-    let outside = |detail| CoreError::OutsideLog { action: "seek in", place: lake.describe(), detail };
+    let outside = |detail| CoreError::OutsideLog {
+        action: "seek in",
+        place: lake.describe(),
+        detail,
+    };
     if version > next || (version == next && is_within_version) {
         let problem = format!("version {version} isn't there yet, the next one will be {next}");
         return Err(outside(problem));
@@ -93,29 +115,52 @@ async fn seek(
         )));
     }
     let (before, ..) = read(lake, name).await?;
-    let generation = before.slots.values().map(|slot| slot.generation).max().unwrap_or(0) + 1;
-    let mut state =
-        State::beginning_at(before.subscription_type, first).in_table(lake, &before.reading(Reading::ANY));
-    state.slots.values_mut().for_each(|slot| slot.generation = generation);
+    let generation = before
+        .slots
+        .values()
+        .map(|slot| slot.generation)
+        .max()
+        .unwrap_or(0)
+        + 1;
+    let mut state = State::beginning_at(before.subscription_type, first)
+        .in_table(lake, &before.reading(Reading::ANY));
+    state
+        .slots
+        .values_mut()
+        .for_each(|slot| slot.generation = generation);
     state.skips_change_commits = before.skips_change_commits;
     replace(lake, name, &before, state).await?;
     Ok(first)
 }
 
-/// Whether this is the place of a message, or just after the last message of a file or the last file, as a cursor may be.
+/// Whether this is the place of a message, or just after the last message of a file or the last
+/// file, as a cursor may be.
 async fn is_in_its_version(lake: &Lake, position: Position) -> Result<bool, CoreError> {
-    let Position { version, file, message } = position;
+    let Position {
+        version,
+        file,
+        message,
+    } = position;
     let (first, files) = match position.snapshot_order() {
-        Some(order) => (Position::of_snapshot(version, order).file, live_files(lake, version, order).await?),
-        None => {
-            (0, lake.read_backlog_entry(version).await?.parse()?.map(|entry| entry.adds).unwrap_or_default())
-        }
+        Some(order) => (
+            Position::of_snapshot(version, order).file,
+            live_files(lake, version, order).await?,
+        ),
+        None => (
+            0,
+            lake.read_backlog_entry(version)
+                .await?
+                .parse()?
+                .map(|entry| entry.adds)
+                .unwrap_or_default(),
+        ),
     };
     let index = (file - first) as usize;
     Ok(match files.get(index) {
         // A larger number doesn't fit into an offset.
         Some(add) => {
-            message <= add.live_rows().unwrap_or(u64::MAX) && Position::of(position.offset()) == position
+            message <= add.live_rows().unwrap_or(u64::MAX)
+                && Position::of(position.offset()) == position
         }
         None => index == files.len() && message == 0,
     })
@@ -128,12 +173,18 @@ pub(crate) fn delete_subscription<'a>(
 ) -> BoxFuture<'a, Result<(), CoreError>> {
     Box::pin(async move {
         let (before, ..) = read(lake, name).await?;
-        replace(lake, name, &before, State::deleted(before.subscription_type)).await
+        replace(
+            lake,
+            name,
+            &before,
+            State::deleted(before.subscription_type),
+        )
+        .await
     })
 }
 
-/// Replaces the state of a subscription that has no consumer. Frozen consumers can't write their state
-/// afterwards.
+/// Replaces the state of a subscription that has no consumer. Frozen consumers can't write their
+/// state afterwards.
 async fn replace(
     lake: &Lake,
     name: &SubscriptionName,
@@ -145,12 +196,24 @@ async fn replace(
     let mut members = refuse_members(lake, name, before).await?;
     let object = cursor_object(lake, name);
     let next = |current: Option<&Record<State>>| {
-        let seeks = current.map_or(0, |record| record.state.seeks).wrapping_add(1);
-        Ok(State { seeks, ..state.clone() })
+        let seeks = current
+            .map_or(0, |record| record.state.seeks)
+            .wrapping_add(1);
+        Ok(State {
+            seeks,
+            ..state.clone()
+        })
     };
-    let taken = match object.take(&mut Watch::default(), &holder, lease, next).await {
+    let taken = match object
+        .take(&mut Watch::default(), &holder, lease, next)
+        .await
+    {
         Err(CoreError::LeaseHeld { holder, .. }) => {
-            return Err(CoreError::Held { name: name.clone(), holder, hint: "" });
+            return Err(CoreError::Held {
+                name: name.clone(),
+                holder,
+                hint: "",
+            });
         }
         taken => taken?,
     };
@@ -167,8 +230,8 @@ async fn replace(
     lease.end().await
 }
 
-/// Fails if a member renews its lease: members go on when the coordinator is killed. Returns all members that
-/// were found.
+/// Fails if a member renews its lease: members go on when the coordinator is killed. Returns all
+/// members that were found.
 async fn refuse_members(
     lake: &Lake,
     name: &SubscriptionName,
@@ -180,10 +243,25 @@ async fn refuse_members(
         members.extend(member_ids(lake, name, assignment).await?);
         for &id in &members {
             let member = member_object(lake, name, id);
-            let Some((record, version)) = member.read().await? else { continue };
-            let Some(holder) = record.holder.clone() else { continue };
-            match watches.entry(id).or_default().time_left(&member, &record, &version).await? {
-                None => return Err(CoreError::Held { name: name.clone(), holder, hint: "" }),
+            let Some((record, version)) = member.read().await? else {
+                continue;
+            };
+            let Some(holder) = record.holder.clone() else {
+                continue;
+            };
+            match watches
+                .entry(id)
+                .or_default()
+                .time_left(&member, &record, &version)
+                .await?
+            {
+                None => {
+                    return Err(CoreError::Held {
+                        name: name.clone(),
+                        holder,
+                        hint: "",
+                    });
+                }
                 Some(left) => are_gone &= left.is_zero(),
             }
         }

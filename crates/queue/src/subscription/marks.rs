@@ -11,9 +11,9 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::table::open::Opened;
 
-/// Consumers of earlier releases don't register. So retention assumes that it knows all subscriptions only
-/// after this many further listings show no new one. The pause between listings is chosen not to fall in step
-/// with renewals.
+/// Consumers of earlier releases don't register. So retention assumes that it knows all
+/// subscriptions only after this many further listings show no new one. The pause between listings
+/// is chosen not to fall in step with renewals.
 const AGREEING_LISTINGS: u32 = 4;
 const BETWEEN_LISTINGS: Duration = Duration::from_millis(130);
 
@@ -30,7 +30,11 @@ pub(crate) async fn slowest_subscription(
         for (name, is_registered) in listed_names(lake).await? {
             *names.entry(name).or_default() |= is_registered;
         }
-        agreeing = if names.len() == known { agreeing + 1 } else { 0 };
+        agreeing = if names.len() == known {
+            agreeing + 1
+        } else {
+            0
+        };
     }
     let failed = |error: CoreError| lake.cannot("maintain", error.to_string());
     let mut marks = Vec::new();
@@ -46,18 +50,34 @@ pub(crate) async fn slowest_subscription(
             continue;
         }
         if !is_registered {
-            lake.store().unless_full(register(lake, &name)).await.transpose().map_err(failed)?;
+            lake.store()
+                .unless_full(register(lake, &name))
+                .await
+                .transpose()
+                .map_err(failed)?;
         }
-        take_from_members(lake, &name, &mut cursor.state).await.map_err(failed)?;
+        take_from_members(lake, &name, &mut cursor.state)
+            .await
+            .map_err(failed)?;
         // A subscription that is being created, or will begin anew, may begin at version 0.
         let is_stale = is_stale(lake, &name, &cursor.state, Some(table)).await?;
-        marks.push((if is_stale { Position::default() } else { cursor.state.mark_delete() }, name));
+        marks.push((
+            if is_stale {
+                Position::default()
+            } else {
+                cursor.state.mark_delete()
+            },
+            name,
+        ));
     }
     // A snapshot has the rows of all earlier versions.
-    Ok(marks.into_iter().min_by_key(|(mark, _)| (!mark.is_in_snapshot(), *mark)))
+    Ok(marks
+        .into_iter()
+        .min_by_key(|(mark, _)| (!mark.is_in_snapshot(), *mark)))
 }
 
-/// The mark-delete position of each subscription that one listing shows. Unlike [`slowest_subscription`], it writes nothing.
+/// The mark-delete position of each subscription that one listing shows. Unlike
+/// [`slowest_subscription`], it writes nothing.
 pub(crate) async fn mark_delete_positions(
     lake: &Lake,
 ) -> Result<Vec<(SubscriptionName, Position)>, CoreError> {

@@ -19,27 +19,33 @@ pub struct Messages {
     /// The indexes of these messages in the batch.
     pub(super) range: Range<usize>,
     pub(super) slots: InSlots,
-    /// Whether the batch is a copy of some messages, which doesn't count towards the in-flight limits.
+    /// Whether the batch is a copy of some messages, which doesn't count towards the in-flight
+    /// limits.
     pub(super) is_copy: bool,
     /// Whether this delivery is already counted in the cursor.
     pub(super) is_counted: bool,
     pub(super) failure: Failure,
-    /// Whether a handler or an earlier owner set the delay of these messages, which an interrupted close must
-    /// not undo.
+    /// Whether a handler or an earlier owner set the delay of these messages, which an interrupted
+    /// close must not undo.
     pub(super) keeps_backoff: bool,
-    /// How often these messages were delivered before. After a crash, one delivery may be missing. With
-    /// `max_redeliveries`, deliveries that ended because their consumer was closed are left out.
+    /// How often these messages were delivered before. After a crash, one delivery may be missing.
+    /// With `max_redeliveries`, deliveries that ended because their consumer was closed are left
+    /// out.
     pub redeliveries: u32,
-    /// A fencing token, which grows when another consumer takes over. Of two consumers that process the same
-    /// message, the one with the lower generation has lost it; a database can reject that consumer's writes
-    /// by comparing generations.
+    /// A fencing token, which grows when another consumer takes over. Of two consumers that process
+    /// the same message, the one with the lower generation has lost it; a database can reject that
+    /// consumer's writes by comparing generations.
     pub generation: u64,
 }
 
 impl Failure {
     /// Returns this failure for a single message, and `Together` for several.
     pub(crate) fn of(self, messages: &Messages) -> Self {
-        if messages.len() > 1 { Self::Together } else { self }
+        if messages.len() > 1 {
+            Self::Together
+        } else {
+            self
+        }
     }
 }
 
@@ -55,8 +61,8 @@ pub(super) enum InSlots {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InSlot {
     slot: Slot,
-    /// How many offsets the message covers: up to the next message of the slot in the batch that was read, or
-    /// one.
+    /// How many offsets the message covers: up to the next message of the slot in the batch that
+    /// was read, or one.
     offsets: u32,
 }
 
@@ -72,7 +78,10 @@ impl Messages {
         let in_slot = |(number, slot): (usize, &Slot)| {
             let own = batch.position_of(number).message;
             let next = next_of[usize::from(*slot)].replace(own);
-            InSlot { slot: *slot, offsets: next.map_or(1, |next| (next - own) as u32) }
+            InSlot {
+                slot: *slot,
+                offsets: next.map_or(1, |next| (next - own) as u32),
+            }
         };
         let mut each: Vec<_> = slots.iter().enumerate().rev().map(in_slot).collect();
         each.reverse();
@@ -116,27 +125,46 @@ impl Messages {
 
     /// The position of each message in the table.
     pub fn positions(&self) -> impl Iterator<Item = Position> {
-        self.range.clone().map(|message| self.batch.position_of(message))
+        self.range
+            .clone()
+            .map(|message| self.batch.position_of(message))
     }
 
     /// The first `count` messages, and the rest.
     pub fn split_at(self, count: usize) -> (Self, Self) {
         let middle = self.range.start + count.min(self.len());
-        let first = Self { range: self.range.start..middle, ..self.clone() };
-        (first, Self { range: middle..self.range.end, ..self })
+        let first = Self {
+            range: self.range.start..middle,
+            ..self.clone()
+        };
+        (
+            first,
+            Self {
+                range: middle..self.range.end,
+                ..self
+            },
+        )
     }
 
     /// The messages with these indexes.
     pub(crate) fn slice(&self, indexes: Range<usize>) -> Self {
-        Self { range: self.range.start + indexes.start..self.range.start + indexes.end, ..self.clone() }
+        Self {
+            range: self.range.start + indexes.start..self.range.start + indexes.end,
+            ..self.clone()
+        }
     }
 
     /// Returns these messages as their next redelivery.
     pub(super) fn redelivered(self) -> Self {
-        Self { redeliveries: self.redeliveries + 1, is_counted: false, ..self }
+        Self {
+            redeliveries: self.redeliveries + 1,
+            is_counted: false,
+            ..self
+        }
     }
 
-    /// Whether `next` follow these messages in their batch, and all failed as part of a batch, equally often.
+    /// Whether `next` follow these messages in their batch, and all failed as part of a batch,
+    /// equally often.
     pub(super) fn failed_together_with(&self, next: &Self) -> bool {
         Arc::ptr_eq(&self.batch, &next.batch)
             && self.range.end == next.range.start
@@ -151,13 +179,21 @@ impl Messages {
             InSlots::Each(slots) => InSlots::Each(slots[self.range.clone()].into()),
         };
         let batch = Arc::new(self.part().copy(permit)?);
-        Ok(Self { batch, range: 0..self.len(), slots, is_copy: true, ..*self })
+        Ok(Self {
+            batch,
+            range: 0..self.len(),
+            slots,
+            is_copy: true,
+            ..*self
+        })
     }
 
     /// How many messages from the front fit into `bytes`; at least one.
     pub(super) fn within_bytes(&self, bytes: usize) -> usize {
         let first = self.range.start;
-        count_within(self.len(), bytes, |count| self.batch.part(first..first + count).size())
+        count_within(self.len(), bytes, |count| {
+            self.batch.part(first..first + count).size()
+        })
     }
 
     /// Whether these messages are a run: consecutive messages of one slot.
@@ -177,14 +213,19 @@ impl Messages {
 
     fn parts(&self, length: usize) -> impl DoubleEndedIterator<Item = Self> {
         let firsts = self.range.clone().step_by(length);
-        firsts.map(move |first| Self { range: first..first + length, ..self.clone() })
+        firsts.map(move |first| Self {
+            range: first..first + length,
+            ..self.clone()
+        })
     }
 
     /// The slot of a run.
     pub(super) fn slot(&self) -> Slot {
         match &self.slots {
             InSlots::One(slot) => *slot,
-            InSlots::Each(slots) => slots.get(self.range.start).map_or(0, |in_slot| in_slot.slot),
+            InSlots::Each(slots) => slots
+                .get(self.range.start)
+                .map_or(0, |in_slot| in_slot.slot),
         }
     }
 
@@ -192,12 +233,14 @@ impl Messages {
     pub(super) fn all_slots(&self, holds: impl Fn(Slot) -> bool) -> bool {
         match &self.slots {
             InSlots::One(slot) => holds(*slot),
-            InSlots::Each(slots) => slots[self.range.clone()].iter().all(|in_slot| holds(in_slot.slot)),
+            InSlots::Each(slots) => slots[self.range.clone()]
+                .iter()
+                .all(|in_slot| holds(in_slot.slot)),
         }
     }
 
-    /// The offsets of a run. They reach up to the next message of the slot, so that the offsets of all
-    /// messages leave no gap.
+    /// The offsets of a run. They reach up to the next message of the slot, so that the offsets of
+    /// all messages leave no gap.
     #[inline]
     pub(super) fn offsets(&self) -> Range<Offset> {
         match self.range.clone().next_back() {
@@ -212,7 +255,10 @@ impl Messages {
             InSlots::One(_) => 1,
             InSlots::Each(slots) => slots[message].offsets,
         };
-        self.batch.position_of(message).skip(offsets.into()).offset()
+        self.batch
+            .position_of(message)
+            .skip(offsets.into())
+            .offset()
     }
 
     /// The messages of a run at these offsets.
@@ -224,11 +270,14 @@ impl Messages {
             _ => self.range.start + (offset.clamp(own.start, own.end) - own.start) as usize,
         };
         let (start, end) = (number(offsets.start), number(offsets.end));
-        Self { range: start..end.max(start), ..self.clone() }
+        Self {
+            range: start..end.max(start),
+            ..self.clone()
+        }
     }
 
-    /// Calls `each` for every slot of these messages, with the offsets from its first message here to the end
-    /// of its last, and the number of its messages.
+    /// Calls `each` for every slot of these messages, with the offsets from its first message here
+    /// to the end of its last, and the number of its messages.
     #[inline]
     pub(super) fn by_slot(&self, mut each: impl FnMut(Slot, Range<Offset>, u64)) {
         match &self.slots {
@@ -242,12 +291,17 @@ impl Messages {
     fn by_several_slots(&self, slots: &[InSlot], mut each: impl FnMut(Slot, Range<Offset>, u64)) {
         let mut found = [None; SLOTS as usize];
         for (message, in_slot) in self.range.clone().zip(&slots[self.range.clone()]) {
-            let (_, last, count) = found[usize::from(in_slot.slot)].get_or_insert((message, message, 0));
+            let (_, last, count) =
+                found[usize::from(in_slot.slot)].get_or_insert((message, message, 0));
             (*last, *count) = (message, *count + 1);
         }
         for (slot, found) in found.into_iter().enumerate() {
             if let Some((first, last, count)) = found {
-                each(slot as Slot, self.batch.position_of(first).offset()..self.end_of(last), count);
+                each(
+                    slot as Slot,
+                    self.batch.position_of(first).offset()..self.end_of(last),
+                    count,
+                );
             }
         }
     }

@@ -1,17 +1,20 @@
-//! Subscriptions: a consumer acknowledges the messages that it has processed, and the next one goes on from there.
+//! Subscriptions: a consumer acknowledges the messages that it has processed, and the next one goes
+//! on from there.
 //!
-//! The state of a subscription is beside the table, in `_s3mq/subscriptions/{name}/`, which Delta readers ignore.
-//! `cursor.json` says who consumes and what is acknowledged. It is only written by conditional PUTs, once in an interval,
-//! however many messages are acknowledged.
+//! The state of a subscription is beside the table, in `_s3mq/subscriptions/{name}/`, which Delta
+//! readers ignore. `cursor.json` says who consumes and what is acknowledged. It is only written by
+//! conditional PUTs, once in an interval, however many messages are acknowledged.
 //!
-//! **At least once.** A message is delivered until its acknowledgement is saved. After a crash, acknowledgements since the
-//! last save are lost, and their messages are delivered again.
+//! **At least once.** A message is delivered until its acknowledgement is saved. After a crash,
+//! acknowledgements since the last save are lost, and their messages are delivered again.
 //!
-//! **One consumer at a time.** The cursor is also a lease, which a consumer checks before each delivery.
-//! Whoever takes over writes the same object, so that no later write of the previous consumer succeeds. The
-//! previous consumer finishes the messages that its handlers have, gets an error and delivers nothing more.
+//! **One consumer at a time.** The cursor is also a lease, which a consumer checks before each
+//! delivery. Whoever takes over writes the same object, so that no later write of the previous
+//! consumer succeeds. The previous consumer finishes the messages that its handlers have, gets an
+//! error and delivers nothing more.
 //!
-//! **Several consumers** (`shared`, `key_shared`) have an object each and divide the subscription into slots.
+//! **Several consumers** (`shared`, `key_shared`) have an object each and divide the subscription
+//! into slots.
 //!
 //! Each part imports only from those below it:
 //!

@@ -1,5 +1,5 @@
-//! A subscription is divided into slots, as a topic into partitions. Each message is in one slot: by its data file (`shared`),
-//! by its key (`key_shared`), or all in a single one.
+//! A subscription is divided into slots, as a topic into partitions. Each message is in one slot:
+//! by its data file (`shared`), by its key (`key_shared`), or all in a single one.
 
 use twox_hash::XxHash64;
 
@@ -19,9 +19,10 @@ impl SubscriptionType {
         if self.has_members() { SLOTS } else { 1 }
     }
 
-    /// The slot of a data file; `None` where each message has its own. Successive files get slots that are far apart
-    /// (Knuth, The Art of Computer Programming, volume 3, section 6.4, multiplicative hashing), so that consumers with
-    /// neighbouring slots get equal shares of any few files, also where every second file is large.
+    /// The slot of a data file; `None` where each message has its own. Successive files get slots
+    /// that are far apart (Knuth, The Art of Computer Programming, volume 3, section 6.4,
+    /// multiplicative hashing), so that consumers with neighbouring slots get equal shares of any
+    /// few files, also where every second file is large.
     pub(super) fn slot_of_file(self, position: Position) -> Option<Slot> {
         let number = position.version.wrapping_add(position.file.into());
         match self {
@@ -34,7 +35,8 @@ impl SubscriptionType {
 
 /// The hash of each message's key. A missing key counts as an empty one.
 fn hashes(part: BatchPart<'_>) -> impl Iterator<Item = u64> {
-    part.keys().map(|key| XxHash64::oneshot(0, key.unwrap_or_default().as_bytes()))
+    part.keys()
+        .map(|key| XxHash64::oneshot(0, key.unwrap_or_default().as_bytes()))
 }
 
 /// The slot of each message, by its key.
@@ -45,8 +47,8 @@ pub(super) fn slots_by_key(part: BatchPart<'_>) -> Vec<Slot> {
     slots
 }
 
-/// Which of a consumer's handlers gets a message, by its key. The choice is independent of the slot: a
-/// consumer owns only some slots.
+/// Which of a consumer's handlers gets a message, by its key. The choice is independent of the
+/// slot: a consumer owns only some slots.
 pub(super) fn handler_by_key(message: BatchPart<'_>, handlers: usize) -> usize {
     let hash = hashes(message).next().unwrap_or(0);
     (hash / u64::from(SLOTS) % handlers as u64) as usize
@@ -84,11 +86,17 @@ impl<T> BySlot<T> {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (Slot, &T)> {
-        self.0.iter().enumerate().filter_map(|(slot, value)| Some((slot as Slot, value.as_ref()?)))
+        self.0
+            .iter()
+            .enumerate()
+            .filter_map(|(slot, value)| Some((slot as Slot, value.as_ref()?)))
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (Slot, &mut T)> {
-        self.0.iter_mut().enumerate().filter_map(|(slot, value)| Some((slot as Slot, value.as_mut()?)))
+        self.0
+            .iter_mut()
+            .enumerate()
+            .filter_map(|(slot, value)| Some((slot as Slot, value.as_mut()?)))
     }
 
     pub(super) fn values(&self) -> impl Iterator<Item = &T> {

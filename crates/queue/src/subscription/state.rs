@@ -22,19 +22,20 @@ use crate::table::reading::{Content, Reading};
 #[serde(rename_all = "camelCase", remote = "Self")]
 pub(super) struct State {
     pub subscription_type: SubscriptionType,
-    /// The id of the table that the positions are in. `None` before the table exists, and in format 1 of the
-    /// state.
+    /// The id of the table that the positions are in. `None` before the table exists, and in format
+    /// 1 of the state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<String>,
-    /// Whether the subscription was deleted. Its object stays, since on some stores a frozen consumer could write a deleted
-    /// one again.
+    /// Whether the subscription was deleted. Its object stays, since on some stores a frozen
+    /// consumer could write a deleted one again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_deleted: bool,
-    /// How often the subscription was moved or deleted, after which a message may become a dead letter again. Earlier
-    /// releases ignore it, and drop it when they write.
+    /// How often the subscription was moved or deleted, after which a message may become a dead
+    /// letter again. Earlier releases ignore it, and drop it when they write.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub seeks: u64,
-    /// The column with the keys of rows, if the subscription names it or is `key_shared`. The slots depend on it.
+    /// The column with the keys of rows, if the subscription names it or is `key_shared`. The slots
+    /// depend on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// Whether the subscription's messages are known to be rows.
@@ -43,8 +44,8 @@ pub(super) struct State {
     /// Whether the subscription was created to deliver rows even if the table has a column `data`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rows_are_chosen: bool,
-    /// Whether the last consumer that wrote this skips versions which remove rows. Only the count of the backlog goes by it,
-    /// so earlier releases may drop it.
+    /// Whether the last consumer that wrote this skips versions which remove rows. Only the count
+    /// of the backlog goes by it, so earlier releases may drop it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_change_commits: bool,
     pub ended: Ended,
@@ -54,8 +55,8 @@ pub(super) struct State {
     /// Whether the member has closed. `slots` then has all slots that it owned.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_closed: bool,
-    /// A member's object has the slots that the member owns. `cursor.json` has all slots, or none until it is
-    /// known where the subscription begins.
+    /// A member's object has the slots that the member owns. `cursor.json` has all slots, or none
+    /// until it is known where the subscription begins.
     #[serde(
         skip_serializing,
         alias = "slotsOfRows",
@@ -69,10 +70,11 @@ fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
-/// Saves `slots` under another name if the messages are rows. Builds that know no rows would otherwise save
-/// the state without `key` and `has_rows` before they refuse the table. They can't parse a state that lacks
-/// `slots`, and leave it as it is. Chosen rows have a third name, since the low level of 0.1.4 would read
-/// their table as bytes. A fourth name keeps releases up to 0.1.5 out of a snapshot whose order they don't know.
+/// Saves `slots` under another name if the messages are rows. Builds that know no rows would
+/// otherwise save the state without `key` and `has_rows` before they refuse the table. They can't
+/// parse a state that lacks `slots`, and leave it as it is. Chosen rows have a third name, since
+/// the low level of 0.1.4 would read their table as bytes. A fourth name keeps releases up to 0.1.5
+/// out of a snapshot whose order they don't know.
 impl Serialize for State {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         #[derive(Serialize)]
@@ -94,7 +96,11 @@ impl Serialize for State {
             (false, true) => "slotsOfRows",
             (false, false) => "slots",
         };
-        Saved { rest: self, slots: [(name, &self.slots)].into() }.serialize(serializer)
+        Saved {
+            rest: self,
+            slots: [(name, &self.slots)].into(),
+        }
+        .serialize(serializer)
     }
 }
 
@@ -126,10 +132,15 @@ pub(super) struct SlotRecord {
 }
 
 impl SlotRecord {
-    /// How many owners in a row may have crashed over the slot's next messages. An orderly hand-over keeps the count.
+    /// How many owners in a row may have crashed over the slot's next messages. An orderly
+    /// hand-over keeps the count.
     pub(super) fn crashes(&self) -> u32 {
         let was_suspected = Some(self.cursor.mark_delete) < self.suspected_until;
-        let earlier = if was_suspected { self.cursor.crashes.unwrap_or(1) } else { 0 };
+        let earlier = if was_suspected {
+            self.cursor.crashes.unwrap_or(1)
+        } else {
+            0
+        };
         earlier.saturating_add(self.was_left.into())
     }
 }
@@ -150,21 +161,28 @@ pub(super) struct Ended {
 impl Ended {
     /// The count for consumers that were there when another one finished.
     pub(super) fn continued(self) -> Self {
-        Self { is_counted: false, ..self }
+        Self {
+            is_counted: false,
+            ..self
+        }
     }
 
     /// The count for a consumer that starts now.
     pub(super) fn for_new_consumer(self) -> Self {
-        Self { streams: if self.is_counted { 0 } else { self.streams }, ..self.continued() }
+        Self {
+            streams: if self.is_counted { 0 } else { self.streams },
+            ..self.continued()
+        }
     }
 }
 
-/// How long a member has existed, without its waits for the store, and how much of that it was idle, in milliseconds.
+/// How long a member has existed, without its waits for the store, and how much of that it was
+/// idle, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct AgeAndIdle(pub u64, pub u64);
 
-/// All values compare equal: a state is written when it has changed, and the passing of time must not count
-/// as a change.
+/// All values compare equal: a state is written when it has changed, and the passing of time must
+/// not count as a change.
 impl PartialEq for AgeAndIdle {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -175,16 +193,30 @@ impl State {
     /// A new subscription that begins at this position.
     pub(super) fn beginning_at(subscription_type: SubscriptionType, first: Position) -> Self {
         let cursor = Cursor::at(first).save();
-        // The time differs from any generation of a deleted subscription, whose members may have left their
-        // cursors behind.
+        // The time differs from any generation of a deleted subscription, whose members may have
+        // left their cursors behind.
         let generation = s3mq_clock::wall_us().unsigned_abs();
-        let slot = SlotRecord { cursor, generation, ..SlotRecord::default() };
-        let slots = (0..subscription_type.slots()).map(|number| (number, slot.clone())).collect();
-        Self { subscription_type, slots, ..Self::default() }
+        let slot = SlotRecord {
+            cursor,
+            generation,
+            ..SlotRecord::default()
+        };
+        let slots = (0..subscription_type.slots())
+            .map(|number| (number, slot.clone()))
+            .collect();
+        Self {
+            subscription_type,
+            slots,
+            ..Self::default()
+        }
     }
 
     pub(super) fn deleted(subscription_type: SubscriptionType) -> Self {
-        Self { subscription_type, is_deleted: true, ..Self::default() }
+        Self {
+            subscription_type,
+            is_deleted: true,
+            ..Self::default()
+        }
     }
 
     /// Fails unless `cursor` belongs to a subscription that exists.
@@ -195,7 +227,10 @@ impl State {
     ) -> Result<(), CoreError> {
         match cursor.is_some_and(|cursor| !cursor.state.is_deleted) {
             true => Ok(()),
-            false => Err(CoreError::Missing { name: name.clone(), place: lake.describe() }),
+            false => Err(CoreError::Missing {
+                name: name.clone(),
+                place: lake.describe(),
+            }),
         }
     }
 
@@ -204,24 +239,46 @@ impl State {
         let key = self.key.or_else(|| reading.key.clone());
         let has_rows = self.has_rows || reading.content == Content::Rows;
         let rows_are_chosen = self.rows_are_chosen || reading.rows_are_chosen;
-        Self { table: lake.table_id().map(str::to_owned), key, has_rows, rows_are_chosen, ..self }
+        Self {
+            table: lake.table_id().map(str::to_owned),
+            key,
+            has_rows,
+            rows_are_chosen,
+            ..self
+        }
     }
 
     /// Returns `given`, with its open choices filled in from the subscription's saved settings.
     pub(super) fn reading(&self, given: Reading) -> Reading {
-        let content =
-            if self.has_rows && given.content == Content::Any { Content::Rows } else { given.content };
-        let rows_are_chosen = if self.has_rows { self.rows_are_chosen } else { given.rows_are_chosen };
-        Reading { content, rows_are_chosen, key: given.key.or_else(|| self.key.clone()), ..given }
+        let content = if self.has_rows && given.content == Content::Any {
+            Content::Rows
+        } else {
+            given.content
+        };
+        let rows_are_chosen = if self.has_rows {
+            self.rows_are_chosen
+        } else {
+            given.rows_are_chosen
+        };
+        Reading {
+            content,
+            rows_are_chosen,
+            key: given.key.or_else(|| self.key.clone()),
+            ..given
+        }
     }
 
     /// The position from which on nothing was dispatched.
     pub(super) fn read_until(&self) -> Position {
-        self.slots.values().map(|slot| slot.cursor.read).max().unwrap_or_default()
+        self.slots
+            .values()
+            .map(|slot| slot.cursor.read)
+            .max()
+            .unwrap_or_default()
     }
 
-    /// The state in `before`, checked for a consumer with these options in the table of `lake`; empty if
-    /// there is no subscription.
+    /// The state in `before`, checked for a consumer with these options in the table of `lake`;
+    /// empty if there is no subscription.
     pub(super) fn of_type(
         before: Option<&Record<Self>>,
         lake: &Lake,
@@ -231,22 +288,29 @@ impl State {
         let (subscription_type, key) = (options.subscription_type, &options.consumer.reading.key);
         let state = match before.map(|record| &record.state) {
             Some(state) if !state.is_deleted => state.clone(),
-            deleted => {
-                Self { subscription_type, seeks: deleted.map_or(0, |state| state.seeks), ..Self::default() }
-            }
+            deleted => Self {
+                subscription_type,
+                seeks: deleted.map_or(0, |state| state.seeks),
+                ..Self::default()
+            },
         };
         if let Some(table) = &state.table {
             lake.found_table(table, false, state.mark_delete().version)?;
         }
         state.refuse_other_content(lake, name, &options.consumer.reading)?;
         match (state.subscription_type, state.key.clone()) {
-            (existing, _) if existing != subscription_type => {
-                Err(CoreError::OtherType { name: name.clone(), existing })
-            }
+            (existing, _) if existing != subscription_type => Err(CoreError::OtherType {
+                name: name.clone(),
+                existing,
+            }),
             (_, Some(existing)) if key.as_ref().is_some_and(|key| *key != existing) => {
-                Err(CoreError::OtherKey { name: name.clone(), existing })
+                Err(CoreError::OtherKey {
+                    name: name.clone(),
+                    existing,
+                })
             }
-            // A consumer that names no key column may have been opened before the subscription got its key.
+            // A consumer that names no key column may have been opened before the subscription got
+            // its key.
             (_, existing) => Ok(State {
                 key: existing.or_else(|| key.clone()),
                 skips_change_commits: options.consumer.skip_change_commits,
@@ -255,7 +319,8 @@ impl State {
         }
     }
 
-    /// Fails if a consumer would count the saved positions differently: positions of bytes leave out rows without `data`.
+    /// Fails if a consumer would count the saved positions differently: positions of bytes leave
+    /// out rows without `data`.
     fn refuse_other_content(
         &self,
         lake: &Lake,
@@ -266,29 +331,50 @@ impl State {
             Content::Rows => reading.rows_are_chosen && !self.has_rows && !self.slots.is_empty(),
             // The low level has always failed with `Unsupported` where it meets rows.
             Content::Bytes if self.has_rows => {
-                let reason =
-                    format!("the subscription `{name}` was created to deliver rows; open it for rows");
-                return Err(CoreError::Unsupported { action: "read", place: lake.describe(), reason });
+                let reason = format!(
+                    "the subscription `{name}` was created to deliver rows; open it for rows"
+                );
+                return Err(CoreError::Unsupported {
+                    action: "read",
+                    place: lake.describe(),
+                    reason,
+                });
             }
             Content::Bytes | Content::Any => self.rows_are_chosen,
         };
-        let existing = if self.has_rows { "rows" } else { "the bytes in `data`" };
-        if differs { Err(CoreError::OtherContent { name: name.clone(), existing }) } else { Ok(()) }
+        let existing = if self.has_rows {
+            "rows"
+        } else {
+            "the bytes in `data`"
+        };
+        if differs {
+            Err(CoreError::OtherContent {
+                name: name.clone(),
+                existing,
+            })
+        } else {
+            Ok(())
+        }
     }
 
     /// The owners and next owners of the slots, with repetitions.
     pub(super) fn members(&self) -> impl Iterator<Item = Uuid> {
-        self.slots.values().flat_map(|slot| [slot.owner, slot.next_owner]).flatten()
+        self.slots
+            .values()
+            .flat_map(|slot| [slot.owner, slot.next_owner])
+            .flatten()
     }
 
-    /// Takes the cursors of the members: an owner saves the cursors of its slots in its own object. Returns
-    /// whether each owner had them.
+    /// Takes the cursors of the members: an owner saves the cursors of its slots in its own object.
+    /// Returns whether each owner had them.
     pub(super) fn update_from(&mut self, members: &BTreeMap<Uuid, State>) -> bool {
         let mut is_complete = true;
         for (slot, record) in &mut self.slots {
             if let Some(owner) = record.owner.and_then(|owner| members.get(&owner))
-                && let Some(newer) =
-                    owner.slots.get(slot).filter(|newer| newer.generation == record.generation)
+                && let Some(newer) = owner
+                    .slots
+                    .get(slot)
+                    .filter(|newer| newer.generation == record.generation)
             {
                 record.cursor = newer.cursor.clone();
                 // The assignment may be from before the table was created.
@@ -302,6 +388,10 @@ impl State {
 
     /// The position before which everything is acknowledged.
     pub(super) fn mark_delete(&self) -> Position {
-        self.slots.values().map(|slot| slot.cursor.mark_delete).min().unwrap_or_default()
+        self.slots
+            .values()
+            .map(|slot| slot.cursor.mark_delete)
+            .min()
+            .unwrap_or_default()
     }
 }

@@ -65,7 +65,13 @@ pub(crate) struct SubscriptionMonitor {
 impl SubscriptionMonitor {
     /// Creates a monitor. Sends no request.
     pub(crate) fn new(lake: &Lake, name: SubscriptionName) -> Self {
-        Self { lake: lake.clone(), name, table: None, backlog: Backlog::default(), has_warned: false }
+        Self {
+            lake: lake.clone(),
+            name,
+            table: None,
+            backlog: Backlog::default(),
+            has_warned: false,
+        }
     }
 
     /// The subscription's state now.
@@ -104,12 +110,16 @@ impl SubscriptionMonitor {
         if table != self.table {
             (self.table, self.backlog) = (table, Backlog::default());
         }
-        let cursors: BTreeMap<_, Cursor> =
-            state.slots.iter().map(|(slot, record)| (*slot, Cursor::from(&record.cursor))).collect();
+        let cursors: BTreeMap<_, Cursor> = state
+            .slots
+            .iter()
+            .map(|(slot, record)| (*slot, Cursor::from(&record.cursor)))
+            .collect();
         let mark_delete_position = state.mark_delete();
         let counted = self.backlog.count(&self.lake, &state, &cursors).await?;
         if mark_delete_position.version < counted.first_version && !self.has_warned {
-            self.warn_if_lost(mark_delete_position, counted.first_version).await?;
+            self.warn_if_lost(mark_delete_position, counted.first_version)
+                .await?;
         }
         Ok(SubscriptionStats {
             name: self.name.clone(),
@@ -118,19 +128,23 @@ impl SubscriptionMonitor {
             unacknowledged: counted.dispatched,
             mark_delete_position,
             read_position: state.read_until(),
-            versions_behind: counted.next_version.saturating_sub(mark_delete_position.version),
+            versions_behind: counted
+                .next_version
+                .saturating_sub(mark_delete_position.version),
             ack_holes: cursors.values().map(Cursor::holes).sum(),
             held_by,
             consumers,
         })
     }
 
-    /// Warns if unacknowledged messages have expired. Otherwise a subscription whose backlog has expired
-    /// looks drained.
+    /// Warns if unacknowledged messages have expired. Otherwise a subscription whose backlog has
+    /// expired looks drained.
     async fn warn_if_lost(&mut self, from: Position, oldest: u64) -> Result<(), CoreError> {
         let gone = from.version..=oldest - 1;
         let lake = self.lake.bound();
-        self.table.iter().try_for_each(|table| lake.found_table(table, false, *gone.start()))?;
+        self.table
+            .iter()
+            .try_for_each(|table| lake.found_table(table, false, *gone.start()))?;
         if from.is_in_snapshot() || !held_no_message(&lake, &gone).await? {
             self.has_warned = true;
             let (name, (first, last)) = (&self.name, gone.into_inner());
@@ -142,12 +156,20 @@ impl SubscriptionMonitor {
     }
 }
 
-/// Whether the positions in `state` are known to be in the table that is there now. This mostly saves opening it.
+/// Whether the positions in `state` are known to be in the table that is there now. This mostly
+/// saves opening it.
 async fn is_of_this_log(lake: &Lake, state: &State) -> Result<bool, CoreError> {
-    let Some(table) = state.table.as_deref() else { return Ok(false) };
+    let Some(table) = state.table.as_deref() else {
+        return Ok(false);
+    };
     if lake.table_id() == Some(table) {
         return Ok(true);
     }
-    let entry = lake.read_entry(state.read_until().version.saturating_sub(1)).await?;
-    Ok(entry.and_then(|entry| Entry::parse(&entry).ok()?.table_id).as_deref() == Some(table))
+    let entry = lake
+        .read_entry(state.read_until().version.saturating_sub(1))
+        .await?;
+    Ok(entry
+        .and_then(|entry| Entry::parse(&entry).ok()?.table_id)
+        .as_deref()
+        == Some(table))
 }

@@ -1,6 +1,6 @@
 //! Whether we may write or read a table. Commits bypass delta-rs's own checks, so those that matter
-//! to a queue are made here: when a table is opened, and for each log entry of another writer that has `protocol` or
-//! `metaData`.
+//! to a queue are made here: when a table is opened, and for each log entry of another writer that
+//! has `protocol` or `metaData`.
 
 use super::reading::has_rows;
 use super::schema::{declared, layout, mapping_mode, pathway_diff};
@@ -12,15 +12,16 @@ use crate::log::lake::Lake;
 
 /// The table property that marks a table as ours. Its value is of the form `s3mq/0.1.0`.
 pub(crate) const CREATED_BY: &str = "s3mq.createdBy";
-/// The table property with the id that s3mq created the table with. It stays when another client draws a new id.
+/// The table property with the id that s3mq created the table with. It stays when another client
+/// draws a new id.
 pub(crate) const FIRST_ID: &str = "s3mq.firstId";
 /// The table property that marks a table which a bench or a measuring role has created.
 pub(crate) const TEST_MESSAGES: &str = "s3mq.testMessages";
 /// The table property that forbids removing rows if it is `true`.
 pub(crate) const APPEND_ONLY: &str = "delta.appendOnly";
 
-/// Reader features that a table may have. A type that can't be delivered is refused only if a column that is read has that
-/// type.
+/// Reader features that a table may have. A type that can't be delivered is refused only if a
+/// column that is read has that type.
 const READER_FEATURES: &[&str] = &[
     "columnMapping",
     "deletionVectors",
@@ -35,18 +36,33 @@ const READER_FEATURES: &[&str] = &[
     "variantType",
     "variantType-preview",
 ];
-/// Writer features that our commits honour: the features of writer version 4, and `timestampNtz`. Commits that add or remove
-/// whole files need no change data. Invariants, constraints and generated columns are refused where the table has any.
-const WRITER_FEATURES: &[&str] =
-    &["appendOnly", "invariants", "checkConstraints", "changeDataFeed", "generatedColumns", "timestampNtz"];
+/// Writer features that our commits honour: the features of writer version 4, and `timestampNtz`.
+/// Commits that add or remove whole files need no change data. Invariants, constraints and
+/// generated columns are refused where the table has any.
+const WRITER_FEATURES: &[&str] = &[
+    "appendOnly",
+    "invariants",
+    "checkConstraints",
+    "changeDataFeed",
+    "generatedColumns",
+    "timestampNtz",
+];
 
-/// Whether s3mq created the table, according to its `metaData`. Older builds didn't write [`CREATED_BY`]. Their tables have
-/// exactly the columns and properties below; [`APPEND_ONLY`] may have been changed since.
+/// Whether s3mq created the table, according to its `metaData`. Older builds didn't write
+/// [`CREATED_BY`]. Their tables have exactly the columns and properties below; [`APPEND_ONLY`] may
+/// have been changed since.
 pub(crate) fn is_created_by_s3mq(metadata: &Metadata) -> bool {
-    let has = |name: &str, value: &str| metadata.configuration.get(name).is_some_and(|is| is == value);
+    let has = |name: &str, value: &str| {
+        metadata
+            .configuration
+            .get(name)
+            .is_some_and(|is| is == value)
+    };
     let is_of_an_older_build = || {
         let columns = declared(metadata).unwrap_or_default().fields;
-        let columns = columns.iter().map(|field| (field.name.as_str(), field.type_name.as_str()));
+        let columns = columns
+            .iter()
+            .map(|field| (field.name.as_str(), field.type_name.as_str()));
         columns.eq([(DATA, "binary"), (PRODUCER, "integer"), (SEQ, "long")])
             && metadata.configuration.len() == 2
             && metadata.configuration.contains_key(APPEND_ONLY)
@@ -74,19 +90,29 @@ impl Access {
         schema.cloned().map_or(Self::Write, Self::WriteRows)
     }
 
-    /// Checks whether we may read or write a table, given its protocol and metadata or those of another writer's log entry.
+    /// Checks whether we may read or write a table, given its protocol and metadata or those of
+    /// another writer's log entry.
     pub(crate) fn check(
         &self,
         lake: &Lake,
         protocol: Option<&Protocol>,
         metadata: Option<&Metadata>,
     ) -> Result<(), CoreError> {
-        self.check_entry(protocol, metadata).map_err(|reason| self.refused(lake, reason))
+        self.check_entry(protocol, metadata)
+            .map_err(|reason| self.refused(lake, reason))
     }
 
     pub(crate) fn refused(&self, lake: &Lake, reason: String) -> CoreError {
-        let action = if *self == Self::Read { "read" } else { "write to" };
-        CoreError::Unsupported { action, place: lake.describe(), reason }
+        let action = if *self == Self::Read {
+            "read"
+        } else {
+            "write to"
+        };
+        CoreError::Unsupported {
+            action,
+            place: lake.describe(),
+            reason,
+        }
     }
 
     pub(crate) fn check_entry(
@@ -100,9 +126,14 @@ impl Access {
         })
     }
 
-    /// The protocol with the most features that passes the check, for a table whose own protocol isn't known.
+    /// The protocol with the most features that passes the check, for a table whose own protocol
+    /// isn't known.
     pub(crate) fn widest_protocol(&self) -> Protocol {
-        if *self == Self::Read { Protocol::legacy(2, 6) } else { Protocol::legacy(1, 4) }
+        if *self == Self::Read {
+            Protocol::legacy(2, 6)
+        } else {
+            Protocol::legacy(1, 4)
+        }
     }
 
     fn check_protocol(&self, protocol: &Protocol) -> Result<(), String> {
@@ -112,14 +143,20 @@ impl Access {
                 .flatten()
                 .find(|name| !allowed.iter().any(|known| known.eq_ignore_ascii_case(name)));
             missing.map_or(Ok(()), |name| {
-                Err(format!("the table needs the {kind} feature `{name}`, which s3mq doesn't have"))
+                Err(format!(
+                    "the table needs the {kind} feature `{name}`, which s3mq doesn't have"
+                ))
             })
         };
         match protocol.min_reader_version {
             ..=1 => {}
             2 => {} // column mapping
             3 => features(&protocol.reader_features, READER_FEATURES, "reader")?,
-            other => return Err(format!("the table needs reader version {other}; s3mq supports 1 to 3")),
+            other => {
+                return Err(format!(
+                    "the table needs reader version {other}; s3mq supports 1 to 3"
+                ));
+            }
         }
         if *self != Self::Read {
             match protocol.min_writer_version {
@@ -137,7 +174,9 @@ impl Access {
 
     fn check_metadata(&self, protocol: &Protocol, metadata: &Metadata) -> Result<(), String> {
         if let Some(mode) = mapping_mode(protocol, metadata).filter(|_| *self != Self::Read) {
-            return Err(format!("the table maps its columns (delta.columnMapping.mode={mode})"));
+            return Err(format!(
+                "the table maps its columns (delta.columnMapping.mode={mode})"
+            ));
         }
         let schema = declared(metadata)?;
         let is_of_bytes = match self {
@@ -158,9 +197,15 @@ impl Access {
         }
         // A column that the table is partitioned by is not in its files.
         let read = [schema.field(DATA), pathway_diff(&schema)];
-        let is_read = |column| read.iter().flatten().any(|field| field.name.eq_ignore_ascii_case(column));
+        let is_read = |column| {
+            read.iter()
+                .flatten()
+                .any(|field| field.name.eq_ignore_ascii_case(column))
+        };
         let mut partitions = metadata.partition_columns.iter();
-        if let Some(column) = partitions.find(|column| *self != Self::Read || is_read(column.as_str())) {
+        if let Some(column) =
+            partitions.find(|column| *self != Self::Read || is_read(column.as_str()))
+        {
             return Err(format!("it is partitioned by `{column}`"));
         }
         if *self == Self::Read {
@@ -182,7 +227,9 @@ impl Access {
             return Err(format!("it has the constraint `{name}`"));
         }
         for field in &schema.fields {
-            if field.metadata.get("delta.invariants").is_some() && protocol.supports("invariants", 2) {
+            if field.metadata.get("delta.invariants").is_some()
+                && protocol.supports("invariants", 2)
+            {
                 return Err(format!("its column `{}` has an invariant", field.name));
             }
             if field.metadata.get("delta.generationExpression").is_some()
@@ -195,12 +242,16 @@ impl Access {
                 && ![DATA, PRODUCER, SEQ].contains(&field.name.as_str())
             {
                 let name = &field.name;
-                return Err(format!("its column `{name}` must not be null, and s3mq doesn't write it"));
+                return Err(format!(
+                    "its column `{name}` must not be null, and s3mq doesn't write it"
+                ));
             }
         }
         match self {
             // Readers would take that column for the messages, and skip rows without it.
-            Self::WriteRows(_) if !has_rows(metadata) => Err("a column `data` was added to it".to_owned()),
+            Self::WriteRows(_) if !has_rows(metadata) => {
+                Err("a column `data` was added to it".to_owned())
+            }
             Self::WriteRows(written) => schema_for_writing(metadata)?.check_files(written),
             _ => Ok(()),
         }
@@ -210,19 +261,27 @@ impl Access {
 impl OptionalColumn {
     /// The optional columns that a table has.
     pub(crate) fn of(metadata: &Metadata) -> Vec<Self> {
-        let Ok(schema) = declared(metadata) else { return Vec::new() };
+        let Ok(schema) = declared(metadata) else {
+            return Vec::new();
+        };
         let is_there = |column: &Self| {
             let (name, data_type) = column.described();
             schema.type_of(name) == Some(data_type)
         };
-        [Self::Key, Self::DueUs].into_iter().filter(is_there).collect()
+        [Self::Key, Self::DueUs]
+            .into_iter()
+            .filter(is_there)
+            .collect()
     }
 }
 
 /// Whether no rows may be removed from a table.
 pub(crate) fn is_append_only(protocol: &Protocol, metadata: &Metadata) -> bool {
     protocol.supports("appendOnly", 2)
-        && metadata.configuration.get(APPEND_ONLY).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+        && metadata
+            .configuration
+            .get(APPEND_ONLY)
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
 /// Checks that a table has the optional columns that a producer will write.
@@ -232,7 +291,9 @@ pub(crate) fn check_columns(
     columns: &[OptionalColumn],
 ) -> Result<(), CoreError> {
     let has = OptionalColumn::of(metadata);
-    let Some(missing) = columns.iter().find(|column| !has.contains(column)) else { return Ok(()) };
+    let Some(missing) = columns.iter().find(|column| !has.contains(column)) else {
+        return Ok(());
+    };
     Err(lake.obstructed(Obstacle::MissingColumn(*missing)))
 }
 
@@ -241,7 +302,12 @@ mod tests {
     use super::*;
 
     fn protocol(reader: i32, writer: i32, features: &[&str]) -> Protocol {
-        let features = Some(features.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>());
+        let features = Some(
+            features
+                .iter()
+                .map(|name| (*name).to_owned())
+                .collect::<Vec<_>>(),
+        );
         Protocol {
             min_reader_version: reader,
             min_writer_version: writer,
@@ -265,24 +331,46 @@ mod tests {
     }
 
     fn ours() -> String {
-        [field("data", "binary"), field("producer", "integer"), field("seq", "long")].join(",")
+        [
+            field("data", "binary"),
+            field("producer", "integer"),
+            field("seq", "long"),
+        ]
+        .join(",")
     }
 
     #[test]
     fn our_own_table_may_be_written() {
         assert_eq!(Access::Write.check_protocol(&protocol(1, 2, &[])), Ok(()));
-        assert_eq!(Access::Write.check_protocol(&protocol(1, 7, &["appendOnly", "invariants"])), Ok(()));
-        assert_eq!(Access::Write.check_entry(None, Some(&metadata(&ours()))), Ok(()));
+        assert_eq!(
+            Access::Write.check_protocol(&protocol(1, 7, &["appendOnly", "invariants"])),
+            Ok(())
+        );
+        assert_eq!(
+            Access::Write.check_entry(None, Some(&metadata(&ours()))),
+            Ok(())
+        );
         let wider = [ours(), field("extra", "string")].join(",");
-        assert_eq!(Access::Write.check_entry(None, Some(&metadata(&wider))), Ok(()));
+        assert_eq!(
+            Access::Write.check_entry(None, Some(&metadata(&wider))),
+            Ok(())
+        );
     }
 
     #[test]
     fn features_we_lack_are_named() {
         for (access, protocol, name) in [
-            (Access::Write, protocol(3, 7, &["deletionVectors"]), "deletionVectors"),
+            (
+                Access::Write,
+                protocol(3, 7, &["deletionVectors"]),
+                "deletionVectors",
+            ),
             (Access::Read, protocol(3, 7, &["madeUp"]), "madeUp"),
-            (Access::Write, protocol(1, 7, &["rowTracking"]), "rowTracking"),
+            (
+                Access::Write,
+                protocol(1, 7, &["rowTracking"]),
+                "rowTracking",
+            ),
             (Access::Read, protocol(9, 9, &[]), "reader version 9"),
             (Access::Write, protocol(1, 5, &[]), "writer version 5"),
         ] {
@@ -300,12 +388,22 @@ mod tests {
                 .collect(),
             ..metadata(fields)
         };
-        let older = [(APPEND_ONLY, "true"), ("delta.enableExpiredLogCleanup", "false")];
+        let older = [
+            (APPEND_ONLY, "true"),
+            ("delta.enableExpiredLogCleanup", "false"),
+        ];
         let changed = [(APPEND_ONLY, "false"), older[1]];
-        assert!(is_created_by_s3mq(&configured(&field("other", "long"), &[(CREATED_BY, "s3mq/9.9.9")])));
+        assert!(is_created_by_s3mq(&configured(
+            &field("other", "long"),
+            &[(CREATED_BY, "s3mq/9.9.9")]
+        )));
         assert!(is_created_by_s3mq(&configured(&ours(), &older)));
         assert!(is_created_by_s3mq(&configured(&ours(), &changed)));
-        let more = [older[0], older[1], ("delta.logRetentionDuration", "interval 1 day")];
+        let more = [
+            older[0],
+            older[1],
+            ("delta.logRetentionDuration", "interval 1 day"),
+        ];
         let wider = [ours(), field("extra", "string")].join(",");
         for foreign in [
             metadata(&ours()),
@@ -320,9 +418,20 @@ mod tests {
 
     #[test]
     fn a_reader_needs_only_data() {
-        assert_eq!(Access::Read.check_entry(None, Some(&metadata(&field("data", "string")))), Ok(()));
-        assert!(Access::Read.check_entry(None, Some(&metadata(&field("data", "long")))).is_err());
-        assert!(Access::Read.check_entry(None, Some(&metadata(&field("other", "binary")))).is_err());
+        assert_eq!(
+            Access::Read.check_entry(None, Some(&metadata(&field("data", "string")))),
+            Ok(())
+        );
+        assert!(
+            Access::Read
+                .check_entry(None, Some(&metadata(&field("data", "long"))))
+                .is_err()
+        );
+        assert!(
+            Access::Read
+                .check_entry(None, Some(&metadata(&field("other", "binary"))))
+                .is_err()
+        );
     }
 
     #[test]
@@ -330,20 +439,36 @@ mod tests {
         let mut partitioned = metadata(&ours());
         partitioned.partition_columns = vec!["day".to_owned()];
         let mut constrained = metadata(&ours());
-        constrained.configuration.insert("delta.constraints.c".to_owned(), "x > 0".to_owned());
+        constrained
+            .configuration
+            .insert("delta.constraints.c".to_owned(), "x > 0".to_owned());
         let mut mapped = metadata(&ours());
-        mapped.configuration.insert("delta.columnMapping.mode".to_owned(), "name".to_owned());
+        mapped
+            .configuration
+            .insert("delta.columnMapping.mode".to_owned(), "name".to_owned());
         let invariant = metadata(&format!(
             r#"{},{{"name":"x","type":"long","nullable":true,"metadata":{{"delta.invariants":"{{}}"}}}}"#,
             ours()
         ));
         let generated = metadata(&ours().replace("{}", r#"{"delta.generationExpression":"1"}"#));
-        let not_null =
-            metadata(&format!(r#"{},{{"name":"x","type":"long","nullable":false,"metadata":{{}}}}"#, ours()));
+        let not_null = metadata(&format!(
+            r#"{},{{"name":"x","type":"long","nullable":false,"metadata":{{}}}}"#,
+            ours()
+        ));
         let foreign = metadata(&field("data", "binary"));
-        for refused in [partitioned, constrained, mapped, invariant, generated, not_null, foreign] {
+        for refused in [
+            partitioned,
+            constrained,
+            mapped,
+            invariant,
+            generated,
+            not_null,
+            foreign,
+        ] {
             assert!(
-                Access::Write.check_entry(Some(&protocol(2, 4, &[])), Some(&refused)).is_err(),
+                Access::Write
+                    .check_entry(Some(&protocol(2, 4, &[])), Some(&refused))
+                    .is_err(),
                 "{refused:?}"
             );
         }
@@ -351,16 +476,30 @@ mod tests {
 
     #[test]
     fn a_property_counts_only_if_the_protocol_has_its_feature() {
-        let mut stray =
-            metadata(&ours().replace("{}", r#"{"delta.invariants":"{}","delta.generationExpression":"1"}"#));
-        for (name, value) in
-            [("delta.columnMapping.mode", "name"), ("delta.constraints.c", "x > 0"), (APPEND_ONLY, "true")]
-        {
-            stray.configuration.insert(name.to_owned(), value.to_owned());
+        let mut stray = metadata(&ours().replace(
+            "{}",
+            r#"{"delta.invariants":"{}","delta.generationExpression":"1"}"#,
+        ));
+        for (name, value) in [
+            ("delta.columnMapping.mode", "name"),
+            ("delta.constraints.c", "x > 0"),
+            (APPEND_ONLY, "true"),
+        ] {
+            stray
+                .configuration
+                .insert(name.to_owned(), value.to_owned());
         }
-        for lacking in [protocol(1, 1, &[]), protocol(1, 7, &["changeDataFeed"]), protocol(3, 7, &[])] {
+        for lacking in [
+            protocol(1, 1, &[]),
+            protocol(1, 7, &["changeDataFeed"]),
+            protocol(3, 7, &[]),
+        ] {
             for access in [Access::Read, Access::Write] {
-                assert_eq!(access.check_entry(Some(&lacking), Some(&stray)), Ok(()), "{lacking:?}");
+                assert_eq!(
+                    access.check_entry(Some(&lacking), Some(&stray)),
+                    Ok(()),
+                    "{lacking:?}"
+                );
             }
             assert!(!is_append_only(&lacking, &stray));
         }
@@ -369,10 +508,15 @@ mod tests {
             ("invariants", "invariant"),
             ("generatedColumns", "generated"),
         ] {
-            let refused = Access::Write.check_entry(Some(&protocol(1, 7, &[feature])), Some(&stray));
+            let refused =
+                Access::Write.check_entry(Some(&protocol(1, 7, &[feature])), Some(&stray));
             assert!(refused.unwrap_err().contains(named));
         }
-        assert!(Access::Read.check_entry(Some(&protocol(3, 7, &["columnMapping"])), Some(&stray)).is_err());
+        assert!(
+            Access::Read
+                .check_entry(Some(&protocol(3, 7, &["columnMapping"])), Some(&stray))
+                .is_err()
+        );
         assert!(
             is_append_only(&protocol(1, 2, &[]), &stray)
                 && is_append_only(&protocol(1, 7, &["appendOnly"]), &stray)

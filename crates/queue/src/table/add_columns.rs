@@ -1,5 +1,6 @@
-//! Adding columns to a table. A `metaData` action replaces the whole schema, so it must not follow another writer's change
-//! that it doesn't contain. Appends don't conflict with it: their files only lack nullable columns.
+//! Adding columns to a table. A `metaData` action replaces the whole schema, so it must not follow
+//! another writer's change that it doesn't contain. Appends don't conflict with it: their files
+//! only lack nullable columns.
 
 use bytes::Bytes;
 use s3mq_rows::Schema;
@@ -24,26 +25,49 @@ pub(crate) fn with_columns(table: &Opened, given: &Schema) -> Result<Option<Stri
             .configuration
             .get("delta.enableChangeDataFeed")
             .is_some_and(|on| on.eq_ignore_ascii_case("true"));
-    let is_reserved = |name: &&String| CHANGE_FEED_COLUMNS.iter().any(|own| own.eq_ignore_ascii_case(name));
-    if let Some(name) =
-        given.arrow().fields().iter().map(|field| field.name()).find(is_reserved).filter(|_| has_feed)
+    let is_reserved = |name: &&String| {
+        CHANGE_FEED_COLUMNS
+            .iter()
+            .any(|own| own.eq_ignore_ascii_case(name))
+    };
+    if let Some(name) = given
+        .arrow()
+        .fields()
+        .iter()
+        .map(|field| field.name())
+        .find(is_reserved)
+        .filter(|_| has_feed)
     {
-        return Err(format!("its change data feed reserves the name `{name}`; rename that column"));
+        return Err(format!(
+            "its change data feed reserves the name `{name}`; rename that column"
+        ));
     }
     let allows_ntz = table.protocol.supports("timestampNtz", 7);
-    given.added_to(schema_string(&table.metadata)?, allows_ntz).map_err(|error| error.to_string())
+    given
+        .added_to(schema_string(&table.metadata)?, allows_ntz)
+        .map_err(|error| error.to_string())
 }
 
-/// Commits this schema, unless another writer has changed the table since it was opened. Open the table again to see the
-/// outcome.
-pub(crate) async fn try_commit_schema(lake: &Lake, table: &Opened, schema: String) -> Result<(), CoreError> {
-    let mut metadata = table.whole_metadata().map_err(|detail| lake.cannot("add columns to", detail))?;
+/// Commits this schema, unless another writer has changed the table since it was opened. Open the
+/// table again to see the outcome.
+pub(crate) async fn try_commit_schema(
+    lake: &Lake,
+    table: &Opened,
+    schema: String,
+) -> Result<(), CoreError> {
+    let mut metadata = table
+        .whole_metadata()
+        .map_err(|detail| lake.cannot("add columns to", detail))?;
     metadata["schemaString"] = schema.into();
     let commit_id = random::id();
-    let entry = commit_of_metadata("ADD COLUMNS", commit_id, lake.store().now_ms(), &metadata).into();
+    let entry =
+        commit_of_metadata("ADD COLUMNS", commit_id, lake.store().now_ms(), &metadata).into();
     let mut committer =
         Committer::after(lake.clone(), table.version, table.asked).with_access(Access::Maintain);
-    match committer.commit_proposal(&mut NewSchema(Fixed { commit_id, entry })).await {
+    match committer
+        .commit_proposal(&mut NewSchema(Fixed { commit_id, entry }))
+        .await
+    {
         Ok(_) | Err(NotCommitted::Outdated) => Ok(()),
         Err(NotCommitted::Failed(error)) => Err(error),
     }

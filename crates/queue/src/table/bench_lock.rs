@@ -18,24 +18,39 @@ use crate::storage::StoreError;
 /// How long the lease lasts without a renewal.
 const BENCH_LEASE: Duration = Duration::from_secs(30);
 
-/// Keeps other benches from using the prefix of `lake` until the lease is released; `holder` is shown to them.
+/// Keeps other benches from using the prefix of `lake` until the lease is released; `holder` is
+/// shown to them.
 pub(crate) async fn lock_prefix(lake: &Lake, holder: &str) -> Result<Lease, CoreError> {
     lock_at(lake, lake.prefix().join(BENCH_LOCK), holder).await
 }
 
 async fn lock_at(lake: &Lake, lock: Path, holder: &str) -> Result<Lease, CoreError> {
-    let prefix = lock.as_ref().strip_suffix(BENCH_LOCK).unwrap_or_default().trim_end_matches('/').to_owned();
+    let prefix = lock
+        .as_ref()
+        .strip_suffix(BENCH_LOCK)
+        .unwrap_or_default()
+        .trim_end_matches('/')
+        .to_owned();
     let lease = Lease::take(lake.store(), lock, holder, BENCH_LEASE).await;
     let words = |remedy| lake.store().words(remedy);
     let refused = lease.map_err(|error| match error {
         CoreError::LeaseHeld { holder, .. } => {
-            format!("cannot lock {prefix} (held by {holder}): {}", Obstacle::LockHeld.with_remedy(words))
+            format!(
+                "cannot lock {prefix} (held by {holder}): {}",
+                Obstacle::LockHeld.with_remedy(words)
+            )
         }
         CoreError::LeaseForeign(_) => {
-            format!("cannot lock {prefix}: {error}; {}", Obstacle::LockUnusable.with_remedy(words))
+            format!(
+                "cannot lock {prefix}: {error}; {}",
+                Obstacle::LockUnusable.with_remedy(words)
+            )
         }
         CoreError::NoConditions(_) => {
-            format!("cannot lock {prefix} again: {error}; {}", Obstacle::LockUnusable.with_remedy(words))
+            format!(
+                "cannot lock {prefix} again: {error}; {}",
+                Obstacle::LockUnusable.with_remedy(words)
+            )
         }
         error => format!("cannot lock {prefix}: {error}"),
     });
@@ -57,18 +72,28 @@ pub(crate) fn lock_out_benches<'a>(
                 locks.insert(above);
             }
         }
-        // A listing may lack a lock, which is overwritten all the time. So it is also looked for above each table.
+        // A listing may lack a lock, which is overwritten all the time. So it is also looked for
+        // above each table.
         let mut unlisted = BTreeSet::new();
         let mut listing = objects::list(lake, None);
         let failed = |error| lake.failed(format!("LIST of {}", lake.describe()), &error);
-        while let Some(ObjectMeta { location: key, .. }) = listing.try_next().await.map_err(failed)? {
+        while let Some(ObjectMeta { location: key, .. }) =
+            listing.try_next().await.map_err(failed)?
+        {
             if key.filename() == Some(BENCH_LOCK) {
                 locks.insert(key);
             } else if let Form::Ours(table) = form_of(&lake.relative(&key)) {
-                unlisted.extend(table.match_indices('/').map(|(end, _)| table[..end].to_owned()));
+                unlisted.extend(
+                    table
+                        .match_indices('/')
+                        .map(|(end, _)| table[..end].to_owned()),
+                );
             }
         }
-        for lock in unlisted.iter().map(|above| lake.prefix().join(&format!("{above}/{BENCH_LOCK}"))) {
+        for lock in unlisted
+            .iter()
+            .map(|above| lake.prefix().join(&format!("{above}/{BENCH_LOCK}")))
+        {
             if !locks.contains(&lock) && is_visible(lake, &lock).await? {
                 locks.insert(lock);
             }
@@ -76,14 +101,19 @@ pub(crate) fn lock_out_benches<'a>(
         let mut leases = Vec::new();
         for lock in locks {
             // No bench can work on a store that is too full for a lock.
-            let lease = lake.store().unless_full(lock_at(lake, lock, holder)).await.transpose()?;
+            let lease = lake
+                .store()
+                .unless_full(lock_at(lake, lock, holder))
+                .await
+                .transpose()?;
             leases.extend(lease.map(Lease::released_on_drop));
         }
         Ok(leases)
     })
 }
 
-/// Whether an object exists and may be read. Credentials for one prefix can't see the locks above it.
+/// Whether an object exists and may be read. Credentials for one prefix can't see the locks above
+/// it.
 async fn is_visible(lake: &Lake, key: &Path) -> Result<bool, CoreError> {
     // One 404 proves nothing.
     for _ in 0..2 {
@@ -91,7 +121,9 @@ async fn is_visible(lake: &Lake, key: &Path) -> Result<bool, CoreError> {
             Ok(_) => return Ok(true),
             Err(object_store::Error::NotFound { .. }) => {}
             Err(object_store::Error::PermissionDenied { .. }) => break,
-            Err(error) => return Err(lake.failed(format!("GET of {}", lake.describe_key(key)), &error)),
+            Err(error) => {
+                return Err(lake.failed(format!("GET of {}", lake.describe_key(key)), &error));
+            }
         }
     }
     Ok(false)

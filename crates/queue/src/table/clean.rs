@@ -1,4 +1,5 @@
-//! Deletes what `ownership` says is ours. This needs no free space, and can be continued after an interruption.
+//! Deletes what `ownership` says is ours. This needs no free space, and can be continued after an
+//! interruption.
 
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, future, stream};
@@ -10,15 +11,17 @@ use super::ownership::{delete, is_made_by_s3mq, own_directory, write_marker};
 use crate::error::{CoreError, Foreign};
 use crate::log::lake::Lake;
 
-/// The most passes of deletion, which take 75 s in all. Producers stop within three passes, but an idle consumer renews its
-/// lease until it next checks the log, which it does once a minute.
+/// The most passes of deletion, which take 75 s in all. Producers stop within three passes, but an
+/// idle consumer renews its lease until it next checks the log, which it does once a minute.
 const MAX_PASSES: u32 = 30;
 
-/// Deletes what s3mq made in the directory of `lake`, which nobody may be using, and returns the other objects there,
-/// which it leaves.
+/// Deletes what s3mq made in the directory of `lake`, which nobody may be using, and returns the
+/// other objects there, which it leaves.
 pub(crate) fn empty_directory(lake: &Lake) -> BoxFuture<'_, Result<Option<Foreign>, CoreError>> {
     Box::pin(async move {
-        let (true, foreign) = own_directory(lake).await? else { return Ok(None) };
+        let (true, foreign) = own_directory(lake).await? else {
+            return Ok(None);
+        };
         delete_all_but_the_marker(lake).await?;
         delete_marker(lake).await?;
         Ok(foreign)
@@ -40,12 +43,17 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
             if in_use.is_empty() {
                 break;
             }
-            // A writer that has committed nothing for this long looks for its table before it commits again.
+            // A writer that has committed nothing for this long looks for its table before it
+            // commits again.
             tokio::time::sleep(TIP_MAY_BE_STALE * 5 / 4).await;
             for lake in std::mem::take(&mut in_use) {
                 let is_made_anew = lake.read_entry(0).await?.is_some();
                 // Twice, since a listing may lack what is being written.
-                let is_in_use = async || delete_where(lake, |_| true).await.map(|deleted| deleted > 0);
+                let is_in_use = async || {
+                    delete_where(lake, |_| true)
+                        .await
+                        .map(|deleted| deleted > 0)
+                };
                 match !is_made_anew && (is_in_use().await? || is_in_use().await?) {
                     true => in_use.push(lake),
                     false => delete_marker(lake).await?,
@@ -53,32 +61,52 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
             }
         }
         let advice = "some process keeps writing to it; stop that process, and delete it again";
-        in_use.first().map_or(Ok(()), |lake| Err(lake.cannot("delete", advice.to_owned())))
+        in_use
+            .first()
+            .map_or(Ok(()), |lake| Err(lake.cannot("delete", advice.to_owned())))
     })
 }
 
-/// The proof that the directory is ours is deleted last: the marker or, if there is no room for one, the log.
+/// The proof that the directory is ours is deleted last: the marker or, if there is no room for
+/// one, the log.
 async fn delete_all_but_the_marker(lake: &Lake) -> Result<(), CoreError> {
-    if lake.store().unless_full(write_marker(lake, true)).await.transpose()?.is_none() {
+    if lake
+        .store()
+        .unless_full(write_marker(lake, true))
+        .await
+        .transpose()?
+        .is_none()
+    {
         delete_where(lake, |key| !key.starts_with("_delta_log/")).await?;
         let first = lake.relative(&lake.entry_key(0));
         delete_where(lake, move |key| key != first).await?;
     }
     delete_where(lake, |_| true).await?;
-    // Delete version 0 by name: a listing may lack it, and it would then look like the start of a new table.
-    delete(lake, stream::iter([Ok(lake.entry_key(0))]).boxed()).await.map(drop)
+    // Delete version 0 by name: a listing may lack it, and it would then look like the start of a
+    // new table.
+    delete(lake, stream::iter([Ok(lake.entry_key(0))]).boxed())
+        .await
+        .map(drop)
 }
 
-/// Deletes those of our objects that `is_due` chooses by their relative keys, except the marker. Returns how many.
-async fn delete_where(lake: &Lake, is_due: impl Fn(&str) -> bool + Send + 'static) -> Result<u64, CoreError> {
+/// Deletes those of our objects that `is_due` chooses by their relative keys, except the marker.
+/// Returns how many.
+async fn delete_where(
+    lake: &Lake,
+    is_due: impl Fn(&str) -> bool + Send + 'static,
+) -> Result<u64, CoreError> {
     let place = lake.clone();
-    let keys = list(lake, None).map_ok(|object| object.location).try_filter(move |key| {
-        let key = place.relative(key);
-        future::ready(is_of_this_directory(&key) && key != MARKER && is_due(&key))
-    });
+    let keys = list(lake, None)
+        .map_ok(|object| object.location)
+        .try_filter(move |key| {
+            let key = place.relative(key);
+            future::ready(is_of_this_directory(&key) && key != MARKER && is_due(&key))
+        });
     delete_all(lake, keys.boxed()).await
 }
 
 async fn delete_marker(lake: &Lake) -> Result<(), CoreError> {
-    delete(lake, stream::iter([Ok(lake.prefix().join(MARKER))]).boxed()).await.map(drop)
+    delete(lake, stream::iter([Ok(lake.prefix().join(MARKER))]).boxed())
+        .await
+        .map(drop)
 }

@@ -1,7 +1,9 @@
-//! Commits: one conditional PUT each, and finding out whether it was applied (`docs/decisions/0001`, `0002`).
+//! Commits: one conditional PUT each, and finding out whether it was applied
+//! (`docs/decisions/0001`, `0002`).
 //!
-//! Any answer except success is checked against the log. The next version is tried only if the entry of this one was read
-//! and is another writer's, or if no PUT of ours can have been applied and a listing shows later versions.
+//! Any answer except success is checked against the log. The next version is tried only if the
+//! entry of this one was read and is another writer's, or if no PUT of ours can have been applied
+//! and a listing shows later versions.
 
 mod late;
 mod stray;
@@ -49,15 +51,16 @@ pub(crate) trait Proposal {
     /// Why the proposal can't be committed: any [`CoreError`], or a reason of its own.
     type Error: From<CoreError>;
 
-    /// The commit id in every entry of the proposal. It identifies an entry as ours if the answer to the PUT was lost.
+    /// The commit id in every entry of the proposal. It identifies an entry as ours if the answer
+    /// to the PUT was lost.
     fn commit_id(&self) -> Uuid;
 
-    /// The entry to PUT, given the versions that were passed or skipped so far. The bytes stay the same until more versions
-    /// pass, since the entry may be PUT again.
+    /// The entry to PUT, given the versions that were passed or skipped so far. The bytes stay the
+    /// same until more versions pass, since the entry may be PUT again.
     fn entry(&self) -> Bytes;
 
-    /// Our own files in the entry. Before each version is tried, they are stored again if they have got too old, and lose
-    /// the statistics that the table excludes by then.
+    /// Our own files in the entry. Before each version is tried, they are stored again if they have
+    /// got too old, and lose the statistics that the table excludes by then.
     fn files_to_keep(&mut self) -> &mut [StoredFile] {
         &mut []
     }
@@ -67,13 +70,15 @@ pub(crate) trait Proposal {
         Ok(())
     }
 
-    /// Called if versions before `next` weren't read, because the log was cleaned in the meantime. Does nothing by default.
+    /// Called if versions before `next` weren't read, because the log was cleaned in the meantime.
+    /// Does nothing by default.
     fn skipped(&mut self, _next: u64) -> Result<(), Self::Error> {
         Ok(())
     }
 }
 
-/// An entry that doesn't depend on what others commit. The default is used to read the log without committing anything.
+/// An entry that doesn't depend on what others commit. The default is used to read the log without
+/// committing anything.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Fixed {
     pub commit_id: Uuid,
@@ -99,11 +104,12 @@ pub(crate) struct Committer {
     /// The access that other writers' changes to the table must still allow.
     access: Access,
     next: u64,
-    /// When the request was sent that showed the end of the log, the version before `next`. The time of the answer doesn't
-    /// count: it may have been delayed, or this process suspended before reading it.
+    /// When the request was sent that showed the end of the log, the version before `next`. The
+    /// time of the answer doesn't count: it may have been delayed, or this process suspended before
+    /// reading it.
     tip_seen: BootInstant,
-    /// Whether a long pause came since the last commit. The entries seen after it may be old enough to be cleaned away
-    /// at any moment.
+    /// Whether a long pause came since the last commit. The entries seen after it may be old enough
+    /// to be cleaned away at any moment.
     was_paused: bool,
     /// How old `tip_seen` may be when a PUT is sent.
     stale_after: Duration,
@@ -123,20 +129,23 @@ pub(crate) struct Committer {
     turns: Turns,
 }
 
-/// How long after the end of the log was seen the next version may be PUT without checking again. If the log was cleaned
-/// beyond that version in the meantime, the store accepts the PUT all the same, and no reader finds the entry.
+/// How long after the end of the log was seen the next version may be PUT without checking again.
+/// If the log was cleaned beyond that version in the meantime, the store accepts the PUT all the
+/// same, and no reader finds the entry.
 pub(crate) const TIP_MAY_BE_STALE: Duration = Duration::from_secs(2);
 
 /// The most entries that are requested at once.
 const MAX_READS_AT_ONCE: u64 = 16;
-/// A producer that reads this many versions in a row has a backlog, and isn't just competing with other producers.
+/// A producer that reads this many versions in a row has a backlog, and isn't just competing with
+/// other producers.
 const BEHIND: u64 = 64;
 /// The weight of the latest count in the moving average `others`.
 const OTHERS_GAIN: f64 = 0.25;
 
-/// The number of refusals in a row after which a commit fails although each version turned out to be another writer's. Such
-/// a version doesn't show whether the refusal was a conflict, since it may have been taken after the refusal. If others
-/// keep committing, a free version that would show it may never come.
+/// The number of refusals in a row after which a commit fails although each version turned out to
+/// be another writer's. Such a version doesn't show whether the refusal was a conflict, since it
+/// may have been taken after the refusal. If others keep committing, a free version that would show
+/// it may never come.
 const MAX_REFUSALS: u32 = 5;
 
 pub(crate) const FIRST_PAUSE: Duration = Duration::from_millis(2);
@@ -144,7 +153,8 @@ pub(crate) const FIRST_PAUSE: Duration = Duration::from_millis(2);
 const MAX_PAUSE_AFTER_A_CONFLICT: Duration = Duration::from_millis(100);
 
 impl Committer {
-    /// A committer that continues after `tip`, the table's latest version according to a request sent at `tip_seen`.
+    /// A committer that continues after `tip`, the table's latest version according to a request
+    /// sent at `tip_seen`.
     pub(crate) fn after(lake: Lake, tip: u64, tip_seen: BootInstant) -> Self {
         let timeout = lake.store().config().retry_timeout;
         Self {
@@ -170,10 +180,12 @@ impl Committer {
         Self { access, ..self }
     }
 
-    /// Commits files with this schema from now on. Fails if the table is known to have lost one of its columns again.
+    /// Commits files with this schema from now on. Fails if the table is known to have lost one of
+    /// its columns again.
     pub(crate) fn set_schema(&mut self, schema: Schema) -> Result<(), CoreError> {
         if let Some(known) = self.lake.known_metadata() {
-            let checked = schema_for_writing(&known.metadata).and_then(|table| table.check_files(&schema));
+            let checked =
+                schema_for_writing(&known.metadata).and_then(|table| table.check_files(&schema));
             checked.map_err(|reason| self.access.refused(&self.lake, reason))?;
         }
         self.access = Access::WriteRows(schema);
@@ -182,29 +194,41 @@ impl Committer {
 
     /// Collects the entries that the committer writes and reads in `recent`.
     pub(crate) fn with_recent_entries(self, recent: RecentEntries) -> Self {
-        Self { recent: Some(recent), ..self }
+        Self {
+            recent: Some(recent),
+            ..self
+        }
     }
 
-    /// A committer for `version`, for the sole writer of a table, which commits many versions at once and in any order.
+    /// A committer for `version`, for the sole writer of a table, which commits many versions at
+    /// once and in any order.
     pub(crate) fn of_version(lake: Lake, version: u64) -> Self {
-        Self { stale_after: Duration::MAX, ..Self::after(lake, version - 1, BootInstant::now()) }
+        Self {
+            stale_after: Duration::MAX,
+            ..Self::after(lake, version - 1, BootInstant::now())
+        }
     }
 
     /// Commits `entry`, which carries `commit_id`, at the next version that is free.
     ///
     /// # Errors
     /// The same errors as [`Committer::commit_proposal`].
-    pub(crate) async fn commit(&mut self, entry: Bytes, commit_id: Uuid) -> Result<Committed, CoreError> {
+    pub(crate) async fn commit(
+        &mut self,
+        entry: Bytes,
+        commit_id: Uuid,
+    ) -> Result<Committed, CoreError> {
         self.commit_proposal(&mut Fixed { commit_id, entry }).await
     }
 
-    /// Commits the proposal at the next free version. All versions before it are read and given to [`Proposal::passed`],
-    /// unless [`Proposal::skipped`] says that some were not.
+    /// Commits the proposal at the next free version. All versions before it are read and given to
+    /// [`Proposal::passed`], unless [`Proposal::skipped`] says that some were not.
     ///
     /// # Errors
-    /// [`CoreError::Commit`] when the store refuses, the deadline passes, or the log was cleaned beyond the version;
-    /// [`CoreError::Unsupported`] when another writer made the table one that we may not write to; [`CoreError::MadeAnew`]
-    /// when the table isn't there any more; and the proposal's own errors.
+    /// [`CoreError::Commit`] when the store refuses, the deadline passes, or the log was cleaned
+    /// beyond the version; [`CoreError::Unsupported`] when another writer made the table one that
+    /// we may not write to; [`CoreError::MadeAnew`] when the table isn't there any more; and the
+    /// proposal's own errors.
     pub(crate) async fn commit_proposal<P: Proposal>(
         &mut self,
         proposal: &mut P,
@@ -232,19 +256,29 @@ impl Committer {
                 }
             }
             if !unsure {
-                // A freeze after this is harmless: retention deletes a file only once later versions exist.
+                // A freeze after this is harmless: retention deletes a file only once later
+                // versions exist.
                 store_again_if_old(&self.lake, proposal.files_to_keep()).await?;
                 restrict_stats(&self.lake, proposal.files_to_keep());
             }
             entry = naming_table(proposal.entry(), self.lake.table_id());
-            let put = self.lake.write_entry(self.next, entry.clone(), proposal.commit_id());
+            let put = self
+                .lake
+                .write_entry(self.next, entry.clone(), proposal.commit_id());
             let (written, sent) = put.await?;
             retries += sent - 1;
             // While this process was suspended, another table may have replaced ours.
             if self.tip_seen.elapsed() > self.stale_after
                 && let Err(gone @ CoreError::MadeAnew { .. }) = self.witness.check(&self.lake).await
             {
-                stray::repair(&self.lake, &self.access, self.next, &entry, proposal.files_to_keep()).await;
+                stray::repair(
+                    &self.lake,
+                    &self.access,
+                    self.next,
+                    &entry,
+                    proposal.files_to_keep(),
+                )
+                .await;
                 return Err(gone.into());
             }
             let refusal = match written {
@@ -252,22 +286,30 @@ impl Committer {
                 Written::Exists => None,
                 Written::Refused(problem) => Some(problem),
             };
-            refusals_in_a_row = if refusal.is_some() { refusals_in_a_row + 1 } else { 0 };
+            refusals_in_a_row = if refusal.is_some() {
+                refusals_in_a_row + 1
+            } else {
+                0
+            };
             let tried_version = self.next;
             let found = self.read_to_tip(proposal).await;
             let is_taken = self.next > tried_version;
             self.lost_puts += u32::from(is_taken);
-            let refused = |attempts, detail| P::Error::from(failed(tried_version, start, attempts, detail));
+            let refused =
+                |attempts, detail| P::Error::from(failed(tried_version, start, attempts, detail));
             match (found, refusal) {
                 (Ok(Found::Ours), _) => break,
-                // A proxy may have refused a PUT that the store applied, so the log decides. If the version is another
-                // writer's, try the next one.
-                (Ok(Found::Nothing), Some(problem)) if !is_taken || refusals_in_a_row == MAX_REFUSALS => {
+                // A proxy may have refused a PUT that the store applied, so the log decides. If the
+                // version is another writer's, try the next one.
+                (Ok(Found::Nothing), Some(problem))
+                    if !is_taken || refusals_in_a_row == MAX_REFUSALS =>
+                {
                     return Err(refused(retries + 1, problem));
                 }
                 (Err(_), Some(problem)) if !is_taken => {
-                    let detail =
-                        format!("{problem}; the log can't be read, so the commit may have succeeded");
+                    let detail = format!(
+                        "{problem}; the log can't be read, so the commit may have succeeded"
+                    );
                     return Err(refused(retries + 1, detail));
                 }
                 (Err(error), _) => return Err(error),
@@ -288,8 +330,8 @@ impl Committer {
             // Others' commits succeed, so the store works: the timeout starts again.
             tried = store.available_time();
             if self.lost_puts > 1 {
-                // After one lost PUT, try again at once, since the log was read to its end. Producers that lose more often
-                // are competing with each other.
+                // After one lost PUT, try again at once, since the log was read to its end.
+                // Producers that lose more often are competing with each other.
                 Box::pin(asking.lost(&self.lake, start, self.lost_puts)).await;
                 backoff.pause(MAX_PAUSE_AFTER_A_CONFLICT).await;
                 if let Found::Ours = self.read_to_tip(proposal).await? {
@@ -308,24 +350,34 @@ impl Committer {
     }
 
     /// Finishes a commit whose entry was written, after checking that readers can find it.
-    async fn confirm_commit(&mut self, start: BootInstant, retries: u32) -> Result<Committed, CoreError> {
+    async fn confirm_commit(
+        &mut self,
+        start: BootInstant,
+        retries: u32,
+    ) -> Result<Committed, CoreError> {
         let version = self.next;
         // The process may have been suspended between the last check and the PUT.
         let is_passed = !self.tip_exists().await? && self.is_passed().await?;
         if is_passed || (self.was_paused && is_cleaned(&self.lake, version).await?) {
             take_back_if_late(&self.lake, version).await?;
-            let detail = "the log was cleaned up to this version meanwhile; readers may never see it";
+            let detail =
+                "the log was cleaned up to this version meanwhile; readers may never see it";
             return Err(failed(version, start, retries + 1, detail.to_owned()));
         }
         self.next += 1;
         self.was_paused = false;
         self.tip_seen = self.tip_seen.max(start);
-        // The count is capped, since the many versions that come during a long pause say nothing about how many usually come
-        // between two of ours.
+        // The count is capped, since the many versions that come during a long pause say nothing
+        // about how many usually come between two of ours.
         let passed = f64::from(std::mem::take(&mut self.passed)).min(MAX_READS_AT_ONCE as f64);
         self.others += OTHERS_GAIN * (passed - self.others);
         let conflicts = std::mem::take(&mut self.lost_puts);
-        Ok(Committed { version, retries, conflicts, took_us: start.elapsed().as_micros() as i64 })
+        Ok(Committed {
+            version,
+            retries,
+            conflicts,
+            took_us: start.elapsed().as_micros() as i64,
+        })
     }
 
     /// Pauses if our commits have left other producers no chance for a while.
@@ -343,21 +395,27 @@ impl Committer {
         self.next - 1
     }
 
-    /// Whether others commit as well, so that some of their versions usually come between two of ours.
+    /// Whether others commit as well, so that some of their versions usually come between two of
+    /// ours.
     pub(crate) fn is_contended(&self) -> bool {
         self.others >= 0.5
     }
 
-    /// Reads what others have committed, so that the next PUT is for a version that is free as far as is known.
+    /// Reads what others have committed, so that the next PUT is for a version that is free as far
+    /// as is known.
     ///
     /// # Errors
     /// The errors of [`Committer::commit`], which would fail in the same way.
     pub(crate) async fn catch_up(&mut self) -> Result<(), CoreError> {
-        // The GET that misses comes last: the later it is, the less time others have to take its version.
-        self.read_from_next(&mut Fixed::default(), self.expected_entries().max(1)).await.map(drop)
+        // The GET that misses comes last: the later it is, the less time others have to take its
+        // version.
+        self.read_from_next(&mut Fixed::default(), self.expected_entries().max(1))
+            .await
+            .map(drop)
     }
 
-    /// Like [`Committer::catch_up`] after a pause of any length, in which the log may have been cleaned.
+    /// Like [`Committer::catch_up`] after a pause of any length, in which the log may have been
+    /// cleaned.
     pub(crate) async fn find_tip(&mut self) -> Result<u64, CoreError> {
         if !self.tip_exists().await? {
             // The inner error is only about a PUT.
@@ -366,9 +424,14 @@ impl Committer {
         self.catch_up().await.map(|()| self.tip())
     }
 
-    /// Reads the log from `next` on, up to the first version that is ours or doesn't exist, which becomes `next`.
-    pub(crate) async fn read_to_tip<P: Proposal>(&mut self, proposal: &mut P) -> Result<Found, P::Error> {
-        self.read_from_next(proposal, self.expected_entries() + 1).await
+    /// Reads the log from `next` on, up to the first version that is ours or doesn't exist, which
+    /// becomes `next`.
+    pub(crate) async fn read_to_tip<P: Proposal>(
+        &mut self,
+        proposal: &mut P,
+    ) -> Result<Found, P::Error> {
+        self.read_from_next(proposal, self.expected_entries() + 1)
+            .await
     }
 
     /// How many unread entries others have probably committed since our last commit.
@@ -376,9 +439,13 @@ impl Committer {
         (self.others - f64::from(self.passed)).max(0.0).round() as u64
     }
 
-    /// Requests `first` entries at once. Each GET beyond the end of the log is paid for, so later rounds request one entry,
-    /// then two, then four.
-    async fn read_from_next<P: Proposal>(&mut self, proposal: &mut P, first: u64) -> Result<Found, P::Error> {
+    /// Requests `first` entries at once. Each GET beyond the end of the log is paid for, so later
+    /// rounds request one entry, then two, then four.
+    async fn read_from_next<P: Proposal>(
+        &mut self,
+        proposal: &mut P,
+        first: u64,
+    ) -> Result<Found, P::Error> {
         let (mut at_once, mut then) = (first.min(MAX_READS_AT_ONCE), 1);
         let mut behind_at = self.next + BEHIND;
         loop {
@@ -393,13 +460,16 @@ impl Committer {
             }
             let asked = BootInstant::now();
             let lake = self.lake.clone();
-            let entries =
-                stream::iter(self.next..self.next + at_once).map(|version| lake.poll_entry(version));
+            let entries = stream::iter(self.next..self.next + at_once)
+                .map(|version| lake.poll_entry(version));
             let mut entries = entries.buffered(at_once as usize);
             // The remaining GETs are cancelled on return, and their errors ignored.
             while let Some((bytes, _)) = entries.try_next().await? {
-                // This can follow a PUT that was answered "exists": the store may answer 409 without having an object.
-                let Some(bytes) = bytes else { return Ok(Found::Nothing) };
+                // This can follow a PUT that was answered "exists": the store may answer 409
+                // without having an object.
+                let Some(bytes) = bytes else {
+                    return Ok(Found::Nothing);
+                };
                 if let Some(found) = self.pass(&bytes, asked, proposal).await? {
                     return Ok(found);
                 }
@@ -408,7 +478,8 @@ impl Committer {
         }
     }
 
-    /// Goes past the entry of `next`, which a GET sent at `asked` has found, unless the reading ends with it.
+    /// Goes past the entry of `next`, which a GET sent at `asked` has found, unless the reading
+    /// ends with it.
     async fn pass<P: Proposal>(
         &mut self,
         bytes: &Bytes,
@@ -416,7 +487,8 @@ impl Committer {
         proposal: &mut P,
     ) -> Result<Option<Found>, P::Error> {
         let version = self.next;
-        let entry = Entry::parse(bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
+        let entry =
+            Entry::parse(bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
         if entry.commit_id == Some(proposal.commit_id()) {
             return Ok(Some(Found::Ours));
         }
@@ -424,16 +496,22 @@ impl Committer {
         if self.may_be_late(version).await? {
             return Ok(Some(Found::Nothing));
         }
-        self.access.check(&self.lake, entry.protocol.as_ref(), None)?;
+        self.access
+            .check(&self.lake, entry.protocol.as_ref(), None)?;
         if let Some((protocol, metadata)) = entry.protocol.as_ref().zip(entry.metadata.as_ref()) {
             // Our files may have columns that were added after this version.
-            let later = self.lake.known_metadata().filter(|known| known.version > version);
+            let later = self
+                .lake
+                .known_metadata()
+                .filter(|known| known.version > version);
             let metadata = later.as_ref().map_or(metadata, |known| &known.metadata);
-            self.access.check(&self.lake, Some(protocol), Some(metadata))?;
+            self.access
+                .check(&self.lake, Some(protocol), Some(metadata))?;
         } else if entry.protocol.is_some() || entry.metadata.is_some() {
             // Whether a property counts depends on the protocol.
             let opened = crate::table::open::open(&self.lake).await?;
-            self.access.check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
+            self.access
+                .check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
         }
         if let Some(metadata) = &entry.metadata {
             self.lake.found_metadata(version, metadata);
@@ -448,9 +526,14 @@ impl Committer {
         proposal.passed(version, &entry).map(|()| None)
     }
 
-    /// Gives the proposal the versions from `first` to before `next` that a cleanup has left, the last few at most. Another
-    /// producer may have committed our files in them: it does so within a few versions or never.
-    async fn pass_remaining<P: Proposal>(&self, first: u64, proposal: &mut P) -> Result<(), P::Error> {
+    /// Gives the proposal the versions from `first` to before `next` that a cleanup has left, the
+    /// last few at most. Another producer may have committed our files in them: it does so within a
+    /// few versions or never.
+    async fn pass_remaining<P: Proposal>(
+        &self,
+        first: u64,
+        proposal: &mut P,
+    ) -> Result<(), P::Error> {
         let first = first.max(self.next.saturating_sub(MAX_READS_AT_ONCE));
         let (mut entries, mut remaining) = (Entries::new(&self.lake, first..self.next), Vec::new());
         while let Some(read) = entries.next().await? {
@@ -460,11 +543,13 @@ impl Committer {
             }
         }
         proposal.skipped(remaining.first().map_or(self.next, |(version, _)| *version))?;
-        remaining.iter().try_for_each(|(version, entry)| proposal.passed(*version, entry))
+        remaining
+            .iter()
+            .try_for_each(|(version, entry)| proposal.passed(*version, entry))
     }
 
-    /// Whether the version before `next` was seen recently or exists now. If not, the log was cleaned. Fails if the
-    /// table was deleted or replaced.
+    /// Whether the version before `next` was seen recently or exists now. If not, the log was
+    /// cleaned. Fails if the table was deleted or replaced.
     async fn tip_exists(&mut self) -> Result<bool, CoreError> {
         // Ask again if the answer was delayed, or this process was suspended before reading it.
         for _ in 0..2 {
@@ -473,10 +558,15 @@ impl Committer {
             }
             let asked = BootInstant::now();
             let tip = self.lake.read_entry(self.next - 1).await?;
-            if !tip.as_ref().is_some_and(|tip| names_the_table(&self.lake, tip)) {
+            if !tip
+                .as_ref()
+                .is_some_and(|tip| names_the_table(&self.lake, tip))
+            {
                 self.witness.check(&self.lake).await?;
             }
-            if tip.as_ref() != Some(&self.own) && (tip.is_none() || self.may_be_late(self.next - 1).await?) {
+            if tip.as_ref() != Some(&self.own)
+                && (tip.is_none() || self.may_be_late(self.next - 1).await?)
+            {
                 return Ok(false);
             }
             self.saw_entry(asked);
@@ -495,8 +585,8 @@ impl Committer {
         Ok(self.tip_seen.elapsed() > LONG_PAUSE && is_cleaned(&self.lake, version).await?)
     }
 
-    /// Whether the log continues after our version. Then the cleanup that removed the version before ours may have included
-    /// ours.
+    /// Whether the log continues after our version. Then the cleanup that removed the version
+    /// before ours may have included ours.
     async fn is_passed(&self) -> Result<bool, CoreError> {
         let before = Some(self.next - 1);
         let checkpoints = self.lake.list_checkpoints(before).await?;
@@ -504,31 +594,38 @@ impl Committer {
         Ok(versions.last() > Some(&self.next) || checkpoints.last() >= Some(&self.next))
     }
 
-    /// LISTs the log to find its end, and checks that the table may still be written to. The inner error means that it can
-    /// no longer be determined whether an earlier PUT of this version was applied.
+    /// LISTs the log to find its end, and checks that the table may still be written to. The inner
+    /// error means that it can no longer be determined whether an earlier PUT of this version was
+    /// applied.
     async fn look_up_tip(&mut self, unsure: bool) -> Result<Result<(), String>, CoreError> {
         let asked = BootInstant::now();
-        // List from the version before ours on. Its entry or its checkpoint exists, unless the log was cleaned beyond it.
+        // List from the version before ours on. Its entry or its checkpoint exists, unless the log
+        // was cleaned beyond it.
         let before = self.next.checked_sub(2);
         let versions = self.lake.list_versions(before, usize::MAX).await?;
         let checkpoints = self.lake.list_checkpoints(before).await?;
         match versions.last().max(checkpoints.last()) {
             None => return Err(self.lake.made_anew(self.next - 1)),
             Some(&tip) if tip < self.next => {}
-            // One GET missed the entry, but nothing was cleaned, so all later entries have to be read.
+            // One GET missed the entry, but nothing was cleaned, so all later entries have to be
+            // read.
             Some(_)
                 if versions.starts_with(&[self.next - 1, self.next])
                     && !self.may_be_late(self.next - 1).await? => {}
-            // The entry may be ours. The next PUT will be answered "exists", and then the entry is read.
-            Some(_) if unsure && versions.contains(&self.next) && !self.may_be_late(self.next).await? => {}
+            // The entry may be ours. The next PUT will be answered "exists", and then the entry is
+            // read.
+            Some(_)
+                if unsure
+                    && versions.contains(&self.next)
+                    && !self.may_be_late(self.next).await? => {}
             Some(_) if unsure => {
-                let detail =
-                    "no answer came, and the log was cleaned beyond it meanwhile; it may be committed";
+                let detail = "no answer came, and the log was cleaned beyond it meanwhile; it may be committed";
                 return Ok(Err(detail.to_owned()));
             }
             Some(&tip) => {
                 let opened = crate::table::open::open(&self.lake).await?;
-                self.access.check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
+                self.access
+                    .check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
                 self.next = opened.version.max(tip) + 1;
             }
         }
@@ -538,7 +635,12 @@ impl Committer {
 }
 
 fn failed(version: u64, start: BootInstant, attempts: u32, detail: String) -> CoreError {
-    CoreError::Commit { version, attempts, seconds: start.elapsed().as_secs_f64(), detail }
+    CoreError::Commit {
+        version,
+        attempts,
+        seconds: start.elapsed().as_secs_f64(),
+        detail,
+    }
 }
 
 /// What was found at the first version that isn't another writer's.

@@ -1,4 +1,5 @@
-//! Creating the table: version 0, by one conditional PUT like any other commit (`docs/decisions/0001`).
+//! Creating the table: version 0, by one conditional PUT like any other commit
+//! (`docs/decisions/0001`).
 
 use bytes::Bytes;
 use s3mq_rows::{Schema, SchemaError};
@@ -26,9 +27,12 @@ pub(crate) type Column = (&'static str, &'static str);
 pub(crate) enum NewTable<'a> {
     /// A table of bytes, with these columns in addition to those that every message has.
     Bytes(&'a [Column]),
-    /// A table of rows, with exactly these columns. Earlier releases refuse the table, since it has no bytes in a column
-    /// `data`.
-    Rows { schema: &'a Schema, key: Option<&'a str> },
+    /// A table of rows, with exactly these columns. Earlier releases refuse the table, since it has
+    /// no bytes in a column `data`.
+    Rows {
+        schema: &'a Schema,
+        key: Option<&'a str>,
+    },
 }
 
 impl<'a> NewTable<'a> {
@@ -43,14 +47,14 @@ impl<'a> NewTable<'a> {
             Self::Bytes(columns) => columns,
             Self::Rows { schema, .. } => return schema.to_json(),
         };
-        let column =
-            |&(name, kind): &Column| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} });
+        let column = |&(name, kind): &Column| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} });
         let of_every_message = [(DATA, "binary"), (PRODUCER, "integer"), (SEQ, "long")];
         let fields: Vec<_> = of_every_message.iter().chain(columns).map(column).collect();
         json!({ "type": "struct", "fields": fields }).to_string()
     }
 
-    /// The oldest protocol that has the table's types, so that as many clients as possible can read it.
+    /// The oldest protocol that has the table's types, so that as many clients as possible can read
+    /// it.
     fn protocol(self) -> Value {
         match self {
             Self::Rows { schema, .. } if schema.has_timestamp_ntz() => json!({
@@ -64,8 +68,8 @@ impl<'a> NewTable<'a> {
     }
 }
 
-/// Creates the table if it doesn't exist. Fails if files that s3mq didn't make are in its place, unless
-/// `append_to_existing` is set.
+/// Creates the table if it doesn't exist. Fails if files that s3mq didn't make are in its place,
+/// unless `append_to_existing` is set.
 pub(crate) async fn create_if_absent(
     lake: &Lake,
     table: NewTable<'_>,
@@ -88,8 +92,13 @@ pub(crate) async fn create_if_absent(
             tracing::warn!("in the new table {}, {warning}", lake.describe());
         }
     }
-    // Meanwhile, another producer may have created the table, and retention have deleted its first entry.
-    if asked.elapsed() > TIP_MAY_BE_STALE { take_back_if_late(lake, 0).await } else { Ok(()) }
+    // Meanwhile, another producer may have created the table, and retention have deleted its first
+    // entry.
+    if asked.elapsed() > TIP_MAY_BE_STALE {
+        take_back_if_late(lake, 0).await
+    } else {
+        Ok(())
+    }
 }
 
 pub(crate) async fn create(lake: &Lake, table: NewTable<'_>) -> Result<(), CoreError> {
@@ -104,8 +113,9 @@ pub(crate) async fn create(lake: &Lake, table: NewTable<'_>) -> Result<(), CoreE
             Written::Exists => None,
             Written::Refused(problem) => Some(problem),
         };
-        // The table may exist now, created by us or by another; the caller opens and checks it next. This is also checked
-        // after a refusal, since a proxy may refuse a PUT that the store applied.
+        // The table may exist now, created by us or by another; the caller opens and checks it
+        // next. This is also checked after a refusal, since a proxy may refuse a PUT that the store
+        // applied.
         match (lake.read_entry(0).await, refusal) {
             (Ok(Some(_)), _) => return Ok(()),
             (_, Some(problem)) => return Err(lake.cannot("create", problem)),
@@ -143,7 +153,8 @@ fn first_entry(commit_id: Uuid, table: NewTable<'_>, is_for_tests: bool) -> Stri
                 FIRST_ID: table_id,
                 // Retention (`retention`) removes messages.
                 APPEND_ONLY: "false",
-                // Consumers follow the log, so writers must not clean it up automatically. That is up to the operator.
+                // Consumers follow the log, so writers must not clean it up automatically. That is
+                // up to the operator.
                 "delta.enableExpiredLogCleanup": "false",
                 // Used by other tools if the operator runs them; these are Delta's defaults.
                 "delta.logRetentionDuration": "interval 30 days",
@@ -157,7 +168,8 @@ fn first_entry(commit_id: Uuid, table: NewTable<'_>, is_for_tests: bool) -> Stri
     }
     if let NewTable::Rows { key, .. } = table {
         properties[HAS_ROWS] = json!("true");
-        key.into_iter().for_each(|key| properties[KEY_COLUMN] = json!(key));
+        key.into_iter()
+            .for_each(|key| properties[KEY_COLUMN] = json!(key));
     }
     actions.map(|action| action.to_string()).join("\n")
 }
@@ -172,19 +184,33 @@ mod tests {
 
     #[s3mq_testkit::test]
     async fn what_is_created_may_be_written_to_and_is_created_once() {
-        let server = Server::start(s3mq_server::Config::in_memory("s3mq")).await.unwrap();
+        let server = Server::start(s3mq_server::Config::in_memory("s3mq"))
+            .await
+            .unwrap();
         let keys = server.credentials();
-        let config =
-            Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
-        let lake = Lake::new(&Store::connect(config).await.unwrap(), "queue".parse().unwrap()).unwrap();
-        let created =
-            futures::future::join_all((0..8).map(|_| create_if_absent(&lake, NewTable::Bytes(&[]), false)))
-                .await;
+        let config = Config::of_server(
+            &server.endpoint(),
+            "s3mq",
+            &keys.access_key,
+            &keys.secret_key,
+        )
+        .unwrap();
+        let lake = Lake::new(
+            &Store::connect(config).await.unwrap(),
+            "queue".parse().unwrap(),
+        )
+        .unwrap();
+        let created = futures::future::join_all(
+            (0..8).map(|_| create_if_absent(&lake, NewTable::Bytes(&[]), false)),
+        )
+        .await;
         assert!(created.iter().all(Result::is_ok), "{created:?}");
         assert_eq!(lake.list_versions(None, usize::MAX).await.unwrap(), [0]);
         let entry = Entry::parse(&lake.read_entry(0).await.unwrap().unwrap()).unwrap();
         assert!(entry.protocol.is_some() && entry.metadata.is_some());
-        Access::Write.check(&lake, entry.protocol.as_ref(), entry.metadata.as_ref()).unwrap();
+        Access::Write
+            .check(&lake, entry.protocol.as_ref(), entry.metadata.as_ref())
+            .unwrap();
         let opened = crate::table::open::open(&lake).await.unwrap();
         assert_eq!((opened.version, Some(opened.metadata)), (0, entry.metadata));
     }

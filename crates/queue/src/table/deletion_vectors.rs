@@ -1,7 +1,8 @@
-//! Reads deletion vectors, which mark rows of a data file as deleted (Delta protocol, "Deletion Vectors").
+//! Reads deletion vectors, which mark rows of a data file as deleted (Delta protocol, "Deletion
+//! Vectors").
 //!
-//! The kernel locates and decodes a vector, but the GET is ours. The kernel would fetch a file of many vectors whole for each
-//! of them, and would follow a URL in the log to any host.
+//! The kernel locates and decodes a vector, but the GET is ours. The kernel would fetch a file of
+//! many vectors whole for each of them, and would follow a URL in the log to any host.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -36,9 +37,12 @@ type Problem = Box<dyn Error + Send + Sync>;
 
 /// Which rows of a data file are deleted; `None` if the file has no vector.
 ///
-/// A vector that can't be read is an error and not a loss: a subscription would skip the file's intact rows for good.
+/// A vector that can't be read is an error and not a loss: a subscription would skip the file's
+/// intact rows for good.
 pub(crate) async fn deleted_rows(lake: &Lake, add: &Add) -> Result<Option<IsDeleted>, CoreError> {
-    let Some(vector) = &add.deletion_vector else { return Ok(None) };
+    let Some(vector) = &add.deletion_vector else {
+        return Ok(None);
+    };
     // Boxed, so that the fetch of every other file stays small.
     Box::pin(read(lake, add, vector)).await.map(Some)
 }
@@ -54,15 +58,21 @@ async fn read(lake: &Lake, add: &Add, vector: &DeletionVector) -> Result<IsDelet
         Access::Read.refused(lake, reason)
     };
     let (descriptor, key) = locate(lake, vector).map_err(refused)?;
-    let Some(key) = key else { return decode(descriptor, None, add.rows).await.map_err(refused) };
+    let Some(key) = key else {
+        return decode(descriptor, None, add.rows).await.map_err(refused);
+    };
     let bytes = vector.size_in_bytes as u64 + FRAME_BYTES;
     let end = vector.offset.unwrap_or(1) as u64 + bytes;
     // As with a data file, a store or a proxy may give wrong answers for a while.
     let mut tries = 1;
     loop {
         let stored = lake.read_end_of_file(&key, end, bytes).await;
-        let failed =
-            |error| lake.failed(format!("GET of deletion vector {}", lake.describe_key(&key)), &error);
+        let failed = |error| {
+            lake.failed(
+                format!("GET of deletion vector {}", lake.describe_key(&key)),
+                &error,
+            )
+        };
         let decoded = match stored.map_err(failed)? {
             None => Err(format!("{} is not there", lake.relative(&key)).into()),
             stored => decode(descriptor.clone(), stored, add.rows).await,
@@ -75,8 +85,12 @@ async fn read(lake: &Lake, add: &Add, vector: &DeletionVector) -> Result<IsDelet
     }
 }
 
-/// Checks what the log says of a vector. Also returns the key of the vector's file, unless the vector is inline.
-fn locate(lake: &Lake, vector: &DeletionVector) -> Result<(DeletionVectorDescriptor, Option<Path>), Problem> {
+/// Checks what the log says of a vector. Also returns the key of the vector's file, unless the
+/// vector is inline.
+fn locate(
+    lake: &Lake,
+    vector: &DeletionVector,
+) -> Result<(DeletionVectorDescriptor, Option<Path>), Problem> {
     let (storage_type, text) = (vector.storage_type.parse()?, &vector.path_or_inline_dv);
     let is_inline = storage_type == DeletionVectorStorageType::Inline;
     if is_inline && text.len() < MIN_INLINE_CHARACTERS {
@@ -90,12 +104,21 @@ fn locate(lake: &Lake, vector: &DeletionVector) -> Result<(DeletionVectorDescrip
         vector.size_in_bytes,
         vector.cardinality,
     )?;
-    let Some(url) = descriptor.absolute_path(&Url::parse(ROOT)?)? else { return Ok((descriptor, None)) };
+    let Some(url) = descriptor.absolute_path(&Url::parse(ROOT)?)? else {
+        return Ok((descriptor, None));
+    };
     let path = decode_path(url.as_str().strip_prefix(ROOT).unwrap_or(url.as_str()))?;
-    Ok((descriptor, Some(lake.data_key(&path).map_err(|place| format!("it is {place}"))?)))
+    Ok((
+        descriptor,
+        Some(
+            lake.data_key(&path)
+                .map_err(|place| format!("it is {place}"))?,
+        ),
+    ))
 }
 
-/// `stored` is the vector's part of its file. `rows` is the number of rows in the data file, if the log has it.
+/// `stored` is the vector's part of its file. `rows` is the number of rows in the data file, if the
+/// log has it.
 async fn decode(
     mut descriptor: DeletionVectorDescriptor,
     stored: Option<Bytes>,
@@ -103,13 +126,19 @@ async fn decode(
 ) -> Result<IsDeleted, Problem> {
     let memory = InMemory::new();
     if let Some(stored) = stored {
-        memory.put(&Path::from("vector"), [&[FORMAT_VERSION], &stored[..]].concat().into()).await?;
+        memory
+            .put(
+                &Path::from("vector"),
+                [&[FORMAT_VERSION], &stored[..]].concat().into(),
+            )
+            .await?;
         descriptor.storage_type = DeletionVectorStorageType::PersistedAbsolute;
         (descriptor.path_or_inline_dv, descriptor.offset) = (format!("{ROOT}vector"), None);
     }
     let (root, cardinality) = (Url::parse(ROOT)?, descriptor.cardinality as u64);
     let deleted =
-        spawn_blocking(move || descriptor.read(engine_in_memory(memory).storage_handler(), &root)).await??;
+        spawn_blocking(move || descriptor.read(engine_in_memory(memory).storage_handler(), &root))
+            .await??;
     // Backlogs are counted from the log alone, and an inline vector has no checksum.
     if deleted.len() != cardinality {
         return Err(format!("it marks {} rows instead of {cardinality}", deleted.len()).into());

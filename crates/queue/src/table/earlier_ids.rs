@@ -1,5 +1,6 @@
-//! Tells a table that got a new id from a table that was deleted and created again. deltalake 0.25 draws a new id, and a new
-//! time of creation, whenever it changes a schema; the log goes on, and saved positions stay valid.
+//! Tells a table that got a new id from a table that was deleted and created again. deltalake 0.25
+//! draws a new id, and a new time of creation, whenever it changes a schema; the log goes on, and
+//! saved positions stay valid.
 
 use super::access::FIRST_ID;
 use super::open::{Opened, protocol_and_metadata_at};
@@ -11,16 +12,24 @@ use crate::log::lake::Lake;
 pub(crate) enum HadId {
     Yes,
     No,
-    /// The log no longer tells. The table has had its current id from the version `unchanged_since` on, if that is known.
+    /// The log no longer tells. The table has had its current id from the version `unchanged_since`
+    /// on, if that is known.
     Unknown {
         unchanged_since: Option<u64>,
     },
 }
 
-/// Looks for `id` in the history of `table`. The log's entries are read only if the id has changed within them.
+/// Looks for `id` in the history of `table`. The log's entries are read only if the id has changed
+/// within them.
 pub(crate) async fn had_id(lake: &Lake, table: &Opened, id: &str) -> Result<HadId, CoreError> {
-    let (current, first) =
-        (table.metadata.id.as_str(), table.metadata.configuration.get(FIRST_ID).map(String::as_str));
+    let (current, first) = (
+        table.metadata.id.as_str(),
+        table
+            .metadata
+            .configuration
+            .get(FIRST_ID)
+            .map(String::as_str),
+    );
     if id == current {
         return Ok(HadId::Yes);
     }

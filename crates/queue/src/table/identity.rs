@@ -1,7 +1,9 @@
-//! A table may be deleted and another one created in its place, where the same versions mean other messages. So readers and
-//! writers are [bound](Lake::bound) to the id of the table that they opened, and stop when they meet another id.
+//! A table may be deleted and another one created in its place, where the same versions mean other
+//! messages. So readers and writers are [bound](Lake::bound) to the id of the table that they
+//! opened, and stop when they meet another id.
 //!
-//! Each commit of ours names its table, so that following the log needs no further request for this.
+//! Each commit of ours names its table, so that following the log needs no further request for
+//! this.
 
 use std::time::Duration;
 
@@ -16,7 +18,8 @@ use crate::error::CoreError;
 use crate::log::entry::{Entry, Metadata};
 use crate::log::lake::Lake;
 
-/// How often a writer checks that its table is still there. The store accepts commits to a log that was deleted.
+/// How often a writer checks that its table is still there. The store accepts commits to a log that
+/// was deleted.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Fails if another table is in the place of the bound one.
@@ -27,14 +30,15 @@ pub(crate) async fn refuse_replaced(lake: &Lake) -> Result<(), CoreError> {
     match open(lake).await {
         Err(error) if !error.is_broken_table() => Err(error),
         // A commit of ours may have put a gap into the new table's log.
-        Err(_) => {
-            metadata_of_broken_log(lake).await?.map_or(Ok(()), |table| lake.found_table(&table.id, false, 0))
-        }
+        Err(_) => metadata_of_broken_log(lake)
+            .await?
+            .map_or(Ok(()), |table| lake.found_table(&table.id, false, 0)),
         Ok(_) => Ok(()),
     }
 }
 
-/// The `metaData` of a table that can't be opened, from its first entry or else its last checkpoint.
+/// The `metaData` of a table that can't be opened, from its first entry or else its last
+/// checkpoint.
 pub(crate) async fn metadata_of_broken_log(lake: &Lake) -> Result<Option<Metadata>, CoreError> {
     match lake.read_entry(0).await? {
         Some(first) => Ok(Entry::parse(&first).ok().and_then(|first| first.metadata)),
@@ -44,12 +48,19 @@ pub(crate) async fn metadata_of_broken_log(lake: &Lake) -> Result<Option<Metadat
 
 /// Fails if the next entry that was read belongs to a table which has replaced the bound one.
 pub(crate) async fn check_entry(lake: &Lake, entry: &Entry) -> Result<(), CoreError> {
-    let Some(table) = lake.identity() else { return Ok(()) };
+    let Some(table) = lake.identity() else {
+        return Ok(());
+    };
     let other = entry.table_id.as_ref().filter(|named| !table.has(named));
     if other.is_some() {
         open(lake).await?;
     }
-    table.aliases.lock().extend(other.into_iter().chain(entry.metadata.as_ref().map(|new| &new.id)).cloned());
+    table.aliases.lock().extend(
+        other
+            .into_iter()
+            .chain(entry.metadata.as_ref().map(|new| &new.id))
+            .cloned(),
+    );
     Ok(())
 }
 
@@ -58,19 +69,23 @@ pub(crate) async fn has_table(lake: &Lake) -> Result<bool, CoreError> {
     Ok(lake.read_entry(0).await?.is_some() || !lake.list_checkpoints(None).await?.is_empty())
 }
 
-/// Marks the directory after a writer found its table deleted, so that `clean` may delete what was written since.
+/// Marks the directory after a writer found its table deleted, so that `clean` may delete what was
+/// written since.
 pub(crate) async fn mark_remains(lake: &Lake) {
     if lake.identity().is_some_and(|table| table.is_ours)
         // The marker of a `clean` that still runs must stay.
         && matches!(lake.read_file(&lake.prefix().join(MARKER)).await, Ok(None))
         && let Err(error) = mark_directory(lake).await
     {
-        tracing::warn!("what is left at {} has to be deleted by hand: {error}", lake.describe());
+        tracing::warn!(
+            "what is left at {} has to be deleted by hand: {error}",
+            lake.describe()
+        );
     }
 }
 
-/// An entry that shows that a writer's table is still there. The writer's latest commit wouldn't show that: it may have been
-/// made after the deletion.
+/// An entry that shows that a writer's table is still there. The writer's latest commit wouldn't
+/// show that: it may have been made after the deletion.
 #[derive(Debug)]
 pub(crate) struct IdentityCheck {
     version: u64,
@@ -84,10 +99,16 @@ pub(crate) struct IdentityCheck {
 impl IdentityCheck {
     /// `version` is a version that the table had when it was opened.
     pub(crate) fn new(version: u64, opened: BootInstant) -> Self {
-        Self { version, known: None, checked: opened, running: JoinSet::new() }
+        Self {
+            version,
+            known: None,
+            checked: opened,
+            running: JoinSet::new(),
+        }
     }
 
-    /// Starts a check if one is due, without waiting for it. Fails if the previous check has found the table gone.
+    /// Starts a check if one is due, without waiting for it. Fails if the previous check has found
+    /// the table gone.
     pub(crate) fn keep_checking(&mut self, lake: &Lake) -> Result<(), CoreError> {
         match self.running.try_join_next() {
             Some(Ok(Ok(checked))) => *self = checked,
@@ -96,9 +117,15 @@ impl IdentityCheck {
         }
         if self.running.is_empty() && self.checked.elapsed() >= CHECK_INTERVAL {
             self.checked = BootInstant::now();
-            let (lake, mut copy) =
-                (lake.clone(), Self { known: self.known.clone(), ..Self::new(self.version, self.checked) });
-            self.running.spawn(async move { copy.check(&lake).await.map(|()| copy) });
+            let (lake, mut copy) = (
+                lake.clone(),
+                Self {
+                    known: self.known.clone(),
+                    ..Self::new(self.version, self.checked)
+                },
+            );
+            self.running
+                .spawn(async move { copy.check(&lake).await.map(|()| copy) });
         }
         Ok(())
     }
@@ -110,7 +137,8 @@ impl IdentityCheck {
             return Ok(());
         }
         match lake.read_entry(self.version).await? {
-            Some(bytes) if self.known.as_ref() == Some(&bytes) || names_the_table(lake, &bytes) => {}
+            Some(bytes) if self.known.as_ref() == Some(&bytes) || names_the_table(lake, &bytes) => {
+            }
             Some(bytes) => {
                 refuse_replaced(lake).await?;
                 self.known = Some(bytes);

@@ -36,20 +36,33 @@ pub(super) fn form_of(key: &str) -> Form<'_> {
     if last == "_delta_log" && is_log_file(name) {
         return Form::Ours(parent);
     }
-    let beside = key.strip_prefix("_s3mq/").map(|name| ("", name)).or_else(|| key.split_once("/_s3mq/"));
+    let beside = key
+        .strip_prefix("_s3mq/")
+        .map(|name| ("", name))
+        .or_else(|| key.split_once("/_s3mq/"));
     if let Some((directory, name)) = beside {
-        let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-        // The marker, the objects of retention and of subscriptions, and what the plain loops of `benches/layers` write.
+        let is_number =
+            |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+        // The marker, the objects of retention and of subscriptions, and what the plain loops of
+        // `benches/layers` write.
         let is_ours = [MARKER, MAINTAINER, CLEANED].contains(&format!("_s3mq/{name}").as_str())
             || is_of_subscription(name)
             || name.strip_prefix("index/").is_some_and(is_number)
             || name.strip_prefix("data-").is_some_and(is_number);
-        return if is_ours { Form::Ours(directory) } else { Form::Foreign };
+        return if is_ours {
+            Form::Ours(directory)
+        } else {
+            Form::Foreign
+        };
     }
     if let Some(table) = table_of_announced(key) {
         return Form::Ours(table);
     }
-    if has_id(name) { Form::Ours(directory) } else { Form::Foreign }
+    if has_id(name) {
+        Form::Ours(directory)
+    } else {
+        Form::Foreign
+    }
 }
 
 /// Whether a relative key has a form that s3mq writes in a table's own directory.
@@ -62,9 +75,12 @@ pub(crate) fn is_data_file(key: &str) -> bool {
     has_id(key) || table_of_announced(key) == Some("")
 }
 
-/// Whether a name has the form `part-UUID.parquet`, that of data files that aren't announced for a group commit.
+/// Whether a name has the form `part-UUID.parquet`, that of data files that aren't announced for a
+/// group commit.
 fn has_id(name: &str) -> bool {
-    name.strip_prefix("part-").and_then(|name| name.strip_suffix(".parquet")).is_some_and(is_uuid)
+    name.strip_prefix("part-")
+        .and_then(|name| name.strip_suffix(".parquet"))
+        .is_some_and(is_uuid)
 }
 
 /// Whether the text is a UUID in the only form that we write: lower case, with hyphens.
@@ -87,14 +103,25 @@ mod tests {
             ("a/_delta_log/00000000000000000010.checkpoint.parquet", "a"),
             ("_delta_log/_last_checkpoint", ""),
             ("_s3mq/marker.json", ""),
-            ("a/batches/00000000000000000007_0000002a_3_ID_0_10_900_1_2_3.parquet", "a"),
+            (
+                "a/batches/00000000000000000007_0000002a_3_ID_0_10_900_1_2_3.parquet",
+                "a",
+            ),
             ("a/_s3mq/maintainer.json", "a"),
             ("a/_s3mq/subscriptions/billing/cursor.json", "a"),
             ("a/b/_s3mq/index/00000000000000000000", "a/b"),
         ] {
-            assert_eq!(form_of(&key.replace("ID", ID)), Form::Ours(directory), "{key}");
+            assert_eq!(
+                form_of(&key.replace("ID", ID)),
+                Form::Ours(directory),
+                "{key}"
+            );
         }
-        for key in [".s3mq-bench.lock", ".s3mq-preflight/ID", "a/.s3mq-preflight/ID/put-3"] {
+        for key in [
+            ".s3mq-bench.lock",
+            ".s3mq-preflight/ID",
+            "a/.s3mq-preflight/ID/put-3",
+        ] {
             assert_eq!(form_of(&key.replace("ID", ID)), Form::Temporary, "{key}");
         }
         for key in [

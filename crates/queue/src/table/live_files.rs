@@ -1,5 +1,5 @@
-//! The data files that a table has at a version (Delta protocol, "Action Reconciliation"). The kernel reads the actions, from
-//! checkpoints of any kind.
+//! The data files that a table has at a version (Delta protocol, "Action Reconciliation"). The
+//! kernel reads the actions, from checkpoints of any kind.
 
 use std::collections::HashSet;
 use std::error::Error;
@@ -24,12 +24,15 @@ use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::RequestFailed;
 
-/// The order of a snapshot's files. Subscriptions save indexes into the list, so neither order may ever change.
+/// The order of a snapshot's files. Subscriptions save indexes into the list, so neither order may
+/// ever change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
-    /// The producers' batches come after all other files. Releases up to 0.1.5 know only this order.
+    /// The producers' batches come after all other files. Releases up to 0.1.5 know only this
+    /// order.
     BatchesLast,
-    /// Our own files keep that order, and those of other clients are placed among them by their times.
+    /// Our own files keep that order, and those of other clients are placed among them by their
+    /// times.
     ByTime,
 }
 
@@ -43,9 +46,14 @@ impl Order {
         files.into_iter().map(|(_, file)| file).collect()
     }
 
-    /// The order of a new snapshot. If both orders agree, it is the one that earlier releases can continue.
+    /// The order of a new snapshot. If both orders agree, it is the one that earlier releases can
+    /// continue.
     pub(crate) fn for_new(files: &[(i64, Add)]) -> Self {
-        if sorting_times(files).is_sorted() { Self::BatchesLast } else { Self::ByTime }
+        if sorting_times(files).is_sorted() {
+            Self::BatchesLast
+        } else {
+            Self::ByTime
+        }
     }
 }
 
@@ -63,27 +71,53 @@ fn sorting_times(files: &[(i64, Add)]) -> Vec<i64> {
 }
 
 /// The files of a version. Compaction dates its files so that their order is that of the commits.
-pub(crate) async fn live_files(lake: &Lake, version: u64, order: Order) -> Result<Vec<Add>, CoreError> {
-    Ok(order.sort(timed_live_files(lake, version).await?).into_iter().map(|(_, add)| add).collect())
+pub(crate) async fn live_files(
+    lake: &Lake,
+    version: u64,
+    order: Order,
+) -> Result<Vec<Add>, CoreError> {
+    Ok(order
+        .sort(timed_live_files(lake, version).await?)
+        .into_iter()
+        .map(|(_, add)| add)
+        .collect())
 }
 
-/// The files of a version with the batches last, each with its modification time in Unix milliseconds. For a producer's
-/// file, that is the time of its commit.
-pub(crate) async fn timed_live_files(lake: &Lake, version: u64) -> Result<Vec<(i64, Add)>, CoreError> {
+/// The files of a version with the batches last, each with its modification time in Unix
+/// milliseconds. For a producer's file, that is the time of its commit.
+pub(crate) async fn timed_live_files(
+    lake: &Lake,
+    version: u64,
+) -> Result<Vec<(i64, Add)>, CoreError> {
     let what = || format!("reading version {version} of {}", lake.describe());
     let place = lake.clone();
-    let read = lake.store().unless_stalled(what, spawn_blocking(move || read(&place, version))).await;
+    let read = lake
+        .store()
+        .unless_stalled(what, spawn_blocking(move || read(&place, version)))
+        .await;
     let read = read.map_err(|outage| lake.stalled(what(), outage))??;
     let mut files = read.map_err(|error| lake.failed(what(), &*error))?;
-    // A producer's files stay in sequence, though their times may come from the clocks of several hosts.
+    // A producer's files stay in sequence, though their times may come from the clocks of several
+    // hosts.
     files.sort_by_key(|(_, add)| add.origin.map(|origin| (origin.by, origin.first_seq)));
     for next in 1..files.len() {
-        if files[next - 1].1.origin.zip(files[next].1.origin).is_some_and(|(a, b)| a.by == b.by) {
+        if files[next - 1]
+            .1
+            .origin
+            .zip(files[next].1.origin)
+            .is_some_and(|(a, b)| a.by == b.by)
+        {
             files[next].0 = files[next].0.max(files[next - 1].0);
         }
     }
     // Compacted files, which have no origin, hold older rows than the batches that are left.
-    let key = |(ms, add): &(i64, Add)| (add.origin.is_some(), *ms, add.origin.map(|origin| origin.first_seq));
+    let key = |(ms, add): &(i64, Add)| {
+        (
+            add.origin.is_some(),
+            *ms,
+            add.origin.map(|origin| origin.first_seq),
+        )
+    };
     files.sort_by(|a, b| (key(a), &a.1.path).cmp(&(key(b), &b.1.path)));
     Ok(files)
 }
@@ -93,15 +127,23 @@ fn read(lake: &Lake, version: u64) -> Result<Vec<(i64, Add)>, Box<dyn Error + Se
     let (snapshot, engine) = (snapshot(lake, Some(version))?, engine(lake));
     let (mut seen, mut files) = (HashSet::new(), Vec::new());
     // The newest action of a file comes first, and decides.
-    for batch in snapshot.log_segment().read_actions(&engine, Arc::new(actions()))? {
+    for batch in snapshot
+        .log_segment()
+        .read_actions(&engine, Arc::new(actions()))?
+    {
         let mut lines = LineDelimitedWriter::new(Vec::new());
         lines.write(&batch?.actions.try_into_record_batch()?)?;
         for line in Deserializer::from_slice(&lines.into_inner()).into_iter::<Value>() {
             let line = line?;
-            let Some(file) = line.get("add").or(line.get("remove")) else { continue };
-            let vector = file
-                .get("deletionVector")
-                .map(|vector| (vector["pathOrInlineDv"].to_string(), vector["offset"].as_i64()));
+            let Some(file) = line.get("add").or(line.get("remove")) else {
+                continue;
+            };
+            let vector = file.get("deletionVector").map(|vector| {
+                (
+                    vector["pathOrInlineDv"].to_string(),
+                    vector["offset"].as_i64(),
+                )
+            });
             if !seen.insert((file["path"].to_string(), vector)) || line.get("add").is_none() {
                 continue;
             }
@@ -125,24 +167,44 @@ pub(crate) struct Survey {
     pub old: Vec<String>,
 }
 
-/// Looks at each data file of an opened table, without holding their list. `old_ms` is in Unix milliseconds. Finds none if
-/// the kernel can't read them.
-pub(crate) async fn survey(lake: &Lake, table: &Opened, old_ms: Option<i64>) -> Result<Survey, CoreError> {
-    let Some(snapshot) = table.snapshot.clone() else { return Ok(Survey::default()) };
+/// Looks at each data file of an opened table, without holding their list. `old_ms` is in Unix
+/// milliseconds. Finds none if the kernel can't read them.
+pub(crate) async fn survey(
+    lake: &Lake,
+    table: &Opened,
+    old_ms: Option<i64>,
+) -> Result<Survey, CoreError> {
+    let Some(snapshot) = table.snapshot.clone() else {
+        return Ok(Survey::default());
+    };
     let what = || format!("reading version {} of {}", table.version, lake.describe());
     let place = lake.clone();
     let read = spawn_blocking(move || read_survey(&place, &snapshot, old_ms));
-    match lake.store().unless_stalled(what, read).await.map_err(|outage| lake.stalled(what(), outage))?? {
-        Err(error) if RequestFailed::among_causes(&error).is_some() => Err(lake.failed(what(), &error)),
+    match lake
+        .store()
+        .unless_stalled(what, read)
+        .await
+        .map_err(|outage| lake.stalled(what(), outage))??
+    {
+        Err(error) if RequestFailed::among_causes(&error).is_some() => {
+            Err(lake.failed(what(), &error))
+        }
         read => Ok(read.unwrap_or_default()),
     }
 }
 
 /// Surveys the data files with the kernel. Blocks the thread.
-fn read_survey(lake: &Lake, snapshot: &Snapshot, old_ms: Option<i64>) -> delta_kernel::DeltaResult<Survey> {
+fn read_survey(
+    lake: &Lake,
+    snapshot: &Snapshot,
+    old_ms: Option<i64>,
+) -> delta_kernel::DeltaResult<Survey> {
     let (mut survey, mut removed) = (Survey::default(), HashSet::new());
     // The newest actions come first.
-    for batch in snapshot.log_segment().read_actions(&engine(lake), Arc::new(actions()))? {
+    for batch in snapshot
+        .log_segment()
+        .read_actions(&engine(lake), Arc::new(actions()))?
+    {
         let batch = batch?;
         let (is_of_entries, actions) = (batch.is_log_batch, batch.actions.try_into_record_batch()?);
         // A checkpoint never removes a file that it adds.
@@ -150,14 +212,15 @@ fn read_survey(lake: &Lake, snapshot: &Snapshot, old_ms: Option<i64>) -> delta_k
             removed.extend(paths(&actions, "remove").map(|(_, path)| path.to_owned()));
         }
         let vectors = field(&actions, "add", "deletionVector");
-        survey.has_foreign |=
-            paths(&actions, "add").any(|(row, _)| vectors.is_some_and(|vectors| vectors.is_valid(row)));
+        survey.has_foreign |= paths(&actions, "add")
+            .any(|(row, _)| vectors.is_some_and(|vectors| vectors.is_valid(row)));
         let times = field(&actions, "add", "modificationTime")
             .and_then(|times| times.as_primitive_opt::<Int64Type>());
         let tags = field(&actions, "add", "tags").and_then(|tags| tags.as_map_opt());
         for (row, path) in paths(&actions, "add").filter(|(_, path)| !removed.contains(*path)) {
             survey.has_foreign |= !is_data_file(path);
-            survey.has_compacted |= tags.is_none_or(|tags| tags.is_null(row) || tags.value_length(row) == 0);
+            survey.has_compacted |=
+                tags.is_none_or(|tags| tags.is_null(row) || tags.value_length(row) == 0);
             if times.is_some_and(|times| Some(times.value(row)) <= old_ms) {
                 survey.old.extend(decode_path(path).ok());
             }
@@ -167,16 +230,28 @@ fn read_survey(lake: &Lake, snapshot: &Snapshot, old_ms: Option<i64>) -> delta_k
 }
 
 fn field<'a>(actions: &'a RecordBatch, action: &str, name: &str) -> Option<&'a dyn Array> {
-    Some(actions.column_by_name(action)?.as_struct_opt()?.column_by_name(name)?.as_ref())
+    Some(
+        actions
+            .column_by_name(action)?
+            .as_struct_opt()?
+            .column_by_name(name)?
+            .as_ref(),
+    )
 }
 
 /// The rows that have this action, with its path.
-fn paths<'a>(actions: &'a RecordBatch, action: &str) -> impl Iterator<Item = (usize, &'a str)> + use<'a> {
+fn paths<'a>(
+    actions: &'a RecordBatch,
+    action: &str,
+) -> impl Iterator<Item = (usize, &'a str)> + use<'a> {
     let rows = actions.column_by_name(action);
     let paths = field(actions, action, "path").and_then(|paths| paths.as_string_opt::<i32>());
     let paths = paths.into_iter().flatten().enumerate();
     paths.filter_map(move |(row, path)| {
-        Some((row, path.filter(|_| rows.is_some_and(|rows| rows.is_valid(row)))?))
+        Some((
+            row,
+            path.filter(|_| rows.is_some_and(|rows| rows.is_valid(row)))?,
+        ))
     })
 }
 
@@ -185,7 +260,8 @@ fn actions() -> StructType {
     let text = |name| StructField::nullable(name, DataType::STRING);
     let integer = |name| StructField::nullable(name, DataType::INTEGER);
     let long = |name| StructField::nullable(name, DataType::LONG);
-    let group = |name, fields: Vec<_>| StructField::nullable(name, StructType::new_unchecked(fields));
+    let group =
+        |name, fields: Vec<_>| StructField::nullable(name, StructType::new_unchecked(fields));
     let vector = group(
         "deletionVector",
         vec![
@@ -196,7 +272,8 @@ fn actions() -> StructType {
             long("cardinality"),
         ],
     );
-    let map = |name| StructField::nullable(name, MapType::new(DataType::STRING, DataType::STRING, true));
+    let map =
+        |name| StructField::nullable(name, MapType::new(DataType::STRING, DataType::STRING, true));
     let add = vec![
         text("path"),
         long("size"),
@@ -206,5 +283,8 @@ fn actions() -> StructType {
         map("partitionValues"),
         vector.clone(),
     ];
-    StructType::new_unchecked([group("add", add), group("remove", vec![text("path"), vector])])
+    StructType::new_unchecked([
+        group("add", add),
+        group("remove", vec![text("path"), vector]),
+    ])
 }

@@ -1,5 +1,5 @@
-//! Lists and deletes the objects of a table. A table with a week of commits has millions of objects, and a request handles a
-//! thousand.
+//! Lists and deletes the objects of a table. A table with a week of commits has millions of
+//! objects, and a request handles a thousand.
 
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt, future};
@@ -11,8 +11,8 @@ use crate::log::announcement;
 use crate::log::entries::latest_version;
 use crate::log::lake::Lake;
 
-/// A listing of more objects than this continues in several parts at once. Each part costs a page more, and MinIO a scan of
-/// the directory.
+/// A listing of more objects than this continues in several parts at once. Each part costs a page
+/// more, and MinIO a scan of the directory.
 const LONG_LISTING: usize = 20_000;
 /// Into how many parts the log and the data files are each divided.
 const PARTS: u64 = 16;
@@ -21,7 +21,8 @@ const DELETES_AT_ONCE: usize = 8;
 
 type Objects = BoxStream<'static, object_store::Result<ObjectMeta>>;
 
-/// The objects below the place of `lake` whose keys come after `after`. The objects of a long listing come in any order.
+/// The objects below the place of `lake` whose keys come after `after`. The objects of a long
+/// listing come in any order.
 pub(crate) fn list(lake: &Lake, after: Option<&Path>) -> Objects {
     list_in_parts(lake, after, LONG_LISTING)
 }
@@ -39,7 +40,10 @@ fn list_in_parts(lake: &Lake, after: Option<&Path>, long: usize) -> Objects {
                 let rest = in_parts(&lake, listing, &last.location).await;
                 Some((stream::iter([Ok(last)]).chain(rest).boxed(), None))
             }
-            object => Some((stream::iter([object]).boxed(), Some((lake, listing, count + 1)))),
+            object => Some((
+                stream::iter([object]).boxed(),
+                Some((lake, listing, count + 1)),
+            )),
         }
     });
     parts.flatten().boxed()
@@ -52,21 +56,36 @@ async fn in_parts(lake: &Lake, listing: Objects, last: &Path) -> Objects {
     cuts.retain(|cut| cut > last);
     cuts.sort_unstable();
     cuts.dedup();
-    let from = |cut| lake.store().objects().list_with_offset(Some(lake.prefix().path()), cut);
+    let from = |cut| {
+        lake.store()
+            .objects()
+            .list_with_offset(Some(lake.prefix().path()), cut)
+    };
     let ends = cuts.iter().cloned().map(Some).chain([None]);
-    let parts = [listing].into_iter().chain(cuts.iter().map(from)).zip(ends).map(|(part, end)| {
-        part.try_take_while(move |object| future::ok(end.as_ref().is_none_or(|end| object.location <= *end)))
-    });
+    let parts = [listing]
+        .into_iter()
+        .chain(cuts.iter().map(from))
+        .zip(ends)
+        .map(|(part, end)| {
+            part.try_take_while(move |object| {
+                future::ok(end.as_ref().is_none_or(|end| object.location <= *end))
+            })
+        });
     stream::select_all(parts).boxed()
 }
 
 /// Keys that divide a table's objects about evenly.
 async fn split_keys(lake: &Lake) -> Result<Vec<Path>, CoreError> {
-    let Some(oldest) = lake.oldest_version().await? else { return Ok(Vec::new()) };
+    let Some(oldest) = lake.oldest_version().await? else {
+        return Ok(Vec::new());
+    };
     let versions = latest_version(lake, oldest).await? - oldest;
     let of_part = |part: u64| {
         let version = oldest + versions / PARTS * part;
-        let data_files = [format!("{}/{version:020}", announcement::DIRECTORY), format!("part-{part:x}")];
+        let data_files = [
+            format!("{}/{version:020}", announcement::DIRECTORY),
+            format!("part-{part:x}"),
+        ];
         // No cut names a directory, which SeaweedFS would leave out.
         data_files
             .map(|start| lake.prefix().join(&format!("{start}-")))
@@ -85,12 +104,15 @@ pub(crate) async fn delete_all(
     let requests = keys.try_chunks(KEYS_A_DELETE).map(move |keys| {
         let lake = place.clone();
         async move {
-            let keys = keys.map_err(|error| lake.failed(format!("LIST of {}", lake.describe()), &error.1))?;
+            let keys = keys
+                .map_err(|error| lake.failed(format!("LIST of {}", lake.describe()), &error.1))?;
             super::ownership::delete(&lake, stream::iter(keys).map(Ok).boxed()).await
         }
     });
     let deleted = requests.buffer_unordered(DELETES_AT_ONCE).boxed();
-    deleted.try_fold(0, |all, some| future::ok(all + some)).await
+    deleted
+        .try_fold(0, |all, some| future::ok(all + some))
+        .await
 }
 
 #[cfg(test)]
@@ -104,17 +126,35 @@ mod tests {
 
     #[s3mq_testkit::test]
     async fn a_listing_in_parts_has_each_object_once() {
-        let server = Server::start(s3mq_server::Config::in_memory("s3mq")).await.unwrap();
+        let server = Server::start(s3mq_server::Config::in_memory("s3mq"))
+            .await
+            .unwrap();
         let keys = server.credentials();
-        let config =
-            Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
-        let lake = Lake::new(&Store::connect(config).await.unwrap(), "queue".parse().unwrap()).unwrap();
+        let config = Config::of_server(
+            &server.endpoint(),
+            "s3mq",
+            &keys.access_key,
+            &keys.secret_key,
+        )
+        .unwrap();
+        let lake = Lake::new(
+            &Store::connect(config).await.unwrap(),
+            "queue".parse().unwrap(),
+        )
+        .unwrap();
         for group_commit in [None, Some(std::time::Duration::from_millis(1))] {
-            let options = ProducerOptions { group_commit, ..ProducerOptions::default() };
+            let options = ProducerOptions {
+                group_commit,
+                ..ProducerOptions::default()
+            };
             let mut producer = Producer::open(&lake, options).await.unwrap();
             for batches in 1..=20 {
                 producer.append(Batch::from_iter(["x"])).await.unwrap();
-                producer.committed().wait_for(|committed| *committed == batches).await.unwrap();
+                producer
+                    .committed()
+                    .wait_for(|committed| *committed == batches)
+                    .await
+                    .unwrap();
             }
             producer.finish().await.unwrap();
         }

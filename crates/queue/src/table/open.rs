@@ -1,5 +1,5 @@
-//! Opens a table with delta-rs's kernel, from a checkpoint and the entries after it. If no checkpoint can be read and the
-//! log is complete, all of its entries are read instead.
+//! Opens a table with delta-rs's kernel, from a checkpoint and the entries after it. If no
+//! checkpoint can be read and the log is complete, all of its entries are read instead.
 
 use std::time::Duration;
 
@@ -38,16 +38,22 @@ pub(crate) struct Opened {
 impl Opened {
     /// The complete `metaData` as the log has it, with the fields that [`Metadata`] leaves out.
     pub(crate) fn whole_metadata(&self) -> Result<serde_json::Value, String> {
-        let snapshot = self.snapshot.as_ref().ok_or("Delta's kernel can't open it")?;
+        let snapshot = self
+            .snapshot
+            .as_ref()
+            .ok_or("Delta's kernel can't open it")?;
         let mut metadata = serde_json::to_value(snapshot.table_configuration().metadata())
             .map_err(|error| error.to_string())?;
-        metadata.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| !value.is_null()));
+        metadata
+            .as_object_mut()
+            .into_iter()
+            .for_each(|fields| fields.retain(|_, value| !value.is_null()));
         Ok(metadata)
     }
 }
 
-/// Opens a table for appending bytes, and creates it if it doesn't exist. Fails if we may not write to it, or if it lacks one of
-/// these optional columns.
+/// Opens a table for appending bytes, and creates it if it doesn't exist. Fails if we may not write
+/// to it, or if it lacks one of these optional columns.
 pub(crate) fn open_for_writing<'a>(
     lake: &'a Lake,
     columns: &'a [OptionalColumn],
@@ -73,12 +79,15 @@ pub(crate) fn open_for_rows<'a>(
 ) -> BoxFuture<'a, Result<Opened, CoreError>> {
     Box::pin(async move {
         let access = Access::to_write(Some(schema));
-        let new = NewTable::rows(schema, key).map_err(|error| access.refused(lake, error.to_string()))?;
+        let new =
+            NewTable::rows(schema, key).map_err(|error| access.refused(lake, error.to_string()))?;
         create_if_absent(lake, new, append_to_existing).await?;
         let opened = open(lake).await?;
         if !has_rows(&opened.metadata) {
-            return Err(access
-                .refused(lake, "its messages are the bytes in `data`; rows need another table".to_owned()));
+            return Err(access.refused(
+                lake,
+                "its messages are the bytes in `data`; rows need another table".to_owned(),
+            ));
         }
         access.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
         check_key(&opened.metadata, key).map_err(|reason| access.refused(lake, reason))?;
@@ -89,10 +98,15 @@ pub(crate) fn open_for_rows<'a>(
 
 /// Opens the table, which binds `lake` to it; `None` if there is none yet.
 pub(crate) async fn open_if_there(lake: &Lake) -> Result<Option<Opened>, CoreError> {
-    if lake.oldest_version().await?.is_none() { Ok(None) } else { open(lake).await.map(Some) }
+    if lake.oldest_version().await?.is_none() {
+        Ok(None)
+    } else {
+        open(lake).await.map(Some)
+    }
 }
 
-/// Opens an existing table. Doesn't load the list of its data files, which is long and not needed here.
+/// Opens an existing table. Doesn't load the list of its data files, which is long and not needed
+/// here.
 pub(crate) fn open(lake: &Lake) -> BoxFuture<'_, Result<Opened, CoreError>> {
     Box::pin(open_unboxed(lake))
 }
@@ -114,7 +128,14 @@ async fn open_unboxed(lake: &Lake) -> Result<Opened, CoreError> {
     let (version, protocol, metadata, snapshot) = latest?;
     lake.found_table(&metadata.id, is_created_by_s3mq(&metadata), version)?;
     lake.found_metadata(version, &metadata);
-    Ok(Opened { version, protocol, metadata, asked, took: asked.elapsed(), snapshot })
+    Ok(Opened {
+        version,
+        protocol,
+        metadata,
+        asked,
+        took: asked.elapsed(),
+        snapshot,
+    })
 }
 
 /// The protocol and metadata of a version; `None` if the log doesn't tell.
@@ -123,7 +144,10 @@ pub(crate) async fn protocol_and_metadata_at(
     version: u64,
 ) -> Result<Option<(Protocol, Metadata)>, CoreError> {
     let what = || format!("reading version {version} of {}", lake.describe());
-    let state = lake.store().unless_stalled(what, state(lake, Some(version))).await;
+    let state = lake
+        .store()
+        .unless_stalled(what, state(lake, Some(version)))
+        .await;
     match state.map_err(|outage| lake.stalled(what(), outage))? {
         Ok((_, protocol, metadata, _)) => Ok(Some((protocol, metadata))),
         Err(error) if error.is_broken_table() => Ok(None),
@@ -149,19 +173,29 @@ async fn state(lake: &Lake, version: Option<u64>) -> Result<State, CoreError> {
 
 /// The `metaData` of the last checkpoint, for a table whose later entries can't be read.
 pub(crate) async fn metadata_of_checkpoint(lake: &Lake) -> Result<Option<Metadata>, CoreError> {
-    let Some(version) = last_checkpoint(lake).await? else { return Ok(None) };
+    let Some(version) = last_checkpoint(lake).await? else {
+        return Ok(None);
+    };
     let place = lake.clone();
     let snapshot = spawn_blocking(move || snapshot(&place, Some(version))).await?;
-    Ok(snapshot.ok().and_then(|snapshot| Some(protocol_and_metadata(&snapshot).ok()?.1)))
+    Ok(snapshot
+        .ok()
+        .and_then(|snapshot| Some(protocol_and_metadata(&snapshot).ok()?.1)))
 }
 
-pub(crate) fn protocol_and_metadata(snapshot: &Snapshot) -> serde_json::Result<(Protocol, Metadata)> {
+pub(crate) fn protocol_and_metadata(
+    snapshot: &Snapshot,
+) -> serde_json::Result<(Protocol, Metadata)> {
     let configuration = snapshot.table_configuration();
-    Ok((convert_via_json(configuration.protocol())?, convert_via_json(configuration.metadata())?))
+    Ok((
+        convert_via_json(configuration.protocol())?,
+        convert_via_json(configuration.metadata())?,
+    ))
 }
 
-/// The kernel's snapshot of the table at a version, or at the latest one. If `_last_checkpoint` names a checkpoint that is
-/// missing or incomplete, the log is listed for another one. Blocks the thread.
+/// The kernel's snapshot of the table at a version, or at the latest one. If `_last_checkpoint`
+/// names a checkpoint that is missing or incomplete, the log is listed for another one. Blocks the
+/// thread.
 pub(crate) fn snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
     let of_the_store = |error: &delta_kernel::Error| RequestFailed::among_causes(error).is_some();
     let problem = match build(lake, version) {
@@ -171,7 +205,9 @@ pub(crate) fn snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<Snapsho
     match build(&lake.hiding(LAST_CHECKPOINT), version) {
         Ok(snapshot) => {
             let (place, problem) = (lake.describe(), one_line(&problem));
-            tracing::warn!("{place}: {problem}; the log was listed without `_last_checkpoint` instead");
+            tracing::warn!(
+                "{place}: {problem}; the log was listed without `_last_checkpoint` instead"
+            );
             Ok(snapshot)
         }
         Err(error) if of_the_store(&error) => Err(error),
@@ -191,16 +227,22 @@ fn build(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
     builder.build(&engine(lake))
 }
 
-/// Reads all log entries for the latest protocol and metadata. Fails if an entry is missing. `problem` is the kernel's
-/// error.
+/// Reads all log entries for the latest protocol and metadata. Fails if an entry is missing.
+/// `problem` is the kernel's error.
 async fn replay(lake: &Lake, problem: String) -> Result<State, CoreError> {
     let failed = |detail: String| lake.cannot("open", detail);
     let versions = lake.list_versions(None, usize::MAX).await?;
-    let Some((&first, &last)) = versions.first().zip(versions.last()) else { return Err(failed(problem)) };
+    let Some((&first, &last)) = versions.first().zip(versions.last()) else {
+        return Err(failed(problem));
+    };
     let first = lake.first_of_run(first).await?;
-    let gap_before = |next: u64, from: u64| CoreError::Gap { missing: from..=next - 1, next };
+    let gap_before = |next: u64, from: u64| CoreError::Gap {
+        missing: from..=next - 1,
+        next,
+    };
     if first > 0 {
-        // A cleaned log has a checkpoint for the missing entries, even if it can't be read. Without one, the log has a gap.
+        // A cleaned log has a checkpoint for the missing entries, even if it can't be read. Without
+        // one, the log has a gap.
         let gap = gap_before(first, 0);
         return Err(match lake.list_checkpoints(None).await {
             Ok(none) if none.is_empty() => gap,
@@ -214,20 +256,34 @@ async fn replay(lake: &Lake, problem: String) -> Result<State, CoreError> {
             missing += 1;
         }
         if missing < gap[1] {
-            return Err(gap_before(lake.first_of_run(gap[1]).await?.max(missing + 1), missing));
+            return Err(gap_before(
+                lake.first_of_run(gap[1]).await?.max(missing + 1),
+                missing,
+            ));
         }
     }
     let (mut protocol, mut metadata) = (None, None);
     let mut entries = Entries::new(lake, 0..=last);
     while let Some(read) = entries.next().await? {
         let version = read.version;
-        let bytes = if read.bytes.is_some() { read.bytes } else { lake.read_listed_entry(version).await? };
+        let bytes = if read.bytes.is_some() {
+            read.bytes
+        } else {
+            lake.read_listed_entry(version).await?
+        };
         let bytes = bytes.ok_or_else(|| failed(problem.clone()))?;
-        let entry = Entry::parse(&bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
+        let entry =
+            Entry::parse(&bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
         protocol = entry.protocol.or(protocol);
         metadata = entry.metadata.or(metadata);
     }
-    let (protocol, metadata) = protocol.zip(metadata).ok_or_else(|| failed(problem.clone()))?;
-    tracing::warn!("{}: {problem}; all {} entries of its log were read instead", lake.describe(), last + 1);
+    let (protocol, metadata) = protocol
+        .zip(metadata)
+        .ok_or_else(|| failed(problem.clone()))?;
+    tracing::warn!(
+        "{}: {problem}; all {} entries of its log were read instead",
+        lake.describe(),
+        last + 1
+    );
     Ok((last, protocol, metadata, None))
 }

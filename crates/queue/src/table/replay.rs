@@ -1,7 +1,8 @@
-//! Chooses the schema for rows that were committed before the consumer opened their table. Such rows get the table's latest
-//! schema, as in a query, if it has evolved from their schema. Otherwise they keep their own schema, for two reasons. With
-//! the schema of an overwritten table, their values would arrive as nulls. With a wider type, `key_shared` would assign
-//! their keys to other slots.
+//! Chooses the schema for rows that were committed before the consumer opened their table. Such
+//! rows get the table's latest schema, as in a query, if it has evolved from their schema.
+//! Otherwise they keep their own schema, for two reasons. With the schema of an overwritten table,
+//! their values would arrive as nulls. With a wider type, `key_shared` would assign their keys to
+//! other slots.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -39,7 +40,8 @@ impl Replay {
         })
     }
 
-    /// Finds out the schema of the first version that is read. If the log no longer tells, the latest schema is assumed.
+    /// Finds out the schema of the first version that is read. If the log no longer tells, the
+    /// latest schema is assumed.
     pub(crate) async fn begin(&mut self, lake: &Lake, version: u64) -> Result<(), CoreError> {
         if version < self.latest_version
             && let Some((protocol, metadata)) = protocol_and_metadata_at(lake, version).await?
@@ -50,14 +52,21 @@ impl Replay {
     }
 
     /// Goes on to a version, whose entry has these actions.
-    pub(crate) fn pass(&mut self, version: u64, protocol: Option<&Protocol>, metadata: Option<&Metadata>) {
+    pub(crate) fn pass(
+        &mut self,
+        version: u64,
+        protocol: Option<&Protocol>,
+        metadata: Option<&Metadata>,
+    ) {
         if let Some(protocol) = protocol {
             self.protocol = protocol.clone();
         }
         if version >= self.latest_version {
             self.own_layout = None;
         } else if let Some(metadata) = metadata {
-            self.own_layout = self.unless_evolved(metadata).map(|rows| Arc::new(rows.into()));
+            self.own_layout = self
+                .unless_evolved(metadata)
+                .map(|rows| Arc::new(rows.into()));
         }
     }
 
@@ -70,7 +79,10 @@ impl Replay {
         let schema = schema_for_reading(&self.protocol, metadata).ok()?;
         let earlier = Stored::new(RowLayout { schema, key: None }, &self.protocol, metadata)?;
         let key = self.latest.key_in(&earlier);
-        (!self.latest.has_evolved_from(&earlier)).then_some(RowLayout { key, ..earlier.rows })
+        (!self.latest.has_evolved_from(&earlier)).then_some(RowLayout {
+            key,
+            ..earlier.rows
+        })
     }
 }
 
@@ -89,9 +101,14 @@ impl Stored {
     fn new(rows: RowLayout, protocol: &Protocol, metadata: &Metadata) -> Option<Self> {
         let (schema, mapping) = (declared(metadata).ok()?, mapping(protocol, metadata).ok()?);
         let is_mapped = mapping != ColumnMapping::None;
-        let physical_name =
-            |field: &Declared| field.physical(mapping).map_or(&*field.name, |(name, _)| name).to_owned();
-        let column = |field: &Declared| (physical_name(field), field.primitive().map(str::to_owned));
+        let physical_name = |field: &Declared| {
+            field
+                .physical(mapping)
+                .map_or(&*field.name, |(name, _)| name)
+                .to_owned()
+        };
+        let column =
+            |field: &Declared| (physical_name(field), field.primitive().map(str::to_owned));
         let columns = schema.fields.iter().map(column).collect();
         let partition_columns = metadata
             .partition_columns
@@ -99,18 +116,31 @@ impl Stored {
             .filter_map(|name| schema.field(name))
             .map(physical_name)
             .collect();
-        Some(Self { rows, is_mapped, columns, partition_columns })
+        Some(Self {
+            rows,
+            is_mapped,
+            columns,
+            partition_columns,
+        })
     }
 
     fn find(&self, physical_name: &str) -> Option<usize> {
-        self.columns.iter().position(|(name, _)| name == physical_name)
+        self.columns
+            .iter()
+            .position(|(name, _)| name == physical_name)
     }
 
     /// Whether columns were only added since, or, where they are mapped, also renamed or dropped.
     fn has_evolved_from(&self, earlier: &Self) -> bool {
         let keeps_columns = if self.is_mapped {
-            let keeps_type = |(name, kind): &(String, _)| Some(self.columns[self.find(name)?].1 == *kind);
-            earlier.columns.iter().filter_map(keeps_type).reduce(|a, b| a && b).unwrap_or(false)
+            let keeps_type =
+                |(name, kind): &(String, _)| Some(self.columns[self.find(name)?].1 == *kind);
+            earlier
+                .columns
+                .iter()
+                .filter_map(keeps_type)
+                .reduce(|a, b| a && b)
+                .unwrap_or(false)
         } else {
             !earlier.is_mapped && self.rows.schema.check_columns(&earlier.rows.schema).is_ok()
         };
@@ -120,7 +150,15 @@ impl Stored {
     /// The index that this version's key column had in `earlier`.
     fn key_in(&self, earlier: &Self) -> Option<usize> {
         let key = self.rows.key?;
-        let renamed = earlier.find(&self.columns[key].0).filter(|index| earlier.columns[*index].1.is_some());
-        renamed.or_else(|| earlier.rows.schema.check_key(self.rows.schema.arrow().field(key).name()).ok())
+        let renamed = earlier
+            .find(&self.columns[key].0)
+            .filter(|index| earlier.columns[*index].1.is_some());
+        renamed.or_else(|| {
+            earlier
+                .rows
+                .schema
+                .check_key(self.rows.schema.arrow().field(key).name())
+                .ok()
+        })
     }
 }

@@ -8,26 +8,41 @@ use crate::data::columns::{
 use crate::log::entry::{Metadata, Protocol};
 
 pub(super) fn schema_string(metadata: &Metadata) -> Result<&str, &'static str> {
-    metadata.schema_string.as_deref().ok_or("it has no schema yet")
+    metadata
+        .schema_string
+        .as_deref()
+        .ok_or("it has no schema yet")
 }
 
 pub(super) fn declared(metadata: &Metadata) -> Result<Declared, String> {
     Declared::parse(schema_string(metadata)?).map_err(|error| error.to_string())
 }
 
-/// The column that marks retractions. Pathway puts the integers `time` and `diff` after the user's columns.
+/// The column that marks retractions. Pathway puts the integers `time` and `diff` after the user's
+/// columns.
 pub(super) fn pathway_diff(schema: &Declared) -> Option<&Declared> {
     let is = |field: &Declared, name| {
-        field.name == name && matches!(field.primitive(), Some("long" | "integer" | "short" | "byte"))
+        field.name == name
+            && matches!(
+                field.primitive(),
+                Some("long" | "integer" | "short" | "byte")
+            )
     };
-    let pair = schema.fields.windows(2).skip(1).find(|pair| is(&pair[0], "time") && is(&pair[1], DIFF));
+    let pair = schema
+        .fields
+        .windows(2)
+        .skip(1)
+        .find(|pair| is(&pair[0], "time") && is(&pair[1], DIFF));
     pair?.last()
 }
 
 /// The columns that are neither part of a message of bytes, nor the bookkeeping of s3mq or Pathway.
 fn beside_messages(schema: &Declared, has_dead_letters: bool) -> Vec<String> {
     let mut known = vec![DATA];
-    if schema.field(KEY).is_some_and(|field| field.type_name == "string") {
+    if schema
+        .field(KEY)
+        .is_some_and(|field| field.type_name == "string")
+    {
         known.push(KEY);
     }
     if (schema.type_of(PRODUCER), schema.type_of(SEQ)) == (Some("integer"), Some("long")) {
@@ -40,12 +55,19 @@ fn beside_messages(schema: &Declared, has_dead_letters: bool) -> Vec<String> {
         known.extend(["time", DIFF]);
     }
     let names = schema.fields.iter().map(|field| &field.name);
-    names.filter(|name| !known.iter().any(|known| known.eq_ignore_ascii_case(name))).cloned().collect()
+    names
+        .filter(|name| !known.iter().any(|known| known.eq_ignore_ascii_case(name)))
+        .cloned()
+        .collect()
 }
 
-/// The table's mode of column mapping in lower case, unless it is `none` or the protocol lacks the feature.
+/// The table's mode of column mapping in lower case, unless it is `none` or the protocol lacks the
+/// feature.
 pub(super) fn mapping_mode(protocol: &Protocol, metadata: &Metadata) -> Option<String> {
-    let mode = metadata.configuration.get("delta.columnMapping.mode")?.to_ascii_lowercase();
+    let mode = metadata
+        .configuration
+        .get("delta.columnMapping.mode")?
+        .to_ascii_lowercase();
     (mode != "none" && protocol.supports_column_mapping()).then_some(mode)
 }
 
@@ -55,7 +77,9 @@ pub(super) fn mapping(protocol: &Protocol, metadata: &Metadata) -> Result<Column
         None => Ok(ColumnMapping::None),
         Some("name") => Ok(ColumnMapping::Name),
         Some("id") => Ok(ColumnMapping::Id),
-        Some(mode) => Err(format!("it has the unknown delta.columnMapping.mode={mode}")),
+        Some(mode) => Err(format!(
+            "it has the unknown delta.columnMapping.mode={mode}"
+        )),
     }
 }
 
@@ -63,13 +87,20 @@ pub(super) fn mapping(protocol: &Protocol, metadata: &Metadata) -> Result<Column
 pub(crate) fn layout(protocol: &Protocol, metadata: &Metadata) -> Result<Layout, String> {
     let (schema, mapping) = (declared(metadata)?, mapping(protocol, metadata)?);
     let physical = |field: &Declared| match field.physical(mapping) {
-        Some((name, id)) => Ok(Physical { name: name.to_owned().into(), id }),
-        None => Err(format!("its column `{}` has no mapping for delta.columnMapping.mode", field.name)),
+        Some((name, id)) => Ok(Physical {
+            name: name.to_owned().into(),
+            id,
+        }),
+        None => Err(format!(
+            "its column `{}` has no mapping for delta.columnMapping.mode",
+            field.name
+        )),
     };
     let column = |name| schema.field(name).map(physical).transpose();
     let diff = pathway_diff(&schema).map(physical).transpose()?;
-    let has_dead_letters =
-        DEAD_LETTER.iter().all(|(name, data_type)| schema.type_of(name) == Some(data_type));
+    let has_dead_letters = DEAD_LETTER
+        .iter()
+        .all(|(name, data_type)| schema.type_of(name) == Some(data_type));
     Ok(Layout::Bytes(ByteLayout {
         data: column(DATA)?.ok_or("it has no column `data`")?,
         seq: column(SEQ)?,

@@ -28,7 +28,9 @@ async fn lake(stall_timeout: Duration, answer: fn(&str) -> &'static str) -> Lake
                 let request = String::from_utf8_lossy(&request[..read]);
                 let status = answer(request.lines().next().unwrap_or_default());
                 if !status.is_empty() {
-                    let head = format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+                    let head = format!(
+                        "HTTP/1.1 {status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+                    );
                     let _ = connection.write_all(head.as_bytes()).await;
                 }
             });
@@ -39,54 +41,110 @@ async fn lake(stall_timeout: Duration, answer: fn(&str) -> &'static str) -> Lake
         stall_timeout,
         ..Config::of_server(&endpoint, "s3mq", "key", "secret").unwrap()
     };
-    Lake::new(&Store::connect(config).await.unwrap(), "queue".parse().unwrap()).unwrap()
+    Lake::new(
+        &Store::connect(config).await.unwrap(),
+        "queue".parse().unwrap(),
+    )
+    .unwrap()
 }
 
 /// Sends every kind of request that the queue makes, and returns the error of each.
 async fn errors(lake: &Lake) -> Vec<(&'static str, CoreError)> {
     let (key, body) = (Path::from("queue/part"), Bytes::from_static(b"body"));
     vec![
-        ("GET of an entry", lake.read_entry(1).await.map(drop).unwrap_err()),
-        ("PUT of an entry", lake.write_entry(1, body.clone(), Uuid::nil()).await.map(drop).unwrap_err()),
-        ("LIST", lake.list_versions(None, 1).await.map(drop).unwrap_err()),
-        ("GET of a file", lake.read_file(&key).await.map(drop).unwrap_err()),
+        (
+            "GET of an entry",
+            lake.read_entry(1).await.map(drop).unwrap_err(),
+        ),
+        (
+            "PUT of an entry",
+            lake.write_entry(1, body.clone(), Uuid::nil())
+                .await
+                .map(drop)
+                .unwrap_err(),
+        ),
+        (
+            "LIST",
+            lake.list_versions(None, 1).await.map(drop).unwrap_err(),
+        ),
+        (
+            "GET of a file",
+            lake.read_file(&key).await.map(drop).unwrap_err(),
+        ),
         ("HEAD", lake.head(&key).await.map(drop).unwrap_err()),
-        ("LIST of files", lake.list_files("files", "a", PATIENT).await.map(drop).unwrap_err()),
-        ("PUT of a file", lake.write_file("part", body).await.unwrap_err()),
-        ("creating", create::create(lake, create::NewTable::Bytes(&[])).await.unwrap_err()),
+        (
+            "LIST of files",
+            lake.list_files("files", "a", PATIENT)
+                .await
+                .map(drop)
+                .unwrap_err(),
+        ),
+        (
+            "PUT of a file",
+            lake.write_file("part", body).await.unwrap_err(),
+        ),
+        (
+            "creating",
+            create::create(lake, create::NewTable::Bytes(&[]))
+                .await
+                .unwrap_err(),
+        ),
         ("opening", open::open(lake).await.map(drop).unwrap_err()),
     ]
 }
 
 #[s3mq_testkit::test]
 async fn what_is_retryable_is_asked_until_the_stall_timeout() {
-    let answers = [|_: &str| "", |_: &str| "503 Slow Down", |_: &str| "500 Oops", |_: &str| "429 Too Many"];
+    let answers = [
+        |_: &str| "",
+        |_: &str| "503 Slow Down",
+        |_: &str| "500 Oops",
+        |_: &str| "429 Too Many",
+    ];
     for answer in answers {
         let said = match answer("").split(' ').next() {
             None | Some("") => "the store has not answered for".to_owned(),
             Some(status) => format!("the store has answered nothing but status {status} for"),
         };
         for (what, error) in errors(&lake(Duration::from_millis(500), answer).await).await {
-            assert!(matches!(error, CoreError::Stalled { seconds: 0.5.., .. }), "{what}: {error}");
+            assert!(
+                matches!(error, CoreError::Stalled { seconds: 0.5.., .. }),
+                "{what}: {error}"
+            );
             assert!(error.to_string().starts_with(&said), "{what}: {error}");
-            assert!(error.to_string().contains("s3://s3mq/queue"), "{what} doesn't name the table: {error}");
+            assert!(
+                error.to_string().contains("s3://s3mq/queue"),
+                "{what} doesn't name the table: {error}"
+            );
         }
     }
 }
 
 #[s3mq_testkit::test]
 async fn what_is_not_retryable_ends_at_once() {
-    for answer in [|_: &str| "403 Forbidden", |_: &str| "400 Bad Request", |_: &str| "301 Elsewhere"] {
+    for answer in [
+        |_: &str| "403 Forbidden",
+        |_: &str| "400 Bad Request",
+        |_: &str| "301 Elsewhere",
+    ] {
         let lake = lake(PATIENT, answer).await;
         let body = Bytes::from_static(b"body");
-        let refused = lake.write_entry(1, body.clone(), Uuid::nil()).await.unwrap();
+        let refused = lake
+            .write_entry(1, body.clone(), Uuid::nil())
+            .await
+            .unwrap();
         assert!(matches!(refused, (Written::Refused(_), 1)), "{refused:?}");
         for error in [
             lake.read_entry(1).await.map(drop).unwrap_err(),
             lake.list_versions(None, 1).await.map(drop).unwrap_err(),
-            lake.read_file(&Path::from("queue/part")).await.map(drop).unwrap_err(),
+            lake.read_file(&Path::from("queue/part"))
+                .await
+                .map(drop)
+                .unwrap_err(),
             lake.write_file("part", body).await.unwrap_err(),
-            create::create(&lake, create::NewTable::Bytes(&[])).await.unwrap_err(),
+            create::create(&lake, create::NewTable::Bytes(&[]))
+                .await
+                .unwrap_err(),
             open::open(&lake).await.map(drop).unwrap_err(),
         ] {
             assert!(!matches!(error, CoreError::Stalled { .. }), "{error}");
@@ -96,7 +154,14 @@ async fn what_is_not_retryable_ends_at_once() {
 
 #[s3mq_testkit::test]
 async fn one_request_that_fails_while_others_are_answered_ends_with_its_own_timeout() {
-    let lake = lake(PATIENT, |line| if line.contains("part") { "500 Oops" } else { "404 Not Found" }).await;
+    let lake = lake(PATIENT, |line| {
+        if line.contains("part") {
+            "500 Oops"
+        } else {
+            "404 Not Found"
+        }
+    })
+    .await;
     let others = tokio::spawn({
         let lake = lake.clone();
         async move {

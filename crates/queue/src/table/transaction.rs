@@ -1,6 +1,6 @@
-//! Commits that are made once, however often they are tried: they set a version of the application in the table (Delta
-//! protocol, "Transaction Identifiers"). Delta only records these versions. Here, a commit fails if another writer has set the
-//! same application's version since it was read.
+//! Commits that are made once, however often they are tried: they set a version of the application
+//! in the table (Delta protocol, "Transaction Identifiers"). Delta only records these versions.
+//! Here, a commit fails if another writer has set the same application's version since it was read.
 
 use std::collections::{HashMap, HashSet};
 
@@ -22,17 +22,21 @@ use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::one_line;
 
-/// The versions that these applications have set, as of this version of the table. Reads the log once.
+/// The versions that these applications have set, as of this version of the table. Reads the log
+/// once.
 pub(crate) async fn last_transactions(
     lake: &Lake,
     version: u64,
     app_ids: HashSet<String>,
 ) -> Result<HashMap<String, i64>, CoreError> {
-    find_transactions(lake, version, app_ids.len(), move |app_id| app_ids.contains(app_id)).await
+    find_transactions(lake, version, app_ids.len(), move |app_id| {
+        app_ids.contains(app_id)
+    })
+    .await
 }
 
-/// Like `last_transactions`, for the applications that `is_wanted` accepts. Stops reading once it has found `enough` of
-/// them.
+/// Like `last_transactions`, for the applications that `is_wanted` accepts. Stops reading once it
+/// has found `enough` of them.
 pub(crate) async fn find_transactions(
     lake: &Lake,
     version: u64,
@@ -44,7 +48,10 @@ pub(crate) async fn find_transactions(
         let (table, engine) = (snapshot(&place, Some(version))?, engine(&place));
         let mut last = HashMap::new();
         // The newest actions come first.
-        for actions in table.log_segment().read_actions(&engine, LOG_TXN_SCHEMA.clone())? {
+        for actions in table
+            .log_segment()
+            .read_actions(&engine, LOG_TXN_SCHEMA.clone())?
+        {
             let actions = actions?.actions.try_into_record_batch()?;
             for (app_id, version) in transactions(&actions).into_iter().flatten() {
                 if is_wanted(app_id) && !last.contains_key(app_id) {
@@ -58,10 +65,12 @@ pub(crate) async fn find_transactions(
         last.retain(|_, version| *version != Txn::UNSET);
         Ok::<_, delta_kernel::Error>(last)
     });
-    read.await?.map_err(|error| lake.cannot("open", one_line(&error)))
+    read.await?
+        .map_err(|error| lake.cannot("open", one_line(&error)))
 }
 
-/// Whether the producer with this id has committed up to a version, or up to the latest. Its `txn`s outlive its messages.
+/// Whether the producer with this id has committed up to a version, or up to the latest. Its `txn`s
+/// outlive its messages.
 pub(crate) async fn has_producer(
     lake: &Lake,
     version: Option<u64>,
@@ -70,28 +79,44 @@ pub(crate) async fn has_producer(
     let (place, start) = (lake.clone(), format!("{producer}/"));
     let read = spawn_blocking(move || {
         let (table, engine) = (snapshot(&place, version)?, engine(&place));
-        for actions in table.log_segment().read_actions(&engine, LOG_TXN_SCHEMA.clone())? {
+        for actions in table
+            .log_segment()
+            .read_actions(&engine, LOG_TXN_SCHEMA.clone())?
+        {
             let actions = actions?.actions.try_into_record_batch()?;
-            if transactions(&actions).into_iter().flatten().any(|(app_id, _)| app_id.starts_with(&start)) {
+            if transactions(&actions)
+                .into_iter()
+                .flatten()
+                .any(|(app_id, _)| app_id.starts_with(&start))
+            {
                 return Ok(true);
             }
         }
         Ok::<_, delta_kernel::Error>(false)
     });
-    read.await?.map_err(|error| lake.failed(format!("reading the log of {}", lake.describe()), &error))
+    read.await?
+        .map_err(|error| lake.failed(format!("reading the log of {}", lake.describe()), &error))
 }
 
 /// The ids and versions of the `txn` actions in a part of the log.
 fn transactions(actions: &RecordBatch) -> Option<impl Iterator<Item = (&str, i64)>> {
     let txn = actions.column_by_name("txn")?.as_struct_opt()?;
     let app_ids = txn.column_by_name("appId")?.as_string_opt::<i32>()?;
-    let versions = txn.column_by_name("version")?.as_primitive_opt::<Int64Type>()?;
-    Some(app_ids.iter().zip(versions).filter_map(|(app_id, version)| app_id.zip(version)))
+    let versions = txn
+        .column_by_name("version")?
+        .as_primitive_opt::<Int64Type>()?;
+    Some(
+        app_ids
+            .iter()
+            .zip(versions)
+            .filter_map(|(app_id, version)| app_id.zip(version)),
+    )
 }
 
-/// Adds a file, given with its size and number of rows, and sets these versions. Fails with [`CoreError::TxnConflict`], and
-/// adds nothing, if another writer has set one of them since the committer's tip. Returns the commit's version, and the
-/// applications that other writers have set since that tip.
+/// Adds a file, given with its size and number of rows, and sets these versions. Fails with
+/// [`CoreError::TxnConflict`], and adds nothing, if another writer has set one of them since the
+/// committer's tip. Returns the commit's version, and the applications that other writers have set
+/// since that tip.
 pub(crate) async fn append_once(
     lake: &Lake,
     committer: &mut Committer,
@@ -101,10 +126,20 @@ pub(crate) async fn append_once(
     let commit_id = random::id();
     let entry = commit_of_file(commit_id, lake.store().now_ms(), file);
     let (entry, mut last) = (Bytes::from(entry), HashMap::new());
-    let once =
-        TxnProposal { lake, inner: Fixed { commit_id, entry }, transactions: &transactions, last: &mut last };
-    let mut noting = Noting { once, app_ids: Vec::new() };
-    Ok((committer.commit_proposal(&mut noting).await?.version, noting.app_ids))
+    let once = TxnProposal {
+        lake,
+        inner: Fixed { commit_id, entry },
+        transactions: &transactions,
+        last: &mut last,
+    };
+    let mut noting = Noting {
+        once,
+        app_ids: Vec::new(),
+    };
+    Ok((
+        committer.commit_proposal(&mut noting).await?.version,
+        noting.app_ids,
+    ))
 }
 
 /// Notes the applications in the entries that a proposal passes.
@@ -128,7 +163,8 @@ impl Proposal for Noting<'_> {
         for txn in &entry.transactions {
             match txn.value() {
                 Some(_) => self.app_ids.push(txn.app_id.clone()),
-                // A stray commit was taken back, so what is known of the earlier entries no longer holds.
+                // A stray commit was taken back, so what is known of the earlier entries no longer
+                // holds.
                 None => return Err(conflict(self.once.lake, &txn.app_id)),
             }
         }
@@ -142,7 +178,10 @@ impl Proposal for Noting<'_> {
 
 /// Another writer has set this application's version.
 pub(crate) fn conflict(lake: &Lake, app_id: &str) -> CoreError {
-    CoreError::TxnConflict { place: lake.describe(), app_id: app_id.to_owned() }
+    CoreError::TxnConflict {
+        place: lake.describe(),
+        app_id: app_id.to_owned(),
+    }
 }
 
 /// An entry that is committed unless another writer sets one of its applications' versions before.
@@ -174,7 +213,11 @@ impl<P: Proposal> Proposal for TxnProposal<'_, P> {
 
     fn passed(&mut self, _version: u64, entry: &Entry) -> Result<(), CoreError> {
         for theirs in &entry.transactions {
-            if self.transactions.iter().any(|ours| ours.app_id == theirs.app_id) {
+            if self
+                .transactions
+                .iter()
+                .any(|ours| ours.app_id == theirs.app_id)
+            {
                 return Err(conflict(self.lake, &theirs.app_id));
             }
             if let Some(last) = self.last.get_mut(&theirs.app_id) {
@@ -185,8 +228,11 @@ impl<P: Proposal> Proposal for TxnProposal<'_, P> {
     }
 
     fn skipped(&mut self, _next: u64) -> Result<(), CoreError> {
-        // Any application's version may have been set in versions that were removed before they were read.
+        // Any application's version may have been set in versions that were removed before they
+        // were read.
         self.last.clear();
-        self.transactions.first().map_or(Ok(()), |txn| Err(conflict(self.lake, &txn.app_id)))
+        self.transactions
+            .first()
+            .map_or(Ok(()), |txn| Err(conflict(self.lake, &txn.app_id)))
     }
 }

@@ -10,7 +10,8 @@ use super::streams::{prefix, put_bytes};
 /// The rows of ten that the vectors of these tests leave.
 pub const LEFT: [usize; 6] = [2, 3, 4, 6, 7, 8];
 
-/// A vector as a file has it: its size, a Roaring bitmap of the rows 0, 1, 5 and 9, and its checksum.
+/// A vector as a file has it: its size, a Roaring bitmap of the rows 0, 1, 5 and 9, and its
+/// checksum.
 pub const STORED: &[u8] = b"\0\0\0\x28\
     \xd1\xd3\x39\x64\x01\0\0\0\0\0\0\0\0\0\0\0\x3a\x30\0\0\x01\0\0\0\0\0\x03\0\x10\0\0\0\0\0\x01\0\x05\0\x09\0\
     \x97\x28\x13\x38";
@@ -31,11 +32,18 @@ pub fn vector(storage_type: &str, text: &str) -> Value {
 /// The actions that give a file a vector.
 pub fn deletion(mut add: Value, vector: Value) -> [Value; 2] {
     add["add"]["deletionVector"] = vector;
-    [json!({ "remove": { "path": add["add"]["path"], "dataChange": true } }), add]
+    [
+        json!({ "remove": { "path": add["add"]["path"], "dataChange": true } }),
+        add,
+    ]
 }
 
 /// Version 1 has ten orders, and version 2 gives their file a vector.
-pub async fn table(store: &TestStore, has_stats: bool, vector: impl Fn(&Lake) -> Value) -> Foreign<'_> {
+pub async fn table(
+    store: &TestStore,
+    has_stats: bool,
+    vector: impl Fn(&Lake) -> Value,
+) -> Foreign<'_> {
     let mut table = Foreign::new(store, plain(&orders())).await;
     let mut add = table.store_rows(&orders(), (0..10).map(order)).await;
     add["add"]["stats"] = json!(has_stats.then_some(r#"{"numRecords":10}"#));
@@ -43,7 +51,9 @@ pub async fn table(store: &TestStore, has_stats: bool, vector: impl Fn(&Lake) ->
     let protocol = json!({
         "minReaderVersion": 3, "minWriterVersion": 7, "readerFeatures": features, "writerFeatures": features,
     });
-    table.commit(&[json!({ "protocol": protocol }), add.clone()]).await;
+    table
+        .commit(&[json!({ "protocol": protocol }), add.clone()])
+        .await;
     put_bytes(
         store,
         &format!("{}/{FILE}", prefix(&table.lake)).into(),

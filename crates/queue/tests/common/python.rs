@@ -9,8 +9,8 @@ pub fn interpreter() -> Command {
     Command::new(required("S3MQ_TEST_PYTHON", "Python"))
 }
 
-/// Runs a script with `deltalake` and returns what it prints. It gets the table's URI and the storage options as `uri` and
-/// `options`.
+/// Runs a script with `deltalake` and returns what it prints. It gets the table's URI and the
+/// storage options as `uri` and `options`.
 pub fn run_python(store: &TestStore, path: &str, script: &str) -> String {
     let prelude = r#"
 import os, sys
@@ -26,12 +26,16 @@ options = {
     let mut command = interpreter();
     // Exit at once: pyarrow's threads sometimes abort the interpreter during its normal shutdown.
     let end = "\nsys.stdout.flush()\nos._exit(0)\n";
-    command.args(["-c", &format!("{prelude}{script}{end}"), path]).envs(store.environment());
+    command
+        .args(["-c", &format!("{prelude}{script}{end}"), path])
+        .envs(store.environment());
     stdout(run(&mut command), 0)
 }
 
 pub fn run(command: &mut Command) -> (String, Output) {
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    let output = command
+        .output()
+        .unwrap_or_else(|error| panic!("{command:?}: {error}"));
     (format!("{command:?}"), output)
 }
 

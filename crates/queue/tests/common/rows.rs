@@ -1,11 +1,13 @@
-//! Tables whose messages are rows: orders to send, a table of another writer, and ways to receive from a queue.
+//! Tables whose messages are rows: orders to send, a table of another writer, and ways to receive
+//! from a queue.
 
 use arrow_array::RecordBatch;
 use parquet::arrow::ArrowWriter;
 use parquet::file::properties::WriterProperties;
 use s3mq_queue::rows::{RowBuilder, Schema};
 use s3mq_queue::{
-    Lake, Message, MessageBatch, ProducerBuilder, Queue, QueueBuilder, QueueConsumer, QueueSubscription,
+    Lake, Message, MessageBatch, ProducerBuilder, Queue, QueueBuilder, QueueConsumer,
+    QueueSubscription,
 };
 use serde_json::{Value, json};
 
@@ -36,11 +38,21 @@ pub async fn queue(store: &TestStore, lake: &Lake) -> Queue {
 }
 
 pub fn queue_builder(store: &TestStore, lake: &Lake) -> QueueBuilder {
-    let variable = |name| store.environment().into_iter().find(|(is, _)| *is == name).unwrap().1;
+    let variable = |name| {
+        store
+            .environment()
+            .into_iter()
+            .find(|(is, _)| *is == name)
+            .unwrap()
+            .1
+    };
     let options = [
         ("endpoint_url", variable("MINIO_S3_ENDPOINT")),
         ("AWS_ACCESS_KEY_ID", variable("MINIO_S3_ACCESS_KEY")),
-        ("AWS_SECRET_ACCESS_KEY", variable("MINIO_S3_SECRET_ACCESS_KEY")),
+        (
+            "AWS_SECRET_ACCESS_KEY",
+            variable("MINIO_S3_SECRET_ACCESS_KEY"),
+        ),
     ];
     Queue::builder(&lake.describe()).options(options)
 }
@@ -50,15 +62,25 @@ pub fn text(message: &Message) -> &str {
 }
 
 pub async fn next(subscription: &mut QueueSubscription) -> Message {
-    subscription.receive_timeout(DEADLINE).await.unwrap().expect("a message")
+    subscription
+        .receive_timeout(DEADLINE)
+        .await
+        .unwrap()
+        .expect("a message")
 }
 
 pub async fn next_batch(consumer: &mut QueueConsumer) -> MessageBatch {
-    tokio::time::timeout(DEADLINE, consumer.receive_batch(usize::MAX)).await.expect("messages").unwrap()
+    tokio::time::timeout(DEADLINE, consumer.receive_batch(usize::MAX))
+        .await
+        .expect("messages")
+        .unwrap()
 }
 
 pub fn lines(batch: &MessageBatch) -> Vec<&str> {
-    batch.data().map(|json| str::from_utf8(json).unwrap()).collect()
+    batch
+        .data()
+        .map(|json| str::from_utf8(json).unwrap())
+        .collect()
 }
 
 /// Acknowledges so many messages and returns them.
@@ -89,11 +111,16 @@ impl<'a> Foreign<'a> {
     }
 
     pub async fn create(store: &'a TestStore, lake: Lake, metadata: Value) -> Self {
-        let mut table = Self { store, lake, next: 0 };
-        let (reader, writer) = match metadata["metaData"]["configuration"].get("delta.columnMapping.mode") {
-            Some(_) => (2, 5),
-            None => (1, 2),
+        let mut table = Self {
+            store,
+            lake,
+            next: 0,
         };
+        let (reader, writer) =
+            match metadata["metaData"]["configuration"].get("delta.columnMapping.mode") {
+                Some(_) => (2, 5),
+                None => (1, 2),
+            };
         table
             .commit(&[
                 json!({ "protocol": { "minReaderVersion": reader, "minWriterVersion": writer } }),
@@ -120,7 +147,12 @@ impl<'a> Foreign<'a> {
         let add = json!({
             "path": path, "partitionValues": partition_values, "size": file.len(), "modificationTime": 1, "dataChange": true,
         });
-        put_bytes(self.store, &format!("{}/{path}", prefix(&self.lake)).into(), file).await;
+        put_bytes(
+            self.store,
+            &format!("{}/{path}", prefix(&self.lake)).into(),
+            file,
+        )
+        .await;
         json!({ "add": add })
     }
 
@@ -135,8 +167,11 @@ impl<'a> Foreign<'a> {
         lines: impl IntoIterator<Item = impl AsRef<[u8]>>,
     ) -> Value {
         let mut rows = RowBuilder::new(&Schema::from_json(schema.to_string()).unwrap());
-        lines.into_iter().for_each(|line| rows.push_json(line.as_ref()).unwrap());
-        self.store_file(file(&rows.finish(), WriterProperties::default()), json!({})).await
+        lines
+            .into_iter()
+            .for_each(|line| rows.push_json(line.as_ref()).unwrap());
+        self.store_file(file(&rows.finish(), WriterProperties::default()), json!({}))
+            .await
     }
 }
 
@@ -154,10 +189,12 @@ pub fn plain(schema: &Value) -> Value {
 /// A schema whose columns have these physical names, and the `metaData` that maps them.
 pub fn mapped(columns: &[(&str, &str, &str)]) -> Value {
     let field = |(id, (name, physical, kind)): (usize, &(&str, &str, &str))| {
-        let mapping = json!({ "delta.columnMapping.physicalName": physical, "delta.columnMapping.id": id });
+        let mapping =
+            json!({ "delta.columnMapping.physicalName": physical, "delta.columnMapping.id": id });
         json!({ "name": name, "type": kind, "nullable": true, "metadata": mapping })
     };
-    let schema = json!({ "type": "struct", "fields": (1..).zip(columns).map(field).collect::<Vec<_>>() });
+    let schema =
+        json!({ "type": "struct", "fields": (1..).zip(columns).map(field).collect::<Vec<_>>() });
     metadata(&schema, &[], json!({ "delta.columnMapping.mode": "name" }))
 }
 
@@ -167,12 +204,18 @@ pub fn file(rows: &RecordBatch, properties: WriterProperties) -> Vec<u8> {
     writer.into_inner().unwrap()
 }
 
-/// Version 1 has the orders 0 to 2, version 2 deletes order 1 by rewriting the file, and version 3 adds order 3.
+/// Version 1 has the orders 0 to 2, version 2 deletes order 1 by rewriting the file, and version 3
+/// adds order 3.
 pub async fn rewritten(store: &TestStore) -> Foreign<'_> {
     let mut table = Foreign::new(store, plain(&orders())).await;
     table.add(&orders(), (0..3).map(order)).await;
     let add = table.store_rows(&orders(), [0, 2].map(order)).await;
-    table.commit(&[json!({ "remove": { "path": "1.parquet", "dataChange": true } }), add]).await;
+    table
+        .commit(&[
+            json!({ "remove": { "path": "1.parquet", "dataChange": true } }),
+            add,
+        ])
+        .await;
     table.add(&orders(), [order(3)]).await;
     table
 }

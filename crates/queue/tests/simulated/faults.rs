@@ -1,5 +1,5 @@
-//! Exactly once in spite of everything that a store may do to a request: the faults of the embedded server, and
-//! an account of every message that was sent through them.
+//! Exactly once in spite of everything that a store may do to a request: the faults of the embedded
+//! server, and an account of every message that was sent through them.
 
 mod catch_up;
 mod discovery;
@@ -19,8 +19,8 @@ use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::record::RowAccessor;
 use s3mq_queue::storage::{Config, Store};
 use s3mq_queue::{
-    Appended, Batch, Consumer, Lake, Notice, Producer, ProducerEpoch, ProducerOptions, QueueError, Received,
-    Transaction, TransactionalProducer,
+    Appended, Batch, Consumer, Lake, Notice, Producer, ProducerEpoch, ProducerOptions, QueueError,
+    Received, Transaction, TransactionalProducer,
 };
 use s3mq_server::{Faults, Server};
 use tokio::sync::mpsc;
@@ -38,16 +38,27 @@ impl Faulty {
 
     async fn with_timeouts(rules: &str, retry_timeout: Duration, stall_timeout: Duration) -> Self {
         let faults = Some(Faults::parse(rules).unwrap_or_else(|error| panic!("{error}\n{rules}")));
-        let server = Server::start(s3mq_server::Config { faults, ..s3mq_server::Config::in_memory("s3mq") })
-            .await
-            .unwrap();
+        let server = Server::start(s3mq_server::Config {
+            faults,
+            ..s3mq_server::Config::in_memory("s3mq")
+        })
+        .await
+        .unwrap();
         let keys = server.credentials();
-        let config =
-            Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
+        let config = Config::of_server(
+            &server.endpoint(),
+            "s3mq",
+            &keys.access_key,
+            &keys.secret_key,
+        )
+        .unwrap();
         // A request that isn't answered is soon given up.
         let config = config.with_timeouts(Duration::from_secs(2), retry_timeout, stall_timeout);
         let store = Store::connect(config).await.unwrap();
-        Self { lake: Lake::new(&store, "queue".parse().unwrap()).unwrap(), server }
+        Self {
+            lake: Lake::new(&store, "queue".parse().unwrap()).unwrap(),
+            server,
+        }
     }
 
     fn all_fired(&self) {
@@ -61,7 +72,10 @@ impl Faulty {
         let objects = self.lake.store().objects();
         let log = Path::from("queue/_delta_log");
         let listed: Vec<_> = retried(|| objects.list(Some(&log)).try_collect::<Vec<_>>()).await;
-        let names: BTreeSet<_> = listed.iter().filter_map(|object| object.location.filename()).collect();
+        let names: BTreeSet<_> = listed
+            .iter()
+            .filter_map(|object| object.location.filename())
+            .collect();
         let mut actions = Vec::new();
         for (version, name) in names.iter().enumerate() {
             assert_eq!(
@@ -80,20 +94,29 @@ impl Faulty {
         actions
     }
 
-    /// What the table holds: each stream's numbers, in the order of the log, as its data files have them.
+    /// What the table holds: each stream's numbers, in the order of the log, as its data files have
+    /// them.
     async fn table(&self) -> BTreeMap<ProducerEpoch, Vec<i64>> {
         let mut streams: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let objects = self.lake.store().objects();
         for action in self.log().await {
-            let Some(add) = action.get("add") else { continue };
-            let (tags, path) = (&add["tags"], Path::from(format!("queue/{}", add["path"].as_str().unwrap())));
+            let Some(add) = action.get("add") else {
+                continue;
+            };
+            let (tags, path) = (
+                &add["tags"],
+                Path::from(format!("queue/{}", add["path"].as_str().unwrap())),
+            );
             let bytes = retried(|| async { objects.get(&path).await?.bytes().await }).await;
             let by = ProducerEpoch {
                 producer: tags["s3mq.producer"].as_str().unwrap().parse().unwrap(),
                 epoch: tags["s3mq.epoch"].as_str().unwrap().parse().unwrap(),
             };
             let rows = SerializedFileReader::new(bytes).unwrap();
-            let numbers = rows.get_row_iter(None).unwrap().map(|row| row.unwrap().get_long(2).unwrap());
+            let numbers = rows
+                .get_row_iter(None)
+                .unwrap()
+                .map(|row| row.unwrap().get_long(2).unwrap());
             streams.entry(by).or_default().extend(numbers);
         }
         streams
@@ -145,8 +168,10 @@ async fn exactly_once(
         let lake = lake.clone();
         tokio::spawn(async move { stream(&lake, 7, batches, group_commit).await })
     });
-    let (sent, (received, others)) =
-        tokio::join!(futures::future::join_all(sending), receive(&mut consumer, producers));
+    let (sent, (received, others)) = tokio::join!(
+        futures::future::join_all(sending),
+        receive(&mut consumer, producers)
+    );
     assert!(others.is_empty(), "{others:?}");
     let sent: Vec<_> = sent.into_iter().map(Result::unwrap).collect();
 
@@ -156,13 +181,25 @@ async fn exactly_once(
     for (by, appended) in &sent {
         assert_eq!(table[by], numbers, "each number once in the table");
         assert_in_order(&received[by]);
-        assert_eq!(received[by].len(), numbers.len(), "each number once at the consumer");
+        assert_eq!(
+            received[by].len(),
+            numbers.len(),
+            "each number once at the consumer"
+        );
         assert_eq!(appended.messages, numbers.len() as u64);
-        assert!(group_commit.is_some() || appended.commits == batches as u64 + 1, "{appended:?}");
+        assert!(
+            group_commit.is_some() || appended.commits == batches as u64 + 1,
+            "{appended:?}"
+        );
     }
-    let versions = faulty.log().await.last().unwrap()["version"].as_u64().unwrap();
+    let versions = faulty.log().await.last().unwrap()["version"]
+        .as_u64()
+        .unwrap();
     let commits: u64 = sent.iter().map(|(_, appended)| appended.commits).sum();
-    assert_eq!(versions, commits, "each commit is one version, after that of the table");
+    assert_eq!(
+        versions, commits,
+        "each commit is one version, after that of the table"
+    );
     faulty.all_fired();
     sent.into_iter().map(|(_, appended)| appended).collect()
 }
@@ -235,12 +272,16 @@ async fn eight_producers_whose_answers_get_lost_commit_everything_once() {
     }
 }
 
-/// Sends until the producer fails. Returns how many commits it reported, what the table has, and the error.
+/// Sends until the producer fails. Returns how many commits it reported, what the table has, and
+/// the error.
 async fn until_it_fails(rules: &str) -> (usize, Vec<i64>, QueueError) {
     let faulty = Faulty::new(rules, Duration::from_secs(2)).await;
     let (notices, mut told) = mpsc::unbounded_channel();
-    let options =
-        ProducerOptions { checkpoint_interval: 0, notices: Some(notices), ..ProducerOptions::default() };
+    let options = ProducerOptions {
+        checkpoint_interval: 0,
+        notices: Some(notices),
+        ..ProducerOptions::default()
+    };
     let mut producer = Producer::open(&faulty.lake, options).await.unwrap();
     let by = producer.epoch();
     let mut committed = 0;
@@ -263,12 +304,14 @@ async fn until_it_fails(rules: &str) -> (usize, Vec<i64>, QueueError) {
     (committed, numbers, error)
 }
 
-/// Whether the error says that the producer gave up on the store. The variant depends on what else the store
-/// answered.
+/// Whether the error says that the producer gave up on the store. The variant depends on what else
+/// the store answered.
 fn gave_up(error: &QueueError) -> bool {
     matches!(
         error,
-        QueueError::Commit { version: 5, .. } | QueueError::Stalled { .. } | QueueError::Request { .. }
+        QueueError::Commit { version: 5, .. }
+            | QueueError::Stalled { .. }
+            | QueueError::Request { .. }
     )
 }
 
@@ -277,24 +320,46 @@ async fn a_producer_that_gives_up_has_told_the_truth() {
     let from_the_sixth_on: Vec<_> = (6..400).collect();
     let rule = |action: &str| commits(&format!("nth = {from_the_sixth_on:?}\n{action}"));
     // The first match is the table's creation, so four batches came through.
-    for refused in
-        ["action = \"status\"\nstatus = 503", "action = \"reset\"", "action = \"status\"\nstatus = 409"]
-    {
+    for refused in [
+        "action = \"status\"\nstatus = 503",
+        "action = \"reset\"",
+        "action = \"status\"\nstatus = 409",
+    ] {
         let (committed, numbers, error) = until_it_fails(&rule(refused)).await;
         assert_eq!((committed, numbers.len()), (4, 4), "{refused}: {error}");
         assert!(gave_up(&error), "{refused}: {error}");
     }
-    let (committed, numbers, error) = until_it_fails(&rule("action = \"status\"\nstatus = 403")).await;
+    let (committed, numbers, error) =
+        until_it_fails(&rule("action = \"status\"\nstatus = 403")).await;
     assert_eq!((committed, numbers.len()), (4, 4), "{error}");
-    assert!(matches!(error, QueueError::Commit { version: 5, attempts: 1, .. }), "{error}");
+    assert!(
+        matches!(
+            error,
+            QueueError::Commit {
+                version: 5,
+                attempts: 1,
+                ..
+            }
+        ),
+        "{error}"
+    );
     // If the entry can't be read either, the commit's outcome is unknown.
     let unreadable = "[[rule]]\nmethod = \"GET\"\nkey = \"*/00000000000000000005.json\"\ntimes = 1\naction = \"status\"\nstatus = 403\n";
     let lost = rule("action = \"apply-then-status\"\nstatus = 400");
     let (committed, numbers, error) = until_it_fails(&(lost + unreadable)).await;
     assert_eq!((committed, numbers.len()), (4, 5), "{error}");
-    assert!(error.to_string().contains("so the commit may have succeeded"), "{error}");
-    // The fifth batch is committed, but the producer never learns that, and reports an unknown outcome.
-    for lost in ["action = \"apply-then-reset\"", "action = \"apply-then-status\"\nstatus = 500"] {
+    assert!(
+        error
+            .to_string()
+            .contains("so the commit may have succeeded"),
+        "{error}"
+    );
+    // The fifth batch is committed, but the producer never learns that, and reports an unknown
+    // outcome.
+    for lost in [
+        "action = \"apply-then-reset\"",
+        "action = \"apply-then-status\"\nstatus = 500",
+    ] {
         let (committed, numbers, error) = until_it_fails(&rule(lost)).await;
         assert_eq!((committed, numbers.len()), (4, 5), "{lost}: {error}");
         assert!(gave_up(&error), "{lost}: {error}");
@@ -304,11 +369,16 @@ async fn a_producer_that_gives_up_has_told_the_truth() {
 /// The same table through a proxy with these rules, and with short timeouts.
 async fn behind(lake: &Lake, rules: &str) -> (Server, Lake) {
     let [two, five] = [2, 5].map(Duration::from_secs);
-    proxy::through(lake, lake.store().config().with_timeouts(two, five, two), rules).await
+    proxy::through(
+        lake,
+        lake.store().config().with_timeouts(two, five, two),
+        rules,
+    )
+    .await
 }
 
-/// By the time the producer checks a version that the store refused, another producer has committed that
-/// version.
+/// By the time the producer checks a version that the store refused, another producer has committed
+/// that version.
 #[s3mq_testkit::test]
 #[ignore = "slow"]
 async fn a_producer_that_is_refused_while_others_commit_soon_says_so() {
@@ -328,7 +398,10 @@ async fn a_producer_that_is_refused_while_others_commit_soon_says_so() {
         producer.append(Batch::from_iter(["x"])).await.unwrap();
         let error = producer.finish().await.unwrap_err();
         others.abort();
-        assert!(matches!(error, QueueError::Commit { attempts: 5, .. }), "{error}");
+        assert!(
+            matches!(error, QueueError::Commit { attempts: 5, .. }),
+            "{error}"
+        );
         assert!(error.to_string().contains(code), "{error}");
     }
 }
@@ -350,24 +423,41 @@ async fn six_batches_retried_for(rules: &str, retry_timeout: Duration) -> Faulty
 async fn an_entry_that_can_never_be_read_ends_the_queue_with_what_is_lost() {
     let rules = "[[rule]]\nmethod = \"GET\"\nkey = \"*/_delta_log/00000000000000000003.json\"\naction = \"status\"\nstatus = 500";
     let faulty = Faulty::new(rules, Duration::from_secs(1)).await;
-    // The consumer follows the commits as they come, since opening the table later would read the faulty
-    // entry too.
+    // The consumer follows the commits as they come, since opening the table later would read the
+    // faulty entry too.
     let mut consumer = Consumer::open(&faulty.lake, options()).await.unwrap();
     let (mut producer, mut told) = telling(&faulty.lake).await;
     append_one_by_one(&mut producer, &mut told, 5).await;
     producer.finish().await.unwrap();
     for version in 1..3 {
-        let Received::Batch(batch) = next(&mut consumer).await.unwrap() else { panic!("a batch") };
+        let Received::Batch(batch) = next(&mut consumer).await.unwrap() else {
+            panic!("a batch")
+        };
         assert_eq!(batch.version, version);
     }
     let error = next(&mut consumer).await.unwrap_err();
-    assert!(matches!(&error, QueueError::Unreadable { lost, .. } if *lost == (3..=6)), "{error}");
-    assert!(error.is_loss() && error.to_string().starts_with("versions 3-6 are not delivered"), "{error}");
-    assert!(faulty.server.fault_counts()[0].fired > 1, "it was asked for again");
+    assert!(
+        matches!(&error, QueueError::Unreadable { lost, .. } if *lost == (3..=6)),
+        "{error}"
+    );
+    assert!(
+        error.is_loss()
+            && error
+                .to_string()
+                .starts_with("versions 3-6 are not delivered"),
+        "{error}"
+    );
+    assert!(
+        faulty.server.fault_counts()[0].fired > 1,
+        "it was asked for again"
+    );
     let error = Consumer::open(&faulty.lake, options()).await.unwrap_err();
     // Both timeouts are a second, so the consumer may give up on the entry or on the whole store.
     let is_stalled = matches!(error, QueueError::Stalled { .. });
-    assert!(is_stalled || error.to_string().contains("version 3"), "{error}");
+    assert!(
+        is_stalled || error.to_string().contains("version 3"),
+        "{error}"
+    );
 }
 
 #[s3mq_testkit::test]
@@ -388,12 +478,19 @@ async fn nothing_comes_after_a_file_that_the_store_does_not_give() {
         }
     };
     assert!(
-        came <= 2 && matches!(error, QueueError::Request { .. } | QueueError::Stalled { .. }),
+        came <= 2
+            && matches!(
+                error,
+                QueueError::Request { .. } | QueueError::Stalled { .. }
+            ),
         "{came}: {error}"
     );
     // The store may be well again, but what follows would be a gap.
     for _ in 0..3 {
-        assert!(matches!(next(&mut consumer).await.unwrap_err(), QueueError::TaskEnded(_)));
+        assert!(matches!(
+            next(&mut consumer).await.unwrap_err(),
+            QueueError::TaskEnded(_)
+        ));
     }
 }
 
@@ -414,16 +511,32 @@ async fn transactions_whose_answers_are_lost_are_committed_once() {
         status = 409
     "#;
     let faulty = Faulty::new(rules, Duration::from_secs(20)).await;
-    let mut producer = TransactionalProducer::open(&faulty.lake, ProducerOptions::default()).await.unwrap();
+    let mut producer = TransactionalProducer::open(&faulty.lake, ProducerOptions::default())
+        .await
+        .unwrap();
     for number in 0..40 {
-        let transaction =
-            Transaction { app_id: "a", expected: (number > 0).then_some(number - 1), next: number };
-        producer.append(Batch::from_iter([number.to_string()]), &[transaction]).await.unwrap();
+        let transaction = Transaction {
+            app_id: "a",
+            expected: (number > 0).then_some(number - 1),
+            next: number,
+        };
+        producer
+            .append(Batch::from_iter([number.to_string()]), &[transaction])
+            .await
+            .unwrap();
     }
     faulty.all_fired();
-    let set: Vec<_> =
-        faulty.log().await.iter().filter(|action| action["txn"]["appId"] == "a").cloned().collect();
-    let numbers: Vec<_> = set.iter().filter_map(|action| action["txn"]["version"].as_i64()).collect();
+    let set: Vec<_> = faulty
+        .log()
+        .await
+        .iter()
+        .filter(|action| action["txn"]["appId"] == "a")
+        .cloned()
+        .collect();
+    let numbers: Vec<_> = set
+        .iter()
+        .filter_map(|action| action["txn"]["version"].as_i64())
+        .collect();
     assert_eq!(numbers, (0..40).collect::<Vec<_>>());
 }
 
@@ -437,7 +550,12 @@ async fn every_call_after_a_producers_failure_returns_it() {
             break error.to_string();
         }
     };
-    let later =
-        [producer.append(Batch::from_iter(["b"])).await.unwrap_err(), producer.finish().await.unwrap_err()];
-    assert!(later.iter().all(|error| error.to_string().contains(&first)), "{later:?}");
+    let later = [
+        producer.append(Batch::from_iter(["b"])).await.unwrap_err(),
+        producer.finish().await.unwrap_err(),
+    ];
+    assert!(
+        later.iter().all(|error| error.to_string().contains(&first)),
+        "{later:?}"
+    );
 }

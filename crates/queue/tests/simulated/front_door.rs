@@ -8,7 +8,8 @@ use futures::FutureExt;
 use object_store::ObjectStoreExt;
 use s3mq_queue::storage::{Config, Store};
 use s3mq_queue::{
-    Error, ErrorKind, Message, Queue, QueueBuilder, QueueSubscription, Remedy, StartAt, SubscriptionType,
+    Error, ErrorKind, Message, Queue, QueueBuilder, QueueSubscription, Remedy, StartAt,
+    SubscriptionType,
 };
 use s3mq_server::{Faults, Server};
 use tokio::task::coop::unconstrained;
@@ -17,7 +18,12 @@ const NEVER: Duration = Duration::from_secs(3_600);
 
 async fn server(rules: &str) -> Server {
     let faults = (!rules.is_empty()).then(|| Faults::parse(rules).unwrap());
-    Server::start(s3mq_server::Config { faults, ..s3mq_server::Config::in_memory("s3mq") }).await.unwrap()
+    Server::start(s3mq_server::Config {
+        faults,
+        ..s3mq_server::Config::in_memory("s3mq")
+    })
+    .await
+    .unwrap()
 }
 
 fn builder(server: &Server, url: &str) -> QueueBuilder {
@@ -36,7 +42,10 @@ async fn queue(server: &Server) -> Queue {
 /// Commits the messages together.
 async fn send(queue: &Queue, messages: &[&str]) {
     let producer = queue.producer().open().await.unwrap();
-    producer.send_all(messages.iter().map(|text| (Some("key"), text.as_bytes()))).await.unwrap();
+    producer
+        .send_all(messages.iter().map(|text| (Some("key"), text.as_bytes())))
+        .await
+        .unwrap();
     producer.close().await.unwrap();
 }
 
@@ -45,7 +54,11 @@ fn text(message: &Message) -> &str {
 }
 
 async fn next(subscription: &mut QueueSubscription) -> Message {
-    subscription.receive_timeout(Duration::from_secs(120)).await.unwrap().expect("a message")
+    subscription
+        .receive_timeout(Duration::from_secs(120))
+        .await
+        .unwrap()
+        .expect("a message")
 }
 
 fn described<T: std::fmt::Debug>(result: Result<T, Error>) -> (ErrorKind, Option<Remedy>) {
@@ -57,7 +70,12 @@ fn described<T: std::fmt::Debug>(result: Result<T, Error>) -> (ErrorKind, Option
 async fn messages_of_one_interval_share_a_file_with_and_without_keys() {
     let server = server("").await;
     let queue = queue(&server).await;
-    let producer = queue.producer().commit_interval(NEVER).open().await.unwrap();
+    let producer = queue
+        .producer()
+        .commit_interval(NEVER)
+        .open()
+        .await
+        .unwrap();
     let first = producer.send("a").await.unwrap();
     producer.send_keyed("ann", "b").await.unwrap();
     producer.send_keyed("", b"").await.unwrap();
@@ -68,19 +86,41 @@ async fn messages_of_one_interval_share_a_file_with_and_without_keys() {
 
     let mut consumer = queue.consumer().open().await.unwrap();
     let messages = Vec::from_iter(consumer.receive_batch(10).await.unwrap());
-    let contents: Vec<_> = messages.iter().map(|message| (message.key(), text(message))).collect();
-    assert_eq!(contents, [(None, "a"), (Some("ann"), "b"), (Some(""), ""), (None, "d")]);
-    assert!(messages.iter().all(|message| message.commit_time().is_some()));
-    assert!(consumer.receive_timeout(Duration::from_millis(1)).await.unwrap().is_none());
+    let contents: Vec<_> = messages
+        .iter()
+        .map(|message| (message.key(), text(message)))
+        .collect();
+    assert_eq!(
+        contents,
+        [(None, "a"), (Some("ann"), "b"), (Some(""), ""), (None, "d")]
+    );
+    assert!(
+        messages
+            .iter()
+            .all(|message| message.commit_time().is_some())
+    );
+    assert!(
+        consumer
+            .receive_timeout(Duration::from_millis(1))
+            .await
+            .unwrap()
+            .is_none()
+    );
     producer.close().await.unwrap();
-    assert_eq!(described(producer.send("late").await), (ErrorKind::Closed, None));
+    assert_eq!(
+        described(producer.send("late").await),
+        (ErrorKind::Closed, None)
+    );
 }
 
 #[s3mq_testkit::test]
 async fn the_interval_commits_without_a_flush() {
     let server = server("").await;
     for (interval_ms, is_in_group) in [(0, false), (20, false), (1, true), (20, true)] {
-        let builder = queue(&server).await.producer().commit_interval(Duration::from_millis(interval_ms));
+        let builder = queue(&server)
+            .await
+            .producer()
+            .commit_interval(Duration::from_millis(interval_ms));
         let producer = builder.group_commit(is_in_group).open().await.unwrap();
         for sent in 1..=3 {
             producer.send("a").await.unwrap().await.unwrap();
@@ -94,7 +134,13 @@ async fn the_interval_commits_without_a_flush() {
 async fn tasks_that_share_a_producer_keep_their_order_through_full_batches() {
     let server = server("").await;
     let queue = queue(&server).await;
-    let producer = queue.producer().commit_interval(NEVER).max_batch_bytes(20).open().await.unwrap();
+    let producer = queue
+        .producer()
+        .commit_interval(NEVER)
+        .max_batch_bytes(20)
+        .open()
+        .await
+        .unwrap();
     let producer = std::sync::Arc::new(producer);
     let tasks = ["0", "1", "2"].map(|key| {
         let producer = producer.clone();
@@ -113,32 +159,56 @@ async fn tasks_that_share_a_producer_keep_their_order_through_full_batches() {
         kept.push(consumer.receive().await.unwrap());
     }
     for key in ["0", "1", "2"] {
-        let numbers =
-            kept.iter().filter(|message| message.key() == Some(key)).map(|message| message.data()[0]);
+        let numbers = kept
+            .iter()
+            .filter(|message| message.key() == Some(key))
+            .map(|message| message.data()[0]);
         assert!(numbers.eq(0..100), "{key}");
     }
 }
 
 #[s3mq_testkit::test]
 async fn a_store_that_commits_nothing_holds_the_sender_up() {
-    let server =
-        server("[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*01.json'\naction = 'status'\nstatus = 503")
-            .await;
-    let producer = queue(&server).await.producer().max_batch_bytes(1).open().await.unwrap();
-    // Four batches in flight, one at the pipeline's door, one that waits for that place, and the open one.
+    let server = server(
+        "[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*01.json'\naction = 'status'\nstatus = 503",
+    )
+    .await;
+    let producer = queue(&server)
+        .await
+        .producer()
+        .max_batch_bytes(1)
+        .open()
+        .await
+        .unwrap();
+    // Four batches in flight, one at the pipeline's door, one that waits for that place, and the
+    // open one.
     for _ in 0..7 {
         producer.send("a").await.unwrap();
     }
-    assert!(tokio::time::timeout(Duration::from_millis(200), producer.send("b")).await.is_err());
-    assert_eq!((producer.committed_messages(), producer.pending_messages()), (0, 7));
+    assert!(
+        tokio::time::timeout(Duration::from_millis(200), producer.send("b"))
+            .await
+            .is_err()
+    );
+    assert_eq!(
+        (producer.committed_messages(), producer.pending_messages()),
+        (0, 7)
+    );
 }
 
 #[s3mq_testkit::test]
 async fn a_refused_commit_fails_its_confirmation_and_no_earlier_one() {
-    let server =
-        server("[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*02.json'\naction = 'status'\nstatus = 403")
-            .await;
-    let producer = queue(&server).await.producer().commit_interval(Duration::ZERO).open().await.unwrap();
+    let server = server(
+        "[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*02.json'\naction = 'status'\nstatus = 403",
+    )
+    .await;
+    let producer = queue(&server)
+        .await
+        .producer()
+        .commit_interval(Duration::ZERO)
+        .open()
+        .await
+        .unwrap();
     let first = producer.send("a").await.unwrap();
     first.clone().await.unwrap();
     let error = producer.send("b").await.unwrap().await.unwrap_err();
@@ -147,7 +217,11 @@ async fn a_refused_commit_fails_its_confirmation_and_no_earlier_one() {
         "{error}"
     );
     first.await.unwrap();
-    for later in [producer.send("c").await.map(drop), producer.flush().await, producer.close().await] {
+    for later in [
+        producer.send("c").await.map(drop),
+        producer.flush().await,
+        producer.close().await,
+    ] {
         assert_eq!(later.unwrap_err().to_string(), error.to_string());
     }
     assert_eq!(producer.committed_messages(), 1);
@@ -157,7 +231,15 @@ async fn a_refused_commit_fails_its_confirmation_and_no_earlier_one() {
 async fn a_table_without_keys_takes_only_messages_without() {
     let server = server("").await;
     let queue = queue(&server).await;
-    queue.producer().keys(false).open().await.unwrap().close().await.unwrap();
+    queue
+        .producer()
+        .keys(false)
+        .open()
+        .await
+        .unwrap()
+        .close()
+        .await
+        .unwrap();
     let refusal = (ErrorKind::Unsupported, Some(Remedy::NoKeys));
     assert_eq!(described(queue.producer().keys(true).open().await), refusal);
     let producer = queue.producer().open().await.unwrap();
@@ -165,7 +247,19 @@ async fn a_table_without_keys_takes_only_messages_without() {
     // No runtime is needed while there is room.
     producer.send("b").now_or_never().unwrap().unwrap();
     producer.close().await.unwrap();
-    assert_eq!(text(&queue.consumer().open().await.unwrap().receive().await.unwrap()), "b");
+    assert_eq!(
+        text(
+            &queue
+                .consumer()
+                .open()
+                .await
+                .unwrap()
+                .receive()
+                .await
+                .unwrap()
+        ),
+        "b"
+    );
 }
 
 #[s3mq_testkit::test]
@@ -176,7 +270,12 @@ async fn each_type_resumes_after_what_was_acknowledged_and_seeks() {
     send(queue, &["a", "b", "c"]).await;
     let of_type = |kind: SubscriptionType| async move {
         let name = &kind.to_string();
-        let mut subscription = queue.subscription(name).subscription_type(kind).open().await.unwrap();
+        let mut subscription = queue
+            .subscription(name)
+            .subscription_type(kind)
+            .open()
+            .await
+            .unwrap();
         let first = next(&mut subscription).await;
         assert_eq!((first.key(), text(&first)), (Some("key"), "a"));
         assert_eq!(subscription.statistics().await.unwrap().backlog, 3);
@@ -185,20 +284,32 @@ async fn each_type_resumes_after_what_was_acknowledged_and_seeks() {
         assert_eq!(subscription.statistics().await.unwrap().backlog, 2);
         subscription.close().await.unwrap();
         let statistics = queue.statistics(name).await.unwrap();
-        assert_eq!((statistics.subscription_type, statistics.backlog), (kind, 2));
+        assert_eq!(
+            (statistics.subscription_type, statistics.backlog),
+            (kind, 2)
+        );
 
         let mut subscription = queue.subscription(name).open().await.unwrap();
         assert_eq!(text(&next(&mut subscription).await), "b");
         subscription.close().await.unwrap();
-        for (to, backlog) in [(StartAt::Latest, 0), (StartAt::Time(SystemTime::UNIX_EPOCH), 3)] {
+        for (to, backlog) in [
+            (StartAt::Latest, 0),
+            (StartAt::Time(SystemTime::UNIX_EPOCH), 3),
+        ] {
             queue.seek(name, to).await.unwrap();
             assert_eq!(queue.statistics(name).await.unwrap().backlog, backlog);
         }
     };
     futures::future::join_all([Exclusive, Failover, Shared, KeyShared].map(of_type)).await;
     queue.delete_subscription("shared").await.unwrap();
-    assert_eq!(queue.subscriptions().await.unwrap(), ["exclusive", "failover", "key_shared"]);
-    assert_eq!(described(queue.statistics("shared").await), (ErrorKind::NotFound, None));
+    assert_eq!(
+        queue.subscriptions().await.unwrap(),
+        ["exclusive", "failover", "key_shared"]
+    );
+    assert_eq!(
+        described(queue.statistics("shared").await),
+        (ErrorKind::NotFound, None)
+    );
 }
 
 #[s3mq_testkit::test]
@@ -206,17 +317,30 @@ async fn a_message_that_is_refused_too_often_becomes_a_dead_letter() {
     let server = server("").await;
     let queue = queue(&server).await;
     send(&queue, &["good", "bad"]).await;
-    let subscription = queue.subscription("billing").nack_delay(Duration::ZERO).max_redeliveries(1);
+    let subscription = queue
+        .subscription("billing")
+        .nack_delay(Duration::ZERO)
+        .max_redeliveries(1);
     let mut subscription = subscription.open().await.unwrap();
     let mut seen = Vec::new();
     while seen.len() < 3 {
         for message in subscription.receive_batch(10).await.unwrap() {
             seen.push(format!("{} {}", text(&message), message.redeliveries()));
-            if text(&message) == "good" { message.ack() } else { message.nack() }
+            if text(&message) == "good" {
+                message.ack()
+            } else {
+                message.nack()
+            }
         }
     }
     assert_eq!(seen, ["good 0", "bad 0", "bad 1"]);
-    let mut dead_letters = queue.dead_letters().unwrap().consumer().open().await.unwrap();
+    let mut dead_letters = queue
+        .dead_letters()
+        .unwrap()
+        .consumer()
+        .open()
+        .await
+        .unwrap();
     tokio::select! {
         more = subscription.receive() => panic!("{more:?}"),
         dead = dead_letters.receive() => assert_eq!(text(&dead.unwrap()), "bad"),
@@ -232,7 +356,12 @@ async fn a_start_in_the_future_skips_what_is_there() {
     send(&queue, &["old"]).await;
     let start = "2999-01-01".parse().unwrap();
     let mut consumer = queue.consumer().start(start).open().await.unwrap();
-    let mut subscription = queue.subscription("billing").start(start).open().await.unwrap();
+    let mut subscription = queue
+        .subscription("billing")
+        .start(start)
+        .open()
+        .await
+        .unwrap();
     send(&queue, &["new"]).await;
     assert_eq!(text(&consumer.receive().await.unwrap()), "new");
     assert_eq!(text(&next(&mut subscription).await), "new");
@@ -241,7 +370,8 @@ async fn a_start_in_the_future_skips_what_is_there() {
 #[s3mq_testkit::test]
 async fn a_lost_file_is_an_error_after_which_the_rest_comes() {
     let server =
-        server("[[rule]]\nmethod = 'GET'\nkey = '*/batches/*'\naction = 'status'\nstatus = 404").await;
+        server("[[rule]]\nmethod = 'GET'\nkey = '*/batches/*'\naction = 'status'\nstatus = 404")
+            .await;
     let queue = queue(&server).await;
     let producer = queue.producer().group_commit(true).open().await.unwrap();
     producer.send("lost").await.unwrap();
@@ -251,7 +381,10 @@ async fn a_lost_file_is_an_error_after_which_the_rest_comes() {
     assert_eq!(described(consumer.receive().await), (ErrorKind::Lost, None));
     assert_eq!(text(&consumer.receive().await.unwrap()), "kept");
     let mut subscription = queue.subscription("billing").open().await.unwrap();
-    assert_eq!(described(subscription.receive().await), (ErrorKind::Lost, None));
+    assert_eq!(
+        described(subscription.receive().await),
+        (ErrorKind::Lost, None)
+    );
     assert_eq!(text(&next(&mut subscription).await), "kept");
 }
 
@@ -259,81 +392,201 @@ async fn a_lost_file_is_an_error_after_which_the_rest_comes() {
 async fn retention_expires_what_is_old() {
     let server = server("").await;
     let queue = queue(&server).await;
-    let producer = queue.producer().retention(Duration::from_secs(10)).open().await.unwrap();
+    let producer = queue
+        .producer()
+        .retention(Duration::from_secs(10))
+        .open()
+        .await
+        .unwrap();
     producer.send("old").await.unwrap().await.unwrap();
     // A consumer from version 0 fails once the log is cleaned.
     let expired = async {
-        while queue.consumer().start(StartAt::Version(0)).open().await.is_ok() {
+        while queue
+            .consumer()
+            .start(StartAt::Version(0))
+            .open()
+            .await
+            .is_ok()
+        {
             producer.send("new").await.unwrap().await.unwrap();
         }
     };
-    tokio::time::timeout(Duration::from_secs(120), expired).await.unwrap();
+    tokio::time::timeout(Duration::from_secs(120), expired)
+        .await
+        .unwrap();
     let cleaned = queue.consumer().start(StartAt::Version(0)).open().await;
-    assert_eq!(described(cleaned), (ErrorKind::Broken, Some(Remedy::LongerRetention)));
-    assert_eq!(described(queue.seek("billing", StartAt::Version(0)).await), (ErrorKind::Invalid, None));
+    assert_eq!(
+        described(cleaned),
+        (ErrorKind::Broken, Some(Remedy::LongerRetention))
+    );
+    assert_eq!(
+        described(queue.seek("billing", StartAt::Version(0)).await),
+        (ErrorKind::Invalid, None)
+    );
 }
 
 #[s3mq_testkit::test]
 async fn a_subscriber_needs_no_permission_to_write_beside_the_table() {
     let server =
-        server("[[rule]]\nmethod = 'PUT'\nkey = '*preflight*'\naction = 'status'\nstatus = 403").await;
+        server("[[rule]]\nmethod = 'PUT'\nkey = '*preflight*'\naction = 'status'\nstatus = 403")
+            .await;
     let queue = queue(&server).await;
-    queue.subscription("billing").open().await.unwrap().close().await.unwrap();
-    assert!(queue.producer().open().await.unwrap_err().to_string().contains("status 403"));
+    queue
+        .subscription("billing")
+        .open()
+        .await
+        .unwrap()
+        .close()
+        .await
+        .unwrap();
+    assert!(
+        queue
+            .producer()
+            .open()
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("status 403")
+    );
 }
 
 #[s3mq_testkit::test]
 async fn errors_have_kinds_and_remedies() {
     let server = server("").await;
     let invalid = (ErrorKind::Invalid, None);
-    assert_eq!(described(builder(&server, "gs://s3mq/orders").open().await), invalid);
-    assert_eq!(described(builder(&server, "s3:/s3mq/orders").option("bucket", "s3mq").open().await), invalid);
-    assert_eq!(described(builder(&server, "/a/local/table").option("bucket", "s3mq").open().await), invalid);
+    assert_eq!(
+        described(builder(&server, "gs://s3mq/orders").open().await),
+        invalid
+    );
+    assert_eq!(
+        described(
+            builder(&server, "s3:/s3mq/orders")
+                .option("bucket", "s3mq")
+                .open()
+                .await
+        ),
+        invalid
+    );
+    assert_eq!(
+        described(
+            builder(&server, "/a/local/table")
+                .option("bucket", "s3mq")
+                .open()
+                .await
+        ),
+        invalid
+    );
     let no_bucket = builder(&server, "s3://another/orders").open().await;
-    assert_eq!(described(no_bucket), (ErrorKind::Invalid, Some(Remedy::CreateBucket)));
-    let wrong_key = builder(&server, "s3://s3mq/orders").option("secret_access_key", "wrong").open().await;
+    assert_eq!(
+        described(no_bucket),
+        (ErrorKind::Invalid, Some(Remedy::CreateBucket))
+    );
+    let wrong_key = builder(&server, "s3://s3mq/orders")
+        .option("secret_access_key", "wrong")
+        .open()
+        .await;
     assert_eq!(described(wrong_key), (ErrorKind::Credentials, None));
 
     let queue = queue(&server).await;
-    assert_eq!(described(queue.subscriptions().await), (ErrorKind::NotFound, None));
+    assert_eq!(
+        described(queue.subscriptions().await),
+        (ErrorKind::NotFound, None)
+    );
     let beyond = || queue.subscription("a").start(StartAt::Version(9)).open();
     assert_eq!(described(beyond().await), invalid);
     send(&queue, &["a"]).await;
     assert_eq!(described(beyond().await), invalid);
-    assert_eq!(described(queue.seek("a", StartAt::Version(9)).await), invalid);
-    assert_eq!(described(queue.producer().retention(Duration::from_secs(1)).open().await), invalid);
-    assert_eq!(described(queue.producer().commit_interval(Duration::MAX).open().await), invalid);
     assert_eq!(
-        described(queue.producer().commit_interval(Duration::ZERO).group_commit(true).open().await),
+        described(queue.seek("a", StartAt::Version(9)).await),
+        invalid
+    );
+    assert_eq!(
+        described(
+            queue
+                .producer()
+                .retention(Duration::from_secs(1))
+                .open()
+                .await
+        ),
+        invalid
+    );
+    assert_eq!(
+        described(queue.producer().commit_interval(Duration::MAX).open().await),
+        invalid
+    );
+    assert_eq!(
+        described(
+            queue
+                .producer()
+                .commit_interval(Duration::ZERO)
+                .group_commit(true)
+                .open()
+                .await
+        ),
         invalid
     );
     assert_eq!(described(queue.subscription("a/b").open().await), invalid);
-    assert_eq!(described(queue.subscription("a").lease(Duration::from_millis(5)).open().await), invalid);
+    assert_eq!(
+        described(
+            queue
+                .subscription("a")
+                .lease(Duration::from_millis(5))
+                .open()
+                .await
+        ),
+        invalid
+    );
     let _first = queue.subscription("a").open().await.unwrap();
-    assert_eq!(described(queue.subscription("a").open().await), (ErrorKind::InUse, None));
+    assert_eq!(
+        described(queue.subscription("a").open().await),
+        (ErrorKind::InUse, None)
+    );
 
     let unreachable = builder(&server, "s3://s3mq/orders");
     server.shutdown().await;
-    assert_eq!(described(unreachable.open().await), (ErrorKind::Unavailable, None));
+    assert_eq!(
+        described(unreachable.open().await),
+        (ErrorKind::Unavailable, None)
+    );
 }
 
 #[s3mq_testkit::test]
 async fn retention_is_refused_where_no_round_could_succeed() {
     let server = server("").await;
     let keys = server.credentials();
-    let config = Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
+    let config = Config::of_server(
+        &server.endpoint(),
+        "s3mq",
+        &keys.access_key,
+        &keys.secret_key,
+    )
+    .unwrap();
     let store = Store::connect(config).await.unwrap();
     let fields = [("data", "binary"), ("producer", "integer"), ("seq", "long")];
     let of_older_build = r#"{"delta.appendOnly":"true","delta.enableExpiredLogCleanup":"false"}"#;
-    for (name, properties, reason) in
-        [("old", of_older_build, "append-only"), ("foreign", "{}", "not created")]
-    {
+    for (name, properties, reason) in [
+        ("old", of_older_build, "append-only"),
+        ("foreign", "{}", "not created"),
+    ] {
         let key = format!("{name}/_delta_log/{:020}.json", 0).into();
-        store.objects().put(&key, table(PLAIN_PROTOCOL, &fields, "[]", properties).into()).await.unwrap();
-        let queue = builder(&server, &format!("s3://s3mq/{name}")).open().await.unwrap();
+        store
+            .objects()
+            .put(
+                &key,
+                table(PLAIN_PROTOCOL, &fields, "[]", properties).into(),
+            )
+            .await
+            .unwrap();
+        let queue = builder(&server, &format!("s3://s3mq/{name}"))
+            .open()
+            .await
+            .unwrap();
         let producer = queue.producer().append_to_existing(true);
         let error = producer.clone().retention(NEVER).open().await.unwrap_err();
-        assert!(error.kind() == ErrorKind::Unsupported && error.to_string().contains(reason), "{error}");
+        assert!(
+            error.kind() == ErrorKind::Unsupported && error.to_string().contains(reason),
+            "{error}"
+        );
         producer.open().await.unwrap().close().await.unwrap();
     }
 }
@@ -343,7 +596,12 @@ async fn a_dropped_message_comes_again_unless_it_was_acknowledged() {
     let server = server("").await;
     let queue = queue(&server).await;
     send(&queue, &["done", "dropped"]).await;
-    let mut subscription = queue.subscription("billing").nack_delay(Duration::ZERO).open().await.unwrap();
+    let mut subscription = queue
+        .subscription("billing")
+        .nack_delay(Duration::ZERO)
+        .open()
+        .await
+        .unwrap();
     next(&mut subscription).await.ack();
     drop(next(&mut subscription).await);
     send(&queue, &["later"]).await;
@@ -357,8 +615,10 @@ async fn what_is_dispatched_ahead_comes_after_redeliveries_and_is_not_counted() 
     let queue = queue(&server).await;
     send(&queue, &["a", "b", "c"]).await;
     for kind in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
-        let builder =
-            queue.subscription(&kind.to_string()).subscription_type(kind).nack_delay(Duration::ZERO);
+        let builder = queue
+            .subscription(&kind.to_string())
+            .subscription_type(kind)
+            .nack_delay(Duration::ZERO);
         let mut subscription = builder.clone().open().await.unwrap();
         next(&mut subscription).await.nack();
         for expected in [("a", 1), ("b", 0)] {
@@ -377,17 +637,29 @@ async fn a_batch_is_settled_as_a_whole() {
     let server = server("").await;
     let queue = queue(&server).await;
     send(&queue, &["a", "b", "c"]).await;
-    let mut subscription = queue.subscription("billing").nack_delay(Duration::ZERO).open().await.unwrap();
+    let mut subscription = queue
+        .subscription("billing")
+        .nack_delay(Duration::ZERO)
+        .open()
+        .await
+        .unwrap();
     let control = subscription.control();
     drop(subscription.receive_batch(2).await.unwrap());
     let again = subscription.receive_batch(10).await.unwrap();
-    assert!(again.data().eq([b"a", b"b"]) && again.keys().eq([Some("key"); 2]) && again.redeliveries() == 1);
+    assert!(
+        again.data().eq([b"a", b"b"])
+            && again.keys().eq([Some("key"); 2])
+            && again.redeliveries() == 1
+    );
     let receipt = again.into_receipt();
     control.flush().await.unwrap();
     assert_eq!(control.statistics().await.unwrap().backlog, 3);
     receipt.ack();
     let last = subscription.receive_batch(10).await.unwrap();
-    assert_eq!((last.len(), last.position().message, receipt.is_open()), (1, 2, false));
+    assert_eq!(
+        (last.len(), last.position().message, receipt.is_open()),
+        (1, 2, false)
+    );
     control.flush().await.unwrap();
     assert_eq!(control.statistics().await.unwrap().backlog, 1);
 }
@@ -396,7 +668,13 @@ async fn a_batch_is_settled_as_a_whole() {
 async fn only_the_contents_of_messages_fill_a_batch() {
     let server = server("").await;
     let queue = queue(&server).await;
-    let producer = queue.producer().commit_interval(NEVER).max_batch_bytes(30).open().await.unwrap();
+    let producer = queue
+        .producer()
+        .commit_interval(NEVER)
+        .max_batch_bytes(30)
+        .open()
+        .await
+        .unwrap();
     for _ in 0..4 {
         producer.send_keyed("a long key", [0; 10]).await.unwrap();
     }
@@ -411,10 +689,19 @@ async fn only_the_contents_of_messages_fill_a_batch() {
 async fn many_messages_are_sent_in_parts_that_keep_to_the_size_of_a_batch() {
     let server = server("").await;
     let queue = queue(&server).await;
-    let producer = queue.producer().commit_interval(NEVER).max_batch_bytes(32).open().await.unwrap();
+    let producer = queue
+        .producer()
+        .commit_interval(NEVER)
+        .max_batch_bytes(32)
+        .open()
+        .await
+        .unwrap();
     let mut rest = [&[[0; 1].as_slice(); 40][..], &[&[0; 99]]].concat();
     while !rest.is_empty() {
-        let (count, _) = producer.send_some(rest.iter().map(|data| (None, *data))).await.unwrap();
+        let (count, _) = producer
+            .send_some(rest.iter().map(|data| (None, *data)))
+            .await
+            .unwrap();
         rest.drain(..count);
     }
     producer.close().await.unwrap();
@@ -428,7 +715,13 @@ async fn many_messages_are_sent_in_parts_that_keep_to_the_size_of_a_batch() {
 async fn small_messages_do_not_pass_a_large_one_that_waits() {
     let server = server("").await;
     let queue = queue(&server).await;
-    let producer = queue.producer().commit_interval(NEVER).max_batch_bytes(5).open().await.unwrap();
+    let producer = queue
+        .producer()
+        .commit_interval(NEVER)
+        .max_batch_bytes(5)
+        .open()
+        .await
+        .unwrap();
     producer.send("a").await.unwrap();
     let mut large = pin!(unconstrained(producer.send("large")));
     let was_taken = large.as_mut().now_or_never().is_some();
@@ -447,10 +740,17 @@ async fn small_messages_do_not_pass_a_large_one_that_waits() {
 
 #[s3mq_testkit::test]
 async fn a_refused_lease_is_not_an_unavailable_store() {
-    for (code, kind) in [("AccessDenied", ErrorKind::Other), ("ExpiredToken", ErrorKind::Credentials)] {
-        let rule = "[[rule]]\nmethod = 'PUT'\nkey = '*/cursor.json'\naction = 'status'\nstatus = 403";
+    for (code, kind) in [
+        ("AccessDenied", ErrorKind::Other),
+        ("ExpiredToken", ErrorKind::Credentials),
+    ] {
+        let rule =
+            "[[rule]]\nmethod = 'PUT'\nkey = '*/cursor.json'\naction = 'status'\nstatus = 403";
         let server = server(&format!("{rule}\ncode = '{code}'")).await;
-        assert_eq!(described(queue(&server).await.subscription("billing").open().await), (kind, None));
+        assert_eq!(
+            described(queue(&server).await.subscription("billing").open().await),
+            (kind, None)
+        );
     }
 }
 
@@ -460,7 +760,13 @@ fn futures_can_be_sent_to_other_threads(queue: Queue) {
     tokio::spawn(async move {
         Queue::open("").await?.seek("", StartAt::Latest).await?;
         queue.statistics("").await?;
-        queue.producer().open().await?.send(String::new()).await?.await?;
+        queue
+            .producer()
+            .open()
+            .await?
+            .send(String::new())
+            .await?
+            .await?;
         queue.consumer().open().await?.receive().await?;
         let mut subscription = queue.subscription("").open().await?;
         subscription.receive().await?.ack();

@@ -39,7 +39,10 @@ async fn receive(
     let fetched = || store.store.transfers()[1].bytes as usize / MB;
     let (before, mut consumer, began) = (fetched(), builder.open().await.unwrap(), elapsed());
     for number in 0..megabytes {
-        assert!(consumer.receive().await.unwrap().data() == message(number), "message {number}");
+        assert!(
+            consumer.receive().await.unwrap().data() == message(number),
+            "message {number}"
+        );
         tokio::time::sleep(pause).await;
     }
     let speed = megabytes as f64 / (elapsed() - began).as_secs_f64();
@@ -54,8 +57,14 @@ async fn windows_widen_unless_the_handler_is_slow_or_a_limit_is_given() {
     let speed = send(&queue, 800).await;
     assert!(speed > 350.0, "sent {speed} MB/s");
     let (speed, ahead) = receive(&store, queue.consumer(), 500, Duration::ZERO).await;
-    assert!(speed > 400.0 && (100..235).contains(&ahead), "received {speed} MB/s, {ahead} MB ahead");
-    for (builder, pause_ms) in [(queue.consumer(), 20), (queue.consumer().max_inflight_bytes(64 << 20), 0)] {
+    assert!(
+        speed > 400.0 && (100..235).contains(&ahead),
+        "received {speed} MB/s, {ahead} MB ahead"
+    );
+    for (builder, pause_ms) in [
+        (queue.consumer(), 20),
+        (queue.consumer().max_inflight_bytes(64 << 20), 0),
+    ] {
         let (_, ahead) = receive(&store, builder, 200, Duration::from_millis(pause_ms)).await;
         assert!((50..68).contains(&ahead), "{ahead} MB ahead");
     }

@@ -1,5 +1,5 @@
-//! Each module of the crate imports only from lower layers, so there is no cycle between them, and none uses
-//! `compat`. Unit tests are exempt.
+//! Each module of the crate imports only from lower layers, so there is no cycle between them, and
+//! none uses `compat`. Unit tests are exempt.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -46,27 +46,47 @@ fn layer(module: &str) -> Option<usize> {
 
 fn files(path: PathBuf) -> Vec<PathBuf> {
     match path.is_dir() {
-        true => fs::read_dir(path).unwrap().flat_map(|entry| files(entry.unwrap().path())).collect(),
+        true => fs::read_dir(path)
+            .unwrap()
+            .flat_map(|entry| files(entry.unwrap().path()))
+            .collect(),
         false => vec![path],
     }
 }
 
 /// `storage` is a public module, so it passes on what was released under its path.
 fn code(source: &str) -> impl Iterator<Item = &str> {
-    source
-        .lines()
-        .filter(|line| !line.trim_start().starts_with("//") && !line.starts_with("pub use crate::compat::"))
+    source.lines().filter(|line| {
+        !line.trim_start().starts_with("//") && !line.starts_with("pub use crate::compat::")
+    })
 }
 
 /// The names at the crate's root that a module uses, which is `depth` levels below it.
 fn imports(source: &str, depth: usize) -> Vec<String> {
-    let source = source.split("\nmod tests {").next().unwrap().replace(&"super::".repeat(depth), "crate::");
-    let name = |path: &str| path.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
+    let source = source
+        .split("\nmod tests {")
+        .next()
+        .unwrap()
+        .replace(&"super::".repeat(depth), "crate::");
+    let name = |path: &str| {
+        path.chars()
+            .take_while(|c| c.is_alphanumeric() || *c == '_')
+            .collect()
+    };
     let code: String = code(&source).collect::<Vec<_>>().join(" ");
-    let paths = code.split("crate::").skip(1).flat_map(|path| match path.strip_prefix('{') {
-        Some(group) => group.split('}').next().unwrap().split(',').map(str::trim).collect(),
-        None => vec![path],
-    });
+    let paths = code
+        .split("crate::")
+        .skip(1)
+        .flat_map(|path| match path.strip_prefix('{') {
+            Some(group) => group
+                .split('}')
+                .next()
+                .unwrap()
+                .split(',')
+                .map(str::trim)
+                .collect(),
+            None => vec![path],
+        });
     paths.filter(|path| !path.is_empty()).map(name).collect()
 }
 
@@ -76,8 +96,11 @@ fn imports_point_downwards() {
     let mut checked = 0;
     for file in files(root.clone()) {
         let path = file.strip_prefix(&root).unwrap().with_extension("");
-        let modules: Vec<_> =
-            path.iter().map(|name| name.to_str().unwrap()).filter(|name| *name != "mod").collect();
+        let modules: Vec<_> = path
+            .iter()
+            .map(|name| name.to_str().unwrap())
+            .filter(|name| *name != "mod")
+            .collect();
         let own = layer(modules[0]).unwrap_or_else(|| panic!("{} is in no layer", modules[0]));
         if modules.contains(&"tests") || own == LAYERS.len() - 1 {
             continue;
@@ -104,15 +127,28 @@ fn folder(path: &str) -> PathBuf {
 
 /// Each part of a folder, with each other name in that folder that it imports.
 fn imports_within(path: &str) -> Vec<(String, String)> {
-    let (root, own, mut all) = (folder(path), format!("crate::{}::", path.replace('/', "::")), Vec::new());
+    let (root, own, mut all) = (
+        folder(path),
+        format!("crate::{}::", path.replace('/', "::")),
+        Vec::new(),
+    );
     for file in files(root.clone()) {
         let path = file.strip_prefix(&root).unwrap().with_extension("");
-        let modules: Vec<_> =
-            path.iter().map(|name| name.to_str().unwrap()).filter(|name| *name != "mod").collect();
+        let modules: Vec<_> = path
+            .iter()
+            .map(|name| name.to_str().unwrap())
+            .filter(|name| *name != "mod")
+            .collect();
         if !modules.is_empty() && !modules.contains(&"tests") {
-            let source = fs::read_to_string(&file).unwrap().replace(&own, &"super::".repeat(modules.len()));
+            let source = fs::read_to_string(&file)
+                .unwrap()
+                .replace(&own, &"super::".repeat(modules.len()));
             let names = imports(&source.replace("crate::", ""), modules.len()).into_iter();
-            all.extend(names.filter(|name| name != modules[0]).map(|name| (modules[0].to_owned(), name)));
+            all.extend(
+                names
+                    .filter(|name| name != modules[0])
+                    .map(|name| (modules[0].to_owned(), name)),
+            );
         }
     }
     all
@@ -129,7 +165,10 @@ fn the_files_of_a_folder_import_in_no_circle() {
         let mut left = imports_within(path);
         assert!(left.len() > least, "{left:?}");
         // An import of a file that imports nothing is part of no circle.
-        while let Some(at) = left.iter().position(|(_, to)| left.iter().all(|(from, _)| from != to)) {
+        while let Some(at) = left
+            .iter()
+            .position(|(_, to)| left.iter().all(|(from, _)| from != to))
+        {
             left.swap_remove(at);
         }
         assert_eq!(left, []);
@@ -151,11 +190,15 @@ fn the_parts_of_a_subscription_import_one_way() {
 
 #[test]
 fn what_is_delivered_next_is_decided_without_a_request() {
-    for file in files(folder("subscription/delivery")).into_iter().filter(|file| !file.ends_with("tests.rs"))
+    for file in files(folder("subscription/delivery"))
+        .into_iter()
+        .filter(|file| !file.ends_with("tests.rs"))
     {
         let source = fs::read_to_string(&file).unwrap();
         let sends = |line: &&str| {
-            ["async ", "spawn", "Lake", "Store", "Lease"].iter().any(|word| line.contains(word))
+            ["async ", "spawn", "Lake", "Store", "Lease"]
+                .iter()
+                .any(|word| line.contains(word))
         };
         assert_eq!(code(&source).find(sends), None, "{file:?}");
     }

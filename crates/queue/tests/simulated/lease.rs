@@ -21,7 +21,8 @@ on_every_store!(
     what_is_no_lease_is_left_alone,
 );
 
-/// The durations of a lease that ends within a test, and of a lease that is renewed in time on MinIO too.
+/// The durations of a lease that ends within a test, and of a lease that is renewed in time on
+/// MinIO too.
 const SHORT: Duration = Duration::from_millis(900);
 const LONG: Duration = Duration::from_secs(6);
 
@@ -32,7 +33,9 @@ fn key() -> Path {
 async fn each_holder_has_a_higher_generation(store: &TestStore) {
     let key = key();
     for generation in 1..=3 {
-        let lease = Lease::acquire(&store.store, key.clone(), "me", LONG).await.unwrap();
+        let lease = Lease::acquire(&store.store, key.clone(), "me", LONG)
+            .await
+            .unwrap();
         assert_eq!(lease.generation(), generation);
         assert!(lease.is_held());
         lease.release().await;
@@ -41,31 +44,59 @@ async fn each_holder_has_a_higher_generation(store: &TestStore) {
 
 async fn a_lease_that_is_renewed_is_left_to_its_holder(store: &TestStore) {
     let key = key();
-    let lease = Lease::acquire(&store.store, key.clone(), "the first", LONG).await.unwrap();
-    let refused = Lease::acquire(&store.store, key.clone(), "the second", LONG).await.unwrap_err();
-    assert!(matches!(&refused, LeaseError::Held { holder, .. } if holder == "the first"), "{refused}");
+    let lease = Lease::acquire(&store.store, key.clone(), "the first", LONG)
+        .await
+        .unwrap();
+    let refused = Lease::acquire(&store.store, key.clone(), "the second", LONG)
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(&refused, LeaseError::Held { holder, .. } if holder == "the first"),
+        "{refused}"
+    );
     lease.release().await;
-    Lease::acquire(&store.store, key, "the second", LONG).await.unwrap();
+    Lease::acquire(&store.store, key, "the second", LONG)
+        .await
+        .unwrap();
 }
 
 async fn a_lease_that_nobody_renews_is_taken_over_when_it_has_ended(store: &TestStore) {
     let key = key();
-    drop(Lease::acquire(&store.store, key.clone(), "the first", SHORT).await.unwrap());
+    drop(
+        Lease::acquire(&store.store, key.clone(), "the first", SHORT)
+            .await
+            .unwrap(),
+    );
     let began_ns = boottime_ns();
     // The first holder's duration decides when its lease ends.
-    let second = Lease::acquire(&store.store, key, "the second", Duration::from_secs(60)).await.unwrap();
-    assert!(Duration::from_nanos(boottime_ns() - began_ns) >= SHORT, "too soon");
+    let second = Lease::acquire(&store.store, key, "the second", Duration::from_secs(60))
+        .await
+        .unwrap();
+    assert!(
+        Duration::from_nanos(boottime_ns() - began_ns) >= SHORT,
+        "too soon"
+    );
     assert_eq!(second.generation(), 2);
 }
 
 async fn of_many_one_gets_it(store: &TestStore) {
     let key = key();
-    let free = Lease::acquire(&store.store, key.clone(), "before", LONG).await.unwrap();
+    let free = Lease::acquire(&store.store, key.clone(), "before", LONG)
+        .await
+        .unwrap();
     free.release().await;
     let contenders = (0..8).map(|_| Lease::acquire(&store.store, key.clone(), "one of many", LONG));
     let contended = join_all(contenders).await;
-    let held: Vec<_> = contended.iter().filter_map(|lease| lease.as_ref().ok()).collect();
-    assert_eq!(held.iter().map(|lease| lease.generation()).collect::<Vec<_>>(), [2]);
+    let held: Vec<_> = contended
+        .iter()
+        .filter_map(|lease| lease.as_ref().ok())
+        .collect();
+    assert_eq!(
+        held.iter()
+            .map(|lease| lease.generation())
+            .collect::<Vec<_>>(),
+        [2]
+    );
     assert!(
         contended
             .iter()
@@ -76,32 +107,75 @@ async fn of_many_one_gets_it(store: &TestStore) {
 
 async fn whoever_lost_it_is_told(store: &TestStore) {
     let key = key();
-    let lease = Lease::acquire(&store.store, key.clone(), "the first", LONG).await.unwrap();
+    let lease = Lease::acquire(&store.store, key.clone(), "the first", LONG)
+        .await
+        .unwrap();
     let id = uuid::Uuid::new_v4();
-    let other =
-        format!(r#"{{"generation":2,"holder":"the second","id":"{id}","renewal":0,"durationMs":60000}}"#);
-    store.store.objects().put(&key, PutPayload::from(other.clone())).await.unwrap();
+    let other = format!(
+        r#"{{"generation":2,"holder":"the second","id":"{id}","renewal":0,"durationMs":60000}}"#
+    );
+    store
+        .store
+        .objects()
+        .put(&key, PutPayload::from(other.clone()))
+        .await
+        .unwrap();
     assert_eq!(lease.superseded().await, "the second");
     assert!(!lease.is_held());
     lease.release().await;
-    let left = store.store.objects().get(&key).await.unwrap().bytes().await.unwrap();
+    let left = store
+        .store
+        .objects()
+        .get(&key)
+        .await
+        .unwrap()
+        .bytes()
+        .await
+        .unwrap();
     assert_eq!(left, other);
 }
 
 async fn what_is_no_lease_is_left_alone(store: &TestStore) {
     let key = key();
-    store.store.objects().put(&key, "somebody's".into()).await.unwrap();
-    let refused = Lease::acquire(&store.store, key.clone(), "me", SHORT).await.unwrap_err();
+    store
+        .store
+        .objects()
+        .put(&key, "somebody's".into())
+        .await
+        .unwrap();
+    let refused = Lease::acquire(&store.store, key.clone(), "me", SHORT)
+        .await
+        .unwrap_err();
     assert!(matches!(refused, LeaseError::Foreign(_)), "{refused}");
-    assert_eq!(store.store.objects().get(&key).await.unwrap().bytes().await.unwrap(), "somebody's");
+    assert_eq!(
+        store
+            .store
+            .objects()
+            .get(&key)
+            .await
+            .unwrap()
+            .bytes()
+            .await
+            .unwrap(),
+        "somebody's"
+    );
 }
 
 async fn behind(rules: &str) -> (Server, Store) {
     let faults = Some(Faults::parse(rules).unwrap());
-    let server = Server::start(s3mq_server::Config { faults, ..s3mq_server::Config::in_memory("s3mq") });
+    let server = Server::start(s3mq_server::Config {
+        faults,
+        ..s3mq_server::Config::in_memory("s3mq")
+    });
     let server = server.await.unwrap();
     let keys = server.credentials();
-    let config = Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
+    let config = Config::of_server(
+        &server.endpoint(),
+        "s3mq",
+        &keys.access_key,
+        &keys.secret_key,
+    )
+    .unwrap();
     (server, Store::connect(config).await.unwrap())
 }
 
@@ -109,24 +183,35 @@ async fn behind(rules: &str) -> (Server, Store) {
 #[s3mq_testkit::test]
 async fn a_lease_that_can_not_be_renewed_ends_for_its_holder() {
     let later: Vec<_> = (2..500).collect();
-    let rule = format!("[[rule]]\nmethod = 'PUT'\nnth = {later:?}\naction = 'status'\nstatus = 503");
+    let rule =
+        format!("[[rule]]\nmethod = 'PUT'\nnth = {later:?}\naction = 'status'\nstatus = 503");
     let (_server, store) = behind(&rule).await;
     let began_ns = boottime_ns();
     let lease = Lease::acquire(&store, key(), "me", SHORT).await.unwrap();
     while lease.is_held() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    assert!(Duration::from_nanos(boottime_ns() - began_ns) >= SHORT, "too soon");
+    assert!(
+        Duration::from_nanos(boottime_ns() - began_ns) >= SHORT,
+        "too soon"
+    );
 }
 
 /// Ceph's gateway of some versions refuses each If-Match.
 #[s3mq_testkit::test]
 async fn a_store_that_refuses_each_condition_is_named() {
     let later: Vec<_> = (2..500).collect();
-    let rule = format!("[[rule]]\nmethod = 'PUT'\nnth = {later:?}\naction = 'status'\nstatus = 412");
+    let rule =
+        format!("[[rule]]\nmethod = 'PUT'\nnth = {later:?}\naction = 'status'\nstatus = 412");
     let (_server, store) = behind(&rule).await;
     let key = key();
-    drop(Lease::acquire(&store, key.clone(), "me", SHORT).await.unwrap());
-    let refused = Lease::acquire(&store, key, "another", SHORT).await.unwrap_err();
+    drop(
+        Lease::acquire(&store, key.clone(), "me", SHORT)
+            .await
+            .unwrap(),
+    );
+    let refused = Lease::acquire(&store, key, "another", SHORT)
+        .await
+        .unwrap_err();
     assert!(matches!(refused, LeaseError::NoConditions(_)), "{refused}");
 }

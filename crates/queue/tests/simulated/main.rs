@@ -1,4 +1,5 @@
-//! The queue through its public interface, in the simulated world. The ignored variants of some tests run on MinIO.
+//! The queue through its public interface, in the simulated world. The ignored variants of some
+//! tests run on MinIO.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 #[macro_use]

@@ -16,8 +16,9 @@ use object_store::{ObjectStore, ObjectStoreExt, PutPayload};
 use s3mq_queue::{
     Batch, CheckpointOptions, Consumer, ConsumerOptions, Delivery, Lake, LeaseError, Messages,
     OptionalColumn, Position, Producer, ProducerOptions, QueueError, Received, Start, Subscription,
-    SubscriptionError, SubscriptionOptions, SubscriptionStats, SubscriptionType, delete_subscription,
-    list_subscriptions, make_checkpoint, seek_subscription, subscription_stats,
+    SubscriptionError, SubscriptionOptions, SubscriptionStats, SubscriptionType,
+    delete_subscription, list_subscriptions, make_checkpoint, seek_subscription,
+    subscription_stats,
 };
 use tokio::time::timeout;
 
@@ -55,7 +56,8 @@ on_every_store!(
     a_subscription_can_be_moved_and_deleted,
 );
 
-/// The durations of a lease that ends within a test, and of a lease that is renewed in time on MinIO too.
+/// The durations of a lease that ends within a test, and of a lease that is renewed in time on
+/// MinIO too.
 const SHORT: Duration = Duration::from_millis(900);
 const LONG: Duration = Duration::from_secs(4);
 
@@ -69,14 +71,21 @@ fn quick() -> SubscriptionOptions {
     }
 }
 
-async fn open(lake: &Lake, options: SubscriptionOptions) -> Result<Subscription, SubscriptionError> {
+async fn open(
+    lake: &Lake,
+    options: SubscriptionOptions,
+) -> Result<Subscription, SubscriptionError> {
     Subscription::open(lake, "billing".parse().unwrap(), options).await
 }
 
 /// The next messages, whatever else comes before them.
 async fn next(subscription: &mut Subscription, max: usize) -> Messages {
     loop {
-        match timeout(DEADLINE, subscription.receive(max)).await.unwrap().unwrap() {
+        match timeout(DEADLINE, subscription.receive(max))
+            .await
+            .unwrap()
+            .unwrap()
+        {
             Delivery::Messages(messages) => return messages,
             Delivery::End(_) => {}
             lost => panic!("{lost:?}"),
@@ -85,11 +94,16 @@ async fn next(subscription: &mut Subscription, max: usize) -> Messages {
 }
 
 async fn stats(lake: &Lake) -> SubscriptionStats {
-    subscription_stats(lake, &"billing".parse().unwrap()).await.unwrap()
+    subscription_stats(lake, &"billing".parse().unwrap())
+        .await
+        .unwrap()
 }
 
 fn texts(messages: &Messages) -> Vec<String> {
-    messages.iter().map(|message| String::from_utf8_lossy(message).into_owned()).collect()
+    messages
+        .iter()
+        .map(|message| String::from_utf8_lossy(message).into_owned())
+        .collect()
 }
 
 async fn what_is_acknowledged_does_not_come_again(store: &TestStore) {
@@ -106,7 +120,14 @@ async fn what_is_acknowledged_does_not_come_again(store: &TestStore) {
 
     let mut second = open(&lake, quick()).await.unwrap();
     let messages = next(&mut second, 100).await;
-    assert_eq!((texts(&messages)[0].as_str(), messages.len(), messages.redeliveries), ("0.4", 6, 1));
+    assert_eq!(
+        (
+            texts(&messages)[0].as_str(),
+            messages.len(),
+            messages.redeliveries
+        ),
+        ("0.4", 6, 1)
+    );
     let messages = next(&mut second, 100).await;
     assert_eq!((texts(&messages)[0].as_str(), messages.len()), ("1.0", 10));
     assert_eq!(second.ack_cumulative(&messages).unwrap(), 16);
@@ -126,11 +147,17 @@ async fn every_second_message_of_many_comes_again(store: &TestStore) {
     let mut producer = producer(&lake, 1).await;
     let numbers: Vec<u32> = (0..50_000).collect();
     for batch in numbers.chunks(1_000) {
-        producer.append(Batch::from_iter(batch.iter().map(u32::to_string))).await.unwrap();
+        producer
+            .append(Batch::from_iter(batch.iter().map(u32::to_string)))
+            .await
+            .unwrap();
     }
     producer.finish().await.unwrap();
     // An exclusive consumer would be refused if the first one's last renewal were still on its way.
-    let options = SubscriptionOptions { subscription_type: SubscriptionType::Failover, ..quick() };
+    let options = SubscriptionOptions {
+        subscription_type: SubscriptionType::Failover,
+        ..quick()
+    };
     let mut first = open(&lake, options.clone()).await.unwrap();
     for number in &numbers {
         let message = next(&mut first, 1).await;
@@ -150,7 +177,15 @@ async fn every_second_message_of_many_comes_again(store: &TestStore) {
     assert!(cursor.size < 1_000_000, "{} bytes", cursor.size);
     // Dropping is like a crash. The next consumer allows fewer gaps, and closes them first.
     drop(first);
-    let mut second = open(&lake, SubscriptionOptions { max_ack_holes: 10, ..options }).await.unwrap();
+    let mut second = open(
+        &lake,
+        SubscriptionOptions {
+            max_ack_holes: 10,
+            ..options
+        },
+    )
+    .await
+    .unwrap();
     let mut again = Vec::new();
     while again.len() < 25_000 {
         let messages = next(&mut second, 100).await;
@@ -158,18 +193,32 @@ async fn every_second_message_of_many_comes_again(store: &TestStore) {
         again.extend(texts(&messages));
         second.ack(&messages);
     }
-    assert!(again.iter().map(|text| text.parse::<u32>().unwrap()).eq((0..50_000).step_by(2)));
+    assert!(
+        again
+            .iter()
+            .map(|text| text.parse::<u32>().unwrap())
+            .eq((0..50_000).step_by(2))
+    );
     second.flush().await.unwrap();
     let stats = stats(&lake).await;
-    assert_eq!((stats.backlog, stats.unacknowledged, stats.ack_holes), (0, 0, 0), "{stats:?}");
+    assert_eq!(
+        (stats.backlog, stats.unacknowledged, stats.ack_holes),
+        (0, 0, 0),
+        "{stats:?}"
+    );
 }
 
-/// Versions without messages come and are cleaned away, as where a table is maintained that nobody writes to.
+/// Versions without messages come and are cleaned away, as where a table is maintained that nobody
+/// writes to.
 async fn a_quiet_table_leaves_nothing_to_acknowledge(store: &TestStore) {
     for subscription_type in [SubscriptionType::Exclusive, SubscriptionType::Shared] {
         let lake = lake(store, "quiet");
         send(&lake, 1, 1).await;
-        let options = || SubscriptionOptions { subscription_type, lease: LONG, ..quick() };
+        let options = || SubscriptionOptions {
+            subscription_type,
+            lease: LONG,
+            ..quick()
+        };
         let mut subscription = open(&lake, options()).await.unwrap();
         let messages = next(&mut subscription, 10).await;
         assert_eq!(subscription.ack(&messages), 10);
@@ -178,7 +227,11 @@ async fn a_quiet_table_leaves_nothing_to_acknowledge(store: &TestStore) {
         }
         let until = tokio::time::Instant::now() + DEADLINE;
         while subscription.mark_delete_position().version < 6 {
-            assert!(tokio::time::Instant::now() < until, "{:?}", subscription.mark_delete_position());
+            assert!(
+                tokio::time::Instant::now() < until,
+                "{:?}",
+                subscription.mark_delete_position()
+            );
             let _ = timeout(Duration::from_millis(50), subscription.receive(1)).await;
         }
         subscription.close().await.unwrap();
@@ -197,27 +250,57 @@ async fn versions_that_are_gone_are_said_once(store: &TestStore) {
         let _ = timeout(Duration::from_millis(50), subscription.receive(1)).await;
     }
     subscription.close().await.unwrap();
-    make_checkpoint(&lake, 4, CheckpointOptions::default()).await.1.unwrap();
+    make_checkpoint(&lake, 4, CheckpointOptions::default())
+        .await
+        .1
+        .unwrap();
     clean(store, &lake, 0..4).await;
     let mut subscription = open(&lake, quick()).await.unwrap();
-    let gone = timeout(DEADLINE, subscription.receive(10)).await.unwrap().unwrap();
-    assert!(matches!(&gone, Delivery::Removed(versions) if *versions == (2..=3)), "{gone:?}");
+    let gone = timeout(DEADLINE, subscription.receive(10))
+        .await
+        .unwrap()
+        .unwrap();
+    assert!(
+        matches!(&gone, Delivery::Removed(versions) if *versions == (2..=3)),
+        "{gone:?}"
+    );
     let mut rest = Vec::new();
     for _ in 4..=6 {
         let messages = next(&mut subscription, 10).await;
         rest.extend(texts(&messages));
         subscription.ack(&messages);
     }
-    assert_eq!((rest[0].as_str(), rest.len(), subscription.activity().removed_versions), ("3.0", 30, 2));
+    assert_eq!(
+        (
+            rest[0].as_str(),
+            rest.len(),
+            subscription.activity().removed_versions
+        ),
+        ("3.0", 30, 2)
+    );
     subscription.close().await.unwrap();
     let mut subscription = open(&lake, quick()).await.unwrap();
     let more = timeout(Duration::from_millis(300), next(&mut subscription, 1)).await;
     assert!(more.is_err(), "{more:?}");
     // A new subscription can't begin at a version that is gone.
-    let consumer = ConsumerOptions { start: Start::Version(1), ..options() };
-    let options = SubscriptionOptions { consumer, ..quick() };
-    let refused = Subscription::open(&lake, "late".parse().unwrap(), options).await.unwrap_err();
-    assert!(matches!(refused, SubscriptionError::Queue(QueueError::CleanedAway { .. })), "{refused}");
+    let consumer = ConsumerOptions {
+        start: Start::Version(1),
+        ..options()
+    };
+    let options = SubscriptionOptions {
+        consumer,
+        ..quick()
+    };
+    let refused = Subscription::open(&lake, "late".parse().unwrap(), options)
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(
+            refused,
+            SubscriptionError::Queue(QueueError::CleanedAway { .. })
+        ),
+        "{refused}"
+    );
 }
 
 async fn an_entry_that_has_lost_its_file_is_reported_once(store: &TestStore) {
@@ -225,22 +308,46 @@ async fn an_entry_that_has_lost_its_file_is_reported_once(store: &TestStore) {
     for subscription_type in [Exclusive, Shared, KeyShared] {
         let lake = lake(store, "cut-entry");
         send_each(&lake, 3).await;
-        let whole = store.store.objects().get(&entry(&lake, 2)).await.unwrap().bytes().await.unwrap();
-        put(store, &entry(&lake, 2), str::from_utf8(&whole).unwrap().rsplit_once('\n').unwrap().0).await;
+        let whole = store
+            .store
+            .objects()
+            .get(&entry(&lake, 2))
+            .await
+            .unwrap()
+            .bytes()
+            .await
+            .unwrap();
+        put(
+            store,
+            &entry(&lake, 2),
+            str::from_utf8(&whole).unwrap().rsplit_once('\n').unwrap().0,
+        )
+        .await;
         // Nothing is acknowledged, so the second consumer reads the entry again.
         for expected in [1, 0] {
-            let options = SubscriptionOptions { subscription_type, lease: LONG, ..quick() };
+            let options = SubscriptionOptions {
+                subscription_type,
+                lease: LONG,
+                ..quick()
+            };
             let (mut subscription, mut messages, mut lost) =
                 (open(&lake, options).await.unwrap(), 0, Vec::new());
             while messages < 20 {
-                match timeout(DEADLINE, subscription.receive(10)).await.unwrap().unwrap() {
+                match timeout(DEADLINE, subscription.receive(10))
+                    .await
+                    .unwrap()
+                    .unwrap()
+                {
                     Delivery::Messages(some) => messages += some.len(),
                     Delivery::Lost(file) => lost.push(file.to_string()),
                     other => panic!("{other:?}"),
                 }
             }
             assert_eq!(lost.len(), expected, "{subscription_type}: {lost:?}");
-            assert!(lost.iter().all(|lost| lost.contains("from number 10 on")), "{lost:?}");
+            assert!(
+                lost.iter().all(|lost| lost.contains("from number 10 on")),
+                "{lost:?}"
+            );
             subscription.close().await.unwrap();
         }
     }
@@ -254,7 +361,10 @@ async fn what_is_refused_comes_again_before_new_messages(store: &TestStore) {
     subscription.nack(message);
     tokio::time::sleep(Duration::from_millis(40)).await;
     let again = next(&mut subscription, 1).await;
-    assert_eq!((texts(&again), again.redeliveries), (vec!["0.0".to_owned()], 1));
+    assert_eq!(
+        (texts(&again), again.redeliveries),
+        (vec!["0.0".to_owned()], 1)
+    );
     subscription.ack(&again);
     assert_eq!(texts(&next(&mut subscription, 1).await), ["0.1"]);
 }
@@ -262,18 +372,27 @@ async fn what_is_refused_comes_again_before_new_messages(store: &TestStore) {
 async fn a_second_consumer_is_refused_and_a_restart_is_not(store: &TestStore) {
     let lake = lake(store, "exclusive");
     send(&lake, 1, 1).await;
-    let long = || SubscriptionOptions { lease: LONG, ..quick() };
+    let long = || SubscriptionOptions {
+        lease: LONG,
+        ..quick()
+    };
     let first = open(&lake, long()).await.unwrap();
     let refused = open(&lake, long()).await.unwrap_err();
     let is_held = matches!(&refused, SubscriptionError::Held { .. });
-    assert!(is_held && refused.to_string().contains("billing"), "{refused}");
+    assert!(
+        is_held && refused.to_string().contains("billing"),
+        "{refused}"
+    );
     drop(first);
     let mut restarted = open(&lake, long()).await.unwrap();
     assert_eq!(next(&mut restarted, 1).await.generation, 2);
 }
 
 fn cursor(lake: &Lake) -> Path {
-    Path::from(format!("{}/_s3mq/subscriptions/billing/cursor.json", prefix(lake)))
+    Path::from(format!(
+        "{}/_s3mq/subscriptions/billing/cursor.json",
+        prefix(lake)
+    ))
 }
 
 /// Takes the lease away, as if its consumer had been frozen for longer than the lease lasts.
@@ -285,7 +404,10 @@ async fn take_lease_away(lake: &Lake) {
     lease["generation"] = (lease["generation"].as_u64().unwrap() + 1).into();
     lease["id"] = uuid::Uuid::new_v4().to_string().into();
     lease["holder"] = serde_json::Value::Null;
-    objects.put(&key, PutPayload::from(lease.to_string())).await.unwrap();
+    objects
+        .put(&key, PutPayload::from(lease.to_string()))
+        .await
+        .unwrap();
 }
 
 /// A task that reports metrics, for example, may keep the handle.
@@ -302,8 +424,11 @@ async fn what_handlers_keep_does_not_hold_the_lease(store: &TestStore) {
 async fn a_standby_takes_over_and_the_one_before_is_told(store: &TestStore) {
     let lake = lake(store, "failover");
     send(&lake, 1, 2).await;
-    let failover =
-        || SubscriptionOptions { subscription_type: SubscriptionType::Failover, lease: LONG, ..quick() };
+    let failover = || SubscriptionOptions {
+        subscription_type: SubscriptionType::Failover,
+        lease: LONG,
+        ..quick()
+    };
     let mut first = open(&lake, failover()).await.unwrap();
     let in_hand = next(&mut first, 5).await;
     let standby = tokio::spawn({
@@ -313,11 +438,17 @@ async fn a_standby_takes_over_and_the_one_before_is_told(store: &TestStore) {
     take_lease_away(&lake).await;
     let mut second = standby.await.unwrap();
     let (again, rest) = (next(&mut second, 5).await, next(&mut second, 100).await);
-    assert!(texts(&again) == texts(&in_hand) && again.generation > in_hand.generation, "{again:?}");
+    assert!(
+        texts(&again) == texts(&in_hand) && again.generation > in_hand.generation,
+        "{again:?}"
+    );
 
     first.ack(&in_hand);
     let error = first.flush().await.unwrap_err();
-    let is_told = matches!(&error, SubscriptionError::Lease(LeaseError::Superseded { .. }));
+    let is_told = matches!(
+        &error,
+        SubscriptionError::Lease(LeaseError::Superseded { .. })
+    );
     assert!(is_told, "{error}");
     second.ack_cumulative(&rest).unwrap();
     second.flush().await.unwrap();
@@ -327,18 +458,35 @@ async fn a_standby_takes_over_and_the_one_before_is_told(store: &TestStore) {
 async fn a_subscription_has_one_type(store: &TestStore) {
     let lake = lake(store, "type");
     open(&lake, quick()).await.unwrap().close().await.unwrap();
-    let failover = SubscriptionOptions { subscription_type: SubscriptionType::Failover, ..quick() };
+    let failover = SubscriptionOptions {
+        subscription_type: SubscriptionType::Failover,
+        ..quick()
+    };
     let refused = open(&lake, failover).await.unwrap_err();
-    assert!(matches!(refused, SubscriptionError::OtherType { .. }), "{refused}");
+    assert!(
+        matches!(refused, SubscriptionError::OtherType { .. }),
+        "{refused}"
+    );
     for name in ["", "a/b", "..", ".hidden", "ü"] {
-        assert!(name.parse::<s3mq_queue::SubscriptionName>().is_err(), "{name}");
+        assert!(
+            name.parse::<s3mq_queue::SubscriptionName>().is_err(),
+            "{name}"
+        );
     }
 }
 
 async fn too_many_gaps_stop_new_messages(store: &TestStore) {
     let lake = lake(store, "gaps");
     send(&lake, 1, 1).await;
-    let mut subscription = open(&lake, SubscriptionOptions { max_ack_holes: 1, ..quick() }).await.unwrap();
+    let mut subscription = open(
+        &lake,
+        SubscriptionOptions {
+            max_ack_holes: 1,
+            ..quick()
+        },
+    )
+    .await
+    .unwrap();
     let mut left = Vec::new();
     for _ in 0..2 {
         left.push(next(&mut subscription, 1).await);
@@ -354,9 +502,15 @@ async fn too_many_gaps_stop_new_messages(store: &TestStore) {
 async fn what_is_not_acknowledged_in_time_comes_again(store: &TestStore) {
     let lake = lake(store, "in-time");
     send(&lake, 1, 1).await;
-    let options = SubscriptionOptions { ack_timeout: Some(Duration::from_millis(700)), ..quick() };
+    let options = SubscriptionOptions {
+        ack_timeout: Some(Duration::from_millis(700)),
+        ..quick()
+    };
     let mut subscription = open(&lake, options).await.unwrap();
-    let (slow, quick) = (next(&mut subscription, 2).await, next(&mut subscription, 8).await);
+    let (slow, quick) = (
+        next(&mut subscription, 2).await,
+        next(&mut subscription, 8).await,
+    );
     subscription.ack(&quick);
     let again = next(&mut subscription, 100).await;
     assert_eq!((texts(&again), again.redeliveries), (texts(&slow), 1));
@@ -373,9 +527,17 @@ async fn dead_letters(store: &TestStore, lake: &Lake) -> Vec<String> {
     let mut found = Vec::new();
     loop {
         consumer.ask();
-        match timeout(DEADLINE, consumer.next_or_nothing()).await.unwrap().unwrap() {
+        match timeout(DEADLINE, consumer.next_or_nothing())
+            .await
+            .unwrap()
+            .unwrap()
+        {
             Some(Received::Batch(batch)) => {
-                found.extend(batch.messages().map(|message| String::from_utf8_lossy(message).into_owned()));
+                found.extend(
+                    batch
+                        .messages()
+                        .map(|message| String::from_utf8_lossy(message).into_owned()),
+                );
             }
             Some(other) => panic!("{other:?}"),
             None => return found,
@@ -386,7 +548,10 @@ async fn dead_letters(store: &TestStore, lake: &Lake) -> Vec<String> {
 async fn what_is_refused_too_often_goes_to_the_dead_letters(store: &TestStore) {
     let lake = lake(store, "refused-often");
     send(&lake, 1, 1).await;
-    let options = SubscriptionOptions { max_redeliveries: Some(2), ..quick() };
+    let options = SubscriptionOptions {
+        max_redeliveries: Some(2),
+        ..quick()
+    };
     let mut subscription = open(&lake, options).await.unwrap();
     let mut delivered: BTreeMap<String, u32> = BTreeMap::new();
     // Dead letters are added within `receive`, which doesn't return for them.
@@ -410,7 +575,10 @@ async fn what_is_refused_too_often_goes_to_the_dead_letters(store: &TestStore) {
             }
         }
     }
-    assert_eq!((delivered["0.3"], delivered["0.4"], delivered["0.5"]), (3, 3, 1));
+    assert_eq!(
+        (delivered["0.3"], delivered["0.4"], delivered["0.5"]),
+        (3, 3, 1)
+    );
     assert_eq!(dead_letters(store, &lake).await, ["0.3", "0.4"]);
     subscription.close().await.unwrap();
     assert_eq!(stats(&lake).await.backlog, 0);
@@ -421,10 +589,18 @@ async fn a_message_that_crashes_its_handler_is_found(store: &TestStore) {
     send(&lake, 1, 3).await;
     let (mut crashes, mut handled) = (0, BTreeSet::new());
     'started: loop {
-        let options = SubscriptionOptions { max_redeliveries: Some(3), lease: SHORT, ..quick() };
+        let options = SubscriptionOptions {
+            max_redeliveries: Some(3),
+            lease: SHORT,
+            ..quick()
+        };
         let mut subscription = open(&lake, options).await.unwrap();
         while handled.len() < 29 || subscription.activity().dead_lettered == 0 {
-            let messages = match timeout(DEADLINE, subscription.receive(7)).await.unwrap().unwrap() {
+            let messages = match timeout(DEADLINE, subscription.receive(7))
+                .await
+                .unwrap()
+                .unwrap()
+            {
                 Delivery::Messages(messages) => messages,
                 _ => continue,
             };
@@ -443,12 +619,15 @@ async fn a_message_that_crashes_its_handler_is_found(store: &TestStore) {
     assert_eq!(dead_letters(store, &lake).await, ["1.5"]);
 }
 
-/// A message that may have crashed its handler twice waits for its last attempt until no handler has anything
-/// else.
+/// A message that may have crashed its handler twice waits for its last attempt until no handler
+/// has anything else.
 async fn a_last_attempt_has_nothing_beside_it(store: &TestStore) {
     let lake = lake(store, "last-attempt");
     send(&lake, 1, 1).await;
-    let options = || SubscriptionOptions { max_redeliveries: Some(2), ..quick() };
+    let options = || SubscriptionOptions {
+        max_redeliveries: Some(2),
+        ..quick()
+    };
     let mut crashes = open(&lake, options()).await.unwrap();
     next(&mut crashes, 9).await;
     let last = next(&mut crashes, 1).await;
@@ -456,10 +635,22 @@ async fn a_last_attempt_has_nothing_beside_it(store: &TestStore) {
     assert_eq!(next(&mut crashes, 1).await.redeliveries, 1);
     crashes.flush().await.unwrap();
     drop(crashes);
-    let mut subscription = open(&lake, SubscriptionOptions { lease: LONG, ..options() }).await.unwrap();
+    let mut subscription = open(
+        &lake,
+        SubscriptionOptions {
+            lease: LONG,
+            ..options()
+        },
+    )
+    .await
+    .unwrap();
     let others = next(&mut subscription, 9).await;
     assert_eq!(others.len(), 9);
-    assert!(timeout(Duration::from_millis(300), subscription.receive(1)).await.is_err());
+    assert!(
+        timeout(Duration::from_millis(300), subscription.receive(1))
+            .await
+            .is_err()
+    );
     subscription.ack(&others);
     assert_eq!(texts(&next(&mut subscription, 1).await), ["0.9"]);
 }
@@ -468,8 +659,12 @@ async fn a_last_attempt_has_nothing_beside_it(store: &TestStore) {
 async fn dead_letters_are_added_before_a_consumer_closes(store: &TestStore) {
     let lake = lake(store, "closing");
     send(&lake, 1, 1).await;
-    let options =
-        SubscriptionOptions { max_redeliveries: Some(1), nack_delay: Duration::ZERO, lease: LONG, ..quick() };
+    let options = SubscriptionOptions {
+        max_redeliveries: Some(1),
+        nack_delay: Duration::ZERO,
+        lease: LONG,
+        ..quick()
+    };
     let mut subscription = open(&lake, options).await.unwrap();
     let together = next(&mut subscription, 10).await;
     assert_eq!(together.len(), 10);
@@ -488,7 +683,10 @@ async fn dead_letters_are_added_before_a_consumer_closes(store: &TestStore) {
 async fn a_crash_counts_for_no_more_than_it_may_have_had(store: &TestStore) {
     let lake = lake(store, "crash-and-refusal");
     send(&lake, 1, 1).await;
-    let options = || SubscriptionOptions { max_redeliveries: Some(1), ..quick() };
+    let options = || SubscriptionOptions {
+        max_redeliveries: Some(1),
+        ..quick()
+    };
     let mut crashes = open(&lake, options()).await.unwrap();
     next(&mut crashes, 2).await;
     crashes.flush().await.unwrap();
@@ -518,7 +716,10 @@ impl Handled {
         let mut handled = self.0.lock();
         for text in texts(messages) {
             let (key, number) = text.split_once(' ').unwrap();
-            handled.entry(key.to_owned()).or_default().push(number.parse().unwrap());
+            handled
+                .entry(key.to_owned())
+                .or_default()
+                .push(number.parse().unwrap());
         }
     }
 
@@ -531,7 +732,10 @@ const KEYS: u64 = 40;
 
 /// Commits `rounds` of messages, ten for each key in a round.
 async fn send_keyed(lake: &Lake, rounds: u64) {
-    let options = ProducerOptions { columns: vec![OptionalColumn::Key], ..ProducerOptions::default() };
+    let options = ProducerOptions {
+        columns: vec![OptionalColumn::Key],
+        ..ProducerOptions::default()
+    };
     let mut producer = Producer::open(lake, options).await.unwrap();
     for round in 0..rounds {
         let mut batch = Batch::default();
@@ -549,10 +753,14 @@ async fn receivers_share_the_messages_of_a_process(store: &TestStore) {
     for subscription_type in [SubscriptionType::Shared, SubscriptionType::KeyShared] {
         let lake = lake(store, "receivers");
         send_keyed(&lake, 10).await;
-        let options = SubscriptionOptions { subscription_type, lease: LONG, ..quick() };
+        let options = SubscriptionOptions {
+            subscription_type,
+            lease: LONG,
+            ..quick()
+        };
         let (dispatcher, receivers) = open(&lake, options).await.unwrap().dispatch(4, 100);
-        // The handlers take turns in one task: a handler whose thread lost its processor would rightly get
-        // less.
+        // The handlers take turns in one task: a handler whose thread lost its processor would
+        // rightly get less.
         let (handled, mut handlers) = (Handled::default(), Vec::new());
         for mut receiver in receivers {
             let handled = handled.clone();
@@ -571,10 +779,23 @@ async fn receivers_share_the_messages_of_a_process(store: &TestStore) {
             });
         }
         let (counts, receivers): (Vec<_>, Vec<_>) =
-            timeout(DEADLINE, futures::future::join_all(handlers)).await.unwrap().into_iter().unzip();
-        assert!(counts.iter().all(|count| *count > 400), "{subscription_type}: {counts:?}");
+            timeout(DEADLINE, futures::future::join_all(handlers))
+                .await
+                .unwrap()
+                .into_iter()
+                .unzip();
+        assert!(
+            counts.iter().all(|count| *count > 400),
+            "{subscription_type}: {counts:?}"
+        );
         if subscription_type == SubscriptionType::KeyShared {
-            assert!(handled.0.lock().values().all(|numbers| numbers.iter().copied().eq(0..100)));
+            assert!(
+                handled
+                    .0
+                    .lock()
+                    .values()
+                    .all(|numbers| numbers.iter().copied().eq(0..100))
+            );
         }
         dispatcher.end().await.unwrap().close().await.unwrap();
         drop(receivers);
@@ -587,7 +808,11 @@ async fn handlers_of_keys_acknowledge_one_by_one(store: &TestStore) {
     let lake = lake(store, "keys-one-by-one");
     send_keyed(&lake, 2).await;
     let subscription_type = SubscriptionType::KeyShared;
-    let options = SubscriptionOptions { subscription_type, lease: LONG, ..quick() };
+    let options = SubscriptionOptions {
+        subscription_type,
+        lease: LONG,
+        ..quick()
+    };
     let mut subscription = open(&lake, options).await.unwrap();
     let (mut handled, mut refused) = (0, 0);
     while handled < 800 {
@@ -605,7 +830,11 @@ async fn handlers_of_keys_acknowledge_one_by_one(store: &TestStore) {
     let refused_once = (refused, subscription.activity().redelivered);
     subscription.close().await.unwrap();
     let stats = stats(&lake).await;
-    assert_eq!((stats.backlog, stats.ack_holes, refused_once.0), (0, 0, refused_once.1), "{stats:?}");
+    assert_eq!(
+        (stats.backlog, stats.ack_holes, refused_once.0),
+        (0, 0, refused_once.1),
+        "{stats:?}"
+    );
 }
 
 /// What one consumer refused comes to the next, which then has everything.
@@ -639,14 +868,21 @@ async fn refused_messages_of_keys_leave_no_gap_behind(store: &TestStore) {
         let _ = timeout(Duration::from_millis(50), subscription.receive(1)).await;
     }
     subscription.close().await.unwrap();
-    assert_eq!((stats(&lake).await.backlog, stats(&lake).await.ack_holes), (0, 0));
+    assert_eq!(
+        (stats(&lake).await.backlog, stats(&lake).await.ack_holes),
+        (0, 0)
+    );
 }
 
 async fn a_receiver_that_is_dropped_ends_the_consumer(store: &TestStore) {
     let lake = lake(store, "dropped-receiver");
     send_keyed(&lake, 1).await;
     let subscription_type = SubscriptionType::KeyShared;
-    let options = SubscriptionOptions { subscription_type, lease: LONG, ..quick() };
+    let options = SubscriptionOptions {
+        subscription_type,
+        lease: LONG,
+        ..quick()
+    };
     let (dispatcher, mut receivers) = open(&lake, options).await.unwrap().dispatch(2, 10);
     drop(receivers.pop());
     let error = loop {
@@ -657,11 +893,19 @@ async fn a_receiver_that_is_dropped_ends_the_consumer(store: &TestStore) {
         }
     };
     let why = dispatcher.end().await.unwrap_err();
-    assert!(why.to_string().contains("a receiver was dropped"), "{error}; {why}");
+    assert!(
+        why.to_string().contains("a receiver was dropped"),
+        "{error}; {why}"
+    );
 }
 
 /// Consumes until it is to stop, or all streams have ended and nothing is left.
-async fn member(lake: Lake, options: SubscriptionOptions, handled: Handled, stop: Arc<AtomicBool>) -> usize {
+async fn member(
+    lake: Lake,
+    options: SubscriptionOptions,
+    handled: Handled,
+    stop: Arc<AtomicBool>,
+) -> usize {
     let mut subscription = open(&lake, options).await.unwrap();
     let mut count = 0;
     while !stop.load(SeqCst) {
@@ -684,10 +928,19 @@ async fn member(lake: Lake, options: SubscriptionOptions, handled: Handled, stop
 async fn members_share_the_messages_while_they_come_and_go(store: &TestStore) {
     for subscription_type in [SubscriptionType::Shared, SubscriptionType::KeyShared] {
         let lake = lake(store, "members");
-        let options = SubscriptionOptions { subscription_type, lease: LONG, ..quick() };
+        let options = SubscriptionOptions {
+            subscription_type,
+            lease: LONG,
+            ..quick()
+        };
         let (handled, stop) = (Handled::default(), Arc::new(AtomicBool::new(false)));
         let member = |stop: &Arc<AtomicBool>| {
-            tokio::spawn(member(lake.clone(), options.clone(), handled.clone(), stop.clone()))
+            tokio::spawn(member(
+                lake.clone(),
+                options.clone(),
+                handled.clone(),
+                stop.clone(),
+            ))
         };
         let (goes, stays) = (Arc::new(AtomicBool::new(false)), &stop);
         let members = [member(&goes), member(stays)];
@@ -704,14 +957,20 @@ async fn members_share_the_messages_while_they_come_and_go(store: &TestStore) {
             counts.push(timeout(DEADLINE, member).await.unwrap().unwrap());
         }
         sending.await.unwrap();
-        assert!(counts.iter().all(|count| *count > 1000), "{subscription_type}: {counts:?}");
+        assert!(
+            counts.iter().all(|count| *count > 1000),
+            "{subscription_type}: {counts:?}"
+        );
         assert_eq!(stats(&lake).await.backlog, 0, "{subscription_type}");
         let handled = handled.0.lock();
         assert_eq!(handled.len() as u64, KEYS);
         for (key, numbers) in handled.iter() {
             let mut sorted = numbers.clone();
             sorted.sort_unstable();
-            assert!(sorted.iter().copied().eq(0..1600), "{subscription_type}, key {key}: not each once");
+            assert!(
+                sorted.iter().copied().eq(0..1600),
+                "{subscription_type}, key {key}: not each once"
+            );
             if subscription_type == SubscriptionType::KeyShared {
                 assert_eq!(*numbers, sorted, "key {key}: out of order");
             }
@@ -722,12 +981,24 @@ async fn members_share_the_messages_while_they_come_and_go(store: &TestStore) {
 /// Each member has some of the keys of a data file that is gone.
 async fn every_member_says_what_it_lost(store: &TestStore) {
     let lake = lake(store, "lost-keys");
-    let options =
-        SubscriptionOptions { subscription_type: SubscriptionType::KeyShared, lease: LONG, ..quick() };
+    let options = SubscriptionOptions {
+        subscription_type: SubscriptionType::KeyShared,
+        lease: LONG,
+        ..quick()
+    };
     send_keyed(&lake, 1).await;
     let table = Path::from(prefix(&lake));
-    let objects = lake.store().objects().list(Some(&table)).try_collect::<Vec<_>>().await.unwrap();
-    for file in objects.iter().filter(|object| object.location.extension() == Some("parquet")) {
+    let objects = lake
+        .store()
+        .objects()
+        .list(Some(&table))
+        .try_collect::<Vec<_>>()
+        .await
+        .unwrap();
+    for file in objects
+        .iter()
+        .filter(|object| object.location.extension() == Some("parquet"))
+    {
         lake.store().objects().delete(&file.location).await.unwrap();
     }
     let mut first = open(&lake, options.clone()).await.unwrap();
@@ -737,7 +1008,9 @@ async fn every_member_says_what_it_lost(store: &TestStore) {
     }
     for member in [&mut first, &mut second] {
         match timeout(DEADLINE, member.receive(1)).await.unwrap().unwrap() {
-            Delivery::Lost(lost) => assert_eq!(lost.rows, None, "it isn't known how many were this one's"),
+            Delivery::Lost(lost) => {
+                assert_eq!(lost.rows, None, "it isn't known how many were this one's")
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -745,26 +1018,47 @@ async fn every_member_says_what_it_lost(store: &TestStore) {
 
 async fn a_member_that_takes_over_keeps_the_count_of_ended_streams(store: &TestStore) {
     let lake = lake(store, "ended-streams");
-    let options =
-        SubscriptionOptions { subscription_type: SubscriptionType::KeyShared, lease: LONG, ..quick() };
+    let options = SubscriptionOptions {
+        subscription_type: SubscriptionType::KeyShared,
+        lease: LONG,
+        ..quick()
+    };
     send_keyed(&lake, 1).await;
     let mut first = open(&lake, options.clone()).await.unwrap();
     while first.ended_streams() == 0 {
-        timeout(DEADLINE, first.receive(1_000)).await.unwrap().unwrap();
+        timeout(DEADLINE, first.receive(1_000))
+            .await
+            .unwrap()
+            .unwrap();
     }
     first.close().await.unwrap();
     // The new member may crash before it writes the object again.
     let _second = open(&lake, options).await.unwrap();
-    let cursor = lake.store().objects().get(&cursor(&lake)).await.unwrap().bytes().await.unwrap();
+    let cursor = lake
+        .store()
+        .objects()
+        .get(&cursor(&lake))
+        .await
+        .unwrap()
+        .bytes()
+        .await
+        .unwrap();
     let cursor: serde_json::Value = serde_json::from_slice(&cursor).unwrap();
-    assert_eq!(cursor["state"]["ended"]["streams"], 1, "{}", cursor["state"]["ended"]);
+    assert_eq!(
+        cursor["state"]["ended"]["streams"], 1,
+        "{}",
+        cursor["state"]["ended"]
+    );
 }
 
 /// The member in reserve has nothing to do, and is told that the end has come.
 async fn a_member_in_reserve_ends_with_the_others(store: &TestStore) {
     let lake = lake(store, "reserve");
-    let options =
-        SubscriptionOptions { subscription_type: SubscriptionType::KeyShared, lease: LONG, ..quick() };
+    let options = SubscriptionOptions {
+        subscription_type: SubscriptionType::KeyShared,
+        lease: LONG,
+        ..quick()
+    };
     let mut first = open(&lake, options.clone()).await.unwrap();
     send_keyed(&lake, 1).await;
     while first.ended_streams() == 0 || !first.is_drained().await.unwrap() {
@@ -789,19 +1083,27 @@ async fn a_member_in_reserve_ends_with_the_others(store: &TestStore) {
 async fn a_subscription_from_before_its_table_goes_on_when_a_member_joins(store: &TestStore) {
     let lake = lake(store, "older-than-its-table");
     let lease = Duration::from_secs(3_600);
-    let options = SubscriptionOptions { subscription_type: SubscriptionType::KeyShared, lease, ..quick() };
+    let options = SubscriptionOptions {
+        subscription_type: SubscriptionType::KeyShared,
+        lease,
+        ..quick()
+    };
     let mut first = open(&lake, options.clone()).await.unwrap();
     // The store's times are whole seconds.
     tokio::time::sleep(Duration::from_secs(2)).await;
     send_keyed(&lake, 1).await;
     while first.ended_streams() == 0 || !first.is_drained().await.unwrap() {
-        if let Ok(Delivery::Messages(messages)) = timeout(SHORT, first.receive(500)).await.map(Result::unwrap)
+        if let Ok(Delivery::Messages(messages)) =
+            timeout(SHORT, first.receive(500)).await.map(Result::unwrap)
         {
             first.ack(&messages);
         }
     }
     let _second = open(&lake, options).await.unwrap();
-    assert!(first.is_drained().await.unwrap(), "the acknowledgements are gone");
+    assert!(
+        first.is_drained().await.unwrap(),
+        "the acknowledgements are gone"
+    );
 }
 
 async fn a_member_that_crashes_leaves_its_messages_to_others(store: &TestStore) {
@@ -818,8 +1120,18 @@ async fn a_member_that_crashes_leaves_its_messages_to_others(store: &TestStore) 
     let stop = Arc::new(AtomicBool::new(false));
     let other = tokio::spawn(member(lake.clone(), options, handled.clone(), stop));
     drop(crashes);
-    assert_eq!(timeout(DEADLINE, other).await.unwrap().unwrap(), 2000, "{in_hand:?}");
-    assert!(handled.0.lock().values().all(|numbers| numbers.iter().copied().eq(0..50)));
+    assert_eq!(
+        timeout(DEADLINE, other).await.unwrap().unwrap(),
+        2000,
+        "{in_hand:?}"
+    );
+    assert!(
+        handled
+            .0
+            .lock()
+            .values()
+            .all(|numbers| numbers.iter().copied().eq(0..50))
+    );
 }
 
 /// Whoever overwrites another's cursor would lose acknowledgements.
@@ -835,14 +1147,27 @@ async fn a_store_that_does_not_keep_to_conditions_is_refused() {
             "[[rule]]\nmethod = 'PUT'\nkey = '*_s3mq/subscriptions/*'\naction = '{action}'\n{status}"
         );
         let faults = Some(s3mq_server::Faults::parse(&rules).unwrap());
-        let store =
-            TestStore::of(s3mq_server::Config { faults, ..s3mq_server::Config::in_memory("s3mq") }).await;
+        let store = TestStore::of(s3mq_server::Config {
+            faults,
+            ..s3mq_server::Config::in_memory("s3mq")
+        })
+        .await;
         for subscription_type in [SubscriptionType::Exclusive, SubscriptionType::Shared] {
             let lake = lake(&store, "conditions");
             send(&lake, 1, 1).await;
-            let refused = open(&lake, SubscriptionOptions { subscription_type, ..quick() }).await;
+            let refused = open(
+                &lake,
+                SubscriptionOptions {
+                    subscription_type,
+                    ..quick()
+                },
+            )
+            .await;
             let refused = refused.expect_err("it doesn't keep to conditions");
-            assert!(refused.to_string().contains("If-Match"), "{action}: {refused}");
+            assert!(
+                refused.to_string().contains("If-Match"),
+                "{action}: {refused}"
+            );
         }
     }
 }
@@ -850,7 +1175,10 @@ async fn a_store_that_does_not_keep_to_conditions_is_refused() {
 async fn a_subscription_can_be_moved_and_deleted(store: &TestStore) {
     let lake = lake(store, "moved");
     let name = "billing".parse().unwrap();
-    assert!(matches!(subscription_stats(&lake, &name).await, Err(SubscriptionError::Missing { .. })));
+    assert!(matches!(
+        subscription_stats(&lake, &name).await,
+        Err(SubscriptionError::Missing { .. })
+    ));
     send(&lake, 1, 2).await;
     let mut subscription = open(&lake, quick()).await.unwrap();
     for _ in 0..2 {
@@ -859,12 +1187,20 @@ async fn a_subscription_can_be_moved_and_deleted(store: &TestStore) {
     }
     subscription.close().await.unwrap();
     assert_eq!(stats(&lake).await.backlog, 0);
-    let start = seek_subscription(&lake, &name, Start::Earliest).await.unwrap();
-    assert_eq!((start, stats(&lake).await.backlog), (Position::default(), 20));
+    let start = seek_subscription(&lake, &name, Start::Earliest)
+        .await
+        .unwrap();
+    assert_eq!(
+        (start, stats(&lake).await.backlog),
+        (Position::default(), 20)
+    );
     let mut subscription = open(&lake, quick()).await.unwrap();
     assert_eq!(texts(&next(&mut subscription, 1).await), ["0.0"]);
     subscription.close().await.unwrap();
-    assert_eq!(list_subscriptions(&lake).await.unwrap(), std::slice::from_ref(&name));
+    assert_eq!(
+        list_subscriptions(&lake).await.unwrap(),
+        std::slice::from_ref(&name)
+    );
     delete_subscription(&lake, &name).await.unwrap();
     assert_eq!(list_subscriptions(&lake).await.unwrap(), []);
 }

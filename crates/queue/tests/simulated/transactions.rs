@@ -3,7 +3,8 @@
 use crate::common::TestStore;
 use crate::common::streams::*;
 use s3mq_queue::{
-    Batch, Consumer, Lake, Notice, ProducerOptions, QueueError, Received, Transaction, TransactionalProducer,
+    Batch, Consumer, Lake, Notice, ProducerOptions, QueueError, Received, Transaction,
+    TransactionalProducer,
 };
 
 on_every_store!(
@@ -15,7 +16,9 @@ on_every_store!(
 );
 
 async fn open(lake: &Lake) -> TransactionalProducer {
-    TransactionalProducer::open(lake, ProducerOptions::default()).await.unwrap()
+    TransactionalProducer::open(lake, ProducerOptions::default())
+        .await
+        .unwrap()
 }
 
 fn batch(messages: &[&str]) -> Batch {
@@ -23,7 +26,11 @@ fn batch(messages: &[&str]) -> Batch {
 }
 
 fn set(app_id: &str, expected: Option<i64>, next: i64) -> [Transaction<'_>; 1] {
-    [Transaction { app_id, expected, next }]
+    [Transaction {
+        app_id,
+        expected,
+        next,
+    }]
 }
 
 /// All messages of the table.
@@ -33,7 +40,11 @@ async fn messages(lake: &Lake) -> Vec<String> {
     let mut messages = Vec::new();
     while let Some(received) = consumer.next_or_nothing().await.unwrap() {
         if let Received::Batch(batch) = received {
-            messages.extend(batch.messages().map(|message| String::from_utf8(message.to_vec()).unwrap()));
+            messages.extend(
+                batch
+                    .messages()
+                    .map(|message| String::from_utf8(message.to_vec()).unwrap()),
+            );
         }
     }
     messages
@@ -41,7 +52,9 @@ async fn messages(lake: &Lake) -> Vec<String> {
 
 fn is_refused(result: Result<u64, QueueError>, app_id: &str) {
     match result {
-        Err(QueueError::TxnConflict { app_id: refused, .. }) => assert_eq!(refused, app_id),
+        Err(QueueError::TxnConflict {
+            app_id: refused, ..
+        }) => assert_eq!(refused, app_id),
         other => panic!("{other:?}"),
     }
 }
@@ -51,18 +64,43 @@ async fn numbers_are_found_by_whoever_comes_after(store: &TestStore) {
     let mut producer = open(&lake).await;
     assert_eq!(producer.last_txns(["a", "b"]).await.unwrap(), [None, None]);
     let both = [
-        Transaction { app_id: "a", expected: None, next: 2 },
-        Transaction { app_id: "b", expected: None, next: -7 },
+        Transaction {
+            app_id: "a",
+            expected: None,
+            next: 2,
+        },
+        Transaction {
+            app_id: "b",
+            expected: None,
+            next: -7,
+        },
     ];
-    let first = producer.append(batch(&["one", "two"]), &both).await.unwrap();
+    let first = producer
+        .append(batch(&["one", "two"]), &both)
+        .await
+        .unwrap();
     // A commit with transaction identifiers and no messages.
-    let second = producer.append(Batch::default(), &set("a", Some(2), 3)).await.unwrap();
+    let second = producer
+        .append(Batch::default(), &set("a", Some(2), 3))
+        .await
+        .unwrap();
     assert_eq!(second, first + 1);
     producer.finish().await.unwrap();
     let mut producer = open(&lake).await;
-    assert_eq!(producer.last_txns(["b", "a"]).await.unwrap(), [Some(-7), Some(3)]);
-    is_refused(producer.append(batch(&["again"]), &set("a", Some(2), 3)).await, "a");
-    producer.append(batch(&["three"]), &set("a", Some(3), 4)).await.unwrap();
+    assert_eq!(
+        producer.last_txns(["b", "a"]).await.unwrap(),
+        [Some(-7), Some(3)]
+    );
+    is_refused(
+        producer
+            .append(batch(&["again"]), &set("a", Some(2), 3))
+            .await,
+        "a",
+    );
+    producer
+        .append(batch(&["three"]), &set("a", Some(3), 4))
+        .await
+        .unwrap();
     assert_eq!(messages(&lake).await, ["one", "two", "three"]);
 }
 
@@ -73,7 +111,9 @@ async fn of_two_with_one_application_the_second_is_refused(store: &TestStore) {
     // The new producer opened the table before the old producer's commit.
     is_refused(new.append(batch(&["1"]), &set("a", None, 1)).await, "a");
     assert_eq!(new.last_txns(["a"]).await.unwrap(), [Some(1)]);
-    new.append(batch(&["2"]), &set("a", Some(1), 2)).await.unwrap();
+    new.append(batch(&["2"]), &set("a", Some(1), 2))
+        .await
+        .unwrap();
     is_refused(old.append(batch(&["2"]), &set("a", Some(1), 2)).await, "a");
     assert_eq!(messages(&lake).await, ["1", "2"]);
 }
@@ -84,31 +124,58 @@ async fn applications_dont_get_in_each_others_way(store: &TestStore) {
     assert_eq!(first.last_txns(["b"]).await.unwrap(), [None]);
     for number in 0..5 {
         let expected = (number > 0).then_some(number - 1);
-        first.append(batch(&["a"]), &set("a", expected, number)).await.unwrap();
-        second.append(batch(&["b"]), &set("b", expected, number)).await.unwrap();
+        first
+            .append(batch(&["a"]), &set("a", expected, number))
+            .await
+            .unwrap();
+        second
+            .append(batch(&["b"]), &set("b", expected, number))
+            .await
+            .unwrap();
     }
     first.append(batch(&["a"]), &[]).await.unwrap();
-    assert_eq!(first.last_txns(["b"]).await.unwrap(), [Some(4)], "it has seen the commits go by");
+    assert_eq!(
+        first.last_txns(["b"]).await.unwrap(),
+        [Some(4)],
+        "it has seen the commits go by"
+    );
     assert_eq!(messages(&lake).await.len(), 11);
 }
 
 async fn numbers_outlive_the_log_that_set_them(store: &TestStore) {
     let lake = lake(store, "cleaned");
     let (notices, mut told) = tokio::sync::mpsc::unbounded_channel();
-    let options =
-        ProducerOptions { checkpoint_interval: 4, notices: Some(notices), ..ProducerOptions::default() };
+    let options = ProducerOptions {
+        checkpoint_interval: 4,
+        notices: Some(notices),
+        ..ProducerOptions::default()
+    };
     let mut producer = TransactionalProducer::open(&lake, options).await.unwrap();
-    producer.append(batch(&["0"]), &set("rare", None, 9)).await.unwrap();
+    producer
+        .append(batch(&["0"]), &set("rare", None, 9))
+        .await
+        .unwrap();
     for number in 1..6 {
         producer
-            .append(batch(&["1"]), &set("often", (number > 1).then_some(number - 1), number))
+            .append(
+                batch(&["1"]),
+                &set("often", (number > 1).then_some(number - 1), number),
+            )
             .await
             .unwrap();
     }
     // `finish` would abandon a checkpoint that is slow.
-    let checkpoint = async { while !matches!(told.recv().await.unwrap(), Notice::Checkpoint(_)) {} };
+    let checkpoint =
+        async { while !matches!(told.recv().await.unwrap(), Notice::Checkpoint(_)) {} };
     tokio::time::timeout(DEADLINE, checkpoint).await.unwrap();
     producer.finish().await.unwrap();
     clean(store, &lake, 0..4).await;
-    assert_eq!(open(&lake).await.last_txns(["rare", "often"]).await.unwrap(), [Some(9), Some(5)]);
+    assert_eq!(
+        open(&lake)
+            .await
+            .last_txns(["rare", "often"])
+            .await
+            .unwrap(),
+        [Some(9), Some(5)]
+    );
 }

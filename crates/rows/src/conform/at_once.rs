@@ -1,12 +1,15 @@
 //! Converts whole arrays of the types that pandas, polars and data files have most.
 //!
-//! These are shortcuts, and refuse nothing: `None` leaves an array to the conversion by value, which has the rules.
+//! These are shortcuts, and refuse nothing: `None` leaves an array to the conversion by value,
+//! which has the rules.
 
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::*;
-use arrow_array::{Array, ArrayRef, GenericByteArray, GenericByteViewArray, TimestampMicrosecondArray};
+use arrow_array::{
+    Array, ArrayRef, GenericByteArray, GenericByteViewArray, TimestampMicrosecondArray,
+};
 use arrow_buffer::{ArrowNativeType, Buffer, OffsetBuffer};
 use arrow_schema::{DataType, TimeUnit};
 use arrow_select::take::take;
@@ -15,9 +18,14 @@ use super::Source;
 use crate::builder::array_bytes;
 use crate::schema::{Field, Kind};
 
-/// Converts an array if there is a shortcut for its type. Views and dictionaries may repeat a long value any number of
-/// times. At most `max_bytes` of them are copied.
-pub(super) fn convert(source: Source, field: &Field, array: &ArrayRef, max_bytes: usize) -> Option<ArrayRef> {
+/// Converts an array if there is a shortcut for its type. Views and dictionaries may repeat a long
+/// value any number of times. At most `max_bytes` of them are copied.
+pub(super) fn convert(
+    source: Source,
+    field: &Field,
+    array: &ArrayRef,
+    max_bytes: usize,
+) -> Option<ArrayRef> {
     // An empty slice that came by Arrow's C interface has an offset beyond its bytes.
     if array.is_empty() || field.kind.is_nested() {
         return None;
@@ -25,30 +33,49 @@ pub(super) fn convert(source: Source, field: &Field, array: &ArrayRef, max_bytes
     let data_type = field.arrow.data_type();
     match (field.kind, array.data_type()) {
         _ if source == Source::Frame && field.settings.is_json => None,
-        // Neither pyarrow nor Arrow's C interface checks that strings are UTF-8. Making a new array does.
-        (Kind::String, DataType::Utf8) if spanned(array.as_string::<i32>()).is_ascii() => Some(array.clone()),
+        // Neither pyarrow nor Arrow's C interface checks that strings are UTF-8. Making a new array
+        // does.
+        (Kind::String, DataType::Utf8) if spanned(array.as_string::<i32>()).is_ascii() => {
+            Some(array.clone())
+        }
         (Kind::String, DataType::Utf8) => with_new_offsets::<Utf8Type>(array.as_string::<i32>()),
-        (Kind::String, DataType::LargeUtf8) => with_new_offsets::<Utf8Type>(array.as_string::<i64>()),
-        (Kind::String, DataType::Utf8View) => from_views::<Utf8Type>(array.as_string_view(), max_bytes),
-        (Kind::Binary, DataType::LargeBinary) => with_new_offsets::<BinaryType>(array.as_binary::<i64>()),
-        (Kind::Binary, DataType::BinaryView) => from_views::<BinaryType>(array.as_binary_view(), max_bytes),
+        (Kind::String, DataType::LargeUtf8) => {
+            with_new_offsets::<Utf8Type>(array.as_string::<i64>())
+        }
+        (Kind::String, DataType::Utf8View) => {
+            from_views::<Utf8Type>(array.as_string_view(), max_bytes)
+        }
+        (Kind::Binary, DataType::LargeBinary) => {
+            with_new_offsets::<BinaryType>(array.as_binary::<i64>())
+        }
+        (Kind::Binary, DataType::BinaryView) => {
+            from_views::<BinaryType>(array.as_binary_view(), max_bytes)
+        }
         (Kind::Timestamp | Kind::TimestampNtz, DataType::Timestamp(unit, zone))
             if source == Source::File || zone.is_some() == (field.kind == Kind::Timestamp) =>
         {
-            Some(Arc::new(micros(array, *unit, field.settings.truncates)?.with_data_type(data_type.clone())))
+            Some(Arc::new(
+                micros(array, *unit, field.settings.truncates)?.with_data_type(data_type.clone()),
+            ))
         }
         (_, DataType::Dictionary(..)) => {
             // A short slice keeps the whole dictionary.
-            let dictionary = Some(array.as_any_dictionary()).filter(|it| it.values().len() <= array.len())?;
+            let dictionary =
+                Some(array.as_any_dictionary()).filter(|it| it.values().len() <= array.len())?;
             let values = convert(source, field, dictionary.values(), max_bytes)?;
-            let longest = (0..values.len()).map(|index| array_bytes(&values, index..index + 1)).max()?;
+            let longest = (0..values.len())
+                .map(|index| array_bytes(&values, index..index + 1))
+                .max()?;
             let fits = (longest - field.fixed_bytes).saturating_mul(array.len()) <= max_bytes;
             fits.then(|| take(&values, dictionary.keys(), None).ok())?
         }
         (_, found) if found != data_type => None,
         // Arrow doesn't enforce the precision.
         (Kind::Decimal { precision, .. }, _) => {
-            let fits = array.as_primitive::<Decimal128Type>().validate_decimal_precision(precision).is_ok();
+            let fits = array
+                .as_primitive::<Decimal128Type>()
+                .validate_decimal_precision(precision)
+                .is_ok();
             fits.then(|| array.clone())
         }
         _ => Some(array.clone()),
@@ -66,9 +93,14 @@ fn with_new_offsets<T: ByteArrayType<Offset = i32>>(
 ) -> Option<ArrayRef> {
     let (bytes, start) = (spanned(array), array.value_offsets()[0].as_usize());
     i32::try_from(bytes.len()).ok()?;
-    let offsets = array.value_offsets().iter().map(|offset| (offset.as_usize() - start) as i32);
+    let offsets = array
+        .value_offsets()
+        .iter()
+        .map(|offset| (offset.as_usize() - start) as i32);
     let offsets = OffsetBuffer::new(offsets.collect());
-    Some(Arc::new(GenericByteArray::<T>::try_new(offsets, bytes, array.nulls().cloned()).ok()?))
+    Some(Arc::new(
+        GenericByteArray::<T>::try_new(offsets, bytes, array.nulls().cloned()).ok()?,
+    ))
 }
 
 fn from_views<T: ByteArrayType<Offset = i32>>(
@@ -85,7 +117,9 @@ fn from_views<T: ByteArrayType<Offset = i32>>(
         offsets.push(i32::try_from(bytes.len()).ok()?);
     }
     let offsets = OffsetBuffer::new(offsets.into());
-    Some(Arc::new(GenericByteArray::<T>::try_new(offsets, bytes.into(), array.nulls().cloned()).ok()?))
+    Some(Arc::new(
+        GenericByteArray::<T>::try_new(offsets, bytes.into(), array.nulls().cloned()).ok()?,
+    ))
 }
 
 fn micros(times: &dyn Array, unit: TimeUnit, truncates: bool) -> Option<TimestampMicrosecondArray> {
@@ -93,11 +127,16 @@ fn micros(times: &dyn Array, unit: TimeUnit, truncates: bool) -> Option<Timestam
         times: &dyn Array,
         micros: impl Fn(i64) -> Option<i64>,
     ) -> Option<TimestampMicrosecondArray> {
-        times.as_primitive::<T>().try_unary(|time| micros(time).ok_or(())).ok()
+        times
+            .as_primitive::<T>()
+            .try_unary(|time| micros(time).ok_or(()))
+            .ok()
     }
     match unit {
         TimeUnit::Second => each::<TimestampSecondType>(times, |time| time.checked_mul(1_000_000)),
-        TimeUnit::Millisecond => each::<TimestampMillisecondType>(times, |time| time.checked_mul(1000)),
+        TimeUnit::Millisecond => {
+            each::<TimestampMillisecondType>(times, |time| time.checked_mul(1000))
+        }
         TimeUnit::Microsecond => Some(times.as_primitive().clone()),
         TimeUnit::Nanosecond if truncates => {
             each::<TimestampNanosecondType>(times, |time| Some(time.div_euclid(1000)))

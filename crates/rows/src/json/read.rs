@@ -1,7 +1,8 @@
 //! A parser that follows the schema and puts each value straight into its column.
 //!
-//! The parser goes no deeper than the schema does, and stops at the first value that doesn't fit. serde_json can't give
-//! it the digits of a number without a feature that would change every other user of that crate.
+//! The parser goes no deeper than the schema does, and stops at the first value that doesn't fit.
+//! serde_json can't give it the digits of a number without a feature that would change every other
+//! user of that crate.
 
 pub(super) mod untyped;
 
@@ -38,21 +39,26 @@ fn read_line<'a, T>(
     room: &mut Room,
     read: impl FnOnce(&mut Parser<'a, '_>) -> Result<T, RowError>,
 ) -> Result<T, RowError> {
-    let text = str::from_utf8(without_bom(line))
-        .map_err(|error| RowError::new(format!("invalid UTF-8 at byte {}", error.valid_up_to() + 1)))?;
+    let text = str::from_utf8(without_bom(line)).map_err(|error| {
+        RowError::new(format!("invalid UTF-8 at byte {}", error.valid_up_to() + 1))
+    })?;
     let mut parser = Parser { text, at: 0, room };
     if parser.peek() != Some(b'{') {
         return Err(parser.expected("an object"));
     }
     let row = read(&mut parser)?;
-    parser.peek().map_or(Ok(row), |_| Err(parser.expected("the end of the line")))
+    parser
+        .peek()
+        .map_or(Ok(row), |_| Err(parser.expected("the end of the line")))
 }
 
 /// What a JSON string stands for in a column.
 #[inline]
 fn from_string(kind: Kind, text: Cow<'_, str>) -> Value<'_> {
     match kind {
-        Kind::Binary => BASE64.decode(&*text).map_or(Value::Text(text), |bytes| Value::Bytes(bytes.into())),
+        Kind::Binary => BASE64
+            .decode(&*text)
+            .map_or(Value::Text(text), |bytes| Value::Bytes(bytes.into())),
         _ => Value::Text(text),
     }
 }
@@ -77,7 +83,10 @@ impl<'a> Parser<'a, '_> {
     #[cold]
     fn expected(&self, what: &str) -> RowError {
         match self.byte() {
-            Some(_) => RowError::new(format!("invalid JSON: expected {what} at byte {}", self.at + 1)),
+            Some(_) => RowError::new(format!(
+                "invalid JSON: expected {what} at byte {}",
+                self.at + 1
+            )),
             None => RowError::new(format!("invalid JSON: expected {what}, but the line ends")),
         }
     }
@@ -152,7 +161,11 @@ impl<'a> Parser<'a, '_> {
         while self.take(b',') {
             item(self)?;
         }
-        if self.take(end) { Ok(()) } else { Err(self.expected(&format!("`,` or `{}`", char::from(end)))) }
+        if self.take(end) {
+            Ok(())
+        } else {
+            Err(self.expected(&format!("`,` or `{}`", char::from(end))))
+        }
     }
 
     fn object(&mut self, column: &mut Column) -> Result<(), RowError> {
@@ -180,7 +193,11 @@ impl<'a> Parser<'a, '_> {
 
     fn array(&mut self, column: &mut Column) -> Result<(), RowError> {
         if !matches!(column.field.kind, Kind::List | Kind::Map) {
-            return if column.is_json() { self.push_text(column) } else { Err(column.refuse("a list")) };
+            return if column.is_json() {
+                self.push_text(column)
+            } else {
+                Err(column.refuse("a list"))
+            };
         }
         let (mut index, item_bytes) = (0, column.field.item_bytes());
         self.items(b']', |parser| {
@@ -200,9 +217,14 @@ impl<'a> Parser<'a, '_> {
             if !self.take(before) {
                 return Err(not_a_pair());
             }
-            self.value(column).map_err(|error| error.in_field(column.field.name()))?;
+            self.value(column)
+                .map_err(|error| error.in_field(column.field.name()))?;
         }
-        if self.take(b']') { Ok(()) } else { Err(not_a_pair()) }
+        if self.take(b']') {
+            Ok(())
+        } else {
+            Err(not_a_pair())
+        }
     }
 
     /// Reads a name and the colon after it.
@@ -212,7 +234,11 @@ impl<'a> Parser<'a, '_> {
             return Err(self.expected("a name in double quotes"));
         }
         let name = self.string()?;
-        if self.take(b':') { Ok(name) } else { Err(self.expected("`:`")) }
+        if self.take(b':') {
+            Ok(name)
+        } else {
+            Err(self.expected("`:`"))
+        }
     }
 
     #[inline]
@@ -236,7 +262,8 @@ impl<'a> Parser<'a, '_> {
         while let Some(chunk) = self.text.as_bytes()[self.at..].first_chunk() {
             let word = u64::from_le_bytes(*chunk);
             // The first byte below `limit` is the first whose high bit is set in the result.
-            let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES << 7);
+            let below =
+                |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES << 7);
             let equal = |byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
             let found = below(word, 0x20) | equal(b'"') | equal(b'\\');
             self.at += found.trailing_zeros() as usize / 8;
@@ -244,7 +271,10 @@ impl<'a> Parser<'a, '_> {
                 return &self.text[start..self.at];
             }
         }
-        while self.byte().is_some_and(|byte| !matches!(byte, ..0x20 | b'"' | b'\\')) {
+        while self
+            .byte()
+            .is_some_and(|byte| !matches!(byte, ..0x20 | b'"' | b'\\'))
+        {
             self.at += 1;
         }
         &self.text[start..self.at]
@@ -272,16 +302,26 @@ impl<'a> Parser<'a, '_> {
     fn code_point(&mut self) -> Result<char, RowError> {
         self.at += 1;
         let first = self.code_unit()?;
-        let second =
-            if (0xD800..0xDC00).contains(&first) && self.take_text("\\u") { self.code_unit()? } else { 0 };
-        let char = char::decode_utf16([first, second]).next().and_then(Result::ok);
+        let second = if (0xD800..0xDC00).contains(&first) && self.take_text("\\u") {
+            self.code_unit()?
+        } else {
+            0
+        };
+        let char = char::decode_utf16([first, second])
+            .next()
+            .and_then(Result::ok);
         char.ok_or_else(|| {
-            RowError::new(format!("\\u{first:04x} is half of a surrogate pair, which UTF-8 can't store"))
+            RowError::new(format!(
+                "\\u{first:04x} is half of a surrogate pair, which UTF-8 can't store"
+            ))
         })
     }
 
     fn code_unit(&mut self) -> Result<u16, RowError> {
-        let digits = self.text.get(self.at..self.at + 4).filter(|digits| !digits.starts_with('+'));
+        let digits = self
+            .text
+            .get(self.at..self.at + 4)
+            .filter(|digits| !digits.starts_with('+'));
         let unit = digits.and_then(|digits| u16::from_str_radix(digits, 16).ok());
         let unit = unit.ok_or_else(|| self.expected("four hexadecimal digits"))?;
         self.at += 4;
@@ -292,7 +332,11 @@ impl<'a> Parser<'a, '_> {
     fn number(&mut self) -> Result<Value<'a>, RowError> {
         let start = self.at;
         let is_negative = self.take_text("-");
-        let whole = if self.take_text("0") { 0 } else { self.digits()? };
+        let whole = if self.take_text("0") {
+            0
+        } else {
+            self.digits()?
+        };
         let whole_end = self.at;
         if self.take_text(".") {
             self.digits()?;
@@ -306,7 +350,11 @@ impl<'a> Parser<'a, '_> {
         if self.at > whole_end || self.at - start > 19 || is_negative && whole == 0 {
             return Ok(Value::Number(self.text[start..self.at].into()));
         }
-        Ok(Value::Integer(if is_negative { -i128::from(whole) } else { whole.into() }))
+        Ok(Value::Integer(if is_negative {
+            -i128::from(whole)
+        } else {
+            whole.into()
+        }))
     }
 
     /// Reads one or more digits. Their value wraps around on overflow.
@@ -317,6 +365,10 @@ impl<'a> Parser<'a, '_> {
             value = value.wrapping_mul(10).wrapping_add((digit - b'0').into());
             self.at += 1;
         }
-        if self.at > start { Ok(value) } else { Err(self.expected("a digit")) }
+        if self.at > start {
+            Ok(value)
+        } else {
+            Err(self.expected("a digit"))
+        }
     }
 }

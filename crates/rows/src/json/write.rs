@@ -9,7 +9,8 @@ use base64::engine::general_purpose::STANDARD;
 use crate::time;
 use crate::value::{Value, uuid_text};
 
-/// Appends a row of a built or conformed batch as one line of JSON, without a newline. Panics unless the batch has that row.
+/// Appends a row of a built or conformed batch as one line of JSON, without a newline. Panics
+/// unless the batch has that row.
 ///
 /// | type | spelling |
 /// |---|---|
@@ -23,7 +24,8 @@ pub fn write_json(batch: &RecordBatch, row: usize, out: &mut Vec<u8>) {
     Value::from_row(batch, row).write_json(out);
 }
 
-/// The values of a key column as text: strings as they are, others as JSON spells them, without quotes.
+/// The values of a key column as text: strings as they are, others as JSON spells them, without
+/// quotes.
 // Subscriptions keep positions by the hash of this text, so it must never change.
 pub fn keys(column: &dyn Array) -> StringArray {
     if let Some(strings) = column.as_string_opt() {
@@ -50,7 +52,14 @@ impl Value<'_> {
             Self::Float(float) => Self::Double((*float).into()).write_json(out),
             Self::Double(double) if double.is_finite() => drop(serde_json::to_writer(out, double)),
             Self::Double(double) if double.is_nan() => write_string("NaN", out),
-            Self::Double(double) => write_string(if *double > 0.0 { "Infinity" } else { "-Infinity" }, out),
+            Self::Double(double) => write_string(
+                if *double > 0.0 {
+                    "Infinity"
+                } else {
+                    "-Infinity"
+                },
+                out,
+            ),
             Self::Number(number) => out.extend(number.as_bytes()),
             Self::Text(text) | Self::Unsupported(text) => write_string(text, out),
             Self::Bytes(bytes) => quoted(out, |out| out.extend(STANDARD.encode(bytes).as_bytes())),
@@ -62,7 +71,9 @@ impl Value<'_> {
                 out.push(b'Z');
             }),
             Self::List(items) => joined(b"[]", items, out, Self::write_json),
-            Self::Struct(fields) => joined(b"{}", fields, out, |(name, value), out| member(name, value, out)),
+            Self::Struct(fields) => joined(b"{}", fields, out, |(name, value), out| {
+                member(name, value, out)
+            }),
             Self::Map(entries) if entries.iter().any(|(key, _)| key.is_nested()) => {
                 joined(b"[]", entries, out, |(key, value), out| {
                     joined(b"[]", [key, value], out, Self::write_json)
@@ -70,12 +81,15 @@ impl Value<'_> {
             }
             Self::Map(entries) => {
                 let mut json = Vec::new();
-                joined(b"{}", entries, out, |(key, value), out| member(key.as_key(&mut json), value, out));
+                joined(b"{}", entries, out, |(key, value), out| {
+                    member(key.as_key(&mut json), value, out)
+                });
             }
         }
     }
 
-    /// The value as a key: a string as it is, anything else as its JSON without quotes. `json` is the buffer for that.
+    /// The value as a key: a string as it is, anything else as its JSON without quotes. `json` is
+    /// the buffer for that.
     fn as_key<'k>(&'k self, json: &'k mut Vec<u8>) -> &'k str {
         if let Self::Text(text) = self {
             return text;

@@ -46,9 +46,15 @@ pub(super) struct Choice {
 
 impl Scalars {
     pub(super) fn of(value: &Value<'_>) -> Self {
-        let only = |types| Self { types, ..Self::default() };
+        let only = |types| Self {
+            types,
+            ..Self::default()
+        };
         let of_time = |types, nanos: &i128| match i64::try_from(nanos.div_euclid(1000)) {
-            Ok(_) => Self { has_finer_digits: nanos % 1000 != 0, ..only(types) },
+            Ok(_) => Self {
+                has_finer_digits: nanos % 1000 != 0,
+                ..only(types)
+            },
             Err(_) => only(0),
         };
         match value {
@@ -61,15 +67,28 @@ impl Scalars {
             Value::Text(_) if number::double(value).is_some() => only(STRING | DOUBLE),
             Value::Text(text) => match (json::number(text), as_time(text).as_ref().map(Self::of)) {
                 // Digits in quotes may be an identifier.
-                (Some(number), _) => Self { types: STRING, ..Self::of(&number) },
-                (_, Some(time)) => {
-                    Self { types: STRING | time.types, has_unusual_time: !is_usual_time(text), ..time }
-                }
+                (Some(number), _) => Self {
+                    types: STRING,
+                    ..Self::of(&number)
+                },
+                (_, Some(time)) => Self {
+                    types: STRING | time.types,
+                    has_unusual_time: !is_usual_time(text),
+                    ..time
+                },
                 _ => only(STRING),
             },
             Value::Integer(integer) => {
-                let long = if i64::try_from(*integer).is_ok() { LONG } else { 0 };
-                let double = if integer.unsigned_abs() <= 1 << f64::MANTISSA_DIGITS { DOUBLE } else { 0 };
+                let long = if i64::try_from(*integer).is_ok() {
+                    LONG
+                } else {
+                    0
+                };
+                let double = if integer.unsigned_abs() <= 1 << f64::MANTISSA_DIGITS {
+                    DOUBLE
+                } else {
+                    0
+                };
                 Self::of_number(value, long | double)
             }
             Value::Float(_) | Value::Double(_) => Self::of_number(value, DOUBLE),
@@ -78,12 +97,22 @@ impl Scalars {
     }
 
     fn of_number(value: &Value<'_>, types: u16) -> Self {
-        let Some(Digits { significant, point, .. }) = Digits::of(value) else {
-            return Self { types: types | NUMBER, ..Self::default() };
+        let Some(Digits {
+            significant, point, ..
+        }) = Digits::of(value)
+        else {
+            return Self {
+                types: types | NUMBER,
+                ..Self::default()
+            };
         };
-        let (double, scale) = (number::double(value).unwrap_or(0.0), significant.len() as i64 - point);
-        let is_likely =
-            |&(_, power): &(_, u8)| LIKELY_SECONDS.contains(&(double / 10f64.powi(9 - i32::from(power))));
+        let (double, scale) = (
+            number::double(value).unwrap_or(0.0),
+            significant.len() as i64 - point,
+        );
+        let is_likely = |&(_, power): &(_, u8)| {
+            LIKELY_SECONDS.contains(&(double / 10f64.powi(9 - i32::from(power))))
+        };
         let unit = UNITS.iter().position(is_likely);
         // A decimal such as 12.50 shows its scale by its zeros.
         let written = match value {
@@ -114,7 +143,11 @@ impl Scalars {
     /// The closest type, or why there is none.
     pub(super) fn choose(&self, path: &str) -> Result<Choice, &'static str> {
         let fits = |types| self.types & types != 0;
-        let time = if fits(TIMESTAMP_NTZ) { Kind::TimestampNtz } else { Kind::Timestamp };
+        let time = if fits(TIMESTAMP_NTZ) {
+            Kind::TimestampNtz
+        } else {
+            Kind::Timestamp
+        };
         let (mut setting, mut remark) = (None, None);
         let kind = match fits(TIMESTAMP | TIMESTAMP_NTZ) {
             true if self.has_finer_digits && fits(STRING) => {
@@ -124,12 +157,16 @@ impl Scalars {
                 Kind::String
             }
             true if self.has_finer_digits => {
-                remark = Some(format!("has times finer than microseconds, which its {TRUNCATE} cuts off"));
+                remark = Some(format!(
+                    "has times finer than microseconds, which its {TRUNCATE} cuts off"
+                ));
                 setting = Some(TRUNCATE);
                 time
             }
             true if self.has_unusual_time && fits(STRING) => {
-                remark = Some(format!("is a string, but looks like times; if so, give it the type {time}"));
+                remark = Some(format!(
+                    "is a string, but looks like times; if so, give it the type {time}"
+                ));
                 Kind::String
             }
             true => time,
@@ -140,39 +177,61 @@ impl Scalars {
             _ if fits(LONG) => Kind::Long,
             _ if fits(DOUBLE) => Kind::Double,
             _ if fits(DECIMAL) && self.whole_digits + self.scale <= MAX_PRECISION.into() => {
-                let kind = Kind::Decimal { precision: MAX_PRECISION, scale: self.scale as u8 };
-                remark =
-                    Some(format!("is a {kind}, which keeps its digits but refuses more after the point"));
+                let kind = Kind::Decimal {
+                    precision: MAX_PRECISION,
+                    scale: self.scale as u8,
+                };
+                remark = Some(format!(
+                    "is a {kind}, which keeps its digits but refuses more after the point"
+                ));
                 kind
             }
             _ if fits(NUMBER) => return Err("has numbers that no single type holds exactly"),
             _ => return Err(MIXED),
         };
-        if let Some(unit) = self.unit.filter(|_| !is_identifier(path)).map(|unit| UNITS[unit].0) {
-            let truncate =
-                if self.has_finer_digits { format!(r#", "{TRUNCATE}": true"#) } else { String::new() };
+        if let Some(unit) = self
+            .unit
+            .filter(|_| !is_identifier(path))
+            .map(|unit| UNITS[unit].0)
+        {
+            let truncate = if self.has_finer_digits {
+                format!(r#", "{TRUNCATE}": true"#)
+            } else {
+                String::new()
+            };
             remark = Some(format!(
                 r#"is a {kind}, but looks like times; if so, give it the type timestamp and the metadata {{"{EPOCH}": "{unit}"{truncate}}}"#
             ));
         }
-        Ok(Choice { kind, setting, remark })
+        Ok(Choice {
+            kind,
+            setting,
+            remark,
+        })
     }
 }
 
-/// A date alone counts only as `2026-03-14`, since `2026.3.14` may be a version and `12345-03-14` a part's number.
+/// A date alone counts only as `2026-03-14`, since `2026.3.14` may be a version and `12345-03-14` a
+/// part's number.
 fn as_time(text: &str) -> Option<Value<'static>> {
     let is_time = |value: &Value<'_>| !matches!(value, Value::Date { .. });
-    let usual = time::parse(text).filter(|value| is_time(value) || text.len() == "2026-03-14".len());
+    let usual =
+        time::parse(text).filter(|value| is_time(value) || text.len() == "2026-03-14".len());
     usual.or_else(|| time::spellings::parse(text).ok().filter(is_time))
 }
 
-/// Whether a text is ISO 8601 with seconds. Other spellings are doubtful: converting them would lose the name of a zone, and
-/// `2026-03-14 09:00-17:00` may be a work shift.
+/// Whether a text is ISO 8601 with seconds. Other spellings are doubtful: converting them would
+/// lose the name of a zone, and `2026-03-14 09:00-17:00` may be a work shift.
 fn is_usual_time(text: &str) -> bool {
     let has_seconds = text.as_bytes().get("2026-03-14T09:30".len()) == Some(&b':');
-    has_seconds && text.matches(':').count() <= 3 && time::parse(text.trim_end_matches(" UTC")).is_some()
+    has_seconds
+        && text.matches(':').count() <= 3
+        && time::parse(text.trim_end_matches(" UTC")).is_some()
 }
 
 fn is_identifier(path: &str) -> bool {
-    path == "id" || [".id", "_id", "Id", "ID"].iter().any(|end| path.ends_with(end))
+    path == "id"
+        || [".id", "_id", "Id", "ID"]
+            .iter()
+            .any(|end| path.ends_with(end))
 }

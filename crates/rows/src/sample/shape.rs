@@ -8,7 +8,8 @@ use crate::schema::{MAX_DEPTH, refused_char};
 use crate::value::Value;
 
 pub(super) const MIXED: &str = "has values of mixed types";
-/// Objects with at least this many keys become a map if the average key occurs in at most a tenth of them.
+/// Objects with at least this many keys become a map if the average key occurs in at most a tenth
+/// of them.
 const MANY_KEYS: usize = 50;
 
 /// Each field with the rank of its first appearance.
@@ -40,10 +41,20 @@ pub(super) enum Form {
 
 /// The fields of an object whose keys are strings.
 pub(super) fn named<'a>(value: &'a Value<'a>) -> Option<Vec<(&'a str, &'a Value<'a>)>> {
-    let entry =
-        |(key, value): &'a (_, _)| if let Value::Text(name) = key { Some((&**name, value)) } else { None };
+    let entry = |(key, value): &'a (_, _)| {
+        if let Value::Text(name) = key {
+            Some((&**name, value))
+        } else {
+            None
+        }
+    };
     match value {
-        Value::Struct(fields) => Some(fields.iter().map(|(name, value)| (&**name, value)).collect()),
+        Value::Struct(fields) => Some(
+            fields
+                .iter()
+                .map(|(name, value)| (&**name, value))
+                .collect(),
+        ),
         Value::Map(entries) => entries.iter().map(entry).collect(),
         _ => None,
     }
@@ -59,13 +70,27 @@ impl Shape {
     /// The shape of one value. `depth` counts the structs and lists around the value in its column.
     fn of(value: &Value<'_>, depth: usize) -> Self {
         let form = match value {
-            Value::Null => return Self { count: 1, nulls: 1, ..Self::default() },
+            Value::Null => {
+                return Self {
+                    count: 1,
+                    nulls: 1,
+                    ..Self::default()
+                };
+            }
             _ if !value.is_nested() => Form::Scalars(Scalars::of(value)),
             _ if depth == MAX_DEPTH => Form::Any("is nested deeper than a column may be"),
             Value::List(items) => {
                 let items = Self::merged(items.iter().map(|item| Self::of(item, depth + 1)));
-                let Self { size, lacks_json, .. } = items;
-                return Self { form: Form::List(items.into()), count: 1, nulls: 0, size, lacks_json };
+                let Self {
+                    size, lacks_json, ..
+                } = items;
+                return Self {
+                    form: Form::List(items.into()),
+                    count: 1,
+                    nulls: 0,
+                    size,
+                    lacks_json,
+                };
             }
             _ => match named(value).map(|fields| Self::of_fields(&fields, depth + 1)) {
                 Some(Ok(shape)) => return shape,
@@ -73,11 +98,19 @@ impl Shape {
                 None => Form::Any("has keys that aren't strings"),
             },
         };
-        Self { form, count: 1, lacks_json: value.find(&Value::lacks_json).is_some(), ..Self::default() }
+        Self {
+            form,
+            count: 1,
+            lacks_json: value.find(&Value::lacks_json).is_some(),
+            ..Self::default()
+        }
     }
 
     /// The shape of a struct. If a name occurs twice, that name is the error.
-    pub(super) fn of_fields<'a>(values: &[(&'a str, &Value<'_>)], depth: usize) -> Result<Self, &'a str> {
+    pub(super) fn of_fields<'a>(
+        values: &[(&'a str, &Value<'_>)],
+        depth: usize,
+    ) -> Result<Self, &'a str> {
         let (mut fields, mut size, mut lacks_json) = (Fields::new(), 0, false);
         for (rank, &(name, value)) in values.iter().enumerate() {
             let shape = Self::of(value, depth);
@@ -87,7 +120,13 @@ impl Shape {
                 return Err(name);
             }
         }
-        Ok(Self { form: Form::Struct(fields), count: 1, nulls: 0, size, lacks_json })
+        Ok(Self {
+            form: Form::Struct(fields),
+            count: 1,
+            nulls: 0,
+            size,
+            lacks_json,
+        })
     }
 
     fn merged(shapes: impl Iterator<Item = Self>) -> Self {
@@ -107,7 +146,9 @@ impl Shape {
         self.lacks_json |= other.lacks_json;
         match (&mut self.form, other.form) {
             (_, Form::Null) | (Form::Any(_), _) => {}
-            (Form::Null, form) | (_, form @ Form::Any(_)) => (self.form, self.size) = (form, other.size),
+            (Form::Null, form) | (_, form @ Form::Any(_)) => {
+                (self.form, self.size) = (form, other.size)
+            }
             (Form::Scalars(own), Form::Scalars(other)) => own.merge(&other),
             (Form::List(own), Form::List(other)) | (Form::Map(own, _), Form::Map(other, _)) => {
                 own.merge(*other);
@@ -128,8 +169,14 @@ impl Shape {
 
     /// How many fields this struct would have after merging `others`.
     pub(super) fn width_with(&self, others: &[(&str, &Value<'_>)]) -> usize {
-        let Form::Struct(fields) = &self.form else { return others.len() };
-        fields.len() + others.iter().filter(|(name, _)| !fields.contains_key(*name)).count()
+        let Form::Struct(fields) = &self.form else {
+            return others.len();
+        };
+        fields.len()
+            + others
+                .iter()
+                .filter(|(name, _)| !fields.contains_key(*name))
+                .count()
     }
 
     /// Turns a struct into a map, and leaves other forms alone.
@@ -141,14 +188,16 @@ impl Shape {
         }
     }
 
-    /// Turns the struct that causes the many fields into a map. That is the first struct on the way down whose largest field
-    /// holds at most half of its fields. The row itself must stay a struct.
+    /// Turns the struct that causes the many fields into a map. That is the first struct on the way
+    /// down whose largest field holds at most half of its fields. The row itself must stay a
+    /// struct.
     pub(super) fn shrink(&mut self, is_row: bool) {
         let within = match &mut self.form {
             Form::List(within) | Form::Map(within, _) => Some(&mut **within),
-            Form::Struct(fields) => {
-                fields.values_mut().map(|(_, shape)| shape).max_by_key(|shape| shape.size)
-            }
+            Form::Struct(fields) => fields
+                .values_mut()
+                .map(|(_, shape)| shape)
+                .max_by_key(|shape| shape.size),
             _ => None,
         };
         let Some(within) = within.filter(|within| is_row || 2 * within.size > self.size) else {
@@ -161,10 +210,13 @@ impl Shape {
 
     /// Why this struct must or should become a map; `None` if it can stay a struct.
     pub(super) fn cause_for_map(&self) -> Option<&'static str> {
-        let Form::Struct(fields) = &self.form else { return None };
+        let Form::Struct(fields) = &self.form else {
+            return None;
+        };
         let mut names = HashSet::new();
-        let is_name =
-            |key: &String| !key.is_empty() && refused_char(key).is_none() && names.insert(key.to_lowercase());
+        let is_name = |key: &String| {
+            !key.is_empty() && refused_char(key).is_none() && names.insert(key.to_lowercase())
+        };
         let values: usize = fields.values().map(|(_, shape)| shape.count).sum();
         if fields.is_empty() {
             Some("is always empty")

@@ -31,26 +31,36 @@ pub(super) fn data_type(kind: Kind, children: &[Arc<Field>]) -> DataType {
         Kind::TimestampNtz => DataType::Timestamp(TimeUnit::Microsecond, None),
         Kind::Struct => DataType::Struct(fields(children)),
         Kind::List => DataType::List(children[0].arrow.clone()),
-        Kind::Map => {
-            DataType::Map(arrow_schema::Field::new_struct("key_value", fields(children), false).into(), false)
-        }
+        Kind::Map => DataType::Map(
+            arrow_schema::Field::new_struct("key_value", fields(children), false).into(),
+            false,
+        ),
     }
 }
 
 /// The bytes of each value of a type; 0 unless all have the same size.
 pub(crate) fn width(data_type: &DataType) -> usize {
-    data_type.primitive_width().unwrap_or(usize::from(*data_type == DataType::Boolean))
+    data_type
+        .primitive_width()
+        .unwrap_or(usize::from(*data_type == DataType::Boolean))
 }
 
-/// Whether a column has the row numbers that pandas exports with a frame that was filtered or sorted. An unnamed index of
-/// another type is data.
+/// Whether a column has the row numbers that pandas exports with a frame that was filtered or
+/// sorted. An unnamed index of another type is data.
 pub(crate) fn is_pandas_index(field: &arrow_schema::Field) -> bool {
     field.name() == "__index_level_0__" && field.data_type().is_integer()
 }
 
 /// Converts an Arrow schema to Delta's JSON form, so that one parser checks all schemas.
 pub(super) fn to_delta(schema: &arrow_schema::Schema) -> Result<Json, SchemaError> {
-    struct_json(schema.fields().iter().filter(|field| !is_pandas_index(field)), "", 0)
+    struct_json(
+        schema
+            .fields()
+            .iter()
+            .filter(|field| !is_pandas_index(field)),
+        "",
+        0,
+    )
 }
 
 fn struct_json<'a>(
@@ -60,13 +70,18 @@ fn struct_json<'a>(
 ) -> Result<Json, SchemaError> {
     let json = |field: &FieldRef| {
         let data_type = type_json(field.data_type(), &join(path, field.name()), depth)?;
-        let settings = field.metadata().iter().filter(|(key, _)| key.starts_with(settings::PREFIX));
+        let settings = field
+            .metadata()
+            .iter()
+            .filter(|(key, _)| key.starts_with(settings::PREFIX));
         let metadata: Json = settings.map(|(key, value)| (key, value.as_str())).collect();
         Ok(
             json!({"name": field.name(), "type": data_type, "nullable": field.is_nullable(), "metadata": metadata}),
         )
     };
-    Ok(json!({"type": "struct", "fields": fields.map(json).collect::<Result<Vec<_>, SchemaError>>()?}))
+    Ok(
+        json!({"type": "struct", "fields": fields.map(json).collect::<Result<Vec<_>, SchemaError>>()?}),
+    )
 }
 
 fn type_json(data_type: &DataType, path: &str, depth: usize) -> Result<Json, SchemaError> {
@@ -74,10 +89,14 @@ fn type_json(data_type: &DataType, path: &str, depth: usize) -> Result<Json, Sch
     if depth > MAX_DEPTH {
         return Err(too_deep(path));
     }
-    let within = |field: &FieldRef, name| type_json(field.data_type(), &join(path, name), depth + 1);
+    let within =
+        |field: &FieldRef, name| type_json(field.data_type(), &join(path, name), depth + 1);
     let unsupported = || {
         let name = excerpt(&data_type.to_string());
-        SchemaError::column(path, format!("has the type {name}, which Delta lacks; cast it to another"))
+        SchemaError::column(
+            path,
+            format!("has the type {name}, which Delta lacks; cast it to another"),
+        )
     };
     let kind = match data_type {
         Boolean => Kind::Boolean,
@@ -94,7 +113,8 @@ fn type_json(data_type: &DataType, path: &str, depth: usize) -> Result<Json, Sch
             // A negative scale stands for zeros before the point.
             let digits = i16::from(*precision) - i16::from(*scale).min(0);
             let precision = digits.max((*scale).into()).min(38);
-            Kind::from_name(&format!("decimal({precision},{})", scale.max(&0))).ok_or_else(unsupported)?
+            Kind::from_name(&format!("decimal({precision},{})", scale.max(&0)))
+                .ok_or_else(unsupported)?
         }
         Utf8 | LargeUtf8 | Utf8View => Kind::String,
         Binary | LargeBinary | BinaryView | FixedSizeBinary(_) => Kind::Binary,
@@ -104,13 +124,23 @@ fn type_json(data_type: &DataType, path: &str, depth: usize) -> Result<Json, Sch
         Dictionary(_, values) => return type_json(values, path, depth),
         RunEndEncoded(_, values) => return type_json(values.data_type(), path, depth),
         Struct(fields) => return struct_json(fields.iter(), path, depth + 1),
-        List(item) | LargeList(item) | ListView(item) | LargeListView(item) | FixedSizeList(item, _) => {
+        List(item)
+        | LargeList(item)
+        | ListView(item)
+        | LargeListView(item)
+        | FixedSizeList(item, _) => {
             let element = within(item, "element")?;
-            return Ok(json!({"type": "array", "elementType": element, "containsNull": item.is_nullable()}));
+            return Ok(
+                json!({"type": "array", "elementType": element, "containsNull": item.is_nullable()}),
+            );
         }
         Map(entries, _) => {
-            let Struct(pair) = entries.data_type() else { return Err(unsupported()) };
-            let [key, value] = &pair[..] else { return Err(unsupported()) };
+            let Struct(pair) = entries.data_type() else {
+                return Err(unsupported());
+            };
+            let [key, value] = &pair[..] else {
+                return Err(unsupported());
+            };
             return Ok(json!({
                 "type": "map",
                 "keyType": within(key, "key")?,
@@ -118,7 +148,9 @@ fn type_json(data_type: &DataType, path: &str, depth: usize) -> Result<Json, Sch
                 "valueContainsNull": value.is_nullable(),
             }));
         }
-        Null | Time32(_) | Time64(_) | Duration(_) | Interval(_) | Union(..) => return Err(unsupported()),
+        Null | Time32(_) | Time64(_) | Duration(_) | Interval(_) | Union(..) => {
+            return Err(unsupported());
+        }
     };
     Ok(kind.to_string().into())
 }

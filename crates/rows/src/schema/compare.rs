@@ -1,5 +1,5 @@
-//! Whether a table's schema is compatible with another schema. An error is a sentence about the table, and names the first
-//! difference.
+//! Whether a table's schema is compatible with another schema. An error is a sentence about the
+//! table, and names the first difference.
 
 use super::{Field, Kind, Schema, join};
 
@@ -9,31 +9,44 @@ pub(super) enum Given {
     Columns,
     /// The schema of data files, which must not have a null where the table allows none.
     Files,
-    /// A schema that the table is to follow, so it must not promise a `NOT NULL` that the table lacks.
+    /// A schema that the table is to follow, so it must not promise a `NOT NULL` that the table
+    /// lacks.
     Target,
 }
 
 #[doc(hidden)]
 impl Schema {
-    /// Checks that this table has the columns of `given` with their types, and that its other columns may be null.
+    /// Checks that this table has the columns of `given` with their types, and that its other
+    /// columns may be null.
     pub fn check_columns(&self, given: &Self) -> Result<(), String> {
         Given::Columns.check("", &self.root, &given.root)
     }
 
     /// Like `check_columns`, for data files that were written with the schema `written`.
     pub fn check_files(&self, written: &Self) -> Result<(), String> {
-        Given::Files.check("", &self.root, &written.without_void().as_ref().unwrap_or(written).root)
+        Given::Files.check(
+            "",
+            &self.root,
+            &written.without_void().as_ref().unwrap_or(written).root,
+        )
     }
 }
 
 impl Field {
     pub(super) fn child(&self, name: &str) -> Option<&Self> {
-        self.children.iter().find(|child| child.name() == name).map(AsRef::as_ref)
+        self.children
+            .iter()
+            .find(|child| child.name() == name)
+            .map(AsRef::as_ref)
     }
 
     /// The path of a child. An array's element has the same path as the array.
     pub(super) fn path_of(&self, path: &str, child: &Self) -> String {
-        if self.kind == Kind::List { path.to_owned() } else { join(path, child.name()) }
+        if self.kind == Kind::List {
+            path.to_owned()
+        } else {
+            join(path, child.name())
+        }
     }
 }
 
@@ -43,14 +56,23 @@ impl Given {
         match (self, table.is_nullable(), given.is_nullable()) {
             (Self::Files, false, true) => return must_not_be_null(path),
             (Self::Target, true, false) => {
-                return Err(format!("its column `{path}` is nullable, and can't become NOT NULL"));
+                return Err(format!(
+                    "its column `{path}` is nullable, and can't become NOT NULL"
+                ));
             }
             _ if table.kind == given.kind => {}
-            _ => return Err(format!("its column `{path}` is {}, not {}", table.kind, given.kind)),
+            _ => {
+                return Err(format!(
+                    "its column `{path}` is {}, not {}",
+                    table.kind, given.kind
+                ));
+            }
         }
         for child in &given.children {
             let path = given.path_of(path, child);
-            let of_table = table.child(child.name()).ok_or_else(|| format!("it has no column `{path}`"))?;
+            let of_table = table
+                .child(child.name())
+                .ok_or_else(|| format!("it has no column `{path}`"))?;
             self.check(&path, of_table, child)?;
         }
         let mut required = table.children.iter().filter(|child| !child.is_nullable());

@@ -5,8 +5,8 @@ use serde_json::Value as Json;
 use super::{ColumnMapping, Kind, delta, position};
 use crate::error::SchemaError;
 
-/// A field as a schema declares it, or the struct of all columns. Nothing in it is checked yet, so that a reader of bytes
-/// doesn't fail on a column that it never uses.
+/// A field as a schema declares it, or the struct of all columns. Nothing in it is checked yet, so
+/// that a reader of bytes doesn't fail on a column that it never uses.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 #[non_exhaustive]
@@ -35,19 +35,36 @@ impl Declared {
     pub(super) fn root(json: &Json) -> Self {
         let field = |json: &Json| Self {
             metadata: json["metadata"].clone(),
-            ..Self::new(json["name"].as_str().unwrap_or_default(), &json["type"], &json["nullable"])
+            ..Self::new(
+                json["name"].as_str().unwrap_or_default(),
+                &json["type"],
+                &json["nullable"],
+            )
         };
         Self {
-            fields: json["fields"].as_array().into_iter().flatten().map(field).collect(),
+            fields: json["fields"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(field)
+                .collect(),
             ..Self::default()
         }
     }
 
     fn new(name: &str, json: &Json, nullable: &Json) -> Self {
-        let type_name = json.as_str().or(json["type"].as_str()).unwrap_or_default().to_owned();
+        let type_name = json
+            .as_str()
+            .or(json["type"].as_str())
+            .unwrap_or_default()
+            .to_owned();
         let fields = match Kind::from_name(&type_name) {
             Some(Kind::Struct) => Self::root(json).fields,
-            Some(Kind::List) => vec![Self::new("element", &json["elementType"], &json["containsNull"])],
+            Some(Kind::List) => vec![Self::new(
+                "element",
+                &json["elementType"],
+                &json["containsNull"],
+            )],
             Some(Kind::Map) => vec![
                 Self::new("key", &json["keyType"], &false.into()),
                 Self::new("value", &json["valueType"], &json["valueContainsNull"]),
@@ -55,7 +72,13 @@ impl Declared {
             _ => Vec::new(),
         };
         let is_nullable = nullable.as_bool().or(nullable.is_null().then_some(true));
-        Self { name: name.to_owned(), type_name, is_nullable, metadata: Json::Null, fields }
+        Self {
+            name: name.to_owned(),
+            type_name,
+            is_nullable,
+            metadata: Json::Null,
+            fields,
+        }
     }
 
     /// The name of the field's type; `None` for a nested type.
@@ -65,22 +88,32 @@ impl Declared {
 
     /// Finds a field for a reader, ignoring letter case.
     pub fn field(&self, name: &str) -> Option<&Self> {
-        self.fields.get(position(name, self.fields.iter().map(|field| field.name.as_str()))?)
+        self.fields.get(position(
+            name,
+            self.fields.iter().map(|field| field.name.as_str()),
+        )?)
     }
 
-    /// The primitive type of a field for a writer. The name must be exact: readers other than Spark look for it in the
-    /// files as the schema spells it.
+    /// The primitive type of a field for a writer. The name must be exact: readers other than Spark
+    /// look for it in the files as the schema spells it.
     pub fn type_of(&self, name: &str) -> Option<&str> {
-        self.fields.iter().find(|field| field.name == name)?.primitive()
+        self.fields
+            .iter()
+            .find(|field| field.name == name)?
+            .primitive()
     }
 
-    /// The field's name in data files, and its id if the table maps columns by id; `None` if the metadata lacks them.
+    /// The field's name in data files, and its id if the table maps columns by id; `None` if the
+    /// metadata lacks them.
     pub fn physical(&self, mapping: ColumnMapping) -> Option<(&str, Option<i64>)> {
         let name = self.metadata["delta.columnMapping.physicalName"].as_str();
         Some(match mapping {
             ColumnMapping::None => (&self.name, None),
             ColumnMapping::Name => (name?, None),
-            ColumnMapping::Id => (name?, Some(self.metadata["delta.columnMapping.id"].as_i64()?)),
+            ColumnMapping::Id => (
+                name?,
+                Some(self.metadata["delta.columnMapping.id"].as_i64()?),
+            ),
         })
     }
 }

@@ -37,12 +37,15 @@ const DUTIES: [(&str, &str); 5] = [
 pub(super) fn parse(json: &[u8]) -> Result<Json, SchemaError> {
     serde_json::from_slice(without_bom(json)).map_err(|error| {
         let values = serde_json::Deserializer::from_slice(without_bom(json)).into_iter::<Json>();
-        SchemaError(match values.map_while(Result::ok).filter(Json::is_object).nth(1) {
-            Some(_) => {
-                "this looks like rows and not a schema; `s3mq schema` proposes one for them".to_owned()
-            }
-            None => format!("the schema can't be read as JSON in UTF-8: {error}"),
-        })
+        SchemaError(
+            match values.map_while(Result::ok).filter(Json::is_object).nth(1) {
+                Some(_) => {
+                    "this looks like rows and not a schema; `s3mq schema` proposes one for them"
+                        .to_owned()
+                }
+                None => format!("the schema can't be read as JSON in UTF-8: {error}"),
+            },
+        )
     })
 }
 
@@ -63,7 +66,12 @@ pub(super) fn root(json: &Json, purpose: Purpose) -> Result<Field, SchemaError> 
         "",
         Kind::Struct,
         false,
-        Place { purpose, path: String::new(), depth: 0 }.fields(&Declared::root(json))?,
+        Place {
+            purpose,
+            path: String::new(),
+            depth: 0,
+        }
+        .fields(&Declared::root(json))?,
     ))
 }
 
@@ -71,11 +79,18 @@ fn other_language(json: &Json) -> Option<&'static str> {
     // A schema registry answers with the schema in a string.
     if let Some(inner) = json["schema"].as_str().and_then(|text| text.parse().ok()) {
         other_language(&inner)
-    } else if json.as_array().into_iter().flatten().chain([json]).any(|named| named["type"] == "record") {
+    } else if json
+        .as_array()
+        .into_iter()
+        .flatten()
+        .chain([json])
+        .any(|named| named["type"] == "record")
+    {
         Some("an Avro schema")
     } else {
-        let has_keyword =
-            ["$schema", "$ref", "$defs", "properties"].iter().any(|key| json.get(key).is_some());
+        let has_keyword = ["$schema", "$ref", "$defs", "properties"]
+            .iter()
+            .any(|key| json.get(key).is_some());
         (has_keyword || json["type"] == "object").then_some("a JSON Schema")
     }
 }
@@ -95,7 +110,11 @@ struct Place {
 impl Place {
     fn child(&self, name: &str) -> Self {
         let depth = self.depth + usize::from(!self.path.is_empty());
-        Self { purpose: self.purpose, path: join(&self.path, name), depth }
+        Self {
+            purpose: self.purpose,
+            path: join(&self.path, name),
+            depth,
+        }
     }
 
     fn refuse<T>(&self, problem: impl std::fmt::Display) -> Result<T, SchemaError> {
@@ -111,7 +130,10 @@ impl Place {
         let is_nullable = is_nullable || !self.purpose.writes();
         let (kind, children) = place.data_type(declared, settings)?;
         let settings = settings.of(kind).or_else(|problem| place.refuse(problem))?;
-        Ok(Field { settings, ..Field::new(name, kind, is_nullable, children) })
+        Ok(Field {
+            settings,
+            ..Field::new(name, kind, is_nullable, children)
+        })
     }
 
     fn data_type(
@@ -123,7 +145,8 @@ impl Place {
         if name.is_empty() {
             return self.refuse("has no type");
         }
-        let kind = Kind::from_name(name).filter(|kind| *kind != Kind::Void || self.purpose != Purpose::Write);
+        let kind = Kind::from_name(name)
+            .filter(|kind| *kind != Kind::Void || self.purpose != Purpose::Write);
         let Some(kind) = kind else {
             let others = match self.purpose {
                 Purpose::Write if name.contains('<') => {
@@ -132,8 +155,10 @@ impl Place {
                 Purpose::Write => "; use one such as string, long, integer, double or timestamp",
                 _ => "",
             };
-            return self
-                .refuse(format!("has the type `{}`, which s3mq doesn't support{others}", excerpt(name)));
+            return self.refuse(format!(
+                "has the type `{}`, which s3mq doesn't support{others}",
+                excerpt(name)
+            ));
         };
         if kind.is_nested() && self.depth == MAX_DEPTH {
             return Err(too_deep(&self.path));
@@ -144,7 +169,10 @@ impl Place {
             (_, [key, value]) => {
                 let (kind, children) = self.child("key").data_type(key, Settings::default())?;
                 let value = self.field(value, settings)?;
-                vec![Field::new("key", kind, false, children).into(), value.into()]
+                vec![
+                    Field::new("key", kind, false, children).into(),
+                    value.into(),
+                ]
             }
             _ => Vec::new(),
         };
@@ -162,12 +190,21 @@ impl Place {
                 return self.child(&format!("#{}", index + 1)).refuse("has no name");
             }
             if !names.insert(name.to_lowercase()) {
-                return self.child(name).refuse("is there twice; Delta ignores the letter case of names");
+                return self
+                    .child(name)
+                    .refuse("is there twice; Delta ignores the letter case of names");
             }
-            let metadata = if self.purpose.writes() { &declared.metadata } else { &Json::Null };
-            let settings = Settings::read(metadata).or_else(|problem| self.child(name).refuse(problem))?;
+            let metadata = if self.purpose.writes() {
+                &declared.metadata
+            } else {
+                &Json::Null
+            };
+            let settings =
+                Settings::read(metadata).or_else(|problem| self.child(name).refuse(problem))?;
             let field = self.field(declared, settings)?;
-            self.child(name).with_metadata(field, declared).map(Arc::new)
+            self.child(name)
+                .with_metadata(field, declared)
+                .map(Arc::new)
         };
         fields.iter().enumerate().map(field).collect()
     }
@@ -180,7 +217,8 @@ impl Place {
             },
             Purpose::Write | Purpose::Append => {
                 for (key, value) in declared.metadata.as_object().into_iter().flatten() {
-                    if let Some((_, duty)) = DUTIES.iter().find(|(start, _)| key.starts_with(start)) {
+                    if let Some((_, duty)) = DUTIES.iter().find(|(start, _)| key.starts_with(start))
+                    {
                         return self.refuse(format!("has {duty} ({key}), which s3mq can't write"));
                     }
                     // Keys of Delta and Parquet describe the table that the schema was copied from.

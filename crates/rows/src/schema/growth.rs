@@ -1,4 +1,5 @@
-//! Adding columns to a table's schema. Its JSON is edited in place, so that the metadata of other clients stays.
+//! Adding columns to a table's schema. Its JSON is edited in place, so that the metadata of other
+//! clients stays.
 
 use serde_json::Value as Json;
 
@@ -7,22 +8,34 @@ use super::{Field, Kind, Schema, delta, position};
 use crate::error::SchemaError;
 
 impl Schema {
-    /// Adds this schema's new columns and struct fields to a table's `schemaString`; `None` if the table has them all. Fails
-    /// if the table would have to change in another way. `allows_ntz` says whether the table has the feature `timestampNtz`.
+    /// Adds this schema's new columns and struct fields to a table's `schemaString`; `None` if the
+    /// table has them all. Fails if the table would have to change in another way. `allows_ntz`
+    /// says whether the table has the feature `timestampNtz`.
     #[doc(hidden)]
-    pub fn added_to(&self, schema_string: &str, allows_ntz: bool) -> Result<Option<String>, SchemaError> {
-        let (table, mut json) =
-            (Self::for_appending(schema_string)?, delta::parse(schema_string.as_bytes())?);
+    pub fn added_to(
+        &self,
+        schema_string: &str,
+        allows_ntz: bool,
+    ) -> Result<Option<String>, SchemaError> {
+        let (table, mut json) = (
+            Self::for_appending(schema_string)?,
+            delta::parse(schema_string.as_bytes())?,
+        );
         add("", &mut json, &table.root, &self.root, allows_ntz)?;
         let grown = Self::new(&json, delta::Purpose::Append, &[])?;
-        Given::Target.check("", &grown.root, &self.root).map_err(|problem| {
-            SchemaError(problem + "; s3mq only adds columns, and existing nullable ones can be left out")
-        })?;
+        Given::Target
+            .check("", &grown.root, &self.root)
+            .map_err(|problem| {
+                SchemaError(
+                    problem
+                        + "; s3mq only adds columns, and existing nullable ones can be left out",
+                )
+            })?;
         Ok((grown != table).then(|| json.to_string()))
     }
 
-    /// This schema with the table's definition of each column that a small sample describes less exactly, as when a column
-    /// of doubles has only whole numbers or nulls there.
+    /// This schema with the table's definition of each column that a small sample describes less
+    /// exactly, as when a column of doubles has only whole numbers or nulls there.
     #[doc(hidden)]
     pub fn deferring_to(&self, table: &Self) -> Result<Self, SchemaError> {
         let mut json = delta::type_json(&self.root);
@@ -37,17 +50,31 @@ impl Schema {
         let known = table.warnings();
         within_map
             .into_iter()
-            .chain(self.warnings().into_iter().filter(|warning| !known.contains(warning)))
+            .chain(
+                self.warnings()
+                    .into_iter()
+                    .filter(|warning| !known.contains(warning)),
+            )
             .collect()
     }
 }
 
-/// Gives the fields of `json`, the type of `given`, the table's definition where they only describe it less exactly.
+/// Gives the fields of `json`, the type of `given`, the table's definition where they only describe
+/// it less exactly.
 fn defer(json: &mut Json, table: &Field, given: &Field) {
-    for (index, child) in given.children.iter().enumerate().filter(|_| table.kind == given.kind) {
-        let Some(known) = table.child(child.name()) else { continue };
+    for (index, child) in given
+        .children
+        .iter()
+        .enumerate()
+        .filter(|_| table.kind == given.kind)
+    {
+        let Some(known) = table.child(child.name()) else {
+            continue;
+        };
         match given.kind {
-            Kind::Struct if is_sample_of(known, child) => json["fields"][index] = delta::field_json(known),
+            Kind::Struct if is_sample_of(known, child) => {
+                json["fields"][index] = delta::field_json(known)
+            }
             Kind::Struct => defer(&mut json["fields"][index]["type"], known, child),
             _ => defer(&mut json[format!("{}Type", child.name())], known, child),
         }
@@ -64,10 +91,12 @@ fn is_sample_of(table: &Field, given: &Field) -> bool {
         && match (table.kind, given.kind) {
             // A sample of nulls is proposed as JSON, and one of empty objects as a map of JSON.
             _ if given.settings.is_json || table.settings.is_json => true,
-            (Kind::Struct, Kind::Map) => values(given).is_some_and(|values| values.settings.is_json),
-            (Kind::List, Kind::List) | (Kind::Map, Kind::Map) => {
-                values(table).zip(values(given)).is_some_and(|(table, given)| is_sample_of(&table, &given))
+            (Kind::Struct, Kind::Map) => {
+                values(given).is_some_and(|values| values.settings.is_json)
             }
+            (Kind::List, Kind::List) | (Kind::Map, Kind::Map) => values(table)
+                .zip(values(given))
+                .is_some_and(|(table, given)| is_sample_of(&table, &given)),
             (Kind::Double | Kind::Decimal { .. }, Kind::Long)
             | (Kind::Decimal { .. }, Kind::Double)
             | (Kind::String, Kind::Date | Kind::Timestamp | Kind::TimestampNtz)
@@ -79,9 +108,13 @@ fn is_sample_of(table: &Field, given: &Field) -> bool {
 
 /// The path of a field that `given` adds to a struct within a map.
 fn added_within_map(path: &str, table: &Field, given: &Field, is_in_map: bool) -> Option<String> {
-    given.children.iter().find_map(|child| match (table.child(child.name()), given.path_of(path, child)) {
-        (Some(known), path) => added_within_map(&path, known, child, is_in_map || given.kind == Kind::Map),
-        (None, path) => is_in_map.then_some(path),
+    given.children.iter().find_map(|child| {
+        match (table.child(child.name()), given.path_of(path, child)) {
+            (Some(known), path) => {
+                added_within_map(&path, known, child, is_in_map || given.kind == Kind::Map)
+            }
+            (None, path) => is_in_map.then_some(path),
+        }
     })
 }
 
@@ -98,7 +131,10 @@ fn add(
     }
     for child in &given.children {
         let path = given.path_of(path, child);
-        let Some(index) = position(child.name(), table.children.iter().map(|known| known.name())) else {
+        let Some(index) = position(
+            child.name(),
+            table.children.iter().map(|known| known.name()),
+        ) else {
             check_added(&path, child, allows_ntz)?;
             if let Some(fields) = json["fields"].as_array_mut() {
                 fields.push(delta::field_json(child));
@@ -122,9 +158,15 @@ fn add(
 
 fn check_added(path: &str, added: &Field, allows_ntz: bool) -> Result<(), SchemaError> {
     if !added.is_nullable() {
-        return Err(SchemaError::column(path, "is NOT NULL, but earlier rows lack it; make it nullable"));
+        return Err(SchemaError::column(
+            path,
+            "is NOT NULL, but earlier rows lack it; make it nullable",
+        ));
     }
-    for (path, field) in [(path.to_owned(), added)].into_iter().chain(added.descendants(path)) {
+    for (path, field) in [(path.to_owned(), added)]
+        .into_iter()
+        .chain(added.descendants(path))
+    {
         field.check_new(&path)?;
         let problem = match field.kind {
             Kind::Void => "has the type void, which not all readers know; give it another",

@@ -1,4 +1,5 @@
-//! What a column declares in the `s3mq.` keys of its metadata. Only producers follow these settings.
+//! What a column declares in the `s3mq.` keys of its metadata. Only producers follow these
+//! settings.
 
 use serde_json::Value as Json;
 
@@ -11,11 +12,15 @@ pub(crate) const JSON: &str = "s3mq.json";
 pub(crate) const TRUNCATE: &str = "s3mq.truncate";
 
 /// The units of `s3mq.epoch`, each with the power of ten that turns it into nanoseconds.
-pub(crate) const UNITS: [(&str, u8); 4] =
-    [("seconds", 9), ("milliseconds", 6), ("microseconds", 3), ("nanoseconds", 0)];
+pub(crate) const UNITS: [(&str, u8); 4] = [
+    ("seconds", 9),
+    ("milliseconds", 6),
+    ("microseconds", 3),
+    ("nanoseconds", 0),
+];
 
-/// The settings of a field. Delta has no metadata for an array's elements or a map's values, so they inherit the settings of
-/// their field.
+/// The settings of a field. Delta has no metadata for an array's elements or a map's values, so
+/// they inherit the settings of their field.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Settings {
     /// Set if numbers are times since 1970: their unit's power in [`UNITS`].
@@ -27,12 +32,15 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// Reads the settings from a field's metadata. An error completes the sentence "the column ...".
+    /// Reads the settings from a field's metadata. An error completes the sentence "the column
+    /// ...".
     pub(super) fn read(metadata: &Json) -> Result<Self, String> {
         let mut settings = Self::default();
         for (key, value) in metadata.as_object().into_iter().flatten() {
             // Arrow's metadata has only strings.
-            let text = value.as_str().map_or_else(|| value.to_string(), str::to_ascii_lowercase);
+            let text = value
+                .as_str()
+                .map_or_else(|| value.to_string(), str::to_ascii_lowercase);
             let wrong = |right| format!("has `{}` for {key}; write {right}", excerpt(&text));
             match key.as_str() {
                 EPOCH => {
@@ -41,10 +49,14 @@ impl Settings {
                     settings.epoch = Some(unit.ok_or_else(|| wrong(names))?.1);
                 }
                 JSON => settings.is_json = text.parse().map_err(|_| wrong("true or false"))?,
-                TRUNCATE => settings.truncates = text.parse().map_err(|_| wrong("true or false"))?,
+                TRUNCATE => {
+                    settings.truncates = text.parse().map_err(|_| wrong("true or false"))?
+                }
                 _ if key.starts_with(PREFIX) => {
                     let key = excerpt(key);
-                    return Err(format!("has the unknown setting {key}; use {EPOCH}, {JSON} or {TRUNCATE}"));
+                    return Err(format!(
+                        "has the unknown setting {key}; use {EPOCH}, {JSON} or {TRUNCATE}"
+                    ));
                 }
                 _ => {}
             }
@@ -64,13 +76,15 @@ impl Settings {
             }
             _ => return Ok(self),
         };
-        Err(format!("has {key}, so its type must be {needed}, not {kind}"))
+        Err(format!(
+            "has {key}, so its type must be {needed}, not {kind}"
+        ))
     }
 }
 
 impl Schema {
-    /// Checks that this schema, a table's, has the `s3mq.` settings that `given` declares for the same columns. Producers
-    /// follow the table's settings, so they would ignore others.
+    /// Checks that this schema, a table's, has the `s3mq.` settings that `given` declares for the
+    /// same columns. Producers follow the table's settings, so they would ignore others.
     pub fn check_settings(&self, given: &Self) -> Result<(), SchemaError> {
         check(&self.root, &given.root, "")
     }
@@ -85,10 +99,15 @@ fn check(table: &Field, given: &Field, path: &str) -> Result<(), SchemaError> {
     ];
     if let Some((key, _)) = differences.iter().find(|(_, differs)| *differs) {
         let remedy = "remove it from your schema, or use a new table";
-        return Err(SchemaError::column(path, format!("lacks your schema's {key} in the table; {remedy}")));
+        return Err(SchemaError::column(
+            path,
+            format!("lacks your schema's {key} in the table; {remedy}"),
+        ));
     }
     given.children.iter().try_for_each(|given| {
         let own = table.children.iter().find(|own| own.name() == given.name());
-        own.map_or(Ok(()), |own| check(own, given, &super::join(path, given.name())))
+        own.map_or(Ok(()), |own| {
+            check(own, given, &super::join(path, given.name()))
+        })
     })
 }

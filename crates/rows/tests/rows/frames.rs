@@ -32,26 +32,52 @@ fn lists(items: ArrayRef, lengths: &[usize], present: &[bool]) -> ListArray {
 
 #[test]
 fn foreign_types_are_converted_if_every_value_fits() {
-    assert_eq!(conform("integer", UInt32Array::from(vec![Some(7), None])), "7 null");
-    assert_eq!(conform("long", Float64Array::from(vec![Some(2.0), None])), "2 null");
     assert_eq!(
-        conform("string", StringViewArray::from(vec!["longer than a view holds"])),
+        conform("integer", UInt32Array::from(vec![Some(7), None])),
+        "7 null"
+    );
+    assert_eq!(
+        conform("long", Float64Array::from(vec![Some(2.0), None])),
+        "2 null"
+    );
+    assert_eq!(
+        conform(
+            "string",
+            StringViewArray::from(vec!["longer than a view holds"])
+        ),
         r#""longer than a view holds""#
     );
     assert_eq!(
-        conform("string", DictionaryArray::<Int8Type>::from_iter([Some("a"), None, Some("a")])),
+        conform(
+            "string",
+            DictionaryArray::<Int8Type>::from_iter([Some("a"), None, Some("a")])
+        ),
         r#""a" null "a""#
     );
     assert_eq!(
-        conform("string", RunArray::<Int32Type>::from_iter([Some("a"), Some("a"), None]).slice(1, 2)),
+        conform(
+            "string",
+            RunArray::<Int32Type>::from_iter([Some("a"), Some("a"), None]).slice(1, 2)
+        ),
         r#""a" null"#
     );
     assert_eq!(conform(list("long"), NullArray::new(2)), "null null");
-    assert_eq!(conform("date", TimestampNanosecondArray::from(vec![86_400_000_000_000])), r#""1970-01-02""#);
+    assert_eq!(
+        conform(
+            "date",
+            TimestampNanosecondArray::from(vec![86_400_000_000_000])
+        ),
+        r#""1970-01-02""#
+    );
     let zoned = TimestampNanosecondArray::from(vec![-1000]).with_timezone("Asia/Tokyo");
-    assert_eq!(conform("timestamp", zoned), r#""1969-12-31T23:59:59.999999Z""#);
+    assert_eq!(
+        conform("timestamp", zoned),
+        r#""1969-12-31T23:59:59.999999Z""#
+    );
     let decimals = |digits, precision, scale| {
-        Decimal128Array::from(vec![digits]).with_precision_and_scale(precision, scale).unwrap()
+        Decimal128Array::from(vec![digits])
+            .with_precision_and_scale(precision, scale)
+            .unwrap()
     };
     assert_eq!(conform("decimal(10,2)", decimals(-50, 5, 3)), "-0.05");
     assert_eq!(conform("decimal(10,2)", decimals(5, 5, -2)), "500.00");
@@ -63,29 +89,62 @@ fn foreign_types_are_converted_if_every_value_fits() {
 
 #[test]
 fn slices_of_the_types_of_pandas_and_polars_keep_their_values() {
-    let texts =
-        [Some("dropped"), Some("größer than a view holds"), None, Some(""), Some("ä"), Some("dropped")];
+    let texts = [
+        Some("dropped"),
+        Some("größer than a view holds"),
+        None,
+        Some(""),
+        Some("ä"),
+        Some("dropped"),
+    ];
     let bytes = texts.map(|text| text.map(str::as_bytes));
-    let times = |unit: i64| vec![Some(i64::MAX), Some(-unit), None, Some(0), Some(86_400 * unit), Some(1)];
+    let times = |unit: i64| {
+        vec![
+            Some(i64::MAX),
+            Some(-unit),
+            None,
+            Some(0),
+            Some(86_400 * unit),
+            Some(1),
+        ]
+    };
     let columns = [
         ("string", array(StringArray::from_iter(texts))),
         ("string", array(LargeStringArray::from_iter(texts))),
         ("string", array(StringViewArray::from_iter(texts))),
-        ("string", array(DictionaryArray::<Int8Type>::from_iter(texts))),
+        (
+            "string",
+            array(DictionaryArray::<Int8Type>::from_iter(texts)),
+        ),
         ("binary", array(LargeBinaryArray::from_iter(bytes))),
         ("binary", array(BinaryViewArray::from_iter(bytes))),
         ("timestamp_ntz", array(TimestampSecondArray::from(times(1)))),
-        ("timestamp_ntz", array(TimestampMillisecondArray::from(times(1000)))),
-        ("timestamp", array(TimestampNanosecondArray::from(times(1_000_000_000)).with_timezone("+01:00"))),
+        (
+            "timestamp_ntz",
+            array(TimestampMillisecondArray::from(times(1000))),
+        ),
+        (
+            "timestamp",
+            array(TimestampNanosecondArray::from(times(1_000_000_000)).with_timezone("+01:00")),
+        ),
     ];
     for (kind, column) in columns {
         for frame in [4, 1, 0].map(|len| batch([("x", column.slice(1, len))])) {
-            assert_eq!(lines(&only(kind).conform_frame(&frame).unwrap()), lines(&frame), "{frame:?}");
+            assert_eq!(
+                lines(&only(kind).conform_frame(&frame).unwrap()),
+                lines(&frame),
+                "{frame:?}"
+            );
         }
     }
-    let unused =
-        DictionaryArray::new(Int8Array::from(vec![1, 1]), array(TimestampNanosecondArray::from(vec![1, 0])));
-    assert_eq!(conform("timestamp_ntz", unused), [r#""1970-01-01T00:00:00""#; 2].join(" "));
+    let unused = DictionaryArray::new(
+        Int8Array::from(vec![1, 1]),
+        array(TimestampNanosecondArray::from(vec![1, 0])),
+    );
+    assert_eq!(
+        conform("timestamp_ntz", unused),
+        [r#""1970-01-01T00:00:00""#; 2].join(" ")
+    );
 }
 
 #[test]
@@ -94,21 +153,48 @@ fn a_value_that_does_not_fit_is_refused_by_row_and_field() {
         conform("long", UInt64Array::from(vec![1, u64::MAX])),
         "row 1: `x`: 18446744073709551615 doesn't fit the type long"
     );
-    assert_eq!(conform("long", Float64Array::from(vec![1.9])), "row 0: `x`: 1.9 doesn't fit the type long");
+    assert_eq!(
+        conform("long", Float64Array::from(vec![1.9])),
+        "row 0: `x`: 1.9 doesn't fit the type long"
+    );
     assert!(conform("long", DurationSecondArray::from(vec![1])).contains("Duration"));
     let micros = TimestampMicrosecondArray::from(vec![0]);
     for (error, cause) in [
-        (conform("timestamp_ntz", TimestampNanosecondArray::from(vec![1])), "s3mq.truncate"),
-        (conform("timestamp_ntz", TimestampSecondArray::from(vec![i64::MAX])), "whole microseconds"),
-        (conform("timestamp_ntz", micros.clone().with_timezone("UTC")), "without a zone"),
+        (
+            conform("timestamp_ntz", TimestampNanosecondArray::from(vec![1])),
+            "s3mq.truncate",
+        ),
+        (
+            conform("timestamp_ntz", TimestampSecondArray::from(vec![i64::MAX])),
+            "whole microseconds",
+        ),
+        (
+            conform("timestamp_ntz", micros.clone().with_timezone("UTC")),
+            "without a zone",
+        ),
         (conform("timestamp", micros), "has no zone"),
-        (conform("timestamp", Int64Array::from(vec![1_767_225_600])), "s3mq.epoch"),
+        (
+            conform("timestamp", Int64Array::from(vec![1_767_225_600])),
+            "s3mq.epoch",
+        ),
     ] {
-        assert!(error.starts_with("row 0: `x`: ") && error.contains(cause), "{error}");
+        assert!(
+            error.starts_with("row 0: `x`: ") && error.contains(cause),
+            "{error}"
+        );
     }
-    let items = structs(vec![("n", array(Int64Array::from(vec![1, 2, 3, 300])))], &[true; 4]);
-    let frame = batch([("x", array(lists(array(items), &[1, 1, 0, 2], &[true; 4]).slice(1, 3)))]);
-    let error = only(list(record([("n", "byte")]))).conform_frame(&frame).unwrap_err().after_rows(10);
+    let items = structs(
+        vec![("n", array(Int64Array::from(vec![1, 2, 3, 300])))],
+        &[true; 4],
+    );
+    let frame = batch([(
+        "x",
+        array(lists(array(items), &[1, 1, 0, 2], &[true; 4]).slice(1, 3)),
+    )]);
+    let error = only(list(record([("n", "byte")])))
+        .conform_frame(&frame)
+        .unwrap_err()
+        .after_rows(10);
     assert_eq!((error.row(), error.field()), (Some(12), "x[1].n"));
 }
 
@@ -118,13 +204,31 @@ fn fields_go_by_name_and_none_is_dropped() {
     let swapped = structs(vec![("b", one(2)), ("a", one(1))], &[true]);
     let abc = record([("a", "long"), ("b", "long"), ("c", "long")]);
     assert_eq!(conform(abc, swapped.clone()), r#"{"a":1,"b":2,"c":null}"#);
-    assert_eq!(conform(record([("a", "long")]), swapped), "`x.b`: the schema has no such field");
+    assert_eq!(
+        conform(record([("a", "long")]), swapped),
+        "`x.b`: the schema has no such field"
+    );
 
-    let conform =
-        |columns: Vec<_>| only("long").conform_frame(&batch(columns)).map_err(|error| error.to_string());
-    assert_eq!(values(&conform(vec![("x", one(1)), ("__index_level_0__", one(9))]).unwrap()), "1");
-    assert!(conform(vec![("x", one(1)), ("__index_level_0__", array(Date32Array::from(vec![9])))]).is_err());
-    assert_eq!(conform(vec![("x", one(1)), ("x", one(2))]).unwrap_err(), "`x`: the field is there twice");
+    let conform = |columns: Vec<_>| {
+        only("long")
+            .conform_frame(&batch(columns))
+            .map_err(|error| error.to_string())
+    };
+    assert_eq!(
+        values(&conform(vec![("x", one(1)), ("__index_level_0__", one(9))]).unwrap()),
+        "1"
+    );
+    assert!(
+        conform(vec![
+            ("x", one(1)),
+            ("__index_level_0__", array(Date32Array::from(vec![9])))
+        ])
+        .is_err()
+    );
+    assert_eq!(
+        conform(vec![("x", one(1)), ("x", one(2))]).unwrap_err(),
+        "`x`: the field is there twice"
+    );
 }
 
 #[test]
@@ -132,14 +236,33 @@ fn values_under_a_null_are_not_judged() {
     let numbers = || array(Int64Array::from(vec![Some(1), Some(300), None, Some(2)]));
     let mut strict = record([("n", "byte")]);
     strict["fields"][0]["nullable"] = false.into();
-    let with = |present: [bool; 4]| conform(strict.clone(), structs(vec![("n", numbers())], &present));
-    assert_eq!(with([true, false, false, true]), r#"{"n":1} null null {"n":2}"#);
-    assert_eq!(with([true, false, true, true]), "row 2: `x.n`: it is null, but not nullable");
-    assert_eq!(conform(list("byte"), lists(numbers(), &[1, 2, 1], &[true, false, true])), "[1] null [2]");
+    let with =
+        |present: [bool; 4]| conform(strict.clone(), structs(vec![("n", numbers())], &present));
+    assert_eq!(
+        with([true, false, false, true]),
+        r#"{"n":1} null null {"n":2}"#
+    );
+    assert_eq!(
+        with([true, false, true, true]),
+        "row 2: `x.n`: it is null, but not nullable"
+    );
+    assert_eq!(
+        conform(
+            list("byte"),
+            lists(numbers(), &[1, 2, 1], &[true, false, true])
+        ),
+        "[1] null [2]"
+    );
     let item = Arc::new(Field::new("item", DataType::Int64, true));
     let pairs = FixedSizeListArray::new(item.clone(), 2, numbers(), Some(vec![false, true].into()));
     assert_eq!(conform(list("byte"), pairs), "null [null,2]");
-    let views = ListViewArray::new(item, vec![3, 0, 0].into(), vec![1, 1, 1].into(), numbers(), None);
+    let views = ListViewArray::new(
+        item,
+        vec![3, 0, 0].into(),
+        vec![1, 1, 1].into(),
+        numbers(),
+        None,
+    );
     assert_eq!(conform(list("byte"), views), "[2] [1] [1]");
 }
 
@@ -154,16 +277,38 @@ fn maps_come_as_maps_pairs_or_full_structs() {
         maps.append(true).unwrap();
         maps.finish()
     };
-    assert_eq!(conform(kind(), maps(["a", "b"], 1)), r#"null {"a":null,"b":1}"#);
-    assert_eq!(conform(kind(), maps(["a", "a"], 1)), "row 1: `x`: the map has a key twice");
-    assert_eq!(conform(kind(), maps(["a", "b"], 300)), "row 1: `x[1].value`: 300 doesn't fit the type byte");
+    assert_eq!(
+        conform(kind(), maps(["a", "b"], 1)),
+        r#"null {"a":null,"b":1}"#
+    );
+    assert_eq!(
+        conform(kind(), maps(["a", "a"], 1)),
+        "row 1: `x`: the map has a key twice"
+    );
+    assert_eq!(
+        conform(kind(), maps(["a", "b"], 300)),
+        "row 1: `x[1].value`: 300 doesn't fit the type byte"
+    );
 
     let number = |value: Option<i64>| array(PrimitiveArray::<Int64Type>::from(vec![value]));
-    let pairs =
-        structs(vec![("key", array(StringArray::from(vec!["a"]))), ("value", number(Some(1)))], &[true]);
-    assert_eq!(conform(kind(), lists(array(pairs), &[1], &[true])), r#"{"a":1}"#);
-    assert_eq!(conform(kind(), structs(vec![("a", number(Some(1)))], &[true])), r#"{"a":1}"#);
-    assert!(conform(kind(), structs(vec![("a", number(None))], &[true])).contains("Arrow's map type"));
+    let pairs = structs(
+        vec![
+            ("key", array(StringArray::from(vec!["a"]))),
+            ("value", number(Some(1))),
+        ],
+        &[true],
+    );
+    assert_eq!(
+        conform(kind(), lists(array(pairs), &[1], &[true])),
+        r#"{"a":1}"#
+    );
+    assert_eq!(
+        conform(kind(), structs(vec![("a", number(Some(1)))], &[true])),
+        r#"{"a":1}"#
+    );
+    assert!(
+        conform(kind(), structs(vec![("a", number(None))], &[true])).contains("Arrow's map type")
+    );
 }
 
 #[test]
@@ -171,7 +316,10 @@ fn a_builder_copies_a_batch_whole_or_not_at_all() {
     let column = array(Int8Array::from(vec![1, 2]));
     let mut rows = RowBuilder::new(&only("byte"));
     rows.append(&batch([("x", column.clone())])).unwrap();
-    assert!(rows.append(&batch([("x", array(Int64Array::from(vec![3, 300])))])).is_err());
+    assert!(
+        rows.append(&batch([("x", array(Int64Array::from(vec![3, 300])))]))
+            .is_err()
+    );
     assert_eq!(Arc::strong_count(&column), 1);
     assert_eq!(values(&rows.finish()), "1 2");
 }

@@ -1,4 +1,5 @@
-//! Tests through the public API. The expected values are spelled out: other readers disagree on many of them.
+//! Tests through the public API. The expected values are spelled out: other readers disagree on
+//! many of them.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -20,8 +21,7 @@ use s3mq_rows::{RowBuilder, Schema, write_json};
 use serde_json::{Value as Json, json};
 
 fn record<T: Into<Json>>(fields: impl IntoIterator<Item = (&'static str, T)>) -> Json {
-    let field =
-        |(name, kind): (_, T)| json!({"name": name, "type": kind.into(), "nullable": true, "metadata": {}});
+    let field = |(name, kind): (_, T)| json!({"name": name, "type": kind.into(), "nullable": true, "metadata": {}});
     json!({"type": "struct", "fields": fields.into_iter().map(field).collect::<Vec<_>>()})
 }
 
@@ -53,13 +53,17 @@ fn batch<'a>(columns: impl IntoIterator<Item = (&'a str, ArrayRef)>) -> RecordBa
 fn build(schema: &Schema, lines: &[impl AsRef<str>]) -> RecordBatch {
     let mut rows = RowBuilder::new(schema);
     for line in lines.iter().map(AsRef::as_ref) {
-        rows.push_json(line.as_bytes()).unwrap_or_else(|error| panic!("{line}: {error}"));
+        rows.push_json(line.as_bytes())
+            .unwrap_or_else(|error| panic!("{line}: {error}"));
     }
     rows.finish()
 }
 
 fn lines(batch: &RecordBatch) -> Vec<String> {
-    batch.columns().iter().for_each(|column| column.to_data().validate_full().unwrap());
+    batch
+        .columns()
+        .iter()
+        .for_each(|column| column.to_data().validate_full().unwrap());
     let line = |row| {
         let mut line = Vec::new();
         write_json(batch, row, &mut line);
@@ -70,5 +74,9 @@ fn lines(batch: &RecordBatch) -> Vec<String> {
 
 /// The values of the one column `x`, as JSON with spaces between them.
 fn values(batch: &RecordBatch) -> String {
-    lines(batch).iter().map(|line| &line[r#"{"x":"#.len()..line.len() - 1]).collect::<Vec<_>>().join(" ")
+    lines(batch)
+        .iter()
+        .map(|line| &line[r#"{"x":"#.len()..line.len() - 1])
+        .collect::<Vec<_>>()
+        .join(" ")
 }

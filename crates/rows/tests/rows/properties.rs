@@ -35,14 +35,22 @@ fn random_type(rng: &mut StdRng, depth: usize) -> Json {
 
 /// An integer of at most `bits` bits with its sign, of any magnitude.
 fn integer(rng: &mut StdRng, bits: u32) -> i128 {
-    rng.random::<i128>() >> (128 - if rng.random() { bits } else { rng.random_range(1..=bits) })
+    rng.random::<i128>()
+        >> (128
+            - if rng.random() {
+                bits
+            } else {
+                rng.random_range(1..=bits)
+            })
 }
 
 fn random_value(rng: &mut StdRng, kind: &Json, may_be_null: bool) -> Value<'static> {
     if may_be_null && rng.random_ratio(1, 6) {
         return Value::Null;
     }
-    let special = *[0.0, -0.0, f64::NAN, f64::INFINITY, f64::NEG_INFINITY].choose(rng).unwrap();
+    let special = *[0.0, -0.0, f64::NAN, f64::INFINITY, f64::NEG_INFINITY]
+        .choose(rng)
+        .unwrap();
     let count = rng.random_range(0..4);
     match kind.as_str().or(kind["type"].as_str()).unwrap() {
         "boolean" => Value::Boolean(rng.random()),
@@ -51,33 +59,79 @@ fn random_value(rng: &mut StdRng, kind: &Json, may_be_null: bool) -> Value<'stat
         "integer" => Value::Integer(integer(rng, 32)),
         "long" => Value::Integer(integer(rng, 64)),
         "float" | "double" if rng.random_ratio(1, 8) => Value::Double(special),
-        "float" => Value::Float(Some(f32::from_bits(rng.random())).filter(|x| !x.is_nan()).unwrap_or(0.0)),
-        "double" => Value::Double(Some(f64::from_bits(rng.random())).filter(|x| !x.is_nan()).unwrap_or(0.0)),
+        "float" => Value::Float(
+            Some(f32::from_bits(rng.random()))
+                .filter(|x| !x.is_nan())
+                .unwrap_or(0.0),
+        ),
+        "double" => Value::Double(
+            Some(f64::from_bits(rng.random()))
+                .filter(|x| !x.is_nan())
+                .unwrap_or(0.0),
+        ),
         "decimal(38,9)" => Value::Number(format!("{}e-9", integer(rng, 127)).into()),
         "decimal(3,3)" => Value::Number(format!("{}e-3", integer(rng, 10)).into()),
         "string" => {
-            let chars =
-                ['a', '"', '\\', '\0', '\n', '\u{7f}', 'é', '\u{D7FF}', '\u{FFFF}', '\u{20BB7}', char::MAX];
+            let chars = [
+                'a',
+                '"',
+                '\\',
+                '\0',
+                '\n',
+                '\u{7f}',
+                'é',
+                '\u{D7FF}',
+                '\u{FFFF}',
+                '\u{20BB7}',
+                char::MAX,
+            ];
             let start = "a".repeat(*[0, 5, 30, 31].choose(rng).unwrap());
-            Value::Text(start.chars().chain((0..count * 2).map(|_| *chars.choose(rng).unwrap())).collect())
+            Value::Text(
+                start
+                    .chars()
+                    .chain((0..count * 2).map(|_| *chars.choose(rng).unwrap()))
+                    .collect(),
+            )
         }
         "binary" => Value::Bytes((0..count).map(|_| rng.random::<u8>()).collect()),
-        "date" => Value::Date { days: integer(rng, if count == 0 { 32 } else { 20 }) as i32 },
-        "timestamp" => Value::Timestamp { nanos: integer(rng, if count == 0 { 64 } else { 56 }) * 1000 },
-        "timestamp_ntz" => {
-            Value::TimestampNtz { nanos: integer(rng, if count == 0 { 64 } else { 56 }) * 1000 }
-        }
-        "array" => Value::List((0..count).map(|_| random_value(rng, &kind["elementType"], true)).collect()),
+        "date" => Value::Date {
+            days: integer(rng, if count == 0 { 32 } else { 20 }) as i32,
+        },
+        "timestamp" => Value::Timestamp {
+            nanos: integer(rng, if count == 0 { 64 } else { 56 }) * 1000,
+        },
+        "timestamp_ntz" => Value::TimestampNtz {
+            nanos: integer(rng, if count == 0 { 64 } else { 56 }) * 1000,
+        },
+        "array" => Value::List(
+            (0..count)
+                .map(|_| random_value(rng, &kind["elementType"], true))
+                .collect(),
+        ),
         "map" => {
-            let entry =
-                |_| (random_value(rng, &kind["keyType"], false), random_value(rng, &kind["valueType"], true));
+            let entry = |_| {
+                (
+                    random_value(rng, &kind["keyType"], false),
+                    random_value(rng, &kind["valueType"], true),
+                )
+            };
             Value::Map((0..count).map(entry).collect())
         }
         _ => {
             let field = |field: &Json| {
-                (field["name"].as_str().unwrap().to_owned().into(), random_value(rng, &field["type"], true))
+                (
+                    field["name"].as_str().unwrap().to_owned().into(),
+                    random_value(rng, &field["type"], true),
+                )
             };
-            Value::Struct(kind["fields"].as_array().unwrap().iter().map(field).collect())
+            Value::Struct(
+                kind["fields"]
+                    .as_array()
+                    .unwrap()
+                    .iter()
+                    .map(field)
+                    .collect(),
+            )
         }
     }
 }
@@ -104,7 +158,11 @@ fn what_is_printed_is_json_and_reads_back_as_the_same_rows() {
     for seed in 0..300 {
         let (_, schema, rows) = random_table(seed);
         let lines = lines(&rows);
-        assert!(lines.iter().all(|line| !line.contains('\n') && serde_json::from_str::<Json>(line).is_ok()));
+        assert!(
+            lines
+                .iter()
+                .all(|line| !line.contains('\n') && serde_json::from_str::<Json>(line).is_ok())
+        );
         assert_eq!(build(&schema, &lines), rows, "seed {seed}");
     }
 }
@@ -123,12 +181,19 @@ fn a_damaged_line_is_taken_only_if_it_is_json_and_else_leaves_no_trace() {
                 _ => damaged[at] = *b"\"\\{}[],:-.0eu \n\xc3".choose(&mut rng).unwrap(),
             }
             if built.push_json(&damaged).is_ok() {
-                assert!(serde_json::from_slice::<Json>(&damaged).is_ok(), "seed {seed}");
+                assert!(
+                    serde_json::from_slice::<Json>(&damaged).is_ok(),
+                    "seed {seed}"
+                );
                 built.truncate(len);
             }
             built.push_json(line.as_bytes()).unwrap();
         }
-        assert_eq!(built.bytes(), bytes(&rows, 0..rows.num_rows()), "seed {seed}");
+        assert_eq!(
+            built.bytes(),
+            bytes(&rows, 0..rows.num_rows()),
+            "seed {seed}"
+        );
         assert_eq!(built.finish(), rows, "seed {seed}");
     }
 }
@@ -141,7 +206,11 @@ fn slices_are_conformed_measured_and_joined() {
         let mut joined = RowBuilder::new(&schema);
         for part in [0..cut, cut..rows.num_rows()] {
             let (slice, before) = (rows.slice(part.start, part.len()), joined.bytes());
-            assert_eq!(lines(&schema.conform_file(&slice, &[]).unwrap()), lines(&slice), "seed {seed}");
+            assert_eq!(
+                lines(&schema.conform_file(&slice, &[]).unwrap()),
+                lines(&slice),
+                "seed {seed}"
+            );
             joined.append(&slice).unwrap();
             assert_eq!(joined.bytes() - before, bytes(&rows, part), "seed {seed}");
             joined = joined.clone();
@@ -172,7 +241,10 @@ fn no_bound_hides_a_row_of_any_batch() {
     for (seed, kind) in (0..1400).zip(PRIMITIVES.into_iter().cycle()) {
         let (mut rng, schema) = (StdRng::seed_from_u64(seed), only(kind));
         let count = rng.random_range(1..6);
-        let (rows, cut) = (random_rows(&mut rng, &record([("x", kind)]), count), rng.random_range(0..=count));
+        let (rows, cut) = (
+            random_rows(&mut rng, &record([("x", kind)]), count),
+            rng.random_range(0..=count),
+        );
         let (mut whole, mut in_parts) = (Stats::new(&schema), Stats::new(&schema));
         whole.add(&rows);
         in_parts.add(&rows.slice(0, cut));
@@ -181,12 +253,18 @@ fn no_bound_hides_a_row_of_any_batch() {
             let sections: std::collections::HashMap<&str, &serde_json::value::RawValue> =
                 serde_json::from_str(&json).unwrap();
             assert_eq!(sections["numRecords"].get(), count.to_string());
-            assert_eq!(sections["nullCount"].get(), format!(r#"{{"x":{}}}"#, rows.column(0).null_count()));
-            let Some(min) = sections.get("minValues") else { continue };
+            assert_eq!(
+                sections["nullCount"].get(),
+                format!(r#"{{"x":{}}}"#, rows.column(0).null_count())
+            );
+            let Some(min) = sections.get("minValues") else {
+                continue;
+            };
             let bounds = build(&schema, &[min.get(), sections["maxValues"].get()]);
             let [min, max] = [0, 1].map(|row| Value::from_array(bounds.column(0), row));
-            for value in
-                (0..count).map(|row| Value::from_array(rows.column(0), row)).filter(|x| *x != Value::Null)
+            for value in (0..count)
+                .map(|row| Value::from_array(rows.column(0), row))
+                .filter(|x| *x != Value::Null)
             {
                 assert!(
                     compare(&min, &value).is_le() && compare(&value, &max).is_le(),
@@ -196,5 +274,8 @@ fn no_bound_hides_a_row_of_any_batch() {
             bounded.insert(kind);
         }
     }
-    assert_eq!(bounded.len(), PRIMITIVES.len() - ["boolean", "binary"].len());
+    assert_eq!(
+        bounded.len(),
+        PRIMITIVES.len() - ["boolean", "binary"].len()
+    );
 }

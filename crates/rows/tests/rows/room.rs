@@ -9,7 +9,10 @@ use super::*;
 #[test]
 fn a_row_from_any_source_needs_room_for_exactly_its_bytes() {
     let item = record([("n", "long"), ("text", "string"), ("flag", "boolean")]);
-    let schema = schema(&record([("list", list(item.clone())), ("map", map("string", item))]));
+    let schema = schema(&record([
+        ("list", list(item.clone())),
+        ("map", map("string", item)),
+    ]));
     for (line, size) in [
         ("{}", 8),
         (r#"{"list":[{},null,{"text":"abc"}]}"#, 8 + 3 * 13 + 3),
@@ -21,7 +24,13 @@ fn a_row_from_any_source_needs_room_for_exactly_its_bytes() {
             let mut rows = RowBuilder::new(&schema);
             rows.set_room(2 * size - 1);
             push(&mut rows).unwrap();
-            assert!(push(&mut rows).unwrap_err().to_string().contains("bytes in memory"), "{line}");
+            assert!(
+                push(&mut rows)
+                    .unwrap_err()
+                    .to_string()
+                    .contains("bytes in memory"),
+                "{line}"
+            );
             assert_eq!((rows.bytes(), rows.room()), (size, size - 1), "{line}");
             rows.set_room(size);
             push(&mut rows).unwrap();
@@ -47,12 +56,24 @@ fn a_frame_of_uneven_rows_is_conformed_in_parts() {
         assert!(schema.conform_frame_within(&frame, 10_399).is_err());
         let mut done = 0;
         while done < 200 {
-            let part = schema.conform_first_rows(&frame.slice(done, 200 - done), 1000, 100).unwrap();
+            let part = schema
+                .conform_first_rows(&frame.slice(done, 200 - done), 1000, 100)
+                .unwrap();
             assert!(bytes(&part, 0..part.num_rows()) <= 2000);
             assert_eq!(part, whole.slice(done, part.num_rows()));
             done += part.num_rows();
         }
-        assert_eq!(schema.conform_first_rows(&frame.slice(100, 100), 0, 100).unwrap().num_rows(), 1);
-        assert!(schema.conform_first_rows(&frame.slice(100, 100), 1000, 99).is_err());
+        assert_eq!(
+            schema
+                .conform_first_rows(&frame.slice(100, 100), 0, 100)
+                .unwrap()
+                .num_rows(),
+            1
+        );
+        assert!(
+            schema
+                .conform_first_rows(&frame.slice(100, 100), 1000, 99)
+                .is_err()
+        );
     }
 }

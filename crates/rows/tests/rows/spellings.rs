@@ -14,12 +14,15 @@ fn declared(kind: impl Into<Json>, metadata: Json) -> Result<Schema, String> {
 /// How a value is printed after it was read, or the error.
 fn read(schema: &Schema, json: impl std::fmt::Display) -> Result<String, String> {
     let mut rows = RowBuilder::new(schema);
-    rows.push_json(format!(r#"{{"x":{json}}}"#).as_bytes()).map_err(|error| error.to_string())?;
+    rows.push_json(format!(r#"{{"x":{json}}}"#).as_bytes())
+        .map_err(|error| error.to_string())?;
     Ok(values(&rows.finish()))
 }
 
 fn frame(schema: &Schema, column: impl Array + 'static) -> Result<String, String> {
-    let once = schema.conform_frame(&batch([("x", array(column))])).map_err(|error| error.to_string())?;
+    let once = schema
+        .conform_frame(&batch([("x", array(column))]))
+        .map_err(|error| error.to_string())?;
     assert_eq!(schema.conform_frame(&once).unwrap(), once);
     Ok(values(&once))
 }
@@ -33,8 +36,14 @@ fn refused<T: std::fmt::Debug>(result: Result<T, String>, cause: &str) {
 #[test]
 fn a_number_in_quotes_fits_as_the_number_would() {
     for kind in ["byte", "short", "integer", "long", "float", "double"].map(only) {
-        for number in "0 -0 -7 128 4.25 2.0 1E3 9007199254740993 9223372036854775808 1e39 1e400".split(' ') {
-            assert_eq!(read(&kind, json!(number)).ok(), read(&kind, number).ok(), "{number}");
+        for number in
+            "0 -0 -7 128 4.25 2.0 1E3 9007199254740993 9223372036854775808 1e39 1e400".split(' ')
+        {
+            assert_eq!(
+                read(&kind, json!(number)).ok(),
+                read(&kind, number).ok(),
+                "{number}"
+            );
         }
         for text in ["", " 1", "1 ", "+1", "1.", ".5", "1,000", "0x10", "-", "1e"] {
             refused(read(&kind, json!(text)), "doesn't fit");
@@ -67,18 +76,30 @@ fn times_and_dates_fit_in_spellings_with_one_meaning() {
         "March 14, 2026 at 12:30:00\u{202f}PM GMT+3",
         "Mar 14, 2026, 12:30 AM -09",
     ];
-    let dates =
-        ["2026/03/14", "2026.3.14", "20260314", "2026-Mar-14", "14-MAR-2026", "Saturday, March 14th, 2026"];
+    let dates = [
+        "2026/03/14",
+        "2026.3.14",
+        "20260314",
+        "2026-Mar-14",
+        "14-MAR-2026",
+        "Saturday, March 14th, 2026",
+    ];
     for (kind, texts, right) in [
         ("timestamp", &instants[..], "2026-03-14T09:30:00Z"),
         ("date", &dates, "2026-03-14"),
-        ("timestamp_ntz", &["Sep 4, 2026 9:30:00 PM", "Fri Sep  4 21:30:00 2026"], "2026-09-04T21:30:00"),
+        (
+            "timestamp_ntz",
+            &["Sep 4, 2026 9:30:00 PM", "Fri Sep  4 21:30:00 2026"],
+            "2026-09-04T21:30:00",
+        ),
     ] {
         for text in texts {
             assert_eq!(read(&only(kind), json!(text)), Ok(json!(right).to_string()));
         }
     }
-    instants.iter().for_each(|text| refused(read(&only("timestamp_ntz"), json!(text)), "without a zone"));
+    instants
+        .iter()
+        .for_each(|text| refused(read(&only("timestamp_ntz"), json!(text)), "without a zone"));
 }
 
 #[test]
@@ -110,8 +131,12 @@ fn other_times_are_refused_with_the_cause() {
         "2026-03-14 09:30 +130",
     ];
     for kind in ["date", "timestamp", "timestamp_ntz"].map(only) {
-        ambiguous.iter().for_each(|text| refused(read(&kind, json!(text)), "ambiguous"));
-        wrong.iter().for_each(|text| refused(read(&kind, json!(text)), "which takes"));
+        ambiguous
+            .iter()
+            .for_each(|text| refused(read(&kind, json!(text)), "ambiguous"));
+        wrong
+            .iter()
+            .for_each(|text| refused(read(&kind, json!(text)), "which takes"));
         refused(read(&kind, 1_767_225_600), "s3mq.epoch");
     }
 }
@@ -125,7 +150,11 @@ fn numbers_are_times_in_the_declared_unit() {
         ("nanoseconds", r#""1767225600250000000""#),
         ("seconds", r#""2026-01-01T00:00:00.25Z""#),
     ] {
-        let schema = declared(map("string", list("timestamp")), json!({"s3mq.epoch": unit})).unwrap();
+        let schema = declared(
+            map("string", list("timestamp")),
+            json!({"s3mq.epoch": unit}),
+        )
+        .unwrap();
         assert_eq!(
             read(&schema, format!(r#"{{"a":[{number}]}}"#)).unwrap(),
             r#"{"a":["2026-01-01T00:00:00.250Z"]}"#
@@ -146,27 +175,48 @@ fn numbers_are_times_in_the_declared_unit() {
 #[test]
 fn finer_digits_are_cut_off_only_if_the_column_says_so() {
     let outcomes = |truncates: bool| {
-        let schema =
-            declared("timestamp", json!({"s3mq.epoch": "seconds", "s3mq.truncate": truncates})).unwrap();
+        let schema = declared(
+            "timestamp",
+            json!({"s3mq.epoch": "seconds", "s3mq.truncate": truncates}),
+        )
+        .unwrap();
         [
             read(&schema, json!("1969-12-31T23:59:59.9999999Z")),
             read(&schema, json!("1969-12-31 23:59:59.999999000001 UTC")),
             read(&schema, "-0.0000001"),
-            read(&schema, "-0.00000099999999999999999999999999999999999999999999999"),
+            read(
+                &schema,
+                "-0.00000099999999999999999999999999999999999999999999999",
+            ),
             read(&schema, "-1e-99"),
             frame(&schema, Float64Array::from(vec![-1e-7])),
-            frame(&schema, TimestampNanosecondArray::from(vec![-1]).with_timezone("UTC")),
+            frame(
+                &schema,
+                TimestampNanosecondArray::from(vec![-1]).with_timezone("UTC"),
+            ),
         ]
     };
-    assert_eq!(outcomes(true).map(Result::unwrap), [r#""1969-12-31T23:59:59.999999Z""#; 7]);
-    outcomes(false).into_iter().for_each(|outcome| refused(outcome, r#""s3mq.truncate": true"#));
+    assert_eq!(
+        outcomes(true).map(Result::unwrap),
+        [r#""1969-12-31T23:59:59.999999Z""#; 7]
+    );
+    outcomes(false)
+        .into_iter()
+        .for_each(|outcome| refused(outcome, r#""s3mq.truncate": true"#));
 }
 
 #[test]
 fn a_column_of_json_keeps_any_value() {
     let schema = declared("string", json!({"s3mq.json": true})).unwrap();
     let deep = "[".repeat(50_000) + &"]".repeat(50_000);
-    for same in ["1", r#""1""#, "true", "1.50e999", r#"{"b":[{},[],null],"a":-0,"a":"\""}"#, &deep] {
+    for same in [
+        "1",
+        r#""1""#,
+        "true",
+        "1.50e999",
+        r#"{"b":[{},[],null],"a":-0,"a":"\""}"#,
+        &deep,
+    ] {
         assert_eq!(read(&schema, same).unwrap(), json!(same).to_string());
     }
     assert_eq!(
@@ -174,18 +224,40 @@ fn a_column_of_json_keeps_any_value() {
         json!(r#"["NaN",{"ä":[]}]"#).to_string()
     );
     assert_eq!(read(&schema, "null").unwrap(), "null");
-    for broken in ["[1,]", "[1 2]", "[}", "{1:2}", r#"{"a"}"#, r#"{"a":1,}"#, "[[1]", "[01]"] {
+    for broken in [
+        "[1,]",
+        "[1 2]",
+        "[}",
+        "{1:2}",
+        r#"{"a"}"#,
+        r#"{"a":1,}"#,
+        "[[1]",
+        "[01]",
+    ] {
         refused(read(&schema, broken), "invalid JSON");
     }
-    assert_eq!(frame(&schema, StringArray::from(vec![Some("[1]"), None])).unwrap(), r#""[1]" null"#);
+    assert_eq!(
+        frame(&schema, StringArray::from(vec![Some("[1]"), None])).unwrap(),
+        r#""[1]" null"#
+    );
     refused(frame(&schema, StringArray::from(vec!["a"])), "is not JSON");
-    let structs =
-        |value: Option<i64>| StructArray::from(batch([("a", array(Int64Array::from(vec![value])))]));
+    let structs = |value: Option<i64>| {
+        StructArray::from(batch([("a", array(Int64Array::from(vec![value])))]))
+    };
     assert_eq!(frame(&schema, structs(Some(1))).unwrap(), r#""{\"a\":1}""#);
     refused(frame(&schema, structs(None)), "missing key");
-    for part in [Value::Unsupported("a set".into()), Value::Number("NaN".into()), Value::Bytes(b"1".into())] {
+    for part in [
+        Value::Unsupported("a set".into()),
+        Value::Number("NaN".into()),
+        Value::Bytes(b"1".into()),
+    ] {
         let row = Value::Struct(vec![("x".into(), Value::List(vec![part]))]);
-        refused(RowBuilder::new(&schema).push(&row).map_err(|error| error.to_string()), "no form in JSON");
+        refused(
+            RowBuilder::new(&schema)
+                .push(&row)
+                .map_err(|error| error.to_string()),
+            "no form in JSON",
+        );
     }
 }
 
@@ -193,29 +265,62 @@ fn a_column_of_json_keeps_any_value() {
 fn data_files_are_read_without_settings_and_other_spellings() {
     let file = |text| batch([("x", array(StringArray::from(vec![text])))]);
     let schema = declared("string", json!({"s3mq.json": true})).unwrap();
-    assert_eq!(values(&schema.conform_file(&file("{"), &[]).unwrap()), r#""{""#);
+    assert_eq!(
+        values(&schema.conform_file(&file("{"), &[]).unwrap()),
+        r#""{""#
+    );
     assert!(only("long").conform_file(&file("1"), &[]).is_err());
     assert!(
-        Schema::for_reading(&schema.to_json().replace(".json", ".later"), ColumnMapping::None, &[]).is_ok()
+        Schema::for_reading(
+            &schema.to_json().replace(".json", ".later"),
+            ColumnMapping::None,
+            &[]
+        )
+        .is_ok()
     );
 }
 
 #[test]
 fn a_setting_is_never_ignored() {
-    refused(declared("long", json!({"s3mq.epoch": "seconds"})), "must be timestamp");
-    refused(declared(record([("a", "string")]), json!({"s3mq.json": true})), "must be string");
-    refused(declared("timestamp", json!({"s3mq.epoch": "days"})), "write seconds");
-    refused(declared("string", json!({"s3mq.jsn": true})), "unknown setting s3mq.jsn");
-    let [table, given] =
-        ["seconds", "milliseconds"].map(|unit| declared("date", json!({"s3mq.epoch": unit})).unwrap());
     refused(
-        table.check_settings(&given).map_err(|error| error.to_string()),
+        declared("long", json!({"s3mq.epoch": "seconds"})),
+        "must be timestamp",
+    );
+    refused(
+        declared(record([("a", "string")]), json!({"s3mq.json": true})),
+        "must be string",
+    );
+    refused(
+        declared("timestamp", json!({"s3mq.epoch": "days"})),
+        "write seconds",
+    );
+    refused(
+        declared("string", json!({"s3mq.jsn": true})),
+        "unknown setting s3mq.jsn",
+    );
+    let [table, given] = ["seconds", "milliseconds"]
+        .map(|unit| declared("date", json!({"s3mq.epoch": unit})).unwrap());
+    refused(
+        table
+            .check_settings(&given)
+            .map_err(|error| error.to_string()),
         "`x` lacks your schema's s3mq.epoch",
     );
-    assert_eq!(table.check_settings(&table).and(table.check_settings(&only("date"))), Ok(()));
-    let field =
-        table.arrow().field(0).clone().with_metadata([("s3mq.epoch".into(), "seconds".into())].into());
-    assert_eq!(Schema::from_arrow(&arrow_schema::Schema::new(vec![field])), Ok(table));
+    assert_eq!(
+        table
+            .check_settings(&table)
+            .and(table.check_settings(&only("date"))),
+        Ok(())
+    );
+    let field = table
+        .arrow()
+        .field(0)
+        .clone()
+        .with_metadata([("s3mq.epoch".into(), "seconds".into())].into());
+    assert_eq!(
+        Schema::from_arrow(&arrow_schema::Schema::new(vec![field])),
+        Ok(table)
+    );
 }
 
 #[test]
@@ -232,29 +337,47 @@ fn types_may_have_the_names_of_spark_sql() {
         ("dec(5)", "decimal(5,0)"),
         ("decimal", "decimal(10,0)"),
     ] {
-        let file =
-            record([("x", list(given))]).to_string().replace("struct", "Struct").replace("array", "ARRAY");
-        assert_eq!(Schema::from_json(file).unwrap().to_json(), record([("x", list(own))]).to_string());
+        let file = record([("x", list(given))])
+            .to_string()
+            .replace("struct", "Struct")
+            .replace("array", "ARRAY");
+        assert_eq!(
+            Schema::from_json(file).unwrap().to_json(),
+            record([("x", list(own))]).to_string()
+        );
     }
 }
 
 #[test]
 fn other_languages_of_schemas_are_refused_by_name() {
-    let avro = json!({"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}]});
+    let avro =
+        json!({"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}]});
     for (json, name) in [
         (json!({"id": 1, "schema": avro.to_string()}), "Avro"),
         (json!([avro]), "Avro"),
         (avro, "Avro"),
-        (json!({"type": "object", "properties": {"id": {"type": "integer"}}}), "JSON Schema"),
+        (
+            json!({"type": "object", "properties": {"id": {"type": "integer"}}}),
+            "JSON Schema",
+        ),
     ] {
-        refused(Schema::from_json(json.to_string()).map_err(|error| error.to_string()), name);
+        refused(
+            Schema::from_json(json.to_string()).map_err(|error| error.to_string()),
+            name,
+        );
     }
 }
 
 #[test]
 fn a_refused_time_is_told_its_own_remedy() {
     refused(read(&only("date"), 20_260_314), "in quotes");
-    assert_eq!(read(&only("date"), json!("20260314")).unwrap(), r#""2026-03-14""#);
+    assert_eq!(
+        read(&only("date"), json!("20260314")).unwrap(),
+        r#""2026-03-14""#
+    );
     refused(read(&only("date"), 20_261_399), "s3mq.epoch");
-    refused(read(&only("timestamp"), json!("2026-03-14 09:30:00")), "it has no zone");
+    refused(
+        read(&only("timestamp"), json!("2026-03-14 09:30:00")),
+        "it has no zone",
+    );
 }

@@ -27,10 +27,14 @@ const MAX_PIECE_BYTES: u64 = 64 << 10;
 
 impl Bandwidth {
     pub(super) fn new(bytes_per_second: u64) -> Self {
-        Self { bytes_per_second, free_ns: Mutex::new(0) }
+        Self {
+            bytes_per_second,
+            free_ns: Mutex::new(0),
+        }
     }
 
-    /// The size of a piece: what is sent in 50 ms, so that a slow body arrives steadily and not in bursts.
+    /// The size of a piece: what is sent in 50 ms, so that a slow body arrives steadily and not in
+    /// bursts.
     fn piece_bytes(&self) -> usize {
         (self.bytes_per_second / 20).clamp(1, MAX_PIECE_BYTES) as usize
     }
@@ -39,8 +43,11 @@ impl Bandwidth {
     async fn send(&self, bytes: usize) {
         let wait_ns = {
             let (mut free_ns, now_ns) = (self.free_ns.lock(), monotonic_ns());
-            let takes_ns = u128::from(bytes as u64) * 1_000_000_000 / u128::from(self.bytes_per_second);
-            *free_ns = (*free_ns).max(now_ns).saturating_add(u64::try_from(takes_ns).unwrap_or(u64::MAX));
+            let takes_ns =
+                u128::from(bytes as u64) * 1_000_000_000 / u128::from(self.bytes_per_second);
+            *free_ns = (*free_ns)
+                .max(now_ns)
+                .saturating_add(u64::try_from(takes_ns).unwrap_or(u64::MAX));
             *free_ns - now_ns
         };
         tokio::time::sleep(Duration::from_nanos(wait_ns)).await;
@@ -53,18 +60,21 @@ pub(super) fn paced(body: Body, line: Arc<Bandwidth>) -> Body {
         // A request without a body must not get one.
         return body;
     }
-    let pieces = stream::unfold((body, Bytes::new(), line), |(mut body, mut left, line)| async move {
-        while left.is_empty() {
-            match body.frame().await?.map(Frame::into_data) {
-                Ok(Ok(data)) => left = data,
-                Ok(Err(trailers)) => return Some((Ok(trailers), (body, left, line))),
-                Err(error) => return Some((Err(error), (body, left, line))),
+    let pieces = stream::unfold(
+        (body, Bytes::new(), line),
+        |(mut body, mut left, line)| async move {
+            while left.is_empty() {
+                match body.frame().await?.map(Frame::into_data) {
+                    Ok(Ok(data)) => left = data,
+                    Ok(Err(trailers)) => return Some((Ok(trailers), (body, left, line))),
+                    Err(error) => return Some((Err(error), (body, left, line))),
+                }
             }
-        }
-        let piece = left.split_to(left.len().min(line.piece_bytes()));
-        line.send(piece.len()).await;
-        Some((Ok(Frame::data(piece)), (body, left, line)))
-    });
+            let piece = left.split_to(left.len().min(line.piece_bytes()));
+            line.send(piece.len()).await;
+            Some((Ok(Frame::data(piece)), (body, left, line)))
+        },
+    );
     Body::http_body_unsync(StreamBody::new(pieces))
 }
 
@@ -85,7 +95,10 @@ pub(super) fn cut(body: Body, bytes: u64, link: Arc<Link>) -> Body {
             None => {
                 // Bytes that aren't flushed yet would be discarded with the connection.
                 link.flushed.notified().await;
-                Some((Err(StdError::from("a fault rule breaks off")), (body, left, link)))
+                Some((
+                    Err(StdError::from("a fault rule breaks off")),
+                    (body, left, link),
+                ))
             }
         }
     });
@@ -97,7 +110,9 @@ pub(super) fn corrupted(body: Body, offset: u64) -> Body {
     let mut passed = 0;
     Body::http_body_unsync(body.map_frame(move |frame| {
         frame.map_data(|data| {
-            let at = offset.checked_sub(passed).filter(|at| *at < data.len() as u64);
+            let at = offset
+                .checked_sub(passed)
+                .filter(|at| *at < data.len() as u64);
             passed += data.len() as u64;
             let Some(at) = at else { return data };
             let mut data = data.to_vec();
@@ -109,11 +124,15 @@ pub(super) fn corrupted(body: Body, offset: u64) -> Body {
 
 /// The length of an answer's body, if it is known.
 pub(in super::super) fn length(answer: &HttpResponse) -> Option<u64> {
-    let said = answer.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+    let said = answer
+        .headers()
+        .get(CONTENT_LENGTH)
+        .and_then(|length| length.to_str().ok()?.parse().ok());
     said.or_else(|| answer.body().size_hint().exact())
 }
 
-/// Replaces an answer's body and keeps its `Content-Length`, so that the client expects the same length.
+/// Replaces an answer's body and keeps its `Content-Length`, so that the client expects the same
+/// length.
 pub(super) fn replace_body(answer: HttpResponse, other: impl FnOnce(Body) -> Body) -> HttpResponse {
     let length = length(&answer);
     let mut answer = answer.map(other);

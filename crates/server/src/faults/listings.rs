@@ -1,5 +1,5 @@
-//! Listings that leave out keys that exist, as those of a MinIO cluster do while a key is overwritten. The answer's XML is
-//! edited, so that this also works in front of another store.
+//! Listings that leave out keys that exist, as those of a MinIO cluster do while a key is
+//! overwritten. The answer's XML is edited, so that this also works in front of another store.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -36,7 +36,8 @@ impl Writes {
 }
 
 impl Omission {
-    /// Removes the keys to omit from the answer to the rule's `nth` match. Also returns whether any was removed.
+    /// Removes the keys to omit from the answer to the rule's `nth` match. Also returns whether any
+    /// was removed.
     pub(super) async fn apply(
         &self,
         answer: HttpResponse,
@@ -45,7 +46,9 @@ impl Omission {
     ) -> Result<(HttpResponse, bool), HttpError> {
         let (mut head, body) = answer.into_parts();
         let body = body.collect().await.map_err(HttpError::new)?.to_bytes();
-        let shorter = str::from_utf8(&body).ok().and_then(|xml| self.without(xml, nth, writes));
+        let shorter = str::from_utf8(&body)
+            .ok()
+            .and_then(|xml| self.without(xml, nth, writes));
         let has_omitted = shorter.is_some();
         let body = shorter.map_or(body, Into::into);
         head.headers.insert(CONTENT_LENGTH, body.len().into());
@@ -56,11 +59,16 @@ impl Omission {
         let is_url = text_of(xml, "EncodingType") == Some("url");
         let is_candidate = |entry: &Range<usize>| {
             let entry = &xml[entry.clone()];
-            text_of(entry, "Key").or_else(|| text_of(entry, "Prefix")).is_some_and(|name| {
-                let name = decoded(name, is_url);
-                self.listed.as_ref().is_none_or(|pattern| pattern.matches(&name))
-                    && (!self.overwritten || writes.is_some_and(|writes| writes.is_overwritten(&name)))
-            })
+            text_of(entry, "Key")
+                .or_else(|| text_of(entry, "Prefix"))
+                .is_some_and(|name| {
+                    let name = decoded(name, is_url);
+                    self.listed
+                        .as_ref()
+                        .is_none_or(|pattern| pattern.matches(&name))
+                        && (!self.overwritten
+                            || writes.is_some_and(|writes| writes.is_overwritten(&name)))
+                })
         };
         let entries = elements(xml, "Contents").chain(elements(xml, "CommonPrefixes"));
         let mut omitted: Vec<_> = entries.filter(is_candidate).collect();
@@ -71,12 +79,19 @@ impl Omission {
         omitted.sort_by_key(|entry| entry.start);
 
         let mut shorter = xml.to_owned();
-        omitted.iter().rev().for_each(|entry| shorter.replace_range(entry.clone(), ""));
+        omitted
+            .iter()
+            .rev()
+            .for_each(|entry| shorter.replace_range(entry.clone(), ""));
         let count = |count| format!("<KeyCount>{count}</KeyCount>");
-        Some(match text_of(xml, "KeyCount").and_then(|all| all.parse::<usize>().ok()) {
-            Some(all) => shorter.replacen(&count(all), &count(all.saturating_sub(omitted.len())), 1),
-            None => shorter,
-        })
+        Some(
+            match text_of(xml, "KeyCount").and_then(|all| all.parse::<usize>().ok()) {
+                Some(all) => {
+                    shorter.replacen(&count(all), &count(all.saturating_sub(omitted.len())), 1)
+                }
+                None => shorter,
+            },
+        )
     }
 }
 
@@ -91,14 +106,28 @@ fn elements(xml: &str, name: &str) -> impl Iterator<Item = Range<usize>> {
 }
 
 fn text_of<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
-    xml.split_once(&format!("<{name}>"))?.1.split_once('<').map(|(text, _)| text)
+    xml.split_once(&format!("<{name}>"))?
+        .1
+        .split_once('<')
+        .map(|(text, _)| text)
 }
 
 fn decoded(name: &str, is_url: bool) -> String {
     if is_url {
-        return percent_decode_str(&name.replace('+', " ")).decode_utf8_lossy().into_owned();
+        return percent_decode_str(&name.replace('+', " "))
+            .decode_utf8_lossy()
+            .into_owned();
     }
-    let quotes = [("&quot;", "\""), ("&#34;", "\""), ("&apos;", "'"), ("&#39;", "'")];
-    let entities = quotes.into_iter().chain([("&lt;", "<"), ("&gt;", ">"), ("&amp;", "&")]);
-    entities.fold(name.to_owned(), |name, (entity, character)| name.replace(entity, character))
+    let quotes = [
+        ("&quot;", "\""),
+        ("&#34;", "\""),
+        ("&apos;", "'"),
+        ("&#39;", "'"),
+    ];
+    let entities = quotes
+        .into_iter()
+        .chain([("&lt;", "<"), ("&gt;", ">"), ("&amp;", "&")]);
+    entities.fold(name.to_owned(), |name, (entity, character)| {
+        name.replace(entity, character)
+    })
 }

@@ -1,6 +1,7 @@
-//! Injected faults: failures of a store or the network, by the rules of a file (`docs/simulating.md`). [`Faults`] is the file,
-//! checked before the server starts. [`Plan`] decides which rules fire on a request, counts them, and applies them before
-//! and after the request is served.
+//! Injected faults: failures of a store or the network, by the rules of a file
+//! (`docs/simulating.md`). [`Faults`] is the file, checked before the server starts. [`Plan`]
+//! decides which rules fire on a request, counts them, and applies them before and after the
+//! request is served.
 
 mod bodies;
 mod listings;
@@ -76,7 +77,8 @@ impl Plan {
     {
         let summary = RequestSummary::new(&request);
         let decision = self.decide(&summary);
-        // As on a slow network: a write takes effect late. A read returns what is there now, but its answer is late.
+        // As on a slow network: a write takes effect late. A read returns what is there now, but
+        // its answer is late.
         let writes = [Method::PUT, Method::POST, Method::DELETE].contains(request.method());
         if writes {
             pause(decision.delay).await;
@@ -84,7 +86,10 @@ impl Plan {
         for line in &decision.bandwidths {
             request = request.map(|body| paced(body, line.clone()));
         }
-        let noted = self.writes.as_ref().filter(|_| request.method() == Method::PUT);
+        let noted = self
+            .writes
+            .as_ref()
+            .filter(|_| request.method() == Method::PUT);
         let (key, replaces) = (&summary.key, Writes::replaces(request.headers()));
         let work = |request| async move {
             let answer = work(request).await?;
@@ -120,7 +125,8 @@ impl Plan {
             // These two combine with other actions and are never a hit.
             Action::Delay { .. } | Action::Bandwidth { .. } => work(request).await,
             Action::Status(refusal) => {
-                // Closing a connection with an unread body would reset it before the client has read the answer.
+                // Closing a connection with an unread body would reset it before the client has
+                // read the answer.
                 drain(request.into_body()).await;
                 Ok(refusal.answer(&method))
             }
@@ -134,7 +140,8 @@ impl Plan {
                 Ok(refusal.answer(&method))
             }
             Action::Stall { seconds: None } if hit.rule.until == Duration::MAX => {
-                // The server notices that a client has disconnected only after it has read the whole request.
+                // The server notices that a client has disconnected only after it has read the
+                // whole request.
                 drain(request.into_body()).await;
                 std::future::pending().await
             }
@@ -148,12 +155,16 @@ impl Plan {
                 work(request).await
             }
             Action::RacyCondition { delay_ms } => {
-                request.extensions_mut().insert(RacyCondition(Duration::from_millis(delay_ms.0)));
+                request
+                    .extensions_mut()
+                    .insert(RacyCondition(Duration::from_millis(delay_ms.0)));
                 work(request).await
             }
             Action::Omit(omission) => {
                 let answer = work(request).await?;
-                let (answer, has_omitted) = omission.apply(answer, hit.nth, self.writes.as_ref()).await?;
+                let (answer, has_omitted) = omission
+                    .apply(answer, hit.nth, self.writes.as_ref())
+                    .await?;
                 match has_omitted {
                     true => self.log(hit, summary),
                     false => self.undo_hit(hit, summary),
@@ -173,15 +184,23 @@ impl Plan {
                 }
                 self.log(hit, summary);
                 Ok(match action {
-                    Action::Truncate { bytes } => replace_body(answer, |body| cut(body, bytes.0, link)),
-                    Action::Corrupt { offset } => replace_body(answer, |body| corrupted(body, offset.0)),
-                    Action::SlowBody { bytes_per_second } => {
-                        replace_body(answer, |body| paced(body, Arc::new(Bandwidth::new(bytes_per_second.0))))
+                    Action::Truncate { bytes } => {
+                        replace_body(answer, |body| cut(body, bytes.0, link))
                     }
+                    Action::Corrupt { offset } => {
+                        replace_body(answer, |body| corrupted(body, offset.0))
+                    }
+                    Action::SlowBody { bytes_per_second } => replace_body(answer, |body| {
+                        paced(body, Arc::new(Bandwidth::new(bytes_per_second.0)))
+                    }),
                     _ => {
                         let code = "NoSuchKey".to_owned();
-                        Refusal { status: StatusCode::NOT_FOUND, code, message: rules::MESSAGE }
-                            .answer(&method)
+                        Refusal {
+                            status: StatusCode::NOT_FOUND,
+                            code,
+                            message: rules::MESSAGE,
+                        }
+                        .answer(&method)
                     }
                 })
             }
@@ -198,20 +217,35 @@ impl RequestSummary {
         let is_listing = request.method() == Method::GET && key.is_empty();
         let prefix = || {
             let query = request.uri().query().unwrap_or_default();
-            let prefix = url::form_urlencoded::parse(query.as_bytes()).find(|(name, _)| name == "prefix");
-            prefix.map(|(_, prefix)| prefix.into_owned()).unwrap_or_default()
+            let prefix =
+                url::form_urlencoded::parse(query.as_bytes()).find(|(name, _)| name == "prefix");
+            prefix
+                .map(|(_, prefix)| prefix.into_owned())
+                .unwrap_or_default()
         };
         Self {
-            method: if is_listing { "LIST" } else { request.method().as_str() }.to_owned(),
-            key: if is_listing { prefix() } else { percent_decode_str(key).decode_utf8_lossy().into_owned() },
+            method: if is_listing {
+                "LIST"
+            } else {
+                request.method().as_str()
+            }
+            .to_owned(),
+            key: if is_listing {
+                prefix()
+            } else {
+                percent_decode_str(key).decode_utf8_lossy().into_owned()
+            },
         }
     }
 }
 
-/// Waits with a precision of some tens of microseconds. Tokio's timer rounds up to whole milliseconds.
+/// Waits with a precision of some tens of microseconds. Tokio's timer rounds up to whole
+/// milliseconds.
 async fn pause(delay: Duration) {
     if !delay.is_zero() {
-        Timer::new().until_ns(monotonic_ns() + delay.as_nanos() as u64).await;
+        Timer::new()
+            .until_ns(monotonic_ns() + delay.as_nanos() as u64)
+            .await;
     }
 }
 

@@ -1,6 +1,7 @@
-//! Decides which rules fire on a request, by counts and random draws that all connections share. Every rule counts each
-//! request that it matches, whether or not any rule fires, and draws once for each match, from a generator of its own. So
-//! the nth match of a rule is the same request whatever the other rules do.
+//! Decides which rules fire on a request, by counts and random draws that all connections share.
+//! Every rule counts each request that it matches, whether or not any rule fires, and draws once
+//! for each match, from a generator of its own. So the nth match of a rule is the same request
+//! whatever the other rules do.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -89,16 +90,29 @@ impl Plan {
             room_at: Duration::ZERO,
             hidden: HashMap::new(),
             line: match rule.action {
-                Action::Bandwidth { bytes_per_second: Bounded(speed) } => {
-                    Some(Arc::new(Bandwidth::new(speed)))
-                }
+                Action::Bandwidth {
+                    bytes_per_second: Bounded(speed),
+                } => Some(Arc::new(Bandwidth::new(speed))),
                 _ => None,
             },
         };
         let states = (0..).zip(&faults.rules).map(state).collect();
-        let asks = |rule: &Rule| matches!(rule.action, Action::Omit(Omission { overwritten: true, .. }));
+        let asks = |rule: &Rule| {
+            matches!(
+                rule.action,
+                Action::Omit(Omission {
+                    overwritten: true,
+                    ..
+                })
+            )
+        };
         let writes = faults.rules.iter().any(asks).then(Writes::default);
-        Self { start_ns: monotonic_ns(), states: Mutex::new(states), writes, rules: faults.rules }
+        Self {
+            start_ns: monotonic_ns(),
+            states: Mutex::new(states),
+            writes,
+            rules: faults.rules,
+        }
     }
 
     pub(super) fn since_start(&self) -> Duration {
@@ -119,9 +133,15 @@ impl Plan {
             if !is_due || !state.still_hides(&rule.action, &summary.key) {
                 continue;
             }
-            let hit = Hit { index, nth: state.matched, rule };
+            let hit = Hit {
+                index,
+                nth: state.matched,
+                rule,
+            };
             match &rule.action {
-                Action::Delay { delay_ms: Bounded(ms) } => decision.delay += Duration::from_millis(*ms),
+                Action::Delay {
+                    delay_ms: Bounded(ms),
+                } => decision.delay += Duration::from_millis(*ms),
                 Action::Bandwidth { .. } => decision.bandwidths.extend(state.line.clone()),
                 _ if decision.hit.is_some() => continue,
                 _ => decision.hit = Some(hit),
@@ -130,7 +150,8 @@ impl Plan {
             if let Action::Hide { .. } = rule.action {
                 *state.hidden.entry(summary.key.clone()).or_default() += 1;
             }
-            // The other actions are logged once they have an effect, since there may be nothing to change.
+            // The other actions are logged once they have an effect, since there may be nothing to
+            // change.
             if !rule.action.changes_answer() {
                 self.log(hit, summary);
             }
@@ -138,7 +159,8 @@ impl Plan {
         decision
     }
 
-    /// Takes back the count of a rule that had no effect on a request: there was nothing to hide, omit, slow down or cut.
+    /// Takes back the count of a rule that had no effect on a request: there was nothing to hide,
+    /// omit, slow down or cut.
     pub(super) fn undo_hit(&self, hit: Hit<'_>, summary: &RequestSummary) {
         let state = &mut self.states.lock()[hit.index];
         state.fired -= 1;
@@ -160,7 +182,10 @@ impl Plan {
             matched: state.matched,
             fired: state.fired,
         };
-        (1..).zip(self.rules.iter().zip(states.iter())).map(count).collect()
+        (1..)
+            .zip(self.rules.iter().zip(states.iter()))
+            .map(count)
+            .collect()
     }
 
     /// Logs that a rule had an effect.
@@ -191,9 +216,9 @@ impl State {
 
     fn still_hides(&self, action: &Action, key: &str) -> bool {
         match action {
-            Action::Hide { reads: Bounded(reads) } => {
-                self.hidden.get(key).is_none_or(|hidden| hidden < reads)
-            }
+            Action::Hide {
+                reads: Bounded(reads),
+            } => self.hidden.get(key).is_none_or(|hidden| hidden < reads),
             _ => true,
         }
     }

@@ -130,7 +130,9 @@ impl<const MIN: u64, const MAX: u64> TryFrom<u64> for Bounded<MIN, MAX> {
 
     fn try_from(number: u64) -> Result<Self, String> {
         let is_within = (MIN..=MAX).contains(&number);
-        is_within.then_some(Self(number)).ok_or_else(|| format!("must be a whole number from {MIN} to {MAX}"))
+        is_within
+            .then_some(Self(number))
+            .ok_or_else(|| format!("must be a whole number from {MIN} to {MAX}"))
     }
 }
 
@@ -162,8 +164,17 @@ const ACTIONS: [(&str, &[&str]); 14] = [
     ("racy-condition", &["PUT"]),
 ];
 
-const MATCHER: [&str; 9] =
-    ["method", "key", "after", "until", "nth", "every", "probability", "above", "times"];
+const MATCHER: [&str; 9] = [
+    "method",
+    "key",
+    "after",
+    "until",
+    "nth",
+    "every",
+    "probability",
+    "above",
+    "times",
+];
 
 /// After a longer delay, every client would have given up.
 const MAX_DELAY_MS: u64 = 600_000;
@@ -194,15 +205,23 @@ impl Faults {
         let (mut rules, mut names) = (Vec::new(), BTreeSet::new());
         for (number, table) in (1..).zip(tables) {
             let start = table.span().start;
-            let wrong =
-                |problem: String| FaultsError(at_line(&format!("{problem}; see the rule"), text, start));
+            let wrong = |problem: String| {
+                FaultsError(at_line(&format!("{problem}; see the rule"), text, start))
+            };
             let rule = Rule::read(number, table.into_inner()).map_err(wrong)?;
             if !names.insert(rule.name.clone()) {
-                return Err(wrong(format!("two rules have the `name` `{}`", rule.name.escape_debug())));
+                return Err(wrong(format!(
+                    "two rules have the `name` `{}`",
+                    rule.name.escape_debug()
+                )));
             }
             rules.push(rule);
         }
-        Ok(Self { seed: seed.unwrap_or(1), rules, written })
+        Ok(Self {
+            seed: seed.unwrap_or(1),
+            rules,
+            written,
+        })
     }
 
     /// The seed of the draws for `probability`.
@@ -218,12 +237,18 @@ impl Faults {
     /// Checks that a proxy can apply these rules in front of another store.
     ///
     /// # Errors
-    /// Names the first rule that weakens conditions. The condition headers are signed, so the store would refuse a request
-    /// without them.
+    /// Names the first rule that weakens conditions. The condition headers are signed, so the store
+    /// would refuse a request without them.
     pub fn check_for_a_proxy(&self) -> Result<(), FaultsError> {
-        let weakens =
-            |rule: &Rule| matches!(rule.action, Action::IgnoreCondition {} | Action::RacyCondition { .. });
-        let Some(index) = self.rules.iter().position(weakens) else { return Ok(()) };
+        let weakens = |rule: &Rule| {
+            matches!(
+                rule.action,
+                Action::IgnoreCondition {} | Action::RacyCondition { .. }
+            )
+        };
+        let Some(index) = self.rules.iter().position(weakens) else {
+            return Ok(());
+        };
         Err(FaultsError(format!(
             "rule {} (`{}`): the action `{}` does not go with --proxy, because a proxy can't change a request's signed conditions; remove the rule",
             index + 1,
@@ -265,11 +290,16 @@ impl Rule {
         let names = || ACTIONS.map(|(name, _)| name).join(", ");
         let (kind, possible) = match table.remove("action") {
             None => return Err(format!("there is no `action`; it is one of {}", names())),
-            Some(Value::String(action)) => {
-                *ACTIONS.iter().find(|(name, _)| *name == action).ok_or_else(|| {
-                    format!("there is no `action` `{}`; it is one of {}", action.escape_debug(), names())
-                })?
-            }
+            Some(Value::String(action)) => *ACTIONS
+                .iter()
+                .find(|(name, _)| *name == action)
+                .ok_or_else(|| {
+                    format!(
+                        "there is no `action` `{}`; it is one of {}",
+                        action.escape_debug(),
+                        names()
+                    )
+                })?,
             Some(_) => return Err("`action` must be a text".to_owned()),
         };
         for key in ["method", "nth"] {
@@ -277,18 +307,37 @@ impl Rule {
                 *single = Value::Array(vec![single.clone()]);
             }
         }
-        let (matcher, values) = table.into_iter().partition(|(key, _)| MATCHER.contains(&key.as_str()));
+        let (matcher, values) = table
+            .into_iter()
+            .partition(|(key, _)| MATCHER.contains(&key.as_str()));
         let action = Table::from_iter([(kind.to_owned(), Value::Table(values))]).try_into();
-        let action =
-            action.map_err(|error| format!("in the values of the action `{kind}`: {}", one_line(&error)))?;
-        let Matcher { method, key, after, until, nth, every, probability, above, times } =
-            Table::try_into(matcher).map_err(|error| one_line(&error))?;
+        let action = action.map_err(|error| {
+            format!("in the values of the action `{kind}`: {}", one_line(&error))
+        })?;
+        let Matcher {
+            method,
+            key,
+            after,
+            until,
+            nth,
+            every,
+            probability,
+            above,
+            times,
+        } = Table::try_into(matcher).map_err(|error| one_line(&error))?;
 
         let is_any = method.is_none() && possible.len() == METHODS.len();
-        let methods = method.unwrap_or_else(|| possible.iter().copied().map(str::to_owned).collect());
-        if methods.is_empty() || methods.iter().any(|method| !possible.contains(&method.as_str())) {
+        let methods =
+            method.unwrap_or_else(|| possible.iter().copied().map(str::to_owned).collect());
+        if methods.is_empty()
+            || methods
+                .iter()
+                .any(|method| !possible.contains(&method.as_str()))
+        {
             let possible = possible.join(", ");
-            return Err(format!("`method` of the action `{kind}` must be one or more of {possible}"));
+            return Err(format!(
+                "`method` of the action `{kind}` must be one or more of {possible}"
+            ));
         }
         if key.as_ref().is_some_and(String::is_empty) || nth.as_ref().is_some_and(Vec::is_empty) {
             return Err("`key` and `nth` must not be empty".to_owned());
@@ -296,32 +345,57 @@ impl Rule {
         if let Action::Stall { seconds } = action {
             check("seconds", seconds, 0.001..=MAX_SECONDS)?;
         }
-        let seconds =
-            |key, value| check(key, value, 0.0..=MAX_SECONDS).map(|s| s.map(Duration::from_secs_f64));
+        let seconds = |key, value| {
+            check(key, value, 0.0..=MAX_SECONDS).map(|s| s.map(Duration::from_secs_f64))
+        };
         let after = seconds("after", after)?.unwrap_or(Duration::ZERO);
         let until = seconds("until", until)?.unwrap_or(Duration::MAX);
         if until <= after {
             return Err("`until` must be later than `after`".to_owned());
         }
         let probability = check("probability", probability, 0.0..=1.0)?.map(Trigger::Probability);
-        let counted = [nth.map(Trigger::Nth), every.map(Trigger::Every), above.map(Trigger::Above)];
+        let counted = [
+            nth.map(Trigger::Nth),
+            every.map(Trigger::Every),
+            above.map(Trigger::Above),
+        ];
         if kind == "hide" && counted.iter().any(Option::is_some) {
-            return Err("`nth`, `every` and `above` do not go with the action `hide`, which counts `reads`"
-                .to_owned());
+            return Err(
+                "`nth`, `every` and `above` do not go with the action `hide`, which counts `reads`"
+                    .to_owned(),
+            );
         }
         let mut given = counted.into_iter().chain([probability]).flatten();
         let when = given.next().unwrap_or(Trigger::Always);
         if given.next().is_some() {
-            return Err("only one of `nth`, `every`, `probability` and `above` can be given".to_owned());
+            return Err(
+                "only one of `nth`, `every`, `probability` and `above` can be given".to_owned(),
+            );
         }
-        let (key, times) = (key.map(Pattern::from), times.map_or(u64::MAX, |times| times.0));
+        let (key, times) = (
+            key.map(Pattern::from),
+            times.map_or(u64::MAX, |times| times.0),
+        );
         let methods = (!is_any).then_some(methods);
-        Ok(Self { name, kind, matcher: written, methods, key, after, until, when, times, action })
+        Ok(Self {
+            name,
+            kind,
+            matcher: written,
+            methods,
+            key,
+            after,
+            until,
+            when,
+            times,
+            action,
+        })
     }
 
     /// Whether the rule matches a request that comes `since_start` after the server's start.
     pub(super) fn matches(&self, method: &str, key: &str, since_start: Duration) -> bool {
-        self.methods.as_ref().is_none_or(|methods| methods.iter().any(|name| name == method))
+        self.methods
+            .as_ref()
+            .is_none_or(|methods| methods.iter().any(|name| name == method))
             && (self.after..self.until).contains(&since_start)
             && self.key.as_ref().is_none_or(|pattern| pattern.matches(key))
     }
@@ -330,9 +404,11 @@ impl Rule {
 /// Returns the given number, or an error if it is outside the range.
 fn check(key: &str, value: Option<f64>, range: RangeInclusive<f64>) -> Result<Option<f64>, String> {
     match value {
-        Some(number) if !range.contains(&number) => {
-            Err(format!("`{key}` must be a number from {} to {}", range.start(), range.end()))
-        }
+        Some(number) if !range.contains(&number) => Err(format!(
+            "`{key}` must be a number from {} to {}",
+            range.start(),
+            range.end()
+        )),
         value => Ok(value),
     }
 }
@@ -344,21 +420,35 @@ fn json(value: impl Serialize) -> serde_json::Value {
 /// Which requests a rule matches, as text, with the keys in a fixed order.
 fn written_matcher(table: &Table) -> String {
     // The values of these keys are written alike in JSON and in TOML.
-    let given = MATCHER.iter().filter_map(|key| Some(format!("{key} = {}", json(table.get(*key)?))));
+    let given = MATCHER
+        .iter()
+        .filter_map(|key| Some(format!("{key} = {}", json(table.get(*key)?))));
     let given: Vec<_> = given.collect();
-    if given.is_empty() { "every request".to_owned() } else { given.join(", ") }
+    if given.is_empty() {
+        "every request".to_owned()
+    } else {
+        given.join(", ")
+    }
 }
 
 /// All actions, methods and names of values that a rule can have.
 #[cfg(test)]
 pub(super) fn words() -> impl Iterator<Item = &'static str> {
-    let values = ["delay_ms", "bytes_per_second", "status", "code", "bytes", "seconds", "reads"];
-    ACTIONS.map(|(name, _)| name).into_iter().chain(METHODS).chain(values).chain([
-        "offset",
-        "listed",
-        "overwritten",
-        "keys",
-    ])
+    let values = [
+        "delay_ms",
+        "bytes_per_second",
+        "status",
+        "code",
+        "bytes",
+        "seconds",
+        "reads",
+    ];
+    ACTIONS
+        .map(|(name, _)| name)
+        .into_iter()
+        .chain(METHODS)
+        .chain(values)
+        .chain(["offset", "listed", "overwritten", "keys"])
 }
 
 /// The message in every error answer that a rule gives.
@@ -372,16 +462,25 @@ fn refusal<'de, D: Deserializer<'de>>(values: D) -> Result<Refusal, D::Error> {
         status: Bounded<200, 599>,
         code: Option<String>,
     }
-    let Values { status: Bounded(status), code } = Values::deserialize(values)?;
+    let Values {
+        status: Bounded(status),
+        code,
+    } = Values::deserialize(values)?;
     let status = StatusCode::from_u16(status as u16).map_err(D::Error::custom)?;
     let is_code = |code: &str| {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
         (1..=64).contains(&code.len()) && code.bytes().all(is_plain)
     };
     if code.as_deref().is_some_and(|code| !is_code(code)) {
-        return Err(D::Error::custom("`code` must be 1 to 64 letters, digits, dots and dashes"));
+        return Err(D::Error::custom(
+            "`code` must be 1 to 64 letters, digits, dots and dashes",
+        ));
     }
-    Ok(Refusal { status, code: code.unwrap_or_else(|| usual_code(status).to_owned()), message: MESSAGE })
+    Ok(Refusal {
+        status,
+        code: code.unwrap_or_else(|| usual_code(status).to_owned()),
+        message: MESSAGE,
+    })
 }
 
 /// The code that S3 usually sends with a status.
@@ -408,12 +507,20 @@ impl From<String> for Pattern {
 
 impl Pattern {
     pub(super) fn matches(&self, text: &str) -> bool {
-        let (Some((first, rest)), Some(last)) = (self.0.split_first(), self.0.last()) else { return false };
-        let Some(mut text) = text.strip_prefix(first.as_str()) else { return false };
-        let Some((_, middle)) = rest.split_last() else { return text.is_empty() };
+        let (Some((first, rest)), Some(last)) = (self.0.split_first(), self.0.last()) else {
+            return false;
+        };
+        let Some(mut text) = text.strip_prefix(first.as_str()) else {
+            return false;
+        };
+        let Some((_, middle)) = rest.split_last() else {
+            return text.is_empty();
+        };
         // Matching each piece as early as possible leaves the most text for the next one.
         for piece in middle {
-            let Some(at) = text.find(piece.as_str()) else { return false };
+            let Some(at) = text.find(piece.as_str()) else {
+                return false;
+            };
             text = &text[at + piece.len()..];
         }
         text.ends_with(last.as_str())

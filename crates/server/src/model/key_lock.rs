@@ -1,5 +1,5 @@
-//! MinIO's lock of a key. Reads share it and a write has it alone. A request that finds it taken isn't queued: it sleeps for
-//! a random time and tries again.
+//! MinIO's lock of a key. Reads share it and a write has it alone. A request that finds it taken
+//! isn't queued: it sleeps for a random time and tries again.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -23,7 +23,12 @@ struct Holders {
 pub(super) struct KeyGuard<'a>(&'a KeyLocks, String);
 
 impl KeyLocks {
-    pub(super) async fn take(&self, key: String, write: bool, pause: impl Fn() -> Duration) -> KeyGuard<'_> {
+    pub(super) async fn take(
+        &self,
+        key: String,
+        write: bool,
+        pause: impl Fn() -> Duration,
+    ) -> KeyGuard<'_> {
         while !self.try_take(&key, write) {
             self.collisions.fetch_add(1, Relaxed);
             tokio::time::sleep(pause()).await;
@@ -33,7 +38,9 @@ impl KeyLocks {
 
     fn try_take(&self, key: &str, write: bool) -> bool {
         let mut locks = self.held.lock();
-        let holders = locks.entry(key.to_owned()).or_insert(Holders { write, count: 0 });
+        let holders = locks
+            .entry(key.to_owned())
+            .or_insert(Holders { write, count: 0 });
         let is_free = holders.count == 0 || !(write || holders.write);
         holders.count += usize::from(is_free);
         is_free
@@ -44,7 +51,9 @@ impl Drop for KeyGuard<'_> {
     fn drop(&mut self) {
         let mut locks = self.0.held.lock();
         match locks.get_mut(&self.1) {
-            Some(Holders { count: count @ 2.., .. }) => *count -= 1,
+            Some(Holders {
+                count: count @ 2.., ..
+            }) => *count -= 1,
             _ => drop(locks.remove(&self.1)),
         }
     }
@@ -58,10 +67,18 @@ mod tests {
     async fn a_lock_collision_sleeps_for_the_whole_pause() {
         let (locks, pause) = (KeyLocks::default(), || Duration::from_millis(50));
         for (first, second, waits_ms) in [(false, false, 0), (true, false, 50), (false, true, 50)] {
-            let (held, start) = (locks.take("key".into(), first, pause).await, tokio::time::Instant::now());
-            futures::join!(locks.take("key".into(), second, pause), async { drop(held) });
+            let (held, start) = (
+                locks.take("key".into(), first, pause).await,
+                tokio::time::Instant::now(),
+            );
+            futures::join!(locks.take("key".into(), second, pause), async {
+                drop(held)
+            });
             assert_eq!(start.elapsed().as_millis(), waits_ms);
         }
-        assert_eq!((locks.held.lock().len(), locks.collisions.load(Relaxed)), (0, 2));
+        assert_eq!(
+            (locks.held.lock().len(), locks.collisions.load(Relaxed)),
+            (0, 2)
+        );
     }
 }

@@ -1,9 +1,10 @@
 //! A latency model: every request takes as long as it would on a store whose figures are published
 //! (`docs/simulating.md`). The time that this server itself needs is included and not added.
 //!
-//! A write takes effect once its body has arrived and half of its time has passed. A read looks for its object after half
-//! of its time and sends the body after all of it. A GET can't know in advance whether its object exists: it draws one
-//! deviate for the times of both cases and looks after half of the shorter one.
+//! A write takes effect once its body has arrived and half of its time has passed. A read looks for
+//! its object after half of its time and sends the body after all of it. A GET can't know in
+//! advance whether its object exists: it draws one deviate for the times of both cases and looks
+//! after half of the shorter one.
 
 mod key_lock;
 mod notifications;
@@ -49,10 +50,14 @@ enum Operation {
 }
 
 impl Operation {
-    /// Returns `Get` for every GET of an object, since it isn't known yet whether the object exists.
+    /// Returns `Get` for every GET of an object, since it isn't known yet whether the object
+    /// exists.
     fn classify<T>(request: &Request<T>) -> Self {
-        let is_conditional =
-            || [IF_MATCH, IF_NONE_MATCH].iter().any(|header| request.headers().contains_key(header));
+        let is_conditional = || {
+            [IF_MATCH, IF_NONE_MATCH]
+                .iter()
+                .any(|header| request.headers().contains_key(header))
+        };
         let path = request.uri().path().trim_start_matches('/');
         let has_key = path.split_once('/').is_some_and(|(_, key)| !key.is_empty());
         let query = request.uri().query().unwrap_or_default();
@@ -137,8 +142,13 @@ impl Model {
     }
 
     fn read(text: &str, is_built_in: bool) -> Result<Self, ModelError> {
-        let File { name, seed, key_lock_ms, notifications, operations } =
-            read_toml(text).map_err(ModelError)?;
+        let File {
+            name,
+            seed,
+            key_lock_ms,
+            notifications,
+            operations,
+        } = read_toml(text).map_err(ModelError)?;
         let written = read_toml::<File<_>>(text).map_err(ModelError)?.operations;
         let (start, name) = (name.span().start, name.into_inner());
         let wrong = |problem: &str| Err(ModelError(at_line(problem, text, start)));
@@ -151,7 +161,14 @@ impl Model {
         if name.is_empty() || name.len() > 64 || !name.chars().all(is_plain) {
             return wrong("`name` must be up to 64 letters, digits, hyphens, underscores and dots");
         }
-        Ok(Self { name, seed: seed.unwrap_or(1), key_lock_ms, notifications, written, operations })
+        Ok(Self {
+            name,
+            seed: seed.unwrap_or(1),
+            key_lock_ms,
+            notifications,
+            written,
+            operations,
+        })
     }
 
     /// The name of the model.
@@ -171,7 +188,8 @@ impl Model {
         Self { seed, ..self }
     }
 
-    /// The longest sleep of a request that finds its key locked, in milliseconds; 0 if keys aren't locked.
+    /// The longest sleep of a request that finds its key locked, in milliseconds; 0 if keys aren't
+    /// locked.
     pub fn key_lock_ms(&self) -> u16 {
         self.key_lock_ms
     }
@@ -181,13 +199,22 @@ impl Model {
         self.notifications
     }
 
-    /// The figures as written in the file, by operation: percentiles in milliseconds, and bytes per second.
+    /// The figures as written in the file, by operation: percentiles in milliseconds, and bytes per
+    /// second.
     pub fn operations(&self) -> &BTreeMap<String, BTreeMap<String, f64>> {
         &self.written
     }
 
     fn times(&self, operation: Operation) -> &Times {
-        let Operations { get, get_absent, head, put, put_conditional, list, delete } = &self.operations;
+        let Operations {
+            get,
+            get_absent,
+            head,
+            put,
+            put_conditional,
+            list,
+            delete,
+        } = &self.operations;
         match operation {
             Operation::Get => get,
             Operation::GetAbsent => get_absent,
@@ -212,11 +239,18 @@ pub(super) struct LatencyModel {
 impl LatencyModel {
     pub(super) fn new(model: Model) -> Self {
         let random = Mutex::new(SmallRng::seed_from_u64(model.seed));
-        Self { model, random, locks: KeyLocks::default(), notifications: Notifications::new() }
+        Self {
+            model,
+            random,
+            locks: KeyLocks::default(),
+            notifications: Notifications::new(),
+        }
     }
 
     pub(super) fn lock_collisions(&self) -> u64 {
-        self.locks.collisions.load(std::sync::atomic::Ordering::Relaxed)
+        self.locks
+            .collisions
+            .load(std::sync::atomic::Ordering::Relaxed)
     }
 
     pub(super) fn name(&self) -> &str {
@@ -233,8 +267,10 @@ impl LatencyModel {
         F: Future<Output = Result<HttpResponse, HttpError>>,
     {
         let (uri, bytes) = (request.uri().clone(), sent_bytes(&request));
-        let (is_put, is_of_bucket) =
-            (request.method() == Method::PUT, Operation::classify(&request) == Operation::List);
+        let (is_put, is_of_bucket) = (
+            request.method() == Method::PUT,
+            Operation::classify(&request) == Operation::List,
+        );
         let longest = Duration::from_millis(self.model.key_lock_ms.into());
         let pause = || longest.mul_f64(self.random.lock().random());
         let lock = match longest.is_zero() || is_of_bucket {
@@ -267,7 +303,10 @@ impl LatencyModel {
         let deviate = draw(&mut *self.random.lock());
         let times = self.model.times(operation);
         let time_ns = times.at_ns(deviate);
-        if matches!(operation, Operation::Put | Operation::PutConditional | Operation::Delete) {
+        if matches!(
+            operation,
+            Operation::Put | Operation::PutConditional | Operation::Delete
+        ) {
             let arrived_ns = begun_ns + times.transfer_ns(sent_bytes(&request));
             timer.until_ns(arrived_ns + time_ns / 2).await;
             let answer = work(request).await?;
@@ -275,20 +314,37 @@ impl LatencyModel {
             return Ok(answer);
         }
         let absent = self.model.times(Operation::GetAbsent);
-        let absent_ns = if operation == Operation::Get { absent.at_ns(deviate) } else { time_ns };
+        let absent_ns = if operation == Operation::Get {
+            absent.at_ns(deviate)
+        } else {
+            time_ns
+        };
         timer.until_ns(begun_ns + time_ns.min(absent_ns) / 2).await;
         let answer = work(request).await?;
         let is_absent = operation == Operation::Get && answer.status() == StatusCode::NOT_FOUND;
-        let (times, time_ns) = if is_absent { (absent, absent_ns) } else { (times, time_ns) };
+        let (times, time_ns) = if is_absent {
+            (absent, absent_ns)
+        } else {
+            (times, time_ns)
+        };
         // The answer to a HEAD has the length of the body, but not the body.
-        let received = if operation == Operation::Head { 0 } else { length(&answer).unwrap_or(0) };
-        timer.until_ns(begun_ns + time_ns + times.transfer_ns(received)).await;
+        let received = if operation == Operation::Head {
+            0
+        } else {
+            length(&answer).unwrap_or(0)
+        };
+        timer
+            .until_ns(begun_ns + time_ns + times.transfer_ns(received))
+            .await;
         Ok(answer)
     }
 }
 
 fn sent_bytes(request: &Request<Body>) -> u64 {
-    let said = request.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+    let said = request
+        .headers()
+        .get(CONTENT_LENGTH)
+        .and_then(|length| length.to_str().ok()?.parse().ok());
     said.unwrap_or(0)
 }
 
@@ -301,22 +357,44 @@ mod tests {
         for (method, uri, condition, operation) in [
             ("GET", "/bucket/q/_delta_log/0.json", None, Operation::Get),
             ("GET", "/bucket/key", Some("if-none-match"), Operation::Get),
-            ("GET", "/bucket?list-type=2&prefix=q%2F", None, Operation::List),
+            (
+                "GET",
+                "/bucket?list-type=2&prefix=q%2F",
+                None,
+                Operation::List,
+            ),
             ("GET", "/bucket/?location", None, Operation::List),
             ("GET", "/", None, Operation::List),
             ("HEAD", "/bucket/key", None, Operation::Head),
             ("HEAD", "/bucket", None, Operation::Head),
             ("PUT", "/bucket/key", None, Operation::Put),
-            ("PUT", "/bucket/key", Some("if-none-match"), Operation::PutConditional),
-            ("PUT", "/bucket/key", Some("if-match"), Operation::PutConditional),
-            ("PUT", "/bucket/key?partNumber=1&uploadId=x", None, Operation::Put),
+            (
+                "PUT",
+                "/bucket/key",
+                Some("if-none-match"),
+                Operation::PutConditional,
+            ),
+            (
+                "PUT",
+                "/bucket/key",
+                Some("if-match"),
+                Operation::PutConditional,
+            ),
+            (
+                "PUT",
+                "/bucket/key?partNumber=1&uploadId=x",
+                None,
+                Operation::Put,
+            ),
             ("POST", "/bucket/key?uploads", None, Operation::Put),
             ("POST", "/bucket?delete", None, Operation::Delete),
             ("POST", "/bucket?delete=", None, Operation::Delete),
             ("DELETE", "/bucket/key", Some("if-match"), Operation::Delete),
         ] {
             let request = Request::builder().method(method).uri(uri);
-            let request = condition.into_iter().fold(request, |request, name| request.header(name, "*"));
+            let request = condition
+                .into_iter()
+                .fold(request, |request, name| request.header(name, "*"));
             assert_eq!(
                 Operation::classify(&request.body(()).unwrap()),
                 operation,
@@ -325,26 +403,42 @@ mod tests {
         }
     }
 
-    /// The documentation has every figure of each built-in model, in the section named after the model.
+    /// The documentation has every figure of each built-in model, in the section named after the
+    /// model.
     #[test]
     fn every_built_in_model_is_sound_and_every_figure_of_it_is_in_the_documentation() {
         let documentation = include_str!("../../reference.md");
         for name in Model::built_in_names() {
             let model = Model::built_in(name).unwrap().unwrap();
             assert_eq!((model.name(), model.seed()), (name, 1));
-            let (_, section) = documentation.split_once(&format!("## {name}\n")).expect(name);
+            let (_, section) = documentation
+                .split_once(&format!("## {name}\n"))
+                .expect(name);
             let section = section.split("\n##").next().unwrap();
             for (operation, table) in model.operations() {
-                let row = section.lines().find(|line| line.starts_with(&format!("| `{operation}` |")));
+                let row = section
+                    .lines()
+                    .find(|line| line.starts_with(&format!("| `{operation}` |")));
                 let Some(row) = row else {
-                    let is_shown = table.values().all(|value| section.contains(&format!(" {value} |")));
-                    assert!(is_shown, "{name} has no row for {operation}, nor one that it copies");
+                    let is_shown = table
+                        .values()
+                        .all(|value| section.contains(&format!(" {value} |")));
+                    assert!(
+                        is_shown,
+                        "{name} has no row for {operation}, nor one that it copies"
+                    );
                     continue;
                 };
-                let figures: Vec<f64> = row.split('|').filter_map(|cell| cell.trim().parse().ok()).collect();
+                let figures: Vec<f64> = row
+                    .split('|')
+                    .filter_map(|cell| cell.trim().parse().ok())
+                    .collect();
                 let said = format!("{name}, {operation}: {table:?} and `{row}`");
                 assert_eq!(figures.len(), table.len(), "{said}");
-                assert!(table.values().all(|value| figures.contains(value)), "{said}");
+                assert!(
+                    table.values().all(|value| figures.contains(value)),
+                    "{said}"
+                );
             }
         }
         assert_eq!(Model::built_in("s3"), Ok(None));
@@ -352,7 +446,15 @@ mod tests {
 
     const TIMES: &str = "p50_ms = 1\np99_ms = 2.5\n";
 
-    const OPERATIONS: [&str; 7] = ["get", "get-absent", "head", "put", "put-conditional", "list", "delete"];
+    const OPERATIONS: [&str; 7] = [
+        "get",
+        "get-absent",
+        "head",
+        "put",
+        "put-conditional",
+        "list",
+        "delete",
+    ];
 
     fn file(head: &str, other: impl Fn(&str) -> String) -> String {
         let tables = OPERATIONS.map(|name| format!("[operations.{name}]\n{}\n", other(name)));
@@ -364,14 +466,28 @@ mod tests {
         let model = Model::parse(&file("name = 'mine'\nseed = 7", |_| TIMES.to_owned())).unwrap();
         assert_eq!((model.name(), model.seed()), ("mine", 7));
         assert_eq!(model.operations().len(), OPERATIONS.len());
-        assert_eq!(model.operations()["list"], [("p50_ms".into(), 1.0), ("p99_ms".into(), 2.5)].into());
-        assert_eq!(Model::parse(&file("name = 'mine'", |_| TIMES.to_owned())).unwrap().seed(), 1);
+        assert_eq!(
+            model.operations()["list"],
+            [("p50_ms".into(), 1.0), ("p99_ms".into(), 2.5)].into()
+        );
+        assert_eq!(
+            Model::parse(&file("name = 'mine'", |_| TIMES.to_owned()))
+                .unwrap()
+                .seed(),
+            1
+        );
     }
 
     #[test]
     fn errors_name_the_key() {
         let in_list = |times: &str| {
-            file("name = 'mine'", |name| if name == "list" { times.to_owned() } else { TIMES.to_owned() })
+            file("name = 'mine'", |name| {
+                if name == "list" {
+                    times.to_owned()
+                } else {
+                    TIMES.to_owned()
+                }
+            })
         };
         for (text, said) in [
             (String::new(), &["`name`"][..]),
@@ -379,20 +495,59 @@ mod tests {
             ("not TOML".to_owned(), &["line 1"]),
             (file("name = ''", |_| TIMES.to_owned()), &["`name`"]),
             (file("name = \"a\\nb\"", |_| TIMES.to_owned()), &["`name`"]),
-            (file("name = 's3-express'", |_| TIMES.to_owned()), &["`name`", "built-in"]),
-            (file("name = 'mine'\nseed = -1", |_| TIMES.to_owned()), &["seed"]),
-            (file("name = 'mine'\nsede = 1", |_| TIMES.to_owned()), &["`sede`"]),
-            (in_list("p50_ms = 1\np99_ms = 2\np98_ms = 2"), &["operations.list", "`p98_ms`", "p99_ms"]),
-            (in_list("p50_ms = 1\n\"p99\\nms\" = 2"), &["operations.list", r"`p99\nms`"]),
-            (in_list("p50_ms = 1\np99_ms = 'two'"), &["operations.list.p99_ms"]),
-            (in_list("p50_ms = 1\np99_ms = nan"), &["operations.list", "`p99_ms`"]),
-            (in_list("p50_ms = 0\np99_ms = 1"), &["operations.list", "`p50_ms`"]),
-            (in_list("p50_ms = 1\np99_ms = 60001"), &["operations.list", "`p99_ms`", "60000"]),
-            (in_list("p50_ms = 3\np99_ms = 2"), &["operations.list", "`p99_ms`", "`p50_ms`"]),
+            (
+                file("name = 's3-express'", |_| TIMES.to_owned()),
+                &["`name`", "built-in"],
+            ),
+            (
+                file("name = 'mine'\nseed = -1", |_| TIMES.to_owned()),
+                &["seed"],
+            ),
+            (
+                file("name = 'mine'\nsede = 1", |_| TIMES.to_owned()),
+                &["`sede`"],
+            ),
+            (
+                in_list("p50_ms = 1\np99_ms = 2\np98_ms = 2"),
+                &["operations.list", "`p98_ms`", "p99_ms"],
+            ),
+            (
+                in_list("p50_ms = 1\n\"p99\\nms\" = 2"),
+                &["operations.list", r"`p99\nms`"],
+            ),
+            (
+                in_list("p50_ms = 1\np99_ms = 'two'"),
+                &["operations.list.p99_ms"],
+            ),
+            (
+                in_list("p50_ms = 1\np99_ms = nan"),
+                &["operations.list", "`p99_ms`"],
+            ),
+            (
+                in_list("p50_ms = 0\np99_ms = 1"),
+                &["operations.list", "`p50_ms`"],
+            ),
+            (
+                in_list("p50_ms = 1\np99_ms = 60001"),
+                &["operations.list", "`p99_ms`", "60000"],
+            ),
+            (
+                in_list("p50_ms = 3\np99_ms = 2"),
+                &["operations.list", "`p99_ms`", "`p50_ms`"],
+            ),
             (in_list("p50_ms = 3"), &["operations.list", "another"]),
-            (in_list("p90_ms = 3\np99_ms = 4"), &["operations.list", "`p50_ms`"]),
-            (in_list(&format!("{TIMES}bytes_per_second = 0")), &["operations.list", "`bytes_per_second`"]),
-            (file("name = 'mine'", |_| TIMES.to_owned()).replace("list", "lists"), &["`lists`", "`list`"]),
+            (
+                in_list("p90_ms = 3\np99_ms = 4"),
+                &["operations.list", "`p50_ms`"],
+            ),
+            (
+                in_list(&format!("{TIMES}bytes_per_second = 0")),
+                &["operations.list", "`bytes_per_second`"],
+            ),
+            (
+                file("name = 'mine'", |_| TIMES.to_owned()).replace("list", "lists"),
+                &["`lists`", "`list`"],
+            ),
             (
                 file("name = 'mine'", |_| TIMES.to_owned())
                     .replace("operations.list", r#"operations."li\nst""#),
@@ -409,7 +564,10 @@ mod tests {
             ),
         ] {
             let error = Model::parse(&text).expect_err(&text).to_string();
-            assert!(said.iter().all(|said| error.contains(said)), "{error:?} lacks one of {said:?}");
+            assert!(
+                said.iter().all(|said| error.contains(said)),
+                "{error:?} lacks one of {said:?}"
+            );
             assert!(!error.contains('\n'), "{error}");
         }
     }
@@ -417,11 +575,16 @@ mod tests {
     #[test]
     fn latencies_are_determined_by_the_seed() {
         let draws = |seed: u64| {
-            let model = Model::parse(&file(&format!("name = 'mine'\nseed = {seed}"), |_| TIMES.to_owned()));
+            let model = Model::parse(&file(&format!("name = 'mine'\nseed = {seed}"), |_| {
+                TIMES.to_owned()
+            }));
             let latency_model = LatencyModel::new(model.unwrap());
             (0..50)
                 .map(|_| {
-                    latency_model.model.times(Operation::Put).at_ns(draw(&mut *latency_model.random.lock()))
+                    latency_model
+                        .model
+                        .times(Operation::Put)
+                        .at_ns(draw(&mut *latency_model.random.lock()))
                 })
                 .collect::<Vec<_>>()
         };

@@ -25,11 +25,13 @@ pub(super) struct Notifications(broadcast::Sender<(String, u64)>);
 
 fn parameter(uri: &Uri, name: &str) -> Option<String> {
     let mut parameters = url::form_urlencoded::parse(uri.query()?.as_bytes());
-    parameters.find(|(given, _)| given == name).map(|(_, value)| value.into_owned())
+    parameters
+        .find(|(given, _)| given == name)
+        .map(|(_, value)| value.into_owned())
 }
 
-/// A route that checks the signature of a request for notifications, and answers 501. A model with notifications replaces
-/// that answer.
+/// A route that checks the signature of a request for notifications, and answers 501. A model with
+/// notifications replaces that answer.
 pub(crate) struct Listen;
 
 #[async_trait::async_trait]
@@ -39,7 +41,10 @@ impl s3s::route::S3Route for Listen {
     }
 
     async fn call(&self, _: S3Request<Body>) -> S3Result<S3Response<Body>> {
-        Ok(S3Response::with_status(Body::empty(), StatusCode::NOT_IMPLEMENTED))
+        Ok(S3Response::with_status(
+            Body::empty(),
+            StatusCode::NOT_IMPLEMENTED,
+        ))
     }
 }
 
@@ -49,20 +54,35 @@ impl Notifications {
     }
 
     pub(super) fn written(&self, uri: &Uri, size: u64) {
-        let _ = self.0.send((percent_decode_str(uri.path()).decode_utf8_lossy().into_owned(), size));
+        let _ = self.0.send((
+            percent_decode_str(uri.path())
+                .decode_utf8_lossy()
+                .into_owned(),
+            size,
+        ));
     }
 
     /// The stream that a GET of a bucket asks for; `None` if it is a listing.
     pub(super) fn stream(&self, uri: &Uri) -> Option<HttpResponse> {
         parameter(uri, "events")?;
-        let place =
-            (format!("{}/", uri.path().trim_end_matches('/')), parameter(uri, "prefix").unwrap_or_default());
-        let lines = futures::stream::unfold((self.0.subscribe(), place), |(mut events, place)| async move {
-            let line = next_line(&mut events, &place.0, &place.1).await? + "\n";
-            Some((Ok::<_, Infallible>(Frame::data(Bytes::from(line))), (events, place)))
-        });
+        let place = (
+            format!("{}/", uri.path().trim_end_matches('/')),
+            parameter(uri, "prefix").unwrap_or_default(),
+        );
+        let lines = futures::stream::unfold(
+            (self.0.subscribe(), place),
+            |(mut events, place)| async move {
+                let line = next_line(&mut events, &place.0, &place.1).await? + "\n";
+                Some((
+                    Ok::<_, Infallible>(Frame::data(Bytes::from(line))),
+                    (events, place),
+                ))
+            },
+        );
         let mut answer = HttpResponse::new(Body::http_body_unsync(StreamBody::new(lines)));
-        answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
+        answer
+            .headers_mut()
+            .insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
         Some(answer)
     }
 }
@@ -75,7 +95,10 @@ async fn next_line(
     let ping_at = Instant::now() + PING;
     while let Ok(event) = timeout_at(ping_at, events.recv()).await {
         let (path, size) = event.ok()?;
-        if let Some(key) = path.strip_prefix(bucket).filter(|key| key.starts_with(prefix)) {
+        if let Some(key) = path
+            .strip_prefix(bucket)
+            .filter(|key| key.starts_with(prefix))
+        {
             let event = json!({ "eventName": "s3:ObjectCreated:Put", "s3": { "object": { "key": key, "size": size } } });
             return Some(json!({ "Records": [event] }).to_string());
         }

@@ -1,6 +1,7 @@
-//! The distribution of the time that one operation takes, given by some of its percentiles. Between two of them, the
-//! logarithm of the time is linear in the standard normal deviate; the first and the last segment are extrapolated. So two
-//! percentiles make a log-normal distribution, and every given percentile is met exactly.
+//! The distribution of the time that one operation takes, given by some of its percentiles. Between
+//! two of them, the logarithm of the time is linear in the standard normal deviate; the first and
+//! the last segment are extrapolated. So two percentiles make a log-normal distribution, and every
+//! given percentile is met exactly.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +37,8 @@ const MAX_MS: f64 = 60_000.0;
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(try_from = "BTreeMap<String, f64>")]
 pub(super) struct Times {
-    /// Standard normal deviates and the logarithms of their times in nanoseconds, both ascending; at least two.
+    /// Standard normal deviates and the logarithms of their times in nanoseconds, both ascending;
+    /// at least two.
     points: Vec<(f64, f64)>,
     /// The speed at which a body is transferred; `None` if a body takes no time.
     bytes_per_second: Option<f64>,
@@ -47,18 +49,28 @@ impl TryFrom<BTreeMap<String, f64>> for Times {
 
     /// Reads one table of a model's file.
     fn try_from(table: BTreeMap<String, f64>) -> Result<Self, String> {
-        let is_known = |key: &str| key == BANDWIDTH || PERCENTILES.iter().any(|(name, _)| *name == key);
+        let is_known =
+            |key: &str| key == BANDWIDTH || PERCENTILES.iter().any(|(name, _)| *name == key);
         if let Some(unknown) = table.keys().find(|key| !is_known(key)) {
-            let names: Vec<_> = PERCENTILES.iter().map(|(name, _)| *name).chain([BANDWIDTH]).collect();
+            let names: Vec<_> = PERCENTILES
+                .iter()
+                .map(|(name, _)| *name)
+                .chain([BANDWIDTH])
+                .collect();
             let unknown = unknown.escape_debug();
-            return Err(format!("there is no key `{unknown}`; there are {}", names.join(", ")));
+            return Err(format!(
+                "there is no key `{unknown}`; there are {}",
+                names.join(", ")
+            ));
         }
         let mut points = Vec::new();
         let mut before = ("", MIN_MS);
         for (key, deviate) in PERCENTILES {
             let Some(&ms) = table.get(key) else { continue };
             if !(MIN_MS..=MAX_MS).contains(&ms) {
-                return Err(format!("`{key}` must be a number from {MIN_MS} to {MAX_MS}"));
+                return Err(format!(
+                    "`{key}` must be a number from {MIN_MS} to {MAX_MS}"
+                ));
             }
             if ms < before.1 {
                 return Err(format!("`{key}` must not be below `{}`", before.0));
@@ -73,7 +85,10 @@ impl TryFrom<BTreeMap<String, f64>> for Times {
         if bytes_per_second.is_some_and(|bytes| !(1.0..=1e12).contains(&bytes)) {
             return Err(format!("`{BANDWIDTH}` must be a number from 1 to 1e12"));
         }
-        Ok(Self { points, bytes_per_second })
+        Ok(Self {
+            points,
+            bytes_per_second,
+        })
     }
 }
 
@@ -90,7 +105,8 @@ impl Times {
 
     /// The additional time for a body, in nanoseconds.
     pub(super) fn transfer_ns(&self, bytes: u64) -> u64 {
-        self.bytes_per_second.map_or(0, |per_second| (bytes as f64 / per_second * 1e9) as u64)
+        self.bytes_per_second
+            .map_or(0, |per_second| (bytes as f64 / per_second * 1e9) as u64)
     }
 }
 
@@ -107,7 +123,10 @@ mod tests {
     use rand::rngs::SmallRng;
 
     fn table(entries: &[(&str, f64)]) -> BTreeMap<String, f64> {
-        entries.iter().map(|(key, value)| ((*key).to_owned(), *value)).collect()
+        entries
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), *value))
+            .collect()
     }
 
     /// What share of draws lies below a percentile.
@@ -151,10 +170,18 @@ mod tests {
 
     #[test]
     fn hits_given_percentiles_and_extrapolates_the_tail() {
-        let given = [("p10_ms", 8.0), ("p50_ms", 10.0), ("p90_ms", 20.0), ("p99_ms", 80.0)];
+        let given = [
+            ("p10_ms", 8.0),
+            ("p50_ms", 10.0),
+            ("p90_ms", 20.0),
+            ("p99_ms", 80.0),
+        ];
         let times = Times::try_from(table(&given)).unwrap();
         for (key, ms) in given {
-            let (_, deviate) = PERCENTILES.into_iter().find(|(name, _)| *name == key).unwrap();
+            let (_, deviate) = PERCENTILES
+                .into_iter()
+                .find(|(name, _)| *name == key)
+                .unwrap();
             assert_eq!(times.at_ns(deviate), (ms * 1e6) as u64, "{key}");
         }
         assert_eq!(times.at_ns(9.0), times.at_ns(FURTHEST));
@@ -167,8 +194,16 @@ mod tests {
     #[test]
     fn transfer_time_follows_the_bandwidth() {
         let mut entries = vec![("p50_ms", 1.0), ("p99_ms", 2.0)];
-        assert_eq!(Times::try_from(table(&entries)).unwrap().transfer_ns(1 << 30), 0);
+        assert_eq!(
+            Times::try_from(table(&entries))
+                .unwrap()
+                .transfer_ns(1 << 30),
+            0
+        );
         entries.push((BANDWIDTH, 1e6));
-        assert_eq!(Times::try_from(table(&entries)).unwrap().transfer_ns(2_500), 2_500_000);
+        assert_eq!(
+            Times::try_from(table(&entries)).unwrap().transfer_ns(2_500),
+            2_500_000
+        );
     }
 }

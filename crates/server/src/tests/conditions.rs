@@ -24,35 +24,80 @@ const FAILED: (u16, &str) = (412, "PreconditionFailed");
 
 async fn a_put_under_conditions(s: &TestServer) {
     let put = |body: &'static str| {
-        s.sdk.put_object().bucket(BUCKET).key("key").body(ByteStream::from_static(body.as_bytes()))
+        s.sdk
+            .put_object()
+            .bucket(BUCKET)
+            .key("key")
+            .body(ByteStream::from_static(body.as_bytes()))
     };
-    assert_eq!(refusal(&put("0").if_match("\"x\"").send().await.unwrap_err()), (404, "NoSuchKey"));
+    assert_eq!(
+        refusal(&put("0").if_match("\"x\"").send().await.unwrap_err()),
+        (404, "NoSuchKey")
+    );
     assert_eq!(s.get("key").await, None);
-    let one = put("1").if_none_match("*").send().await.unwrap().e_tag.unwrap();
-    assert_eq!(refusal(&put("2").if_none_match("*").send().await.unwrap_err()), FAILED);
-    assert_eq!(refusal(&put("2").if_none_match(&one).send().await.unwrap_err()), FAILED);
-    assert_eq!(refusal(&put("2").if_match("\"x\"").send().await.unwrap_err()), FAILED);
+    let one = put("1")
+        .if_none_match("*")
+        .send()
+        .await
+        .unwrap()
+        .e_tag
+        .unwrap();
+    assert_eq!(
+        refusal(&put("2").if_none_match("*").send().await.unwrap_err()),
+        FAILED
+    );
+    assert_eq!(
+        refusal(&put("2").if_none_match(&one).send().await.unwrap_err()),
+        FAILED
+    );
+    assert_eq!(
+        refusal(&put("2").if_match("\"x\"").send().await.unwrap_err()),
+        FAILED
+    );
     assert_eq!(s.get("key").await, Some(Bytes::from("1")));
     let two = put("2").if_match(&one).send().await.unwrap().e_tag.unwrap();
     assert_ne!(one, two);
-    assert_eq!(refusal(&put("3").if_match(&one).send().await.unwrap_err()), FAILED);
-    let three = put("3").if_none_match(&one).send().await.unwrap().e_tag.unwrap();
+    assert_eq!(
+        refusal(&put("3").if_match(&one).send().await.unwrap_err()),
+        FAILED
+    );
+    let three = put("3")
+        .if_none_match(&one)
+        .send()
+        .await
+        .unwrap()
+        .e_tag
+        .unwrap();
     assert_eq!(s.get("key").await, Some(Bytes::from("3")));
     // The same bytes are another write, and so another ETag.
-    assert_ne!(put("3").if_match("*").send().await.unwrap().e_tag.unwrap(), three);
+    assert_ne!(
+        put("3").if_match("*").send().await.unwrap().e_tag.unwrap(),
+        three
+    );
 }
 
 async fn a_copy_under_conditions(s: &TestServer) {
     s.put("from", "new").await;
     let etag = s.put("to", "old").await;
     let copy = |name: &'static str, value: String| {
-        let request = s.sdk.copy_object().bucket(BUCKET).key("to").copy_source(format!("{BUCKET}/from"));
+        let request = s
+            .sdk
+            .copy_object()
+            .bucket(BUCKET)
+            .key("to")
+            .copy_source(format!("{BUCKET}/from"));
         request.customize().mutate_request(move |request| {
             request.headers_mut().insert(name, value.clone());
         })
     };
-    assert_eq!(refusal(&copy("if-none-match", "*".into()).send().await.unwrap_err()), FAILED);
-    assert_eq!(refusal(&copy("if-match", "\"x\"".into()).send().await.unwrap_err()), FAILED);
+    assert_eq!(
+        refusal(&copy("if-none-match", "*".into()).send().await.unwrap_err()),
+        FAILED
+    );
+    assert_eq!(
+        refusal(&copy("if-match", "\"x\"".into()).send().await.unwrap_err()),
+        FAILED
+    );
     assert_eq!(s.get("to").await, Some(Bytes::from("old")));
     copy("if-match", etag).send().await.unwrap();
     assert_eq!(s.get("to").await, Some(Bytes::from("new")));
@@ -61,10 +106,16 @@ async fn a_copy_under_conditions(s: &TestServer) {
 async fn a_delete_under_conditions(s: &TestServer) {
     let etag = s.put("key", "1").await;
     let delete = || s.sdk.delete_object().bucket(BUCKET).key("key");
-    assert_eq!(refusal(&delete().if_match("\"x\"").send().await.unwrap_err()), FAILED);
+    assert_eq!(
+        refusal(&delete().if_match("\"x\"").send().await.unwrap_err()),
+        FAILED
+    );
     assert!(s.get("key").await.is_some());
     delete().if_match(&etag).send().await.unwrap();
-    assert_eq!(refusal(&delete().if_match(&etag).send().await.unwrap_err()), (404, "NoSuchKey"));
+    assert_eq!(
+        refusal(&delete().if_match(&etag).send().await.unwrap_err()),
+        (404, "NoSuchKey")
+    );
 }
 
 async fn one_of_twenty_creations_succeeds(s: &TestServer) {
@@ -72,7 +123,15 @@ async fn one_of_twenty_creations_succeeds(s: &TestServer) {
         let key = format!("race/{round}");
         let creations = (0..20).map(|i| {
             let body = ByteStream::from(format!("{i}").into_bytes());
-            tokio::spawn(s.sdk.put_object().bucket(BUCKET).key(&key).if_none_match("*").body(body).send())
+            tokio::spawn(
+                s.sdk
+                    .put_object()
+                    .bucket(BUCKET)
+                    .key(&key)
+                    .if_none_match("*")
+                    .body(body)
+                    .send(),
+            )
         });
         let mut winners = Vec::new();
         for (i, result) in join_all(creations).await.into_iter().enumerate() {
@@ -82,9 +141,19 @@ async fn one_of_twenty_creations_succeeds(s: &TestServer) {
             }
         }
         assert_eq!(winners.len(), 1, "round {round}: {winners:?}");
-        let got = s.sdk.get_object().bucket(BUCKET).key(&key).send().await.unwrap();
+        let got = s
+            .sdk
+            .get_object()
+            .bucket(BUCKET)
+            .key(&key)
+            .send()
+            .await
+            .unwrap();
         assert_eq!(got.e_tag.as_deref(), Some(winners[0].1.as_str()));
-        assert_eq!(got.body.collect().await.unwrap().into_bytes(), format!("{}", winners[0].0));
+        assert_eq!(
+            got.body.collect().await.unwrap().into_bytes(),
+            format!("{}", winners[0].0)
+        );
     }
 }
 
@@ -92,12 +161,28 @@ async fn compare_and_swap_loses_no_increment(s: &TestServer) {
     s.put("counter", "0").await;
     let increment = || async {
         loop {
-            let got = s.sdk.get_object().bucket(BUCKET).key("counter").send().await.unwrap();
+            let got = s
+                .sdk
+                .get_object()
+                .bucket(BUCKET)
+                .key("counter")
+                .send()
+                .await
+                .unwrap();
             let etag = got.e_tag.clone().unwrap();
             let text = got.body.collect().await.unwrap().into_bytes();
             let next = std::str::from_utf8(&text).unwrap().parse::<u32>().unwrap() + 1;
             let body = ByteStream::from(next.to_string().into_bytes());
-            match s.sdk.put_object().bucket(BUCKET).key("counter").if_match(&etag).body(body).send().await {
+            match s
+                .sdk
+                .put_object()
+                .bucket(BUCKET)
+                .key("counter")
+                .if_match(&etag)
+                .body(body)
+                .send()
+                .await
+            {
                 Ok(put) => return put.e_tag.unwrap(),
                 Err(error) => assert_eq!(refusal(&error), FAILED),
             }
@@ -120,15 +205,30 @@ async fn object_store_creates_and_updates(s: &TestServer) {
     let key = Path::from("key");
     let create = || PutOptions::from(PutMode::Create);
     let one = store.put_opts(&key, "1".into(), create()).await.unwrap();
-    let again = store.put_opts(&key, "2".into(), create()).await.unwrap_err();
+    let again = store
+        .put_opts(&key, "2".into(), create())
+        .await
+        .unwrap_err();
     assert!(matches!(again, Error::AlreadyExists { .. }), "{again}");
     let update = |e_tag: &Option<String>| {
-        PutOptions::from(PutMode::Update(UpdateVersion { e_tag: e_tag.clone(), version: None }))
+        PutOptions::from(PutMode::Update(UpdateVersion {
+            e_tag: e_tag.clone(),
+            version: None,
+        }))
     };
-    let two = store.put_opts(&key, "2".into(), update(&one.e_tag)).await.unwrap();
-    let stale = store.put_opts(&key, "3".into(), update(&one.e_tag)).await.unwrap_err();
+    let two = store
+        .put_opts(&key, "2".into(), update(&one.e_tag))
+        .await
+        .unwrap();
+    let stale = store
+        .put_opts(&key, "3".into(), update(&one.e_tag))
+        .await
+        .unwrap_err();
     assert!(matches!(stale, Error::Precondition { .. }), "{stale}");
-    store.put_opts(&key, "3".into(), update(&two.e_tag)).await.unwrap();
+    store
+        .put_opts(&key, "3".into(), update(&two.e_tag))
+        .await
+        .unwrap();
     assert_eq!(s.get("key").await, Some(Bytes::from("3")));
 }
 

@@ -9,7 +9,11 @@ use percent_encoding::percent_decode_str;
 use super::access::raw;
 use super::{BUCKET, TestServer, on_both_stores, refusal};
 
-on_both_stores!(every_key_is_representable, a_key_has_at_most_1024_bytes, paths_that_are_no_keys_are_refused,);
+on_both_stores!(
+    every_key_is_representable,
+    a_key_has_at_most_1024_bytes,
+    paths_that_are_no_keys_are_refused,
+);
 
 fn awkward_keys() -> Vec<String> {
     let mut keys: Vec<String> = [
@@ -76,22 +80,53 @@ async fn every_key_is_representable(s: &TestServer) {
         s.put(key, format!("{i}")).await;
     }
     for (i, key) in keys.iter().enumerate() {
-        assert_eq!(s.get(key).await, Some(Bytes::from(format!("{i}"))), "{key:?}");
+        assert_eq!(
+            s.get(key).await,
+            Some(Bytes::from(format!("{i}"))),
+            "{key:?}"
+        );
     }
-    let list = s.sdk.list_objects_v2().bucket(BUCKET).encoding_type(EncodingType::Url).send().await.unwrap();
-    let listed: Vec<_> = list.contents().iter().map(|object| decoded(object.key().unwrap())).collect();
+    let list = s
+        .sdk
+        .list_objects_v2()
+        .bucket(BUCKET)
+        .encoding_type(EncodingType::Url)
+        .send()
+        .await
+        .unwrap();
+    let listed: Vec<_> = list
+        .contents()
+        .iter()
+        .map(|object| decoded(object.key().unwrap()))
+        .collect();
     keys.sort();
     assert_eq!(listed, keys);
     if let Some(dir) = &s.dir {
         let beside: Vec<_> = names(dir.path());
-        assert_eq!(beside, ["data"], "something was written outside the data directory");
-        assert_eq!(names(&dir.path().join("data")), ["buckets", "s3mq.lock", "tmp"]);
+        assert_eq!(
+            beside,
+            ["data"],
+            "something was written outside the data directory"
+        );
+        assert_eq!(
+            names(&dir.path().join("data")),
+            ["buckets", "s3mq.lock", "tmp"]
+        );
         assert_eq!(names(&dir.path().join("data/buckets")), [BUCKET]);
         assert!(names(&dir.path().join("data/tmp")).is_empty());
-        assert_eq!(names(&dir.path().join("data/buckets/bucket")).len(), keys.len());
+        assert_eq!(
+            names(&dir.path().join("data/buckets/bucket")).len(),
+            keys.len()
+        );
     }
     for key in &keys {
-        s.sdk.delete_object().bucket(BUCKET).key(key).send().await.unwrap();
+        s.sdk
+            .delete_object()
+            .bucket(BUCKET)
+            .key(key)
+            .send()
+            .await
+            .unwrap();
         assert_eq!(s.get(key).await, None, "{key:?}");
     }
     if let Some(dir) = &s.dir {
@@ -100,7 +135,14 @@ async fn every_key_is_representable(s: &TestServer) {
 }
 
 async fn a_key_has_at_most_1024_bytes(s: &TestServer) {
-    let put = s.sdk.put_object().bucket(BUCKET).key("x".repeat(1025)).send().await.unwrap_err();
+    let put = s
+        .sdk
+        .put_object()
+        .bucket(BUCKET)
+        .key("x".repeat(1025))
+        .send()
+        .await
+        .unwrap_err();
     assert_eq!(refusal(&put), (400, "KeyTooLongError"));
 }
 
@@ -109,7 +151,9 @@ fn decoded(key: &str) -> String {
 }
 
 fn names(dir: &Path) -> Vec<String> {
-    let entries = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name());
+    let entries = std::fs::read_dir(dir)
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name());
     let mut names: Vec<_> = entries.map(|name| name.into_string().unwrap()).collect();
     names.sort();
     names
@@ -136,15 +180,25 @@ async fn paths_that_are_no_keys_are_refused(s: &TestServer) {
     ] {
         for method in ["GET", "PUT", "DELETE"] {
             let answer = raw(s, &format!("{method} {path}")).await;
-            assert!(answer.starts_with("HTTP/1.1 4"), "{method} {path}: {answer}");
+            assert!(
+                answer.starts_with("HTTP/1.1 4"),
+                "{method} {path}: {answer}"
+            );
         }
     }
     assert_eq!(s.get("key").await, Some(Bytes::from("value")));
     let list = s.sdk.list_objects_v2().bucket(BUCKET).send().await.unwrap();
     assert_eq!(list.contents().len(), 1);
     if let Some(dir) = &s.dir {
-        assert_eq!(names(dir.path()), ["data"], "something was written outside the data directory");
-        assert_eq!(names(&dir.path().join("data")), ["buckets", "s3mq.lock", "tmp"]);
+        assert_eq!(
+            names(dir.path()),
+            ["data"],
+            "something was written outside the data directory"
+        );
+        assert_eq!(
+            names(&dir.path().join("data")),
+            ["buckets", "s3mq.lock", "tmp"]
+        );
         assert_eq!(names(&dir.path().join("data/buckets")), [BUCKET]);
     }
 }

@@ -15,29 +15,65 @@ on_both_stores!(identifies_itself);
 async fn identifies_itself(s: &TestServer) {
     let address = s.server.address;
     assert_ne!(address.port(), 0);
-    assert_eq!(s.server.endpoint(), format!("http://127.0.0.1:{}", address.port()));
+    assert_eq!(
+        s.server.endpoint(),
+        format!("http://127.0.0.1:{}", address.port())
+    );
 }
 
 #[tokio::test]
 async fn given_credentials_are_used() {
-    let credentials = super::Credentials { access_key: "user".to_owned(), secret_key: "secret".to_owned() };
-    let server =
-        Server::start(Config { credentials: Some(credentials.clone()), ..config(None) }).await.unwrap();
+    let credentials = super::Credentials {
+        access_key: "user".to_owned(),
+        secret_key: "secret".to_owned(),
+    };
+    let server = Server::start(Config {
+        credentials: Some(credentials.clone()),
+        ..config(None)
+    })
+    .await
+    .unwrap();
     assert_eq!(server.credentials().access_key, "user");
-    sdk(&server, &credentials).head_bucket().bucket(BUCKET).send().await.unwrap();
+    sdk(&server, &credentials)
+        .head_bucket()
+        .bucket(BUCKET)
+        .send()
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn a_restart_keeps_all_objects() {
     let s = TestServer::on_disk().await;
-    let request = s.sdk.put_object().bucket(BUCKET).key("a/b").body(Bytes::from("value").into());
-    request.content_type("text/plain").metadata("colour", "blue").send().await.unwrap();
+    let request = s
+        .sdk
+        .put_object()
+        .bucket(BUCKET)
+        .key("a/b")
+        .body(Bytes::from("value").into());
+    request
+        .content_type("text/plain")
+        .metadata("colour", "blue")
+        .send()
+        .await
+        .unwrap();
     s.put("replaced", "1").await;
     s.put("replaced", "2").await;
     s.put("deleted", "x").await;
-    s.sdk.delete_object().bucket(BUCKET).key("deleted").send().await.unwrap();
+    s.sdk
+        .delete_object()
+        .bucket(BUCKET)
+        .key("deleted")
+        .send()
+        .await
+        .unwrap();
     s.put("empty", "").await;
-    s.sdk.create_bucket().bucket("another").send().await.unwrap();
+    s.sdk
+        .create_bucket()
+        .bucket("another")
+        .send()
+        .await
+        .unwrap();
     let head = |s: &TestServer| s.sdk.head_object().bucket(BUCKET).key("a/b").send();
     let before = head(&s).await.unwrap();
 
@@ -51,12 +87,21 @@ async fn a_restart_keeps_all_objects() {
     assert_eq!(s.get("replaced").await, Some(Bytes::from("2")));
     assert_eq!(s.get("empty").await, Some(Bytes::new()));
     let list = s.sdk.list_objects_v2().bucket(BUCKET).send().await.unwrap();
-    let keys: Vec<_> = list.contents().iter().map(|object| object.key().unwrap()).collect();
+    let keys: Vec<_> = list
+        .contents()
+        .iter()
+        .map(|object| object.key().unwrap())
+        .collect();
     assert_eq!(keys, ["a/b", "empty", "replaced"]);
     s.sdk.head_bucket().bucket("another").send().await.unwrap();
 
     // Conditions still match the ETag from before the restart, and new writes count as later.
-    let put = s.sdk.put_object().bucket(BUCKET).key("a/b").body(Bytes::from("new").into());
+    let put = s
+        .sdk
+        .put_object()
+        .bucket(BUCKET)
+        .key("a/b")
+        .body(Bytes::from("new").into());
     put.if_match(before.e_tag().unwrap()).send().await.unwrap();
     let s = s.restart().await;
     assert_eq!(s.get("a/b").await, Some(Bytes::from("new")));
@@ -68,7 +113,13 @@ async fn leftovers_of_a_killed_server_are_cleaned_up() {
     let s = TestServer::on_disk().await;
     s.put("key", "first").await;
     let bucket = s.dir.as_ref().unwrap().path().join("data/buckets/bucket");
-    let only = |dir: &Path| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).next().unwrap();
+    let only = |dir: &Path| {
+        fs::read_dir(dir)
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+            .next()
+            .unwrap()
+    };
     let first = only(&bucket);
     let saved = fs::read(&first).unwrap();
     s.put("key", "second").await;
@@ -86,7 +137,10 @@ async fn leftovers_of_a_killed_server_are_cleaned_up() {
     assert_eq!(list.contents().len(), 1);
     assert!(fs::read_dir(&tmp).unwrap().next().is_none());
     assert!(second.exists() && !first.exists());
-    assert!(bucket.join("notes.txt").exists(), "what is not ours is left alone");
+    assert!(
+        bucket.join("notes.txt").exists(),
+        "what is not ours is left alone"
+    );
 }
 
 #[tokio::test]
@@ -94,7 +148,10 @@ async fn a_second_server_on_one_directory_is_refused() {
     let s = TestServer::on_disk().await;
     let path = s.dir.as_ref().unwrap().path().join("data");
     let second = Server::start(config(Some(&path))).await.unwrap_err();
-    assert!(matches!(second, ServerError::DataDirInUse { .. }), "{second}");
+    assert!(
+        matches!(second, ServerError::DataDirInUse { .. }),
+        "{second}"
+    );
     s.put("key", "value").await;
     let s = s.restart().await;
     assert_eq!(s.get("key").await, Some(Bytes::from("value")));
@@ -103,7 +160,10 @@ async fn a_second_server_on_one_directory_is_refused() {
 #[tokio::test]
 async fn startup_errors_name_their_cause() {
     let first = Server::start(config(None)).await.unwrap();
-    let taken = Config { listen: first.address, ..config(None) };
+    let taken = Config {
+        listen: first.address,
+        ..config(None)
+    };
     let error = Server::start(taken).await.unwrap_err();
     assert!(matches!(error, ServerError::AddressInUse { .. }), "{error}");
     assert!(error.to_string().contains("--listen"), "{error}");
@@ -121,9 +181,15 @@ async fn startup_errors_name_their_cause() {
     assert!(matches!(error, ServerError::NotADataDir { .. }), "{error}");
     assert!(dir.path().join("tmp/precious").exists());
 
-    let bad = Config { buckets: vec!["No Bucket".to_owned()], ..config(None) };
+    let bad = Config {
+        buckets: vec!["No Bucket".to_owned()],
+        ..config(None)
+    };
     let error = Server::start(bad).await.unwrap_err();
-    assert!(matches!(error, ServerError::InvalidBucket { .. }), "{error}");
+    assert!(
+        matches!(error, ServerError::InvalidBucket { .. }),
+        "{error}"
+    );
 }
 
 #[tokio::test]

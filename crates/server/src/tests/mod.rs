@@ -1,5 +1,6 @@
-//! One suite over both stores, through real HTTP, with the two clients that matter: the AWS SDK
-//! and `object_store`. Tests that depend on time are in `simulated`, or use `stopped_clock` if they need real sockets.
+//! One suite over both stores, through real HTTP, with the two clients that matter: the AWS SDK and
+//! `object_store`. Tests that depend on time are in `simulated`, or use `stopped_clock` if they
+//! need real sockets.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -49,12 +50,20 @@ impl TestServer {
     /// A server whose client tries nothing twice.
     async fn start(config: Config) -> Self {
         let server = Server::start(config).await.unwrap();
-        Self { sdk: without_retries(&sdk(&server, server.credentials())), server, dir: None }
+        Self {
+            sdk: without_retries(&sdk(&server, server.credentials())),
+            server,
+            dir: None,
+        }
     }
 
     async fn in_memory() -> Self {
         let server = Server::start(config(None)).await.unwrap();
-        Self { sdk: sdk(&server, server.credentials()), server, dir: None }
+        Self {
+            sdk: sdk(&server, server.credentials()),
+            server,
+            dir: None,
+        }
     }
 
     async fn on_disk() -> Self {
@@ -63,8 +72,14 @@ impl TestServer {
 
     async fn in_dir(dir: TempDir) -> Self {
         // Use a subdirectory, so that a test sees whether anything lands beside it.
-        let server = Server::start(config(Some(&dir.path().join("data")))).await.unwrap();
-        Self { sdk: sdk(&server, server.credentials()), server, dir: Some(dir) }
+        let server = Server::start(config(Some(&dir.path().join("data"))))
+            .await
+            .unwrap();
+        Self {
+            sdk: sdk(&server, server.credentials()),
+            server,
+            dir: Some(dir),
+        }
     }
 
     /// Ends the server and starts another one on the same directory.
@@ -74,12 +89,24 @@ impl TestServer {
     }
 
     fn object_store(&self, unsigned_payload: bool) -> AmazonS3 {
-        object_store_at(&self.server.endpoint(), self.server.credentials(), unsigned_payload)
+        object_store_at(
+            &self.server.endpoint(),
+            self.server.credentials(),
+            unsigned_payload,
+        )
     }
 
     async fn put(&self, key: &str, body: impl Into<Bytes>) -> String {
         let body = body.into().into();
-        let put = self.sdk.put_object().bucket(BUCKET).key(key).body(body).send().await.unwrap();
+        let put = self
+            .sdk
+            .put_object()
+            .bucket(BUCKET)
+            .key(key)
+            .body(body)
+            .send()
+            .await
+            .unwrap();
         put.e_tag.unwrap()
     }
 
@@ -99,12 +126,18 @@ fn unlimited() -> Arc<Budget> {
 }
 
 fn config(data_dir: Option<&Path>) -> Config {
-    Config { data_dir: data_dir.map(Path::to_owned), ..Config::in_memory(BUCKET) }
+    Config {
+        data_dir: data_dir.map(Path::to_owned),
+        ..Config::in_memory(BUCKET)
+    }
 }
 
 /// Options without timeouts, which a busy machine could exceed.
 fn client_options() -> ClientOptions {
-    ClientOptions::new().with_allow_http(true).with_timeout_disabled().with_connect_timeout_disabled()
+    ClientOptions::new()
+        .with_allow_http(true)
+        .with_timeout_disabled()
+        .with_connect_timeout_disabled()
 }
 
 fn object_store_at(endpoint: &str, credentials: &Credentials, unsigned_payload: bool) -> AmazonS3 {
@@ -152,12 +185,22 @@ fn sdk_at(endpoint: &str, credentials: &Credentials) -> Client {
 }
 
 fn without_retries(client: &Client) -> Client {
-    Client::from_conf(client.config().to_builder().retry_config(RetryConfig::disabled()).build())
+    Client::from_conf(
+        client
+            .config()
+            .to_builder()
+            .retry_config(RetryConfig::disabled())
+            .build(),
+    )
 }
 
 /// The status and code a server refused with.
 fn refusal<E: ProvideErrorMetadata>(error: &SdkError<E>) -> (u16, &str) {
-    let status = error.raw_response().expect("the server answered").status().as_u16();
+    let status = error
+        .raw_response()
+        .expect("the server answered")
+        .status()
+        .as_u16();
     (status, error.code().unwrap_or_default())
 }
 

@@ -32,18 +32,29 @@ fn stores() -> Vec<(Store, Option<TempDir>)> {
 
 fn put(store: &Store, bucket: &str, key: &str, conditions: &Conditions) -> S3Result<String> {
     let held = Arc::new(unlimited().take(4).unwrap());
-    let body = vec![Chunk { bytes: Bytes::from_static(b"body"), _held: held }];
-    Ok(store.put(bucket, key, conditions, Default::default(), body)?.etag)
+    let body = vec![Chunk {
+        bytes: Bytes::from_static(b"body"),
+        _held: held,
+    }];
+    Ok(store
+        .put(bucket, key, conditions, Default::default(), body)?
+        .etag)
 }
 
 fn if_match(etag: &str) -> Conditions {
     let etag = ETagCondition::ETag(ETag::Strong(etag.to_owned()));
-    Conditions { if_match: Some(etag), if_none_match: None }
+    Conditions {
+        if_match: Some(etag),
+        if_none_match: None,
+    }
 }
 
 #[test]
 fn one_of_many_creations_succeeds() {
-    let create = Conditions { if_match: None, if_none_match: Some(ETagCondition::Any) };
+    let create = Conditions {
+        if_match: None,
+        if_none_match: Some(ETagCondition::Any),
+    };
     for (store, _dir) in stores() {
         let start = Barrier::new(8);
         let created = thread::scope(|scope| {
@@ -60,7 +71,10 @@ fn one_of_many_creations_succeeds() {
                     })
                 })
                 .collect();
-            threads.into_iter().map(|thread| thread.join().unwrap()).sum::<usize>()
+            threads
+                .into_iter()
+                .map(|thread| thread.join().unwrap())
+                .sum::<usize>()
         });
         assert_eq!(created, 300);
     }
@@ -70,7 +84,8 @@ fn one_of_many_creations_succeeds() {
 fn no_update_is_lost() {
     for (store, _dir) in stores() {
         let first = put(&store, BUCKET, "key", &Conditions::default()).unwrap();
-        // Each update names the value that it replaced. If an update were lost, two would name the same value.
+        // Each update names the value that it replaced. If an update were lost, two would name the
+        // same value.
         let replaced = thread::scope(|scope| {
             let update = || {
                 let mut replaced = Vec::new();
@@ -83,7 +98,10 @@ fn no_update_is_lost() {
                 replaced
             };
             let threads: Vec<_> = (0..4).map(|_| scope.spawn(update)).collect();
-            threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect::<Vec<_>>()
+            threads
+                .into_iter()
+                .flat_map(|thread| thread.join().unwrap())
+                .collect::<Vec<_>>()
         });
         let mut distinct = replaced.clone();
         distinct.sort();
@@ -132,11 +150,16 @@ async fn a_read_that_races_an_overwrite_gets_the_new_object() {
         let writer = {
             let store = service.store.clone();
             tokio::task::spawn_blocking(move || {
-                (0..3000).for_each(|_| drop(put(&store, BUCKET, "key", &Conditions::default()).unwrap()));
+                (0..3000).for_each(|_| {
+                    drop(put(&store, BUCKET, "key", &Conditions::default()).unwrap())
+                });
             })
         };
         while !writer.is_finished() {
-            service.read(BUCKET, "key", None, &ReadConditions::default()).await.unwrap();
+            service
+                .read(BUCKET, "key", None, &ReadConditions::default())
+                .await
+                .unwrap();
         }
         writer.await.unwrap();
     }

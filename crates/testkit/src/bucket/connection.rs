@@ -43,13 +43,20 @@ impl<L: Ledger> HttpService for Connection<L> {
         let (mut request, body) = request.into_parts();
         let (body, bucket) = (body.collect().await?.to_bytes(), &self.bucket);
         let (is_put, table) = (request.method == Method::PUT, bucket.lock().ledger.table());
-        let delay = if is_put { bucket.lock().put_delay } else { bucket.lock().other_delay };
+        let delay = if is_put {
+            bucket.lock().put_delay
+        } else {
+            bucket.lock().other_delay
+        };
         tokio::time::sleep(delay).await;
         let is_commit = is_put && request.uri.path().contains("/_delta_log/");
         self.pass(is_put.then_some(Frozen::BeforeAPut)).await;
         self.pass(is_commit.then_some(Frozen::BeforeACommit)).await;
         if self.is_cut_off() {
-            bucket.lock().late_puts.extend(is_put.then_some((request, body)));
+            bucket
+                .lock()
+                .late_puts
+                .extend(is_put.then_some((request, body)));
             return Ok(refusal(504, ""));
         }
         if is_put && bucket.lock().is_racy && !bucket.lock().refuses(&request) {
@@ -60,10 +67,15 @@ impl<L: Ledger> HttpService for Connection<L> {
             let mut bucket = bucket.lock();
             bucket.now_ms = s3mq_clock::wall_us() / 1_000 + bucket.ahead_ms;
             let hash = || format!("{:x}", XxHash64::oneshot(0, &body));
-            let (number, content) = (self.number, str::from_utf8(&body).map_or_else(|_| hash(), Into::into));
+            let (number, content) = (
+                self.number,
+                str::from_utf8(&body).map_or_else(|_| hash(), Into::into),
+            );
             let target = request.uri.path_and_query().unwrap();
-            let line =
-                format!("{} ms, process {number}: {} {target} {content}", bucket.now_ms, request.method);
+            let line = format!(
+                "{} ms, process {number}: {} {target} {content}",
+                bucket.now_ms, request.method
+            );
             bucket.requests.push(line);
             let is_late = bucket.ledger.is_too_late(&bucket.objects, &request, table);
             match bucket.outage {
@@ -72,7 +84,9 @@ impl<L: Ledger> HttpService for Connection<L> {
                 _ => bucket.serve(&request, body),
             }
         };
-        answer.headers_mut().insert("date", date(bucket.lock().now_ms).parse().unwrap());
+        answer
+            .headers_mut()
+            .insert("date", date(bucket.lock().now_ms).parse().unwrap());
         self.pass(is_put.then_some(Frozen::AfterAPut)).await;
         Ok(answer)
     }

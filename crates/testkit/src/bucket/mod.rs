@@ -1,10 +1,13 @@
-//! A bucket whose objects and faults a test reads and changes at any moment. Each simulated process has a [`Connection`],
-//! by which the test freezes it or cuts it off.
+//! A bucket whose objects and faults a test reads and changes at any moment. Each simulated process
+//! has a [`Connection`], by which the test freezes it or cuts it off.
 //!
-//! The bucket has traits of older MinIO that the embedded server lacks: `If-Match` on a missing key creates it, and a key
-//! that is being overwritten may seem to be missing.
+//! The bucket has traits of older MinIO that the embedded server lacks: `If-Match` on a missing key
+//! creates it, and a key that is being overwritten may seem to be missing.
 
-#![allow(missing_docs, reason = "most fields and variants are plain from their names")]
+#![allow(
+    missing_docs,
+    reason = "most fields and variants are plain from their names"
+)]
 
 mod connection;
 mod notifications;
@@ -67,12 +70,14 @@ pub struct Bucket<L = ()> {
     pub other_delay: Duration,
     /// How far the store's clock is ahead of the hosts'.
     pub ahead_ms: i64,
-    /// How far the clock of the node that dates leases is behind the clock of the node that answers.
+    /// How far the clock of the node that dates leases is behind the clock of the node that
+    /// answers.
     pub written_behind_ms: i64,
-    /// The status and code of an outage, and the requests that it affects. Without a code, a gateway answers
-    /// in the store's place.
+    /// The status and code of an outage, and the requests that it affects. Without a code, a
+    /// gateway answers in the store's place.
     pub outage: Option<(u16, &'static str, Of)>,
-    /// Whether keys that were just overwritten are left out of some listings, and now and then not found.
+    /// Whether keys that were just overwritten are left out of some listings, and now and then not
+    /// found.
     pub is_a_cluster: bool,
     /// This many listings lack the keys that contain this text.
     pub unlisted: (&'static str, u32),
@@ -82,7 +87,8 @@ pub struct Bucket<L = ()> {
     pub is_racy: bool,
     /// Requests whose address contains this text are denied.
     pub denied: Option<&'static str>,
-    /// With the next request for a key that ends in this text, the bucket has these objects instead.
+    /// With the next request for a key that ends in this text, the bucket has these objects
+    /// instead.
     pub replaced: Option<(&'static str, Objects)>,
     /// Changes the next log entry that the store returns and that adds a file.
     pub changed_entry: Option<fn(&str) -> String>,
@@ -132,20 +138,32 @@ pub enum Of {
 
 impl Of {
     fn includes(self, request: &Parts) -> bool {
-        let (key, is_read) = (key_of(request), matches!(request.method, Method::GET | Method::HEAD));
+        let (key, is_read) = (
+            key_of(request),
+            matches!(request.method, Method::GET | Method::HEAD),
+        );
         match self {
             Self::All => true,
             Self::ReadsOfKey(end) => is_read && key.ends_with(end),
             Self::Writes => request.method == Method::PUT,
             Self::Reads => is_read && !key.is_empty(),
-            Self::ReadsOfDataFiles => is_read && key.ends_with(".parquet") && !key.contains("/_delta_log/"),
+            Self::ReadsOfDataFiles => {
+                is_read && key.ends_with(".parquet") && !key.contains("/_delta_log/")
+            }
         }
     }
 }
 
 fn refusal(status: u16, code: &str) -> HttpResponse {
-    let body = if code.is_empty() { String::new() } else { format!("<Error><Code>{code}</Code></Error>") };
-    Response::builder().status(status).body(body.into()).unwrap()
+    let body = if code.is_empty() {
+        String::new()
+    } else {
+        format!("<Error><Code>{code}</Code></Error>")
+    };
+    Response::builder()
+        .status(status)
+        .body(body.into())
+        .unwrap()
 }
 
 fn date(ms: i64) -> String {
@@ -153,7 +171,11 @@ fn date(ms: i64) -> String {
 }
 
 fn key_of(request: &Parts) -> &str {
-    request.uri.path().trim_start_matches("/s3mq").trim_start_matches('/')
+    request
+        .uri
+        .path()
+        .trim_start_matches("/s3mq")
+        .trim_start_matches('/')
 }
 
 impl<L: Ledger> Bucket<L> {
@@ -167,7 +189,10 @@ impl<L: Ledger> Bucket<L> {
     fn refuses(&self, request: &Parts) -> bool {
         self.objects.get(key_of(request)).is_some_and(|old| {
             request.headers.contains_key("if-none-match")
-                || request.headers.get("if-match").is_some_and(|tag| *tag != old.e_tag)
+                || request
+                    .headers
+                    .get("if-match")
+                    .is_some_and(|tag| *tag != old.e_tag)
         })
     }
 
@@ -178,9 +203,12 @@ impl<L: Ledger> Bucket<L> {
             && random::fraction() < probability
     }
 
-    /// Whether a GET is answered with 404 although the key exists. Random misses never come twice in a row.
+    /// Whether a GET is answered with 404 although the key exists. Random misses never come twice
+    /// in a row.
     fn hides(&mut self, key: &str) -> bool {
-        let Some(object) = self.objects.get(key) else { return false };
+        let Some(object) = self.objects.get(key) else {
+            return false;
+        };
         if self.not_found.1 > 0 && key.contains(self.not_found.0) {
             self.not_found.1 -= 1;
         } else if self.now_ms - self.last_not_found_ms > 3_000 && self.seems_missing(object, 0.3) {
@@ -196,36 +224,63 @@ impl<L: Ledger> Bucket<L> {
         if let Some((_, objects)) = self.replaced.take_if(|(end, _)| key.ends_with(*end)) {
             self.objects = objects;
         }
-        if self.denied.is_some_and(|text| request.uri.to_string().contains(text)) {
+        if self
+            .denied
+            .is_some_and(|text| request.uri.to_string().contains(text))
+        {
             return refusal(403, "AccessDenied");
         }
         if request.method == Method::GET && self.hides(key) {
             return refusal(404, "NoSuchKey");
         }
-        let header = |name| request.headers.get(name).map(|value| value.to_str().unwrap());
+        let header = |name| {
+            request
+                .headers
+                .get(name)
+                .map(|value| value.to_str().unwrap())
+        };
         let answer = Response::builder();
         let answer = match (request.method.as_str(), self.objects.get(key)) {
-            ("GET", _) if request.uri.query().is_some_and(|query| query.starts_with("events=")) => {
+            ("GET", _)
+                if request
+                    .uri
+                    .query()
+                    .is_some_and(|query| query.starts_with("events=")) =>
+            {
                 self.notifications.listen(request.uri.query().unwrap())
             }
-            ("GET", _) if key.is_empty() => answer.body(self.list(request.uri.query().unwrap()).into()),
+            ("GET", _) if key.is_empty() => {
+                answer.body(self.list(request.uri.query().unwrap()).into())
+            }
             ("GET", None) => return refusal(404, "NoSuchKey"),
             ("HEAD", None) => return refusal(404, ""),
-            ("GET" | "HEAD", Some(Object { body, written_ms, e_tag, .. })) => {
+            (
+                "GET" | "HEAD",
+                Some(Object {
+                    body,
+                    written_ms,
+                    e_tag,
+                    ..
+                }),
+            ) => {
                 let (mut answer, mut range) = (answer.header("etag", e_tag), 0..body.len());
                 if let Some((first, last)) =
                     header("range").and_then(|range| range["bytes=".len()..].split_once('-'))
                 {
                     range = first.parse().unwrap()..last.parse::<usize>().unwrap() + 1;
-                    answer = answer
-                        .status(206)
-                        .header("content-range", format!("bytes {first}-{last}/{}", body.len()));
+                    answer = answer.status(206).header(
+                        "content-range",
+                        format!("bytes {first}-{last}/{}", body.len()),
+                    );
                 }
                 let is_lease = body.starts_with(b"{\"generation\"");
                 let written_ms = written_ms - if is_lease { self.written_behind_ms } else { 0 };
-                let answer =
-                    answer.header("last-modified", date(written_ms)).header("content-length", range.len());
-                let entry = str::from_utf8(body).ok().filter(|text| text.contains("{\"add\""));
+                let answer = answer
+                    .header("last-modified", date(written_ms))
+                    .header("content-length", range.len());
+                let entry = str::from_utf8(body)
+                    .ok()
+                    .filter(|text| text.contains("{\"add\""));
                 let body = match entry.and_then(|entry| Some(self.changed_entry.take()?(entry))) {
                     Some(changed) => changed.into(),
                     None => self.ledger.as_read(key, body),
@@ -238,10 +293,16 @@ impl<L: Ledger> Bucket<L> {
                 self.writes += 1;
                 self.notifications.written(key, body.len());
                 self.ledger.written(&self.objects, key, &body, self.now_ms);
-                let object =
-                    Object { body, written_ms: self.now_ms, e_tag: self.writes.to_string(), is_overwritten };
+                let object = Object {
+                    body,
+                    written_ms: self.now_ms,
+                    e_tag: self.writes.to_string(),
+                    is_overwritten,
+                };
                 self.objects.insert(key.to_owned(), object);
-                answer.header("etag", self.writes).body(String::new().into())
+                answer
+                    .header("etag", self.writes)
+                    .body(String::new().into())
             }
             ("POST", _) => {
                 let mut deleted = String::new();
@@ -261,8 +322,12 @@ impl<L: Ledger> Bucket<L> {
 
     fn list(&mut self, query: &str) -> String {
         let query: HashMap<_, _> = url::form_urlencoded::parse(query.as_bytes()).collect();
-        let [prefix, after] = ["prefix", "start-after"].map(|name| query.get(name).map_or("", AsRef::as_ref));
-        let objects = self.objects.iter().filter(|(key, _)| key.starts_with(prefix) && key.as_str() > after);
+        let [prefix, after] =
+            ["prefix", "start-after"].map(|name| query.get(name).map_or("", AsRef::as_ref));
+        let objects = self
+            .objects
+            .iter()
+            .filter(|(key, _)| key.starts_with(prefix) && key.as_str() > after);
         let mut objects: Vec<_> = objects.collect();
         let (all, (text, times)) = (objects.len(), self.unlisted);
         objects.retain(|(key, _)| times == 0 || !key.contains(text));
@@ -275,6 +340,9 @@ impl<L: Ledger> Bucket<L> {
                 "<Contents><Key>{key}</Key><Size>{size}</Size><LastModified>{time}</LastModified></Contents>"
             )
         });
-        format!("<ListBucketResult>{}</ListBucketResult>", contents.collect::<String>())
+        format!(
+            "<ListBucketResult>{}</ListBucketResult>",
+            contents.collect::<String>()
+        )
     }
 }

@@ -41,36 +41,69 @@ async fn stored_rates(run: &Run) -> usize {
 #[s3mq_testkit::test]
 async fn skewed_clocks_are_corrected_within_one_put_and_one_get() {
     let world = World::new();
-    let skews_us = [0, 2_000_000, -2_000_000, 1_234_567, -50_000, 3_600_000_000, -3_600_000_000, 999];
-    let workers: Vec<_> =
-        (0..8).map(|index| world.worker_with(hello(index, None), skews_us[index])).collect();
-    let (steps, error) = world.leader(8, "--producers 4 --consumers 4").ends_within(60).await;
+    let skews_us = [
+        0,
+        2_000_000,
+        -2_000_000,
+        1_234_567,
+        -50_000,
+        3_600_000_000,
+        -3_600_000_000,
+        999,
+    ];
+    let workers: Vec<_> = (0..8)
+        .map(|index| world.worker_with(hello(index, None), skews_us[index]))
+        .collect();
+    let (steps, error) = world
+        .leader(8, "--producers 4 --consumers 4")
+        .ends_within(60)
+        .await;
     assert_eq!((steps.len(), &*error), (2, ""));
     let starts_ns = locked(&world.starts_ns).clone();
-    for (fleet, starts_ns) in steps.iter().map(|step| step.fleet.as_ref().unwrap()).zip(starts_ns.chunks(4)) {
-        assert!(fleet.uncertainty_us <= (PUT_MS + GET_MS) * 1_000, "{fleet:?}");
+    for (fleet, starts_ns) in steps
+        .iter()
+        .map(|step| step.fleet.as_ref().unwrap())
+        .zip(starts_ns.chunks(4))
+    {
+        assert!(
+            fleet.uncertainty_us <= (PUT_MS + GET_MS) * 1_000,
+            "{fleet:?}"
+        );
         let mut errors_us = Vec::new();
         for (host, skew_us) in fleet.hosts.iter().zip(skews_us) {
             for bounds in [host.offset_before, host.offset_after] {
-                assert!((bounds.min_us..=bounds.max_us).contains(&skew_us), "{host:?}");
+                assert!(
+                    (bounds.min_us..=bounds.max_us).contains(&skew_us),
+                    "{host:?}"
+                );
             }
             errors_us.push(host.offset_us - skew_us);
         }
         let (consumers, producers) = errors_us.split_at(4);
-        assert!(
-            consumers
+        assert!(consumers.iter().all(|to| {
+            producers
                 .iter()
-                .all(|to| producers.iter().all(|from| from.abs_diff(*to) <= fleet.uncertainty_us))
-        );
+                .all(|from| from.abs_diff(*to) <= fleet.uncertainty_us)
+        }));
         // The roles' clocks are wrong by these errors and no more.
-        let spread_us = producers.iter().max().unwrap().abs_diff(*producers.iter().min().unwrap());
-        assert_eq!(starts_ns.iter().max().unwrap() - starts_ns.iter().min().unwrap(), spread_us * 1_000);
+        let spread_us = producers
+            .iter()
+            .max()
+            .unwrap()
+            .abs_diff(*producers.iter().min().unwrap());
+        assert_eq!(
+            starts_ns.iter().max().unwrap() - starts_ns.iter().min().unwrap(),
+            spread_us * 1_000
+        );
     }
     for worker in workers {
         assert_eq!(worker.ends_within(1).await, "");
     }
     assert!(
-        world.keys().iter().all(|key| key == "run.json" || key.starts_with("results/")),
+        world
+            .keys()
+            .iter()
+            .all(|key| key == "run.json" || key.starts_with("results/")),
         "{:?}",
         world.keys()
     );
@@ -82,11 +115,20 @@ async fn a_gate_within_the_uncertainty_is_no_pass() {
     let world = World::new();
     let _workers = (world.worker("a"), world.worker("b"));
     let step = world.leader(2, "").ends_within(60).await.0.remove(0);
-    let (p50_us, uncertainty_us) =
-        (step.consumer.latency.as_ref().unwrap().p50_us, step.fleet.as_ref().unwrap().uncertainty_us);
-    let unmet =
-        |us: u64| crate::analysis::unmet(&[format!("p50<{}ms", us.div_ceil(1_000)).parse().unwrap()], &step);
-    says(&unmet(p50_us + uncertainty_us / 2).unwrap(), "clocks leave it open");
+    let (p50_us, uncertainty_us) = (
+        step.consumer.latency.as_ref().unwrap().p50_us,
+        step.fleet.as_ref().unwrap().uncertainty_us,
+    );
+    let unmet = |us: u64| {
+        crate::analysis::unmet(
+            &[format!("p50<{}ms", us.div_ceil(1_000)).parse().unwrap()],
+            &step,
+        )
+    };
+    says(
+        &unmet(p50_us + uncertainty_us / 2).unwrap(),
+        "clocks leave it open",
+    );
     assert_eq!(unmet(p50_us + uncertainty_us + 1), None);
 }
 
@@ -94,16 +136,36 @@ async fn a_gate_within_the_uncertainty_is_no_pass() {
 async fn messages_cross_hosts_and_right_clocks_are_left_alone() {
     let world = World::new();
     let _workers = ["a", "b", "c"].map(|name| world.worker(name));
-    let step = world.leader(3, "--tables 3 --producers 3").ends_within(60).await.0.remove(0);
-    for (host, (from, to)) in step.fleet.unwrap().hosts.iter().zip([(3, 1), (1, 2), (2, 3)]) {
-        assert_eq!(host.roles, [format!("consumer {to} of 3"), format!("producer {from} of 3")]);
+    let step = world
+        .leader(3, "--tables 3 --producers 3")
+        .ends_within(60)
+        .await
+        .0
+        .remove(0);
+    for (host, (from, to)) in step
+        .fleet
+        .unwrap()
+        .hosts
+        .iter()
+        .zip([(3, 1), (1, 2), (2, 3)])
+    {
+        assert_eq!(
+            host.roles,
+            [
+                format!("consumer {to} of 3"),
+                format!("producer {from} of 3")
+            ]
+        );
         assert_eq!(host.offset_us, 0);
     }
 }
 
 #[s3mq_testkit::test]
 async fn stale_reads_repeat_a_comparison_of_clocks_and_fail_if_they_last() {
-    for (ms, rates, words) in [(3_000, 2, ""), (15_000, 0, "worker a: it reads stale objects")] {
+    for (ms, rates, words) in [
+        (3_000, 2, ""),
+        (15_000, 0, "worker a: it reads stale objects"),
+    ] {
         let world = World::new();
         let (_worker, leader) = (world.worker("a"), world.leader(1, ""));
         for _ in 0..ms / 10 {
@@ -128,7 +190,10 @@ async fn orders_have_no_path_or_address_and_a_rate_lists_nothing() {
     let before = locked(&world.requests).clone();
     wait(10).await;
     let during = locked(&world.requests).since(&before);
-    assert!(during.attempts(Purpose::List) == 0 && during.total() <= 125, "{during:?}");
+    assert!(
+        during.attempts(Purpose::List) == 0 && during.total() <= 125,
+        "{during:?}"
+    );
     let written = locked(&world.written).take().unwrap();
     assert!(written.contains("\"topic\"") && !written.contains("private"));
 }
@@ -136,10 +201,22 @@ async fn orders_have_no_path_or_address_and_a_rate_lists_nothing() {
 #[s3mq_testkit::test]
 async fn a_lost_worker_is_named_and_finished_rates_stay() {
     for (fate, seconds, words) in [
-        ("killed", 30, "rate 2000: the producer failed: worker b has been silent for 20 s"),
-        ("cut off", 30, "rate 2000: the producer failed: worker b has been silent for 20 s"),
+        (
+            "killed",
+            30,
+            "rate 2000: the producer failed: worker b has been silent for 20 s",
+        ),
+        (
+            "cut off",
+            30,
+            "rate 2000: the producer failed: worker b has been silent for 20 s",
+        ),
         ("cut off for a while", 30, "worker b has been silent"),
-        ("stopped", 5, "rate 2000: the producer failed: worker b has left: interrupted"),
+        (
+            "stopped",
+            5,
+            "rate 2000: the producer failed: worker b has left: interrupted",
+        ),
     ] {
         let world = World::new();
         let (a, b, leader) = (world.worker("a"), world.worker("b"), world.leader(2, ""));
@@ -153,7 +230,14 @@ async fn a_lost_worker_is_named_and_finished_rates_stay() {
         let (steps, error) = leader.ends_within(seconds).await;
         says(&error, words);
         says(&restarted.ends_within(1).await, "already has its 2 workers");
-        assert_eq!((steps.len(), stored_rates(&world.run()).await, &*a.ends_within(1).await), (1, 1, ""));
+        assert_eq!(
+            (
+                steps.len(),
+                stored_rates(&world.run()).await,
+                &*a.ends_within(1).await
+            ),
+            (1, 1, "")
+        );
         if fate == "cut off" {
             says(&b.ends_within(110).await, "has not answered for 120 s");
         } else if b.is_cut.swap(false, Relaxed) {
@@ -168,7 +252,11 @@ async fn a_worker_may_die_at_any_moment() {
         let world = World::new();
         let (a, b, leader) = (world.worker("a"), world.worker("b"), world.leader(2, ""));
         wait(second).await;
-        let (dead, other, name) = if second % 2 == 0 { (a, b, "worker a") } else { (b, a, "worker b") };
+        let (dead, other, name) = if second % 2 == 0 {
+            (a, b, "worker a")
+        } else {
+            (b, a, "worker b")
+        };
         dead.task.abort();
         says(&leader.ends_within(30).await.1, name);
         assert_eq!(other.ends_within(1).await, "");
@@ -189,7 +277,10 @@ async fn a_worker_that_dies_while_the_run_waits_gives_up_its_place() {
         let (steps, error) = leader.ends_within(60).await;
         assert_eq!(error, "");
         let hosts = &steps[0].fleet.as_ref().unwrap().hosts;
-        assert_eq!(hosts.iter().map(|host| &host.host.name).collect::<Vec<_>>(), ["b", "c"]);
+        assert_eq!(
+            hosts.iter().map(|host| &host.host.name).collect::<Vec<_>>(),
+            ["b", "c"]
+        );
     }
 }
 
@@ -199,7 +290,10 @@ async fn a_join_timeout_does_not_count_dead_workers() {
     let (_alive, dead, leader) = (world.worker("a"), world.worker("b"), world.leader(3, ""));
     wait(10).await;
     dead.task.abort();
-    says(&leader.ends_within(295).await.1, "has 1 of its 3 workers (a)");
+    says(
+        &leader.ends_within(295).await.1,
+        "has 1 of its 3 workers (a)",
+    );
 }
 
 #[s3mq_testkit::test]
@@ -208,7 +302,10 @@ async fn tolerates_a_spurious_404_or_an_incomplete_listing() {
     world.is_forgetful.store(true, Relaxed);
     let (workers, leader) = ([world.worker("a"), world.worker("b")], world.leader(2, ""));
     world.started(1).await;
-    says(&world.run().clean(true).await.unwrap_err().message, "is still in progress");
+    says(
+        &world.run().clean(true).await.unwrap_err().message,
+        "is still in progress",
+    );
     let (steps, error) = leader.ends_within(90).await;
     assert_eq!((steps.len(), &*error), (2, ""));
     for worker in workers {
@@ -216,7 +313,10 @@ async fn tolerates_a_spurious_404_or_an_incomplete_listing() {
     }
     let keys = world.keys();
     assert!(!keys.concat().contains("fleet"), "{keys:?}");
-    assert_eq!((world.run().clean(false).await, world.keys()), (Ok(0), keys));
+    assert_eq!(
+        (world.run().clean(false).await, world.keys()),
+        (Ok(0), keys)
+    );
     assert_eq!(stored_rates(&world.run()).await, 2);
     world.run().clean(true).await.unwrap();
     assert!(world.keys().is_empty());
@@ -227,12 +327,18 @@ async fn a_start_time_that_comes_late_is_no_latency() {
     let world = World::new();
     *locked(&world.written) = Some(String::new());
     let (_a, _b, leader) = (world.worker("a"), world.worker("b"), world.leader(2, ""));
-    while locked(&world.written).replace(String::new()).is_none_or(|written| !written.contains("start_at")) {
+    while locked(&world.written)
+        .replace(String::new())
+        .is_none_or(|written| !written.contains("start_at"))
+    {
         sleep(Duration::from_millis(1)).await;
     }
     // The delay also hits a read that is under way.
     tokio::time::advance(Duration::from_secs(5)).await;
-    says(&leader.ends_within(10).await.1, "on worker b: it got its start time");
+    says(
+        &leader.ends_within(10).await.1,
+        "on worker b: it got its start time",
+    );
 }
 
 #[s3mq_testkit::test]
@@ -255,14 +361,23 @@ async fn a_dead_leader_is_named_and_clean_removes_the_rest() {
     let (worker, leader, run) = (world.worker("a"), world.leader(1, ""), world.run());
     locked(&world.objects).insert("runs/a/results/mine".into(), "mine".into());
     world.started(2).await;
-    says(&run.clean(true).await.unwrap_err().message, "is still in progress");
+    says(
+        &run.clean(true).await.unwrap_err().message,
+        "is still in progress",
+    );
     leader.task.abort();
-    says(&worker.ends_within(30).await, &format!("-{} has been silent", std::process::id()));
+    says(
+        &worker.ends_within(30).await,
+        &format!("-{} has been silent", std::process::id()),
+    );
     let began = Instant::now();
     assert!(run.clean(false).await.unwrap() > 0 && began.elapsed().as_secs() < 30);
     assert!(!world.keys().concat().contains("fleet"));
     assert_eq!(stored_rates(&run).await, 1);
-    says(&world.leader(1, "").ends_within(1).await.1, "choose another --run");
+    says(
+        &world.leader(1, "").ends_within(1).await.1,
+        "choose another --run",
+    );
     run.clean(true).await.unwrap();
     assert_eq!(world.keys(), ["runs/a/results/mine"]);
     let _worker = world.worker("a");
@@ -272,9 +387,11 @@ async fn a_dead_leader_is_named_and_clean_removes_the_rest() {
 #[s3mq_testkit::test]
 async fn workers_end_when_their_leader_does_at_any_stage() {
     // In a rate, the leader first waits for the figures so far, which these roles don't give.
-    for (wanted, is_killed, seconds, words) in
-        [(2, true, 30, "has been silent"), (2, false, 2, "is over"), (1, false, 15, "")]
-    {
+    for (wanted, is_killed, seconds, words) in [
+        (2, true, 30, "has been silent"),
+        (2, false, 2, "is over"),
+        (1, false, 15, ""),
+    ] {
         let world = World::new();
         let (worker, leader) = (world.worker("a"), world.leader(wanted, ""));
         wait(10).await;
@@ -294,7 +411,11 @@ async fn of_two_leaders_one_leads() {
     let world = World::new();
     let (_worker, first, second) = (world.worker("a"), world.leader(1, ""), world.leader(1, ""));
     wait(1).await;
-    let (loser, winner) = if first.task.is_finished() { (first, second) } else { (second, first) };
+    let (loser, winner) = if first.task.is_finished() {
+        (first, second)
+    } else {
+        (second, first)
+    };
     says(&loser.ends_within(0).await.1, "has another leader");
     assert_eq!(winner.ends_within(60).await.0.len(), 2);
     says(&world.worker("late").ends_within(1).await, "is over");
@@ -303,13 +424,22 @@ async fn of_two_leaders_one_leads() {
 #[s3mq_testkit::test]
 async fn a_join_timeout_lists_the_workers_that_joined() {
     let world = World::new();
-    says(&world.worker("early").ends_within(301).await, "got no leader within 300 s");
+    says(
+        &world.worker("early").ends_within(301).await,
+        "got no leader within 300 s",
+    );
     let (a, gone, leader) = (world.worker("a"), world.worker("gone"), world.leader(3, ""));
     let other = world.worker_with(Registration::new("2.0", None, None), 0);
-    says(&other.ends_within(2).await, "is led by s3mq 1.0, and this is 2.0");
+    says(
+        &other.ends_within(2).await,
+        "is led by s3mq 1.0, and this is 2.0",
+    );
     wait(5).await;
     gone.stop.cancel();
-    says(&leader.ends_within(300).await.1, "has 1 of its 3 workers (a)");
+    says(
+        &leader.ends_within(300).await.1,
+        "has 1 of its 3 workers (a)",
+    );
     says(&a.ends_within(2).await, "is over");
     assert_eq!(world.keys(), ["run.json"]);
 }
@@ -321,11 +451,15 @@ async fn a_worker_without_kafka_is_named_before_the_first_rate() {
     with_kafka.has_kafka = true;
     let workers = [world.worker_with(with_kafka, 0), world.worker("b")];
     let leader = world.spawn(|run, stop| async move {
-        let leader =
-            Leader::gather_workers(run, BUILD, 2, Duration::from_secs(5), None, &stop).await.unwrap();
+        let leader = Leader::gather_workers(run, BUILD, 2, Duration::from_secs(5), None, &stop)
+            .await
+            .unwrap();
         leader.require_kafka().await.err().unwrap().message
     });
-    says(&leader.ends_within(10).await, "worker b has no address of Kafka");
+    says(
+        &leader.ends_within(10).await,
+        "worker b has no address of Kafka",
+    );
     for worker in workers {
         worker.ends_within(2).await;
     }
@@ -336,23 +470,43 @@ async fn a_worker_without_kafka_is_named_before_the_first_rate() {
 async fn waits_for_both_roles_and_dismisses_surplus_workers() {
     let world = World::new();
     let producer = |name| world.worker_with(hello(name, Some(Side::Producer)), 0);
-    let (replaced, surplus, leader) = (producer("a"), producer("b"), world.leader(2, "--producers 2"));
+    let (replaced, surplus, leader) = (
+        producer("a"),
+        producer("b"),
+        world.leader(2, "--producers 2"),
+    );
     wait(200).await;
     let _restarted = producer("a");
-    says(&replaced.ends_within(2).await, "another worker has joined as a");
+    says(
+        &replaced.ends_within(2).await,
+        "another worker has joined as a",
+    );
     let _late = world.worker_with(hello("c", Some(Side::Consumer)), 0);
     says(&surplus.ends_within(2).await, "already has its 2 workers");
-    let hosts = leader.ends_within(60).await.0.remove(1).fleet.unwrap().hosts;
-    let roles: Vec<_> =
-        hosts.iter().map(|host| format!("{}: {}", host.host.name, host.roles.join(", "))).collect();
-    assert_eq!(roles, ["a: producer 1 of 2, producer 2 of 2", "c: consumer"]);
+    let hosts = leader
+        .ends_within(60)
+        .await
+        .0
+        .remove(1)
+        .fleet
+        .unwrap()
+        .hosts;
+    let roles: Vec<_> = hosts
+        .iter()
+        .map(|host| format!("{}: {}", host.host.name, host.roles.join(", ")))
+        .collect();
+    assert_eq!(
+        roles,
+        ["a: producer 1 of 2, producer 2 of 2", "c: consumer"]
+    );
 }
 
 #[s3mq_testkit::test]
 async fn messages_come_once_and_in_order_though_old_writes_land_late() {
     let world = World::new();
-    let open =
-        |ours: &str, theirs: &str| link::open::<u32>(&world.run(), String::new(), ours.into(), theirs.into());
+    let open = |ours: &str, theirs: &str| {
+        link::open::<u32>(&world.run(), String::new(), ours.into(), theirs.into())
+    };
     let ((outbox, _inbox), (_, mut inbox)) = (open("a", "b"), open("b", "a"));
     let mut states = Vec::new();
     for message in 0..200 {
@@ -360,19 +514,32 @@ async fn messages_come_once_and_in_order_though_old_writes_land_late() {
         pause(POLL / 2).await;
         states.push(locked(&world.objects).clone());
         if message % 3 == 0 {
-            *locked(&world.objects) = states[s3mq_seam::random::number() as usize % states.len()].clone();
+            *locked(&world.objects) =
+                states[s3mq_seam::random::number() as usize % states.len()].clone();
         }
     }
     for message in 0..200 {
         assert_eq!(inbox.next().await, Ok(message));
     }
-    assert!(tokio::time::timeout(2 * SILENCE, inbox.next()).await.is_err());
-    assert!(locked(&world.objects).values().all(|letter| letter.ends_with(b"[]}")));
+    assert!(
+        tokio::time::timeout(2 * SILENCE, inbox.next())
+            .await
+            .is_err()
+    );
+    assert!(
+        locked(&world.objects)
+            .values()
+            .all(|letter| letter.ends_with(b"[]}"))
+    );
 }
 
 #[s3mq_testkit::test]
 async fn only_results_are_stored_and_only_when_they_change() {
-    let (world, from, to) = (World::new(), tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (world, from, to) = (
+        World::new(),
+        tempfile::tempdir().unwrap(),
+        tempfile::tempdir().unwrap(),
+    );
     let (run, mut published) = (world.run(), Published::default());
     let large = b"0123456".repeat(PART_BYTES as usize / 6);
     for name in [
@@ -389,8 +556,13 @@ async fn only_results_are_stored_and_only_when_they_change() {
     }
     fs::write(from.path().join("summary.csv"), "rate,\n1,\n2,\n3,\n").unwrap();
     published.update(&run, from.path()).await.unwrap();
-    assert!(world.keys().is_empty(), "the results of an earlier bench are stored");
-    published.directories.extend([from.path().to_owned(), from.path().join("10ms")]);
+    assert!(
+        world.keys().is_empty(),
+        "the results of an earlier bench are stored"
+    );
+    published
+        .directories
+        .extend([from.path().to_owned(), from.path().join("10ms")]);
     published.update(&run, from.path()).await.unwrap();
     fs::remove_file(from.path().join("2.json")).unwrap();
     for bytes in [large.len(), PART_BYTES as usize, 1] {
@@ -399,11 +571,22 @@ async fn only_results_are_stored_and_only_when_they_change() {
         fetch(&run, to.path()).await.unwrap();
         assert!(fs::read(to.path().join("1.json")).unwrap() == large[..bytes]);
     }
-    assert_eq!(world.keys(), ["results/1.json", "results/10ms/summary.csv", "results/summary.csv"]);
-    assert_eq!(run.bucket.requests().attempts(Purpose::DataPut), 4 + 2 + 2 + 1);
+    assert_eq!(
+        world.keys(),
+        [
+            "results/1.json",
+            "results/10ms/summary.csv",
+            "results/summary.csv"
+        ]
+    );
+    assert_eq!(
+        run.bucket.requests().attempts(Purpose::DataPut),
+        4 + 2 + 2 + 1
+    );
 }
 
-/// Runs a bench with a role on each worker. Returns the time until its schedule starts, and its requests a worker.
+/// Runs a bench with a role on each worker. Returns the time until its schedule starts, and its
+/// requests a worker.
 async fn bench_of(workers: usize) -> (Duration, u64) {
     let (world, began, template) = (World::new(), Instant::now(), hello("", None));
     for index in 0..workers {
@@ -411,15 +594,24 @@ async fn bench_of(workers: usize) -> (Duration, u64) {
         (hello.id, hello.host.name) = (uuid::Uuid::new_v4(), index.to_string());
         world.worker_with(hello, 0);
     }
-    let leader = world.leader(workers, &format!("--producers {0} --tables {0}", workers / 2));
+    let leader = world.leader(
+        workers,
+        &format!("--producers {0} --tables {0}", workers / 2),
+    );
     world.started(workers / 2).await;
     let start = began.elapsed();
     let (steps, error) = leader.ends_within(120).await;
     assert_eq!((&*error, steps[1].consumers.len()), ("", workers / 2));
-    let recorded: u64 = steps.iter().map(|step| step.fleet.as_ref().unwrap().requests.total()).sum();
+    let recorded: u64 = steps
+        .iter()
+        .map(|step| step.fleet.as_ref().unwrap().requests.total())
+        .sum();
     let sent = locked(&world.requests).total();
     // The rest came after the last rate.
-    assert!((sent * 8 / 10..=sent).contains(&recorded), "{recorded} of {sent}");
+    assert!(
+        (sent * 8 / 10..=sent).contains(&recorded),
+        "{recorded} of {sent}"
+    );
     (start, sent / workers as u64)
 }
 
@@ -435,10 +627,16 @@ async fn five_hundred_workers_start_in_time_and_need_little() {
     const ALONE: &str = "S3MQ_TEST_ALONE";
     if std::env::var_os(ALONE).is_none() {
         let mut test = std::process::Command::new(std::env::current_exe().unwrap());
-        let output =
-            test.args(["five_hundred_workers", "--ignored", "--nocapture"]).env(ALONE, "1").output().unwrap();
+        let output = test
+            .args(["five_hundred_workers", "--ignored", "--nocapture"])
+            .env(ALONE, "1")
+            .output()
+            .unwrap();
         let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success() && said.contains("500 workers:"), "{said}");
+        assert!(
+            output.status.success() && said.contains("500 workers:"),
+            "{said}"
+        );
         return println!("{said}");
     }
     // As the program does: the leader opens a file of each consumer.

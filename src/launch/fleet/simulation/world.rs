@@ -32,7 +32,8 @@ pub(super) struct World {
     pub(super) written: Mutex<Option<String>>,
     pub(super) requests: Mutex<Requests>,
     pub(super) is_down: AtomicBool,
-    /// Whether every other GET of a key by a host is answered with 404, and every other listing is empty.
+    /// Whether every other GET of a key by a host is answered with 404, and every other listing is
+    /// empty.
     pub(super) is_forgetful: AtomicBool,
     /// When each producer's schedule started, by the true clock.
     pub(super) starts_ns: Mutex<Vec<u64>>,
@@ -50,7 +51,9 @@ struct Connection {
 impl Connection {
     fn forgets(&self, key: &Key) -> bool {
         let mut forgotten = locked(&self.forgotten);
-        self.world.is_forgetful.load(Relaxed) && !forgotten.remove(key) && forgotten.insert(key.clone())
+        self.world.is_forgetful.load(Relaxed)
+            && !forgotten.remove(key)
+            && forgotten.insert(key.clone())
     }
 
     async fn send<T>(
@@ -58,17 +61,30 @@ impl Connection {
         purpose: Purpose,
         act: impl FnOnce(&mut BTreeMap<Key, Bytes>) -> T,
     ) -> Result<T, Failure> {
-        let row =
-            RequestRow { purpose, attempts: 1, failed: 0, throttled: 0, bytes_sent: 0, bytes_received: 0 };
+        let row = RequestRow {
+            purpose,
+            attempts: 1,
+            failed: 0,
+            throttled: 0,
+            bytes_sent: 0,
+            bytes_received: 0,
+        };
         let request = Requests { rows: vec![row] };
         locked(&self.requests).add(&request);
         locked(&self.world.requests).add(&request);
         while self.is_cut.load(Relaxed) || self.world.is_down.load(Relaxed) {
             sleep(POLL).await;
         }
-        let ms = if purpose == Purpose::DataGet { GET_MS } else { PUT_MS };
-        let one_way =
-            || sleep(Duration::from_millis(ms / 4 + s3mq_seam::random::number() % (ms - 2 * (ms / 4) + 1)));
+        let ms = if purpose == Purpose::DataGet {
+            GET_MS
+        } else {
+            PUT_MS
+        };
+        let one_way = || {
+            sleep(Duration::from_millis(
+                ms / 4 + s3mq_seam::random::number() % (ms - 2 * (ms / 4) + 1),
+            ))
+        };
         one_way().await;
         let answer = act(&mut locked(&self.world.objects));
         one_way().await;
@@ -79,7 +95,10 @@ impl Connection {
 #[async_trait]
 impl Bucket for Connection {
     async fn get(&self, key: &Key) -> Result<Option<Bytes>, Failure> {
-        self.send(Purpose::DataGet, |objects| objects.get(key).filter(|_| !self.forgets(key)).cloned()).await
+        self.send(Purpose::DataGet, |objects| {
+            objects.get(key).filter(|_| !self.forgets(key)).cloned()
+        })
+        .await
     }
 
     async fn put(&self, key: &Key, body: Bytes, mode: PutMode) -> Result<(), Failure> {
@@ -104,13 +123,20 @@ impl Bucket for Connection {
         };
         self.send(Purpose::List, |objects| {
             let forgets = self.forgets(prefix);
-            objects.iter().filter(|(key, _)| !forgets && key.prefix_matches(prefix)).map(entry).collect()
+            objects
+                .iter()
+                .filter(|(key, _)| !forgets && key.prefix_matches(prefix))
+                .map(entry)
+                .collect()
         })
         .await
     }
 
     async fn delete(&self, keys: Vec<Key>) -> Result<(), Failure> {
-        self.send(Purpose::Delete, |objects| keys.iter().for_each(|key| drop(objects.remove(key)))).await
+        self.send(Purpose::Delete, |objects| {
+            keys.iter().for_each(|key| drop(objects.remove(key)))
+        })
+        .await
     }
 
     fn locks_keys(&self) -> bool {
@@ -135,7 +161,10 @@ pub(super) struct Process<T> {
 
 impl<T> Process<T> {
     pub(super) async fn ends_within(self, seconds: u64) -> T {
-        tokio::time::timeout(Duration::from_secs(seconds), self.task).await.expect("it goes on").unwrap()
+        tokio::time::timeout(Duration::from_secs(seconds), self.task)
+            .await
+            .expect("it goes on")
+            .unwrap()
     }
 }
 
@@ -162,7 +191,10 @@ impl World {
     }
 
     pub(super) fn keys(&self) -> Vec<String> {
-        locked(&self.objects).keys().map(|key| key.as_ref().replace("runs/a/_s3mq/", "")).collect()
+        locked(&self.objects)
+            .keys()
+            .map(|key| key.as_ref().replace("runs/a/_s3mq/", ""))
+            .collect()
     }
 
     pub(super) fn spawn<F: Future + 'static>(
@@ -182,13 +214,24 @@ impl World {
     }
 
     /// A worker whose clock is ahead. It returns its error or an empty text.
-    pub(super) fn worker_with(self: &Arc<Self>, hello: Registration, ahead_us: i64) -> Process<String> {
-        let clock = format!("{}:{}:boot", s3mq_clock::wall_us() + ahead_us, s3mq_clock::monotonic_ns());
+    pub(super) fn worker_with(
+        self: &Arc<Self>,
+        hello: Registration,
+        ahead_us: i64,
+    ) -> Process<String> {
+        let clock = format!(
+            "{}:{}:boot",
+            s3mq_clock::wall_us() + ahead_us,
+            s3mq_clock::monotonic_ns()
+        );
         let world = self.clone();
         self.spawn(|run, stop| async move {
             let launcher = Fake(|actor| replay(actor, world.clone()));
             let worked = work(&run, &hello, &launcher, clock.parse().unwrap(), JOIN, &stop).await;
-            worked.err().map(|failure| failure.message).unwrap_or_default()
+            worked
+                .err()
+                .map(|failure| failure.message)
+                .unwrap_or_default()
         })
     }
 
@@ -198,11 +241,15 @@ impl World {
         workers: usize,
         flags: &str,
     ) -> Process<(Vec<StepReport>, String)> {
-        let directory = tempfile::Builder::new().prefix("private").tempdir().unwrap();
+        let directory = tempfile::Builder::new()
+            .prefix("private")
+            .tempdir()
+            .unwrap();
         let mut config = config_of(flags, directory.path());
         config.info.store = "http://private:9000".to_owned();
         self.spawn(|run, stop| async move {
-            let leader = match Leader::gather_workers(run, BUILD, workers, JOIN, None, &stop).await {
+            let leader = match Leader::gather_workers(run, BUILD, workers, JOIN, None, &stop).await
+            {
                 Ok(leader) => Box::new(leader),
                 Err(failure) => return (Vec::new(), failure.message),
             };
@@ -225,19 +272,26 @@ impl World {
     }
 }
 
-/// What a real role reported and wrote. Real producers follow the real clock, so they can't run here themselves.
+/// What a real role reported and wrote. Real producers follow the real clock, so they can't run
+/// here themselves.
 struct Recording {
     kind: Kind,
     events: Vec<Event>,
     files: Vec<Vec<u8>>,
 }
 
-static RECORDED: LazyLock<Vec<Recording>> =
-    LazyLock::new(|| std::thread::spawn(|| s3mq_testkit::run(record())).join().unwrap());
+static RECORDED: LazyLock<Vec<Recording>> = LazyLock::new(|| {
+    std::thread::spawn(|| s3mq_testkit::run(record()))
+        .join()
+        .unwrap()
+});
 
 async fn record() -> Vec<Recording> {
-    let (memory, recorded, directory) =
-        (Memory::default(), Arc::<Mutex<Vec<_>>>::default(), tempfile::tempdir().unwrap());
+    let (memory, recorded, directory) = (
+        Memory::default(),
+        Arc::<Mutex<Vec<_>>>::default(),
+        tempfile::tempdir().unwrap(),
+    );
     let launcher = Fake(|actor: Actor| {
         let (memory, recorded) = (memory.clone(), recorded.clone());
         async move {
@@ -247,11 +301,22 @@ async fn record() -> Vec<Recording> {
                 .iter()
                 .map(|(_, path)| fs::read(crate::output::partial_name(path)).unwrap())
                 .collect();
-            locked(&recorded).push(Recording { kind: role.kind, events, files });
+            locked(&recorded).push(Recording {
+                kind: role.kind,
+                events,
+                files,
+            });
         }
     });
     assert_eq!(
-        run_sweep(&config_of("", directory.path()), &memory, &launcher, &CancellationToken::new()).await.1,
+        run_sweep(
+            &config_of("", directory.path()),
+            &memory,
+            &launcher,
+            &CancellationToken::new()
+        )
+        .await
+        .1,
         ""
     );
     std::mem::take(&mut *locked(&recorded))
@@ -259,7 +324,10 @@ async fn record() -> Vec<Recording> {
 
 /// Reports progress for ten seconds, and then what a real role did.
 async fn replay(mut actor: Actor, world: Arc<World>) {
-    let recording = RECORDED.iter().find(|recording| recording.kind == actor.role.kind).unwrap();
+    let recording = RECORDED
+        .iter()
+        .find(|recording| recording.kind == actor.role.kind)
+        .unwrap();
     actor.say(Event::Ready);
     if actor.role.kind == Kind::Producer {
         let start_ns = actor.start_ns().await;

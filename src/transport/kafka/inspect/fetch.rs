@@ -1,5 +1,5 @@
-//! Fetches records through librdkafka's simple consumer. It has no group: even asking for a group's coordinator needs a
-//! permission, and creates `__consumer_offsets` on a new cluster.
+//! Fetches records through librdkafka's simple consumer. It has no group: even asking for a group's
+//! coordinator needs a permission, and creates `__consumer_offsets` on a new cluster.
 
 use std::ffi::{CString, c_void};
 use std::ops::Range;
@@ -46,7 +46,10 @@ impl Fetcher {
         let mut config = settings.config();
         config.extend(PROPERTIES.map(|(key, value)| (key.to_owned(), value.to_owned())));
         Ok(Self {
-            client: Client::new(config.set_log_level(RDKafkaLogLevel::Debug), DefaultConsumerContext)?,
+            client: Client::new(
+                config.set_log_level(RDKafkaLogLevel::Debug),
+                DefaultConsumerContext,
+            )?,
             topic,
         })
     }
@@ -58,8 +61,12 @@ impl Fetcher {
         max_records: usize,
         max_bytes: usize,
     ) -> Result<RecordRange, Code> {
-        let (client, log) = (self.client.client().native_ptr(), Queue::new(self.client.client()));
-        // SAFETY: the client outlives the call. The topic is destroyed once, after its consumer has stopped.
+        let (client, log) = (
+            self.client.client().native_ptr(),
+            Queue::new(self.client.client()),
+        );
+        // SAFETY: the client outlives the call. The topic is destroyed once, after its consumer has
+        // stopped.
         let mut stretch = unsafe {
             check(c::rd_kafka_set_log_queue(client, log.0))?;
             let topic = c::rd_kafka_topic_new(client, self.topic.as_ptr(), null_mut());
@@ -87,13 +94,17 @@ impl Fetcher {
     }
 }
 
-/// Notes markers and the codec, which librdkafka reveals only in its log:
-/// `Enqueue 5 message(s) … (…, 1 ctrl msgs, 0 aborted msgsets, lz4)`. Cargo.lock pins librdkafka's version, and a test on a
+/// Notes markers and the codec, which librdkafka reveals only in its log: `Enqueue 5 message(s) …
+/// (…, 1 ctrl msgs, 0 aborted msgsets, lz4)`. Cargo.lock pins librdkafka's version, and a test on a
 /// broker checks the wording.
 fn note(line: &str, stretch: &mut RecordRange) {
-    let Some((before, after)) = line.split_once(" ctrl msgs, ") else { return };
+    let Some((before, after)) = line.split_once(" ctrl msgs, ") else {
+        return;
+    };
     stretch.has_markers |= !before.ends_with(" 0");
-    let codec = ["gzip", "snappy", "lz4", "zstd"].into_iter().find(|codec| after.contains(codec));
+    let codec = ["gzip", "snappy", "lz4", "zstd"]
+        .into_iter()
+        .find(|codec| after.contains(codec));
     stretch.compression = stretch.compression.or(codec);
 }
 
@@ -109,13 +120,16 @@ unsafe fn consume(
     let (deadline, mut stretch, mut bytes) = (Instant::now() + TIMEOUT, RecordRange::default(), 0);
     let mut next = offsets.start;
     while next < offsets.end && stretch.records.len() < max_records && bytes < max_bytes {
-        let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis() as i32;
-        // SAFETY: the caller guarantees that the partition is being consumed. The message is destroyed once, after it has
-        // been copied.
+        let left_ms = deadline
+            .saturating_duration_since(Instant::now())
+            .as_millis() as i32;
+        // SAFETY: the caller guarantees that the partition is being consumed. The message is
+        // destroyed once, after it has been copied.
         let (offset, record) = unsafe {
             let message = c::rd_kafka_consume(topic, partition, left_ms);
-            let copied =
-                message.as_ref().map(|message| (message.offset, check(message.err).map(|()| copy(message))));
+            let copied = message
+                .as_ref()
+                .map(|message| (message.offset, check(message.err).map(|()| copy(message))));
             let copied = copied.ok_or(Code::OperationTimedOut)?;
             c::rd_kafka_message_destroy(message);
             copied
@@ -139,11 +153,16 @@ unsafe fn consume(
 /// The message is librdkafka's, and no error.
 unsafe fn copy(message: &c::rd_kafka_message_t) -> Record {
     let (mut headers, mut header_bytes) = (null_mut(), Vec::new());
-    // SAFETY: each pointer is used only after the call that sets it has succeeded. The message owns what they point to.
+    // SAFETY: each pointer is used only after the call that sets it has succeeded. The message owns
+    // what they point to.
     unsafe {
         if check(c::rd_kafka_message_headers(message, &mut headers)).is_ok() {
             let (mut at, mut name, mut value, mut size) = (0, null(), null::<c_void>(), 0);
-            while check(c::rd_kafka_header_get_all(headers, at, &mut name, &mut value, &mut size)).is_ok() {
+            while check(c::rd_kafka_header_get_all(
+                headers, at, &mut name, &mut value, &mut size,
+            ))
+            .is_ok()
+            {
                 header_bytes.extend(text(name).to_bytes());
                 header_bytes.extend(slice(value.cast::<u8>(), size).unwrap_or_default());
                 at += 1;

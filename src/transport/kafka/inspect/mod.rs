@@ -1,7 +1,7 @@
 //! Looks at a topic for `s3mq profile`. Every request here only reads.
 //!
-//! This module uses librdkafka's C interface, since rdkafka lacks the times of offsets, the offsets of others' groups,
-//! and fetching without a group.
+//! This module uses librdkafka's C interface, since rdkafka lacks the times of offsets, the offsets
+//! of others' groups, and fetching without a group.
 
 #![allow(unsafe_code, reason = "rdkafka doesn't have these calls")]
 
@@ -27,7 +27,8 @@ use crate::profile::{Groups, OffsetTime, RecordRange, Source, TopicMetadata};
 
 use fetch::Fetcher;
 
-/// The look-ups that are sent at once. A broker answers one request after the other, and each must not time out.
+/// The look-ups that are sent at once. A broker answers one request after the other, and each must
+/// not time out.
 const LOOKUPS_IN_FLIGHT: usize = 200;
 
 struct Inspector {
@@ -42,7 +43,9 @@ impl Cluster {
         let probe = Probe::new(&self.settings)?;
         probe.brokers().await?;
         let layout = probe.layout(topic).await?;
-        let configuration = Admin::new(&self.settings)?.configuration(ResourceSpecifier::Topic(topic)).await;
+        let configuration = Admin::new(&self.settings)?
+            .configuration(ResourceSpecifier::Topic(topic))
+            .await;
         Ok(Box::new(Inspector {
             admin: Client::new(&self.settings.config(), DefaultClientContext)?,
             fetcher: Fetcher::new(&self.settings, CString::new(topic).unwrap_or_default())?,
@@ -80,7 +83,10 @@ impl Inspector {
                 match self.try_to_look_up(places, partitions) {
                     Ok(marks) => break marks,
                     Err(code) if is_refusal(code) || Instant::now() >= deadline => {
-                        return Err(cannot(&format!("look up offsets of the topic `{}`", self.topic), code));
+                        return Err(cannot(
+                            &format!("look up offsets of the topic `{}`", self.topic),
+                            code,
+                        ));
                     }
                     Err(_) => std::thread::sleep(RETRY_PAUSE),
                 }
@@ -97,23 +103,36 @@ impl Inspector {
         let send = |place: &Offset| {
             let list = self.list(partitions, *place)?;
             // SAFETY: the list is copied.
-            Ok(Request::send(&self.admin, |client, options, queue| unsafe {
-                c::rd_kafka_ListOffsets(client, list.ptr(), options, queue);
-            }))
+            Ok(Request::send(
+                &self.admin,
+                |client, options, queue| unsafe {
+                    c::rd_kafka_ListOffsets(client, list.ptr(), options, queue);
+                },
+            ))
         };
         let marks = |request: Request<'_>| {
             let (answer, mut marks) = (request.answer()?, vec![None; self.shape.partitions]);
             // SAFETY: the answer is of this kind, and owns the results.
             unsafe {
-                for info in array(|count| c::rd_kafka_ListOffsets_result_infos(answer.event(), count)) {
+                for info in
+                    array(|count| c::rd_kafka_ListOffsets_result_infos(answer.event(), count))
+                {
                     let found = &*c::rd_kafka_ListOffsetsResultInfo_topic_partition(*info);
                     check(found.err)?;
                     let time_ms = c::rd_kafka_ListOffsetsResultInfo_timestamp(*info);
-                    let mark = marks.get_mut(found.partition as usize).ok_or(Code::BadMessage)?;
-                    *mark = Some((found.offset >= 0).then_some(OffsetTime { offset: found.offset, time_ms }));
+                    let mark = marks
+                        .get_mut(found.partition as usize)
+                        .ok_or(Code::BadMessage)?;
+                    *mark = Some((found.offset >= 0).then_some(OffsetTime {
+                        offset: found.offset,
+                        time_ms,
+                    }));
                 }
             }
-            partitions.iter().map(|at| marks[*at].ok_or(Code::LeaderNotAvailable)).collect()
+            partitions
+                .iter()
+                .map(|at| marks[*at].ok_or(Code::LeaderNotAvailable))
+                .collect()
         };
         let requests = places.iter().map(send).collect::<Result<Vec<_>, Code>>()?;
         requests.into_iter().map(marks).collect()
@@ -130,15 +149,21 @@ impl Source for Inspector {
     }
 
     fn offsets(&self) -> Result<Vec<Range<i64>>, Failure> {
-        let found =
-            self.look_up(&[Offset::Beginning, Offset::End], &Vec::from_iter(0..self.shape.partitions))?;
-        let ranges = found[0]
-            .iter()
-            .zip(&found[1])
-            .map(|(start, end)| start.zip(*end).map(|(start, end)| start.offset.min(end.offset)..end.offset));
+        let found = self.look_up(
+            &[Offset::Beginning, Offset::End],
+            &Vec::from_iter(0..self.shape.partitions),
+        )?;
+        let ranges = found[0].iter().zip(&found[1]).map(|(start, end)| {
+            start
+                .zip(*end)
+                .map(|(start, end)| start.offset.min(end.offset)..end.offset)
+        });
         let ranges: Option<_> = ranges.collect();
         ranges.ok_or_else(|| {
-            cannot(&format!("look up offsets of the topic `{}`", self.topic), Code::OffsetNotAvailable)
+            cannot(
+                &format!("look up offsets of the topic `{}`", self.topic),
+                Code::OffsetNotAvailable,
+            )
         })
     }
 
@@ -147,7 +172,10 @@ impl Source for Inspector {
         times_ms: &[i64],
         partitions: &[usize],
     ) -> Result<Vec<Vec<Option<OffsetTime>>>, Failure> {
-        self.look_up(&Vec::from_iter(times_ms.iter().map(|ms| Offset::Offset(*ms))), partitions)
+        self.look_up(
+            &Vec::from_iter(times_ms.iter().map(|ms| Offset::Offset(*ms))),
+            partitions,
+        )
     }
 
     fn read(
@@ -157,10 +185,12 @@ impl Source for Inspector {
         max_records: usize,
         max_bytes: usize,
     ) -> Result<RecordRange, String> {
-        self.fetcher.read(partition as i32, offsets, max_records, max_bytes).map_err(|code| match code {
-            Code::TopicAuthorizationFailed => "this user may not read the topic".to_owned(),
-            code => format!("cannot fetch records: {code}"),
-        })
+        self.fetcher
+            .read(partition as i32, offsets, max_records, max_bytes)
+            .map_err(|code| match code {
+                Code::TopicAuthorizationFailed => "this user may not read the topic".to_owned(),
+                code => format!("cannot fetch records: {code}"),
+            })
     }
 
     fn groups(&self) -> Groups {

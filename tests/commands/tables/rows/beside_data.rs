@@ -5,7 +5,11 @@ use s3mq_queue::{StartAt, Subscription};
 
 use super::*;
 
-const ROWS: [&str; 3] = [r#"{"id":1,"data":null}"#, r#"{"id":2,"data":"x"}"#, r#"{"id":3,"data":"y"}"#];
+const ROWS: [&str; 3] = [
+    r#"{"id":1,"data":null}"#,
+    r#"{"id":2,"data":"x"}"#,
+    r#"{"id":3,"data":"y"}"#,
+];
 
 async fn table(store: &TestStore) -> Lake {
     let schema = fields(&[("id", json!("long")), ("data", json!("string"))]);
@@ -22,7 +26,15 @@ async fn a_subscription_keeps_its_choice_of_rows_or_bytes() {
     let queue = queue(store, lake).await;
     assert_eq!(receive(store, lake, &["--rows"]), ROWS);
     for kind in ["exclusive", "shared"] {
-        let first = ["--subscription", kind, "--subscription-type", kind, "--rows", "--count", "1"];
+        let first = [
+            "--subscription",
+            kind,
+            "--subscription-type",
+            kind,
+            "--rows",
+            "--count",
+            "1",
+        ];
         assert_eq!(receive(store, lake, &first), ROWS[..1]);
         assert_eq!(queue.statistics(kind).await.unwrap().backlog, 2);
         assert_eq!(receive(store, lake, &first[..2]), ROWS[1..]);
@@ -31,15 +43,38 @@ async fn a_subscription_keeps_its_choice_of_rows_or_bytes() {
 
         // Earlier releases can't parse a state that has neither of these.
         let key = format!("{}/_s3mq/subscriptions/{kind}/cursor.json", prefix(lake));
-        let cursor = store.store.objects().get(&key.into()).await.unwrap().bytes().await.unwrap();
+        let cursor = store
+            .store
+            .objects()
+            .get(&key.into())
+            .await
+            .unwrap()
+            .bytes()
+            .await
+            .unwrap();
         let state = &serde_json::from_slice::<Value>(&cursor).unwrap()["state"];
         assert_eq!((state.get("slots"), state.get("slotsOfRows")), (None, None));
     }
     let as_bytes = Subscription::open(lake, "exclusive".parse().unwrap(), Default::default()).await;
-    assert!(as_bytes.unwrap_err().to_string().contains("created to deliver rows"));
+    assert!(
+        as_bytes
+            .unwrap_err()
+            .to_string()
+            .contains("created to deliver rows")
+    );
 
-    assert_eq!(receive(store, lake, &["--subscription", "bytes", "--count", "1"]), ["x"]);
-    snapshot!([s3mq(store, lake, &["receive", "--subscription", "bytes", "--rows"], "").exits(2).errors()]);
+    assert_eq!(
+        receive(store, lake, &["--subscription", "bytes", "--count", "1"]),
+        ["x"]
+    );
+    snapshot!([s3mq(
+        store,
+        lake,
+        &["receive", "--subscription", "bytes", "--rows"],
+        ""
+    )
+    .exits(2)
+    .errors()]);
     assert_eq!(receive(store, lake, &["--subscription", "bytes"]), ["y"]);
 }
 
@@ -48,7 +83,9 @@ async fn what_bytes_leave_out_is_warned_of_once() {
     let store = &TestStore::embedded().await;
     let only_data = fields(&[("data", json!("string"))]);
     let mut with_null = Foreign::new(store, plain(&only_data)).await;
-    with_null.add(&only_data, [r#"{"data":"x"}"#, "{}", r#"{"data":"y"}"#]).await;
+    with_null
+        .add(&only_data, [r#"{"data":"x"}"#, "{}", r#"{"data":"y"}"#])
+        .await;
     let ours = crate::support::common::streams::lake(store, "ours");
     s3mq(store, &ours, &["send", "-K", ":"], "a:x\nb:y\n").exits(0);
     let mut said = Vec::new();

@@ -13,17 +13,31 @@ use crate::support::common::streams::{entry, lake, put, send_each};
 async fn a_lost_file_counts_only_the_rows_that_were_left() {
     let store = &TestStore::embedded().await;
     let lake = table(store, true, |_| vector("i", INLINE)).await.lake;
-    store.store.objects().delete(&format!("{}/1.parquet", prefix(&lake)).into()).await.unwrap();
+    store
+        .store
+        .objects()
+        .delete(&format!("{}/1.parquet", prefix(&lake)).into())
+        .await
+        .unwrap();
     snapshot!([s3mq(store, &lake, &["receive"], "").exits(3).errors()]);
 }
 
-/// The protocol doesn't declare the feature here, so nothing but the vector itself can stop the round.
+/// The protocol doesn't declare the feature here, so nothing but the vector itself can stop the
+/// round.
 #[tokio::test(flavor = "multi_thread")]
 async fn retention_brings_back_no_deleted_message_of_a_queue() {
     let store = &TestStore::embedded().await;
     let lake = &lake(store, "vector");
     send_each(lake, 2).await;
-    let first = store.store.objects().get(&entry(lake, 1)).await.unwrap().bytes().await.unwrap();
+    let first = store
+        .store
+        .objects()
+        .get(&entry(lake, 1))
+        .await
+        .unwrap()
+        .bytes()
+        .await
+        .unwrap();
     let add = serde_json::from_slice(first.rsplit(|byte| *byte == b'\n').next().unwrap()).unwrap();
     let [remove, add] = deletion(add, vector("i", INLINE));
     put(store, &entry(lake, 4), &format!("{remove}\n{add}")).await;
@@ -42,9 +56,27 @@ async fn retention_brings_back_no_deleted_message_of_a_queue() {
 
     // The round has written a checkpoint, from which the snapshot is read.
     let left = LEFT.map(|row| format!("0.{row}"));
-    let all: Vec<_> = left.iter().cloned().chain((0..10).map(|row| format!("1.{row}"))).collect();
-    assert_eq!(receive(store, lake, &["--subscription", "s", "--count", "1"]), all[..1]);
-    assert_eq!(queue(store, lake).await.statistics("s").await.unwrap().backlog, 15);
+    let all: Vec<_> = left
+        .iter()
+        .cloned()
+        .chain((0..10).map(|row| format!("1.{row}")))
+        .collect();
+    assert_eq!(
+        receive(store, lake, &["--subscription", "s", "--count", "1"]),
+        all[..1]
+    );
+    assert_eq!(
+        queue(store, lake)
+            .await
+            .statistics("s")
+            .await
+            .unwrap()
+            .backlog,
+        15
+    );
     assert_eq!(receive(store, lake, &["--subscription", "s"]), all[1..]);
-    assert_eq!(receive(store, lake, &["--start", "4", "--ignore-removes"]), left);
+    assert_eq!(
+        receive(store, lake, &["--start", "4", "--ignore-removes"]),
+        left
+    );
 }

@@ -20,19 +20,53 @@ async fn receive_stops_at_a_deletion_or_skips_it_or_starts_after_it() {
     let store = &TestStore::embedded().await;
     let lake = &rewritten(store).await.lake;
     let mut said = Vec::new();
-    for (more, other) in [(&[][..], &[][..]), (&["--subscription", "one"], &["--subscription", "other"])] {
-        said.push(s3mq(store, lake, &[&["receive", "--start", "2"], more].concat(), "").exits(1).errors());
+    for (more, other) in [
+        (&[][..], &[][..]),
+        (&["--subscription", "one"], &["--subscription", "other"]),
+    ] {
+        said.push(
+            s3mq(
+                store,
+                lake,
+                &[&["receive", "--start", "2"], more].concat(),
+                "",
+            )
+            .exits(1)
+            .errors(),
+        );
 
         let skipping = [&["receive", "--start", "2", "--skip-change-commits"], more].concat();
         let skipped = s3mq(store, lake, &skipping, "");
         assert_eq!(skipped.exits(0).stdout, order(3) + "\n");
         said.push(skipped.errors());
 
-        assert_eq!(receive(store, lake, &[&["--start", "snapshot"], other].concat()), [0, 2, 3].map(order));
+        assert_eq!(
+            receive(store, lake, &[&["--start", "snapshot"], other].concat()),
+            [0, 2, 3].map(order)
+        );
     }
-    s3mq(store, lake, &["subscription", "seek", "--subscription", "one", "--to", "snapshot"], "").exits(0);
-    assert_eq!(receive(store, lake, &["--subscription", "one"]), [0, 2, 3].map(order));
-    assert_eq!(receive(store, lake, &["--ignore-removes", "--skip-change-commits"]), [0, 1, 2, 3].map(order));
+    s3mq(
+        store,
+        lake,
+        &[
+            "subscription",
+            "seek",
+            "--subscription",
+            "one",
+            "--to",
+            "snapshot",
+        ],
+        "",
+    )
+    .exits(0);
+    assert_eq!(
+        receive(store, lake, &["--subscription", "one"]),
+        [0, 2, 3].map(order)
+    );
+    assert_eq!(
+        receive(store, lake, &["--ignore-removes", "--skip-change-commits"]),
+        [0, 1, 2, 3].map(order)
+    );
     snapshot!(said);
 }
 
@@ -41,11 +75,19 @@ async fn a_snapshot_of_no_table_waits_for_the_first_rows() {
     let store = &TestStore::embedded().await;
     let lake = lake(store, "later");
     let queue = queue(store, &lake).await;
-    let mut subscription =
-        queue.subscription("early").lease(DEADLINE).start(StartAt::Snapshot).open().await.unwrap();
+    let mut subscription = queue
+        .subscription("early")
+        .lease(DEADLINE)
+        .start(StartAt::Snapshot)
+        .open()
+        .await
+        .unwrap();
     s3mq(store, &lake, &["send"], "first\n").exits(0);
     assert_eq!(take(&mut subscription, 1).await, ["first"]);
-    assert!(StartAt::Snapshot.resolve(&lake).await.is_err(), "the low level has no such start");
+    assert!(
+        StartAt::Snapshot.resolve(&lake).await.is_err(),
+        "the low level has no such start"
+    );
 }
 
 const PERSON: &str = "erased-person";
@@ -67,7 +109,8 @@ for table in (uri, uri + "-dead-letter"):
 print(*sorted(places))
 "#;
 
-/// A deletion that has read the table before its compaction must fail, or the merged file would keep the rows.
+/// A deletion that has read the table before its compaction must fail, or the merged file would
+/// keep the rows.
 const OVERTAKEN: &str = r#"
 import unittest
 from deltalake.exceptions import CommitFailedError
@@ -80,8 +123,13 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
     // The person is replaced first, since the table's random name may contain "c17" too.
     let page = include_str!("../../../../examples/erasing.md").replace("c17", PERSON);
     let page = for_table(&page, store, lake);
-    let blocks: Vec<_> = page.split("```").filter_map(|block| block.strip_prefix("python")).collect();
-    let [prepare, delete, by_key, by_content, vacuum] = blocks[..] else { panic!("{blocks:?}") };
+    let blocks: Vec<_> = page
+        .split("```")
+        .filter_map(|block| block.strip_prefix("python"))
+        .collect();
+    let [prepare, delete, by_key, by_content, vacuum] = blocks[..] else {
+        panic!("{blocks:?}")
+    };
     let python = |script: &[&str]| run_python(store, &prefix(lake), &script.concat());
     let round = |retention| RetentionOptions {
         retention,
@@ -91,24 +139,49 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
         keep_unacknowledged: false,
         clear_append_only: false,
     };
-    let compact = async || maintain(lake, &round(Duration::from_secs(86_400))).await.unwrap().compacted_files;
+    let compact = async || {
+        maintain(lake, &round(Duration::from_secs(86_400)))
+            .await
+            .unwrap()
+            .compacted_files
+    };
 
-    // The person is in two compacted files, their merged file, a producer's file, statistics and dead letters.
+    // The person is in two compacted files, their merged file, a producer's file, statistics and
+    // dead letters.
     let queue = queue(store, lake).await;
-    let producer = queue.producer().schema(Schema::from_json(orders().to_string()).unwrap()).key("customer");
-    let producer = producer.commit_interval(Duration::from_secs(3_600)).open().await.unwrap();
-    let mut billing =
-        queue.subscription("billing").skip_change_commits(true).lease(DEADLINE).open().await.unwrap();
+    let producer = queue
+        .producer()
+        .schema(Schema::from_json(orders().to_string()).unwrap())
+        .key("customer");
+    let producer = producer
+        .commit_interval(Duration::from_secs(3_600))
+        .open()
+        .await
+        .unwrap();
+    let mut billing = queue
+        .subscription("billing")
+        .skip_change_commits(true)
+        .lease(DEADLINE)
+        .open()
+        .await
+        .unwrap();
     for number in 0..3 {
         producer.send(order(number)).await.unwrap();
-        producer.send(json!({ "customer": PERSON, "cents": 0 }).to_string()).await.unwrap();
+        producer
+            .send(json!({ "customer": PERSON, "cents": 0 }).to_string())
+            .await
+            .unwrap();
         producer.flush().await.unwrap();
         for _ in 0..2 {
             next(&mut billing).await.bury("refused");
         }
     }
     billing.flush().await.unwrap();
-    let letters = Lake::new(&store.store, format!("{}-dead-letter", prefix(lake)).parse().unwrap()).unwrap();
+    let letters = Lake::new(
+        &store.store,
+        format!("{}-dead-letter", prefix(lake)).parse().unwrap(),
+    )
+    .unwrap();
     let without_key = json!({ "customer": PERSON }).to_string();
     s3mq(store, &letters, &["send"], &without_key).exits(0);
     python(&[prepare]);
@@ -121,8 +194,13 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
         order(3)
     );
     let count = "print(letters.to_pyarrow_table().num_rows)\n";
-    let (delete, vacuum) = (delete.replace("orders.delete", &send), vacuum.replace("hours=1", "hours=0"));
-    let printed = python(&[OVERTAKEN, &delete, by_key, count, by_content, count, COPIES, &vacuum, COPIES]);
+    let (delete, vacuum) = (
+        delete.replace("orders.delete", &send),
+        vacuum.replace("hours=1", "hours=0"),
+    );
+    let printed = python(&[
+        OVERTAKEN, &delete, by_key, count, by_content, count, COPIES, &vacuum, COPIES,
+    ]);
     assert!(printed.ends_with("\n4\n3\ndata log\nlog\n"), "{printed}");
 
     producer.send(order(4)).await.unwrap();
@@ -144,5 +222,7 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
             }
         }
     };
-    tokio::time::timeout(DEADLINE, expire).await.expect("the copies in the log expire");
+    tokio::time::timeout(DEADLINE, expire)
+        .await
+        .expect("the copies in the log expire");
 }

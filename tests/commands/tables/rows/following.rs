@@ -18,12 +18,22 @@ on_every_store!(
 
 async fn every_type_of_deltalake_keeps_its_values(store: &TestStore) {
     let lake = lake(store, "every-type");
-    let script = format!("{EVERY_TYPE_IN_PYTHON}\nwrite_deltalake(uri, every_type, storage_options=options)");
+    let script = format!(
+        "{EVERY_TYPE_IN_PYTHON}\nwrite_deltalake(uri, every_type, storage_options=options)"
+    );
     run_python(store, &prefix(&lake), &script);
     assert_eq!(receive(store, &lake, &[]), EVERY_TYPE);
-    let envelope = receive(store, &lake, &["--format", "json", "--key", "long", "--count", "1"]).remove(0);
+    let envelope = receive(
+        store,
+        &lake,
+        &["--format", "json", "--key", "long", "--count", "1"],
+    )
+    .remove(0);
     assert!(
-        envelope.ends_with(&format!(r#""key":"9007199254740993","row":{}}}"#, EVERY_TYPE[0])),
+        envelope.ends_with(&format!(
+            r#""key":"9007199254740993","row":{}}}"#,
+            EVERY_TYPE[0]
+        )),
         "{envelope}"
     );
 }
@@ -40,8 +50,10 @@ DeltaTable(uri, storage_options=options).create_checkpoint()
 "#;
     run_python(store, &prefix(&lake), script);
     let rows = |arguments: &[&str]| -> Vec<Value> {
-        let mut rows: Vec<Value> =
-            receive(store, &lake, arguments).iter().map(|line| line.parse().unwrap()).collect();
+        let mut rows: Vec<Value> = receive(store, &lake, arguments)
+            .iter()
+            .map(|line| line.parse().unwrap())
+            .collect();
         rows.sort_by_key(|row| row["id"].as_i64());
         rows
     };
@@ -53,7 +65,14 @@ DeltaTable(uri, storage_options=options).create_checkpoint()
     // Without its first entry, the table comes as a snapshot from the checkpoint.
     crate::support::common::streams::clean(store, &lake, 0..1).await;
     assert_eq!(
-        rows(&["--subscription", "s", "--subscription-type", "key_shared", "--key", "place"]),
+        rows(&[
+            "--subscription",
+            "s",
+            "--subscription-type",
+            "key_shared",
+            "--key",
+            "place"
+        ]),
         expected
     );
 }
@@ -63,7 +82,11 @@ DeltaTable(uri, storage_options=options).create_checkpoint()
 async fn far_times_of_spark_do_not_wrap_around() {
     let store = &TestStore::embedded().await;
     let times = json!({ "type": "array", "elementType": "timestamp", "containsNull": true });
-    let schema = fields(&[("id", json!("long")), ("at", json!("timestamp")), ("all", times)]);
+    let schema = fields(&[
+        ("id", json!("long")),
+        ("at", json!("timestamp")),
+        ("all", times),
+    ]);
     let mut table = Foreign::new(store, plain(&schema)).await;
     let script = r#"
 import io, pyarrow.parquet
@@ -73,7 +96,12 @@ rows = pa.table({"id": [1], "at": [datetime(9999, 12, 31, 23, 59, 59, 999999)], 
 pyarrow.parquet.write_table(rows, file, use_deprecated_int96_timestamps=True, use_compliant_nested_type=False)
 print(list(file.getvalue()))
 "#;
-    table.add_file(serde_json::from_str(&run_python(store, "", script)).unwrap(), json!({})).await;
+    table
+        .add_file(
+            serde_json::from_str(&run_python(store, "", script)).unwrap(),
+            json!({}),
+        )
+        .await;
     let expected = r#"{"id":1,"at":"9999-12-31T23:59:59.999999Z","all":["1500-01-01T00:00:00Z"]}"#;
     assert_eq!(receive(store, &table.lake, &[]), [expected]);
 }
@@ -90,7 +118,17 @@ async fn earlier_rows_follow_the_rename_of_a_partition_column() {
     let mut table = Foreign::new(store, by_first(&[("who", "who", "string"), item, secret])).await;
     let column = |name| (name, Arc::new(StringArray::from(vec!["tea"])) as ArrayRef);
     let rows = RecordBatch::try_from_iter(["item", "secret"].map(column)).unwrap();
-    table.add_file(file(&rows, WriterProperties::default()), json!({ "who": "ann" })).await;
-    table.commit(&[by_first(&[("customer", "who", "string"), item])]).await;
-    assert_eq!(receive(store, &table.lake, &[]), [r#"{"customer":"ann","item":"tea"}"#]);
+    table
+        .add_file(
+            file(&rows, WriterProperties::default()),
+            json!({ "who": "ann" }),
+        )
+        .await;
+    table
+        .commit(&[by_first(&[("customer", "who", "string"), item])])
+        .await;
+    assert_eq!(
+        receive(store, &table.lake, &[]),
+        [r#"{"customer":"ann","item":"tea"}"#]
+    );
 }

@@ -15,15 +15,26 @@ use crate::support::common::streams::{add, put_bytes};
 async fn a_wrong_number_of_rows_is_named() {
     let store = &TestStore::embedded().await;
     let cents: ArrayRef = Arc::new(Int64Array::from(vec![1, 2, 3]));
-    let intact = file(&RecordBatch::try_from_iter([("cents", cents)]).unwrap(), WriterProperties::default());
+    let intact = file(
+        &RecordBatch::try_from_iter([("cents", cents)]).unwrap(),
+        WriterProperties::default(),
+    );
     // In Thrift, the footer's total of 3 rows, and then the list of one row group.
-    let total = intact.windows(4).position(|bytes| bytes == [0x16, 6, 0x19, 0x1c]).unwrap();
+    let total = intact
+        .windows(4)
+        .position(|bytes| bytes == [0x16, 6, 0x19, 0x1c])
+        .unwrap();
     let mut without_total = intact.clone();
     without_total[total + 1] = 0;
     let mut said = Vec::new();
     for file in [intact, without_total] {
         let mut table = Foreign::new(store, plain(&orders())).await;
-        put_bytes(store, &format!("{}/a.parquet", prefix(&table.lake)).into(), file).await;
+        put_bytes(
+            store,
+            &format!("{}/a.parquet", prefix(&table.lake)).into(),
+            file,
+        )
+        .await;
         table.commit(&[add("a.parquet", 0).parse().unwrap()]).await;
         for arguments in [&["receive"][..], &["receive", "--subscription", "s"]] {
             said.push(s3mq(store, &table.lake, arguments, "").exits(3).errors());
@@ -42,7 +53,13 @@ async fn the_legacy_calendar_of_spark_is_converted_or_named() {
     let mut rows = RowBuilder::new(&Schema::from_json(schema.to_string()).unwrap());
     rows.push_json(stored.as_bytes()).unwrap();
     let rows = rows.finish();
-    let legacy = |zone| vec![("version", "3.5.0"), ("legacyDateTime", ""), ("timeZone", zone)];
+    let legacy = |zone| {
+        vec![
+            ("version", "3.5.0"),
+            ("legacyDateTime", ""),
+            ("timeZone", zone),
+        ]
+    };
     let mut said = Vec::new();
     for (footer, expected) in [
         (vec![("version", "3.5.0")], Some(stored)),
@@ -50,10 +67,12 @@ async fn the_legacy_calendar_of_spark_is_converted_or_named() {
         (legacy("Europe/Oslo"), None),
         (vec![("version", "2.4.8")], None),
     ] {
-        let pairs = footer
-            .iter()
-            .map(|&(key, value)| KeyValue::new(format!("org.apache.spark.{key}"), value.to_owned()));
-        let properties = WriterProperties::builder().set_key_value_metadata(Some(pairs.collect())).build();
+        let pairs = footer.iter().map(|&(key, value)| {
+            KeyValue::new(format!("org.apache.spark.{key}"), value.to_owned())
+        });
+        let properties = WriterProperties::builder()
+            .set_key_value_metadata(Some(pairs.collect()))
+            .build();
         let mut table = Foreign::new(store, plain(&schema)).await;
         table.add_file(file(&rows, properties), json!({})).await;
         let received = s3mq(store, &table.lake, &["receive"], "");
@@ -70,11 +89,33 @@ async fn rows_of_an_earlier_schema_count_in_the_backlog() {
     let store = &TestStore::embedded().await;
     let mut table = Foreign::new(store, plain(&orders())).await;
     table.add(&orders(), (0..5).map(order)).await;
-    table.commit(&[plain(&fields(&[("customer", json!("string")), ("cents", json!("boolean"))]))]).await;
+    table
+        .commit(&[plain(&fields(&[
+            ("customer", json!("string")),
+            ("cents", json!("boolean")),
+        ]))])
+        .await;
     for kind in ["exclusive", "key_shared"] {
-        let first =
-            ["--subscription", kind, "--subscription-type", kind, "--key", "customer", "--count", "1"];
+        let first = [
+            "--subscription",
+            kind,
+            "--subscription-type",
+            kind,
+            "--key",
+            "customer",
+            "--count",
+            "1",
+        ];
         assert_eq!(receive(store, &table.lake, &first), [order(0)]);
-        assert_eq!(queue(store, &table.lake).await.statistics(kind).await.unwrap().backlog, 4, "{kind}");
+        assert_eq!(
+            queue(store, &table.lake)
+                .await
+                .statistics(kind)
+                .await
+                .unwrap()
+                .backlog,
+            4,
+            "{kind}"
+        );
     }
 }

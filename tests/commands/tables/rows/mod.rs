@@ -47,15 +47,27 @@ every_type = pa.table({name: pa.array([value, None], kind) for name, kind, value
 
 /// Runs a command on a table, with this input.
 fn s3mq(store: &TestStore, lake: &Lake, arguments: &[&str], input: &str) -> Finished {
-    let mut command = arguments.iter().fold(s3mq_on(store, ""), |command, argument| command.arg(argument));
+    let mut command = arguments
+        .iter()
+        .fold(s3mq_on(store, ""), |command, argument| {
+            command.arg(argument)
+        });
     if arguments[0] == "receive" && arguments.contains(&"--subscription") {
         command = command.arg(LONG_LEASE);
     }
-    command.args(["--lake-path", &prefix(lake)]).stdin_of(input).run()
+    command
+        .args(["--lake-path", &prefix(lake)])
+        .stdin_of(input)
+        .run()
 }
 
 /// The lines that `s3mq receive` prints.
 fn receive(store: &TestStore, lake: &Lake, arguments: &[&str]) -> Vec<String> {
     let received = s3mq(store, lake, &[&["receive"], arguments].concat(), "");
-    received.exits(0).stdout.lines().map(str::to_owned).collect()
+    received
+        .exits(0)
+        .stdout
+        .lines()
+        .map(str::to_owned)
+        .collect()
 }

@@ -10,7 +10,8 @@ async fn a_subscription_continues_or_stops_but_skips_nothing() {
     let store = &TestStore::embedded().await;
     let arguments = ["--subscription", "s", "--start", "latest"];
     let mut said = Vec::new();
-    // The log is cleaned up to a version: not at all, before the subscription's id came, before it went, and after it went.
+    // The log is cleaned up to a version: not at all, before the subscription's id came, before it
+    // went, and after it went.
     for (cleaned, properties, continues) in [
         (0, json!({}), true),
         (1, json!({}), true),
@@ -29,16 +30,37 @@ async fn a_subscription_continues_or_stops_but_skips_nothing() {
         assert!(receive(store, &table.lake, &arguments).is_empty());
         table.commit(&[with_id("last")]).await;
         table.add(&orders(), [order(1)]).await;
-        let options = CheckpointOptions { append_to_existing: true, ..Default::default() };
-        make_checkpoint(&table.lake, cleaned, options).await.1.unwrap();
+        let options = CheckpointOptions {
+            append_to_existing: true,
+            ..Default::default()
+        };
+        make_checkpoint(&table.lake, cleaned, options)
+            .await
+            .1
+            .unwrap();
         clean(store, &table.lake, 0..cleaned).await;
         if !continues {
             said.push(
-                s3mq(store, &table.lake, &[&["receive"], &arguments[..]].concat(), "").exits(1).errors(),
+                s3mq(
+                    store,
+                    &table.lake,
+                    &[&["receive"], &arguments[..]].concat(),
+                    "",
+                )
+                .exits(1)
+                .errors(),
             );
-            queue(store, &table.lake).await.seek("s", s3mq_queue::StartAt::Version(3)).await.unwrap();
+            queue(store, &table.lake)
+                .await
+                .seek("s", s3mq_queue::StartAt::Version(3))
+                .await
+                .unwrap();
         }
-        assert_eq!(receive(store, &table.lake, &arguments), [order(1)], "cleaned up to {cleaned}");
+        assert_eq!(
+            receive(store, &table.lake, &arguments),
+            [order(1)],
+            "cleaned up to {cleaned}"
+        );
     }
     snapshot!(said);
 }
@@ -55,14 +77,26 @@ async fn a_later_time_of_creation_is_no_proof_of_a_new_table() {
     let mut table = Foreign::new(store, with_id("saved")).await;
     let queue = queue(store, &table.lake).await;
     // A running consumer passes the second id, and keeps saving the first.
-    let mut running = queue.subscription("s").lease(DEADLINE).open().await.unwrap();
+    let mut running = queue
+        .subscription("s")
+        .lease(DEADLINE)
+        .open()
+        .await
+        .unwrap();
     table.commit(&[with_id("second")]).await;
     table.add(&orders(), [order(0)]).await;
     next(&mut running).await.ack();
     running.close().await.unwrap();
-    let options = CheckpointOptions { append_to_existing: true, ..Default::default() };
+    let options = CheckpointOptions {
+        append_to_existing: true,
+        ..Default::default()
+    };
     make_checkpoint(&table.lake, 1, options).await.1.unwrap();
     clean(store, &table.lake, 0..1).await;
     table.commit(&[with_id("third")]).await;
-    snapshot!([s3mq(store, &table.lake, &["receive", "--subscription", "s"], "").exits(1).errors()]);
+    snapshot!([
+        s3mq(store, &table.lake, &["receive", "--subscription", "s"], "")
+            .exits(1)
+            .errors()
+    ]);
 }

@@ -22,8 +22,13 @@ async fn queries_skip_files_and_miss_no_row(store: &TestStore) {
         ("moment", json!("timestamp")),
         ("address", fields(&[("zip", json!("integer"))])),
     ];
-    let producer =
-        queue(store, &lake).await.producer().schema(schema(&fields(&columns))).open().await.unwrap();
+    let producer = queue(store, &lake)
+        .await
+        .producer()
+        .schema(schema(&fields(&columns)))
+        .open()
+        .await
+        .unwrap();
     // In each of these files, a careless bound hides a row.
     let long = format!(r#"{{"id":4,"text":"{}😀"}}"#, "a".repeat(70));
     for rows in [
@@ -33,7 +38,10 @@ async fn queries_skip_files_and_miss_no_row(store: &TestStore) {
         &[r#"{"id":5,"price":1.000000000000000001,"moment":"2026-01-01T00:00:00.123456Z"}"#],
         &[r#"{"id":6,"address":{"zip":1}}"#, r#"{"id":7}"#],
     ] {
-        producer.send_all(rows.iter().map(|row| (None, row.as_bytes()))).await.unwrap();
+        producer
+            .send_all(rows.iter().map(|row| (None, row.as_bytes())))
+            .await
+            .unwrap();
         producer.flush().await.unwrap();
     }
     producer.close().await.unwrap();
@@ -57,9 +65,18 @@ print([len(list(dataset.get_fragments(field("id") >= first))) for first in (1, 6
 "#;
     let files_read = || run_python(store, &prefix(&lake), &[DUCKDB, checks].concat());
     // Readers take the first three files from the checkpoint.
-    make_checkpoint(&lake, 3, Default::default()).await.1.unwrap();
+    make_checkpoint(&lake, 3, Default::default())
+        .await
+        .1
+        .unwrap();
     assert_eq!(files_read().trim(), "[5, 1, 0]");
-    assert_eq!(maintain(&lake, &compaction(5)).await.unwrap().compacted_files, 5);
+    assert_eq!(
+        maintain(&lake, &compaction(5))
+            .await
+            .unwrap()
+            .compacted_files,
+        5
+    );
     assert_eq!(files_read().trim(), "[1, 1, 0]");
 }
 
@@ -115,11 +132,20 @@ print(len(files))
 "#;
     let files = run_python(store, &prefix(&theirs), &[RANDOM_ROWS, write].concat());
     let theirs = queue(store, &theirs).await;
-    let builder = queue(store, &ours).await.producer().schema(theirs.schema().await.unwrap().unwrap());
-    let (producer, mut consumer) = (builder.open().await.unwrap(), theirs.consumer().open().await.unwrap());
+    let builder = queue(store, &ours)
+        .await
+        .producer()
+        .schema(theirs.schema().await.unwrap().unwrap());
+    let (producer, mut consumer) = (
+        builder.open().await.unwrap(),
+        theirs.consumer().open().await.unwrap(),
+    );
     for _ in 0..files.trim().parse::<usize>().unwrap() {
         let batch = next_batch(&mut consumer).await;
-        producer.send_all(lines(&batch).iter().map(|line| (None, line.as_bytes()))).await.unwrap();
+        producer
+            .send_all(lines(&batch).iter().map(|line| (None, line.as_bytes())))
+            .await
+            .unwrap();
         producer.flush().await.unwrap();
     }
     producer.close().await.unwrap();
@@ -145,5 +171,9 @@ for name in [name for name, (kind, _) in COLUMNS.items() if not pa.types.is_nest
         condition = compare(field(name), value)
         assert sorted(dataset.to_table(["id"], condition)["id"].to_pylist()) == sent.filter(condition)["id"].to_pylist(), condition
 "#;
-    run_python(store, &prefix(&ours), &[RANDOM_ROWS, DUCKDB, checks].concat());
+    run_python(
+        store,
+        &prefix(&ours),
+        &[RANDOM_ROWS, DUCKDB, checks].concat(),
+    );
 }

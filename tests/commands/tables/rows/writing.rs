@@ -43,7 +43,11 @@ pub(super) fn send_with(
     input: &str,
 ) -> Finished {
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, format!("\u{feff}{schema:#}\n\n").replace('\n', "\r\n")).unwrap();
+    std::fs::write(
+        &file,
+        format!("\u{feff}{schema:#}\n\n").replace('\n', "\r\n"),
+    )
+    .unwrap();
     let arguments = [&["send", "--schema", file.path().to_str().unwrap()], more].concat();
     s3mq(store, lake, &arguments, input)
 }
@@ -66,12 +70,22 @@ for rows in [table.to_pyarrow_table(), query("SELECT * FROM rows").to_arrow_tabl
     found = repr(rows.cast(every_type.schema).to_pylist())
     assert found == repr(every_type.to_pylist()), found
 "#;
-    run_python(store, &prefix(&lake), &[EVERY_TYPE_IN_PYTHON, DUCKDB, checks].concat());
+    run_python(
+        store,
+        &prefix(&lake),
+        &[EVERY_TYPE_IN_PYTHON, DUCKDB, checks].concat(),
+    );
 }
 
 async fn a_table_of_deltalake_takes_what_receive_prints(store: &TestStore) {
     let lake = lake(store, "of-deltalake");
-    let python = |script: &str| run_python(store, &prefix(&lake), &[EVERY_TYPE_IN_PYTHON, script].concat());
+    let python = |script: &str| {
+        run_python(
+            store,
+            &prefix(&lake),
+            &[EVERY_TYPE_IN_PYTHON, script].concat(),
+        )
+    };
     python("write_deltalake(uri, every_type, storage_options=options)");
     let printed = receive(store, &lake, &[]).join("\n");
     snapshot_of_every_store!([s3mq(store, &lake, &["send"], &printed).exits(2).errors()]);
@@ -82,7 +96,11 @@ rows = DeltaTable(uri, storage_options=options).to_pyarrow_table().cast(every_ty
 assert sorted(map(repr, rows)) == sorted(map(repr, every_type.to_pylist() * 2)), rows
 "#,
     );
-    let builder = queue(store, &lake).await.producer().append_to_existing(true).retention(NEVER);
+    let builder = queue(store, &lake)
+        .await
+        .producer()
+        .append_to_existing(true)
+        .retention(NEVER);
     assert!(refusal(builder).await.contains("not created by s3mq"));
 }
 
@@ -93,8 +111,16 @@ async fn group_commit_compaction_and_retention_keep_the_rows(store: &TestStore) 
         // A merged file declares every column nullable, which readers must accept.
         let mut columns = orders();
         columns["fields"][1]["nullable"] = json!(false);
-        let builder = queue.producer().schema(schema(&columns)).key("customer").group_commit(true);
-        let producer = builder.commit_interval(Duration::from_millis(20)).open().await.unwrap();
+        let builder = queue
+            .producer()
+            .schema(schema(&columns))
+            .key("customer")
+            .group_commit(true);
+        let producer = builder
+            .commit_interval(Duration::from_millis(20))
+            .open()
+            .await
+            .unwrap();
         for number in first..first + 3 {
             producer.send(order(number)).await.unwrap().await.unwrap();
         }
@@ -111,10 +137,21 @@ table.alter.add_columns(Field("note", "string"))
 "#,
     );
     // A schema without the new column still serves.
-    let producer = queue.producer().schema(schema(&orders())).open().await.unwrap();
+    let producer = queue
+        .producer()
+        .schema(schema(&orders()))
+        .open()
+        .await
+        .unwrap();
     producer.send(r#"{"cents":6,"note":"new"}"#).await.unwrap();
     producer.close().await.unwrap();
-    assert_eq!(maintain(&lake, &compaction(7)).await.unwrap().compacted_files, 7);
+    assert_eq!(
+        maintain(&lake, &compaction(7))
+            .await
+            .unwrap()
+            .compacted_files,
+        7
+    );
     let summary = r#"
 table = DeltaTable(uri, storage_options=options)
 rows = table.to_pyarrow_table().sort_by("cents")
@@ -125,7 +162,10 @@ print(len(table.file_uris()), rows["cents"].to_pylist(), rows["note"].drop_null(
     assert_eq!(python(summary).trim(), "1 [0, 1, 2, 3, 4, 5, 6] ['new']");
     assert_eq!(receive(store, &lake, &[]).len(), 7);
 
-    let all = RetentionOptions { retention: Duration::ZERO, ..compaction(7) };
+    let all = RetentionOptions {
+        retention: Duration::ZERO,
+        ..compaction(7)
+    };
     // The store's clock has whole seconds.
     while maintain(&lake, &all).await.unwrap().expired_files == 0 {
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -145,17 +185,32 @@ async fn the_deepest_rows_come_back_and_are_compacted() {
                 json!({ "type": "array", "elementType": of_list, "containsNull": true }),
                 json!({ "type": "map", "keyType": "string", "valueType": of_map, "valueContainsNull": true }),
             ];
-            values = [json!({ "x": values[0] }), json!([values[1]]), json!({ "k": values[2] })];
+            values = [
+                json!({ "x": values[0] }),
+                json!([values[1]]),
+                json!({ "k": values[2] }),
+            ];
         }
         let ([a, b, c], [of_a, of_b, of_c]) = (kinds, values);
-        (fields(&[("a", a), ("b", b), ("c", c)]), json!({ "a": of_a, "b": of_b, "c": of_c }).to_string())
+        (
+            fields(&[("a", a), ("b", b), ("c", c)]),
+            json!({ "a": of_a, "b": of_b, "c": of_c }).to_string(),
+        )
     };
     let lake = lake(store, "deep");
     let (columns, row) = nested(MAX_DEPTH + 1);
-    snapshot!([send_with(store, &lake, &columns, &[], &row).exits(2).errors()]);
+    snapshot!([send_with(store, &lake, &columns, &[], &row)
+        .exits(2)
+        .errors()]);
     let (columns, row) = nested(MAX_DEPTH);
     send_with(store, &lake, &columns, &[], &row).exits(0);
-    assert_eq!(maintain(&lake, &compaction(1)).await.unwrap().compacted_files, 1);
+    assert_eq!(
+        maintain(&lake, &compaction(1))
+            .await
+            .unwrap()
+            .compacted_files,
+        1
+    );
     assert_eq!(receive(store, &lake, &[]), [row]);
 }
 
@@ -164,12 +219,27 @@ async fn send_commits_the_lines_before_a_bad_one() {
     let store = &TestStore::embedded().await;
     let lake = lake(store, "send");
     let mut said = Vec::new();
-    said.push(send_with(store, &lake, &orders(), &[], "\n{\"client\":1}\n").exits(2).errors());
-    assert!(store.store.objects().head(&entry(&lake, 0)).await.is_err(), "it has left a table");
+    said.push(
+        send_with(store, &lake, &orders(), &[], "\n{\"client\":1}\n")
+            .exits(2)
+            .errors(),
+    );
+    assert!(
+        store.store.objects().head(&entry(&lake, 0)).await.is_err(),
+        "it has left a table"
+    );
 
-    let input =
-        format!("\u{feff}{}\r\n\r\n{}\r\n\r\n{{\"cents\":1.9}}\r\n\r\n{}\r\n", order(0), order(1), order(9));
-    said.push(send_with(store, &lake, &orders(), &["--key", "customer"], &input).exits(2).errors());
+    let input = format!(
+        "\u{feff}{}\r\n\r\n{}\r\n\r\n{{\"cents\":1.9}}\r\n\r\n{}\r\n",
+        order(0),
+        order(1),
+        order(9)
+    );
+    said.push(
+        send_with(store, &lake, &orders(), &["--key", "customer"], &input)
+            .exits(2)
+            .errors(),
+    );
     // The table has the schema and the key from now on.
     s3mq(store, &lake, &["send"], &order(2)).exits(0);
     assert_eq!(
@@ -183,20 +253,53 @@ async fn send_commits_the_lines_before_a_bad_one() {
 async fn a_changed_byte_of_a_row_is_a_loss_and_never_another_value() {
     let store = &TestStore::embedded().await;
     let lake = unhedged(&lake(store, "damaged"));
-    send_with(store, &lake, &orders(), &["--no-hedging"], r#"{"customer":"annabel"}"#).exits(0);
+    send_with(
+        store,
+        &lake,
+        &orders(),
+        &["--no-hedging"],
+        r#"{"customer":"annabel"}"#,
+    )
+    .exits(0);
     let key = data_files(store, &lake).await.remove(0);
-    let mut file = store.store.objects().get(&key).await.unwrap().bytes().await.unwrap().to_vec();
-    let place = file.windows(7).position(|bytes| bytes == b"annabel").unwrap();
+    let mut file = store
+        .store
+        .objects()
+        .get(&key)
+        .await
+        .unwrap()
+        .bytes()
+        .await
+        .unwrap()
+        .to_vec();
+    let place = file
+        .windows(7)
+        .position(|bytes| bytes == b"annabel")
+        .unwrap();
     file[place] = b'A';
     put_bytes(store, &key, file).await;
-    let error = queue(store, &lake).await.consumer().open().await.unwrap().receive().await.unwrap_err();
-    assert!(error.kind() == ErrorKind::Lost && error.to_string().contains("checksum"), "{error}");
+    let error = queue(store, &lake)
+        .await
+        .consumer()
+        .open()
+        .await
+        .unwrap()
+        .receive()
+        .await
+        .unwrap_err();
+    assert!(
+        error.kind() == ErrorKind::Lost && error.to_string().contains("checksum"),
+        "{error}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_object_named_data_is_an_ordinary_column() {
     let store = &TestStore::embedded().await;
-    let (lake, event) = (lake(store, "envelope"), format!(r#"{{"data":{}}}"#, order(1)));
+    let (lake, event) = (
+        lake(store, "envelope"),
+        format!(r#"{{"data":{}}}"#, order(1)),
+    );
     send_with(store, &lake, &fields(&[("data", orders())]), &[], &event).exits(0);
     assert_eq!(receive(store, &lake, &["--subscription", "s"]), [event]);
 }

@@ -6,23 +6,49 @@ use crate::kafka::broker::{Broker, variable};
 use crate::support::harness::{Finished, s3mq};
 
 fn both(arguments: &str) -> Finished {
-    let flags = ["--transport", "delta,kafka", "--autocommit-duration-ms", "100"];
-    s3mq(arguments).args(flags).args(["--kafka-bootstrap", &variable("KAFKA_BOOTSTRAP")]).run()
+    let flags = [
+        "--transport",
+        "delta,kafka",
+        "--autocommit-duration-ms",
+        "100",
+    ];
+    s3mq(arguments)
+        .args(flags)
+        .args(["--kafka-bootstrap", &variable("KAFKA_BOOTSTRAP")])
+        .run()
 }
 
 #[test]
 #[ignore = "needs Kafka and Python"]
 fn one_bench_gives_one_answer_and_the_oracle_agrees() {
     let broker = Broker::take();
-    for group in ["", "--subscription workers --subscription-type shared --producers 2 --consumers 2"] {
-        let bench = both(&format!("bench --rate 1000 --seconds-to-stream 2 --raw-output {group}"));
-        let report = s3mq("report --markdown benchmark-results").in_directory_of(bench.exits(0)).run();
-        for text in [&bench.said(), &report.exits(0).stdout, &bench.read("benchmark-results/report.html")] {
-            bench.check(text.contains("one replica without fsync"), "the durability isn't compared");
+    for group in [
+        "",
+        "--subscription workers --subscription-type shared --producers 2 --consumers 2",
+    ] {
+        let bench = both(&format!(
+            "bench --rate 1000 --seconds-to-stream 2 --raw-output {group}"
+        ));
+        let report = s3mq("report --markdown benchmark-results")
+            .in_directory_of(bench.exits(0))
+            .run();
+        for text in [
+            &bench.said(),
+            &report.exits(0).stdout,
+            &bench.read("benchmark-results/report.html"),
+        ] {
+            bench.check(
+                text.contains("one replica without fsync"),
+                "the durability isn't compared",
+            );
         }
-        let mut oracle = Command::new(std::env::var("S3MQ_TEST_PYTHON").expect("set S3MQ_TEST_PYTHON"));
+        let mut oracle =
+            Command::new(std::env::var("S3MQ_TEST_PYTHON").expect("set S3MQ_TEST_PYTHON"));
         oracle.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/oracle.py"));
-        let said = oracle.arg(bench.path("benchmark-results/kafka")).output().unwrap();
+        let said = oracle
+            .arg(bench.path("benchmark-results/kafka"))
+            .output()
+            .unwrap();
         assert!(said.status.success(), "{said:?}");
     }
     broker.has_only(&[]);
@@ -35,10 +61,16 @@ fn the_capacity_of_each_is_found() {
     // The last message may be half a second late, and the rate is still sustained.
     let capacity = both("capacity --seconds-to-stream 1 --max-rate 2");
     for side in ["delta", "kafka"] {
-        let search = capacity.exits(0).read(&format!("capacity-results/{side}/search.csv"));
+        let search = capacity
+            .exits(0)
+            .read(&format!("capacity-results/{side}/search.csv"));
         capacity.check(search.contains("\n2,"), search);
     }
-    assert!(capacity.read("capacity-results/report.html").contains("one replica without fsync"));
+    assert!(
+        capacity
+            .read("capacity-results/report.html")
+            .contains("one replica without fsync")
+    );
     broker.has_only(&[]);
 }
 
@@ -49,7 +81,11 @@ fn kafkas_cost_is_estimated_from_the_bytes_that_its_client_compressed() {
     let bench = both(
         "bench --rate 500 --seconds-to-stream 3 --message-size 4KiB --kafka-config compression.type=lz4",
     );
-    for words in ["Kafka: cost a month, estimated: $", "embedded store: stored: ", "come out too low"] {
+    for words in [
+        "Kafka: cost a month, estimated: $",
+        "embedded store: stored: ",
+        "come out too low",
+    ] {
         bench.exits(0).check(bench.said().contains(words), words);
     }
     let file = bench.json("benchmark-results/kafka/500.json");

@@ -20,10 +20,22 @@ fn each_cause_is_named_and_nothing_is_left() {
     let (nobody, secure) = (variable("KAFKA_PROXY"), variable("KAFKA_SECURE_BOOTSTRAP"));
     let with = |flags: &str| format!("{BENCH} {flags}");
     let cases = [
-        (at(&nobody, BENCH), ["Connection refused", "--kafka-bootstrap"]),
-        (at(&silent.local_addr().unwrap().to_string(), BENCH), ["cannot reach Kafka", "--kafka-bootstrap"]),
-        (at(&variable("KAFKA_BEHIND_PROXY"), BENCH), [&nobody, "advertised.listeners"]),
-        (at(&secure, BENCH), ["cannot reach Kafka", "security.protocol"]),
+        (
+            at(&nobody, BENCH),
+            ["Connection refused", "--kafka-bootstrap"],
+        ),
+        (
+            at(&silent.local_addr().unwrap().to_string(), BENCH),
+            ["cannot reach Kafka", "--kafka-bootstrap"],
+        ),
+        (
+            at(&variable("KAFKA_BEHIND_PROXY"), BENCH),
+            [&nobody, "advertised.listeners"],
+        ),
+        (
+            at(&secure, BENCH),
+            ["cannot reach Kafka", "security.protocol"],
+        ),
         (
             at(&secure, &with("--kafka-config security.protocol=ssl")),
             ["certificate verify", "ssl.ca.location"],
@@ -32,26 +44,50 @@ fn each_cause_is_named_and_nothing_is_left() {
             as_user("admin", &with("--kafka-config sasl.password=hunter2")),
             ["Authentication failed", "sasl.password"],
         ),
-        (as_user("guest", BENCH), ["authorization failed", "--kafka-topic"]),
-        (as_user("guest", &with(&format!("--kafka-topic {topic}"))), ["authorization failed", &topic]),
-        (kafka(&with("--kafka-topic missing")), ["`missing`", "existing topic"]),
-        (kafka(&with("--kafka-replication-factor 2")), ["only 1 broker", "number of brokers"]),
-        (kafka(&with("--message-size 2000000")), ["too large", "message.max.bytes"]),
         (
-            kafka(&with("--message-size 2000000 --kafka-config message.max.bytes=3000000")),
+            as_user("guest", BENCH),
+            ["authorization failed", "--kafka-topic"],
+        ),
+        (
+            as_user("guest", &with(&format!("--kafka-topic {topic}"))),
+            ["authorization failed", &topic],
+        ),
+        (
+            kafka(&with("--kafka-topic missing")),
+            ["`missing`", "existing topic"],
+        ),
+        (
+            kafka(&with("--kafka-replication-factor 2")),
+            ["only 1 broker", "number of brokers"],
+        ),
+        (
+            kafka(&with("--message-size 2000000")),
+            ["too large", "message.max.bytes"],
+        ),
+        (
+            kafka(&with(
+                "--message-size 2000000 --kafka-config message.max.bytes=3000000",
+            )),
             ["too large", "max.message.bytes"],
         ),
         (
-            kafka(&with("--message-size 2000 --kafka-config queue.buffering.max.kbytes=1")),
+            kafka(&with(
+                "--message-size 2000 --kafka-config queue.buffering.max.kbytes=1",
+            )),
             ["too large", "max.kbytes"],
         ),
     ];
     at_once(cases, |(command, words)| {
         let failed = command.spawn().finish_within(SOON);
-        failed.exits(1).complains(&words).check(!failed.stderr.contains("hunter2"), "the password is shown");
-        let is_of_listeners = words.contains(&"advertised.listeners");
         failed
-            .check(is_of_listeners || !failed.stderr.contains("listeners"), "the listeners aren't to blame");
+            .exits(1)
+            .complains(&words)
+            .check(!failed.stderr.contains("hunter2"), "the password is shown");
+        let is_of_listeners = words.contains(&"advertised.listeners");
+        failed.check(
+            is_of_listeners || !failed.stderr.contains("listeners"),
+            "the listeners aren't to blame",
+        );
     });
     broker.has_only(&[&topic]);
 }
@@ -60,8 +96,10 @@ fn each_cause_is_named_and_nothing_is_left() {
 #[ignore = "needs Kafka"]
 fn an_interrupted_bench_leaves_nothing_or_says_so() {
     let broker = Broker::take();
-    let start =
-        || kafka("bench --rate 1000 --seconds-to-stream 50 --subscription workers --consumers 2").spawn();
+    let start = || {
+        kafka("bench --rate 1000 --seconds-to-stream 50 --subscription workers --consumers 2")
+            .spawn()
+    };
     let bench = start();
     broker.wait_for_messages();
     bench.signal(Signal::INT);
@@ -74,14 +112,20 @@ fn an_interrupted_bench_leaves_nothing_or_says_so() {
         bench.signal(Signal::INT);
         bench.finish_within(SOON)
     });
-    bench.exits(130).check(bench.stderr.contains("s3mq clean"), "it doesn't say how to clean up");
+    bench.exits(130).check(
+        bench.stderr.contains("s3mq clean"),
+        "it doesn't say how to clean up",
+    );
     kafka("clean --yes").run().exits(0);
 }
 
 #[test]
 fn wrong_options_are_refused_without_showing_a_secret() {
-    let help = s3mq("bench --help").env("S3MQ_KAFKA_CONFIG", "sasl.password=hunter2").run();
-    help.exits(0).check(!help.stdout.contains("hunter2"), "the password is shown");
+    let help = s3mq("bench --help")
+        .env("S3MQ_KAFKA_CONFIG", "sasl.password=hunter2")
+        .run();
+    help.exits(0)
+        .check(!help.stdout.contains("hunter2"), "the password is shown");
     for (flags, words) in [
         ("", "--kafka-bootstrap"),
         ("--kafka-bootstrap http://127.0.0.1:1", "not a URL"),
@@ -90,11 +134,16 @@ fn wrong_options_are_refused_without_showing_a_secret() {
         ("--kafka-config sasl.pasword=hunter2", "sasl.pasword"),
         ("--kafka-config sasl.password:hunter2", "KEY=VALUE"),
         ("--kafka-config group.id=billing", "group.id"),
-        ("--kafka-config security.protocol=sasl_ssl --kafka-config sasl.mechanism=AWS_MSK_IAM", "with IAM"),
+        (
+            "--kafka-config security.protocol=sasl_ssl --kafka-config sasl.mechanism=AWS_MSK_IAM",
+            "with IAM",
+        ),
         ("--kafka-properties missing", "--kafka-properties missing"),
         ("--kafka-topic ^orders.*", "--kafka-topic"),
     ] {
         let refused = s3mq(&format!("{BENCH} --transport kafka {flags}")).run();
-        refused.refuses(&[words]).check(!refused.stderr.contains("hunter2"), "the password is shown");
+        refused
+            .refuses(&[words])
+            .check(!refused.stderr.contains("hunter2"), "the password is shown");
     }
 }

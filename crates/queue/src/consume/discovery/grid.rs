@@ -1,7 +1,7 @@
-//! Predicts when the next commit is sent, from the times in the last entries. A producer closes its batches at regular
-//! times, its *grid*, and commits each once it is stored. Medians keep a late commit, an empty interval or another writer's
-//! commit from moving the prediction. Producers without a common schedule have no grid. All times are nanoseconds of the
-//! producer's clock.
+//! Predicts when the next commit is sent, from the times in the last entries. A producer closes its
+//! batches at regular times, its *grid*, and commits each once it is stored. Medians keep a late
+//! commit, an empty interval or another writer's commit from moving the prediction. Producers
+//! without a common schedule have no grid. All times are nanoseconds of the producer's clock.
 
 use std::collections::VecDeque;
 
@@ -43,9 +43,14 @@ impl Grid {
         self.0.front()
     }
 
-    /// The mean time between two commits; `None` while there were too few to tell if they have a grid.
+    /// The mean time between two commits; `None` while there were too few to tell if they have a
+    /// grid.
     pub(super) fn mean_gap_ns(&self) -> Option<f64> {
-        let (last, first) = self.0.front().zip(self.0.back()).filter(|_| self.0.len() >= FEWEST_COMMITS)?;
+        let (last, first) = self
+            .0
+            .front()
+            .zip(self.0.back())
+            .filter(|_| self.0.len() >= FEWEST_COMMITS)?;
         Some((last.at_ns - first.at_ns) / (self.0.len() - 1) as f64)
     }
 
@@ -58,10 +63,17 @@ impl Grid {
         if long_ns - short_ns >= period_ns / 3.0 {
             return None;
         }
-        let [delay_ns, late_ns] = eighths(self.0.iter().map(|sent| sent.at_ns - sent.sealed_ns), [4, 7]);
+        let [delay_ns, late_ns] = eighths(
+            self.0.iter().map(|sent| sent.at_ns - sent.sealed_ns),
+            [4, 7],
+        );
         // A batch that was closed a little early has had its turn.
         let turns = |sent: &Sent| ((last.sealed_ns - sent.sealed_ns) / period_ns + 1.25).floor();
-        let by_each = self.0.iter().take(ANCHORS).map(|sent| sent.sealed_ns + turns(sent) * period_ns);
+        let by_each = self
+            .0
+            .iter()
+            .take(ANCHORS)
+            .map(|sent| sent.sealed_ns + turns(sent) * period_ns);
         let [sealed_ns] = eighths(by_each, [4]);
         Some(Due {
             at_ns: sealed_ns + delay_ns,

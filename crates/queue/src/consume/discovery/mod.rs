@@ -1,6 +1,6 @@
-//! Decides when a consumer requests the next version (`docs/decisions/0004`): when a notification names it, and otherwise
-//! by polling. All of this only affects how soon a version is found, and for how many requests. The log alone says what is
-//! delivered.
+//! Decides when a consumer requests the next version (`docs/decisions/0004`): when a notification
+//! names it, and otherwise by polling. All of this only affects how soon a version is found, and
+//! for how many requests. The log alone says what is delivered.
 
 mod grid;
 mod poll;
@@ -23,7 +23,8 @@ pub(crate) use prefetch::Prefetched;
 
 /// The store locks keys if a hedge overtook the GET for this many of the last eight versions.
 const OVERTAKEN_OF_EIGHT: u32 = 5;
-/// For how many versions the store is then assumed to lock keys. The assumption expires, since it may rest on chance.
+/// For how many versions the store is then assumed to lock keys. The assumption expires, since it
+/// may rest on chance.
 const LOCK_REMEMBERED: u64 = 2_000;
 
 /// Says when to request the next version, from the answers so far and the store's notifications.
@@ -44,7 +45,8 @@ pub(crate) struct Schedule {
     timer: Timer,
     /// Unix time minus monotonic time, on the clock that the producers' stamps are compared with.
     unix_ns: f64,
-    /// Whether a notification prompted the current request, and whether the previous request was a miss.
+    /// Whether a notification prompted the current request, and whether the previous request was a
+    /// miss.
     is_prompted: bool,
     has_missed: bool,
 }
@@ -56,11 +58,15 @@ impl Schedule {
             Poll::Adaptive { .. } => lake.clone(),
             Poll::Fixed { .. } => lake.without_notifications(),
         };
-        let directory =
-            if prefetch_bytes > 0 { lake.prefix().clone() } else { lake.prefix().child("_delta_log") };
+        let directory = if prefetch_bytes > 0 {
+            lake.prefix().clone()
+        } else {
+            lake.prefix().child("_delta_log")
+        };
         let hints = Hints::listen(&listened, &directory);
         if matches!(poll, Poll::Adaptive { .. }) {
-            // Probe after listening, because the probe sends no request if the store was already asked for notifications.
+            // Probe after listening, because the probe sends no request if the store was already
+            // asked for notifications.
             lake.store().probe_key_lock(&directory);
         }
         Self {
@@ -91,13 +97,24 @@ impl Schedule {
             () = self.timer.until_ns(self.poll_at_ns) => false,
         };
         // Where keys are locked, a guess would get in the way of the file's PUT.
-        if is_at_the_tip && self.predictor.as_ref().is_some_and(|predictor| !predictor.locks) {
+        if is_at_the_tip
+            && self
+                .predictor
+                .as_ref()
+                .is_some_and(|predictor| !predictor.locks)
+        {
             self.prefetch.guess();
         }
     }
 
     /// Notes that `version` was read; `was_overtaken` if a hedge brought it.
-    pub(crate) fn hit(&mut self, version: u64, entry: &Entry, asked: RequestTimes, was_overtaken: bool) {
+    pub(crate) fn hit(
+        &mut self,
+        version: u64,
+        entry: &Entry,
+        asked: RequestTimes,
+        was_overtaken: bool,
+    ) {
         self.passed(version, entry);
         self.overtaken = self.overtaken << 1 | u8::from(was_overtaken);
         if self.overtaken.count_ones() >= OVERTAKEN_OF_EIGHT {
@@ -136,16 +153,20 @@ impl Schedule {
         self.prefetch.take(path)
     }
 
-    /// The times of an entry's commit; `None` for a commit without messages, which may come from retention.
+    /// The times of an entry's commit; `None` for a commit without messages, which may come from
+    /// retention.
     fn sent(&self, entry: &Entry) -> Option<Sent> {
         let stamps = entry.adds.first()?.stamps.as_ref();
         // Other writers have only Delta's timestamp.
-        let sent_us = entry.commit_sent_us.or(entry.committed_ms.map(|ms| ms.saturating_mul(1_000)))?;
+        let sent_us = entry
+            .commit_sent_us
+            .or(entry.committed_ms.map(|ms| ms.saturating_mul(1_000)))?;
         let monotonic = |unix_us: i64| unix_us as f64 * 1e3 - self.unix_ns;
         Some(Sent {
             sealed_ns: monotonic(stamps.map_or(sent_us, |stamps| stamps.sealed_us)),
             at_ns: monotonic(sent_us),
-            put_ns: stamps.map_or(0, |stamps| stamps.stored_us.abs_diff(stamps.encoded_us)) as f64 * 1e3,
+            put_ns: stamps.map_or(0, |stamps| stamps.stored_us.abs_diff(stamps.encoded_us)) as f64
+                * 1e3,
         })
     }
 
@@ -155,8 +176,9 @@ impl Schedule {
             self.predictor = None;
             return None;
         }
-        let predictor =
-            self.predictor.get_or_insert_with(|| Predictor::new(self.poll.interval().as_nanos() as f64));
+        let predictor = self
+            .predictor
+            .get_or_insert_with(|| Predictor::new(self.poll.interval().as_nanos() as f64));
         predictor.locks = version < self.locks_until || self.lake.store().may_lock_keys();
         Some(predictor)
     }

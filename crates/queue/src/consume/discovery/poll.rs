@@ -1,4 +1,5 @@
-//! The ways to poll the log, and what a poll shows. The next version's entry is there (a *hit*) or not (a *miss*).
+//! The ways to poll the log, and what a poll shows. The next version's entry is there (a *hit*) or
+//! not (a *miss*).
 
 use std::time::Duration;
 
@@ -8,8 +9,9 @@ pub(super) const MIN_PAUSE: Duration = Duration::from_micros(50);
 /// How a consumer polls the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Poll {
-    /// Learns the interval of the commits, and requests each at about the time when it is due. Notifications of the
-    /// store take the place of most polls, unless [`crate::Lake::without_notifications`] turns them off.
+    /// Learns the interval of the commits, and requests each at about the time when it is due.
+    /// Notifications of the store take the place of most polls, unless
+    /// [`crate::Lake::without_notifications`] turns them off.
     Adaptive {
         /// The interval to begin with: the producers' commit interval.
         expected: Duration,
@@ -52,8 +54,8 @@ impl RequestTimes {
     }
 }
 
-/// What an entry says about its commit. Times are of the monotonic clock, off by as much as the producer's clock differs
-/// from ours.
+/// What an entry says about its commit. Times are of the monotonic clock, off by as much as the
+/// producer's clock differs from ours.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sent {
     /// When the commit's first batch was closed.

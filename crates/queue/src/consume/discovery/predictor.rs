@@ -1,35 +1,43 @@
-//! The adaptive poll. A GET that misses costs as much as one that hits, so the GET is sent when the commit is probably over.
-//! On a store that locks keys it is sent when the commit is surely over: there, a GET during the commit's PUT sleeps, and so
-//! does a PUT during a GET, for up to hundreds of milliseconds.
+//! The adaptive poll. A GET that misses costs as much as one that hits, so the GET is sent when the
+//! commit is probably over. On a store that locks keys it is sent when the commit is surely over:
+//! there, a GET during the commit's PUT sleeps, and so does a PUT during a GET, for up to hundreds
+//! of milliseconds.
 //!
-//! A GET that hits doesn't say when the commit came, but the entry does: it has the time at which it was sent. These times
-//! are of the producer's clock and needn't agree with ours. The least time from such a timestamp to a GET that hit, the
-//! *lag*, covers both the difference of the clocks and the PUT. The first guess is that the clocks agree.
+//! A GET that hits doesn't say when the commit came, but the entry does: it has the time at which
+//! it was sent. These times are of the producer's clock and needn't agree with ours. The least time
+//! from such a timestamp to a GET that hit, the *lag*, covers both the difference of the clocks and
+//! the PUT. The first guess is that the clocks agree.
 
 use super::grid::{Due, Grid};
 use super::poll::{MIN_PAUSE, RequestTimes, Sent};
 
-/// The share of the time between two commits that a GET may wait to be surer of a hit, unless keys are locked.
+/// The share of the time between two commits that a GET may wait to be surer of a hit, unless keys
+/// are locked.
 const UNNOTICED: f64 = 0.04;
-/// How long a commit that can't be predicted may wait. Polls at this pace cost a quarter of one PUT a second.
+/// How long a commit that can't be predicted may wait. Polls at this pace cost a quarter of one PUT
+/// a second.
 const WAIT_NS: f64 = 300e6;
-/// The limits of `WAIT_NS`, as shares of the expected interval. The lower one applies until commits have shown their pace.
+/// The limits of `WAIT_NS`, as shares of the expected interval. The lower one applies until commits
+/// have shown their pace.
 const LEAST_WAIT: f64 = 0.1;
 const MOST_WAIT: f64 = 0.4;
-/// The wait is also limited to this many mean gaps between commits. At that length, misses are few compared with hits.
+/// The wait is also limited to this many mean gaps between commits. At that length, misses are few
+/// compared with hits.
 const WAIT_COMMITS: f64 = 2.0;
 /// After this many intervals without a commit, one GET is sent per interval.
 const IDLE_INTERVALS: f64 = 10.0;
 /// How long a commit may keep its key locked, in response times.
 const LOCKED_ANSWERS: f64 = 4.0;
-/// A GET that takes this many usual response times has probably slept, even if a hedge has overtaken it.
+/// A GET that takes this many usual response times has probably slept, even if a hedge has
+/// overtaken it.
 const SLEPT_ANSWERS: f64 = 3.0;
 /// The lag is measured anew after this many commits in a row that the first GET was too early for.
 const EARLY_IN_A_ROW: usize = 3;
-/// Hits never show that a lag is too long. So the lowest lag is tried again this many commits after it failed, and after
-/// four times as many whenever it fails again.
+/// Hits never show that a lag is too long. So the lowest lag is tried again this many commits after
+/// it failed, and after four times as many whenever it fails again.
 const RETRY_AFTER: u32 = 8;
-/// How fast two clocks may drift apart. The lag shrinks at this rate, and a miss undoes the shrinking of `HITS_A_MISS` hits.
+/// How fast two clocks may drift apart. The lag shrinks at this rate, and a miss undoes the
+/// shrinking of `HITS_A_MISS` hits.
 const DRIFT: f64 = 1e-4;
 const HITS_A_MISS: f64 = 10.0;
 
@@ -50,7 +58,8 @@ pub(super) struct Predictor {
     is_measured: bool,
     /// When the last commit was found, or else the first GET answered.
     found_ns: Option<f64>,
-    /// When the GET for the awaited version is due, and how much of that is margin; `None` if that can't be predicted.
+    /// When the GET for the awaited version is due, and how much of that is margin; `None` if that
+    /// can't be predicted.
     aim_ns: Option<(f64, f64)>,
 }
 
@@ -69,18 +78,24 @@ impl Predictor {
         }
     }
 
-    /// Notes a hit; `sent` is `None` for a commit that says nothing of the producers' pace. Returns when to request the next
-    /// version.
+    /// Notes a hit; `sent` is `None` for a commit that says nothing of the producers' pace. Returns
+    /// when to request the next version.
     pub(super) fn hit(&mut self, asked: RequestTimes, sent: Option<Sent>) -> u64 {
         let (now_ns, answer_ns) = (asked.answered_ns as f64, self.answered(asked));
-        // A GET that meets the commit's lock sleeps and then hits. If such a hit counted as well timed, more and more GETs
-        // would meet the lock.
+        // A GET that meets the commit's lock sleeps and then hits. If such a hit counted as well
+        // timed, more and more GETs would meet the lock.
         let has_slept = self.locks && asked.took_ns() > SLEPT_ANSWERS * answer_ns;
         let was_missed = std::mem::take(&mut self.was_early);
-        let Some(sent) = sent else { return asked.answered_ns };
+        let Some(sent) = sent else {
+            return asked.answered_ns;
+        };
         self.found_ns = Some(now_ns);
         self.is_measured |= was_missed;
-        if self.grid.last().is_some_and(|last| sent.at_ns < last.at_ns - self.expected_ns) {
+        if self
+            .grid
+            .last()
+            .is_some_and(|last| sent.at_ns < last.at_ns - self.expected_ns)
+        {
             // The producer's clock was set back, or another host commits.
             (self.grid, self.lag) = Default::default();
         }
@@ -92,9 +107,11 @@ impl Predictor {
         let age_ns = seen_ns - lag.lowest_ns;
         let period_ns = due.map_or(self.expected_ns, |due| due.period_ns);
         let drift_ns = DRIFT * period_ns;
-        // A miss says nothing against the lag unless the GET was timed for this commit, not for an empty interval.
-        let was_aimed_at =
-            self.aim_ns.is_some_and(|(aim_ns, _)| sent.at_ns + lag.ns < aim_ns + period_ns / 2.0);
+        // A miss says nothing against the lag unless the GET was timed for this commit, not for an
+        // empty interval.
+        let was_aimed_at = self
+            .aim_ns
+            .is_some_and(|(aim_ns, _)| sent.at_ns + lag.ns < aim_ns + period_ns / 2.0);
         match (has_slept, was_missed && was_aimed_at) {
             (true, _) => lag.slept(seen_ns, answer_ns),
             (_, true) => lag.missed(seen_ns, answer_ns / 2.0 + HITS_A_MISS * drift_ns),
@@ -102,34 +119,60 @@ impl Predictor {
         }
         let lag_ns = lag.ns;
         self.aim_ns = None;
-        let Some(Due { at_ns, spread_ns, .. }) = due else {
-            // The next commit came after this one, so its wait counts from then. A commit that looks younger than any
-            // before has no known age, and may be part of a backlog.
+        let Some(Due {
+            at_ns, spread_ns, ..
+        }) = due
+        else {
+            // The next commit came after this one, so its wait counts from then. A commit that
+            // looks younger than any before has no known age, and may be part of a backlog.
             let has_age = self.is_measured && age_ns >= 0.0;
-            return if has_age { (asked.at_ns as f64 - age_ns + wait_ns).max(now_ns) } else { now_ns } as u64;
+            return if has_age {
+                (asked.at_ns as f64 - age_ns + wait_ns).max(now_ns)
+            } else {
+                now_ns
+            } as u64;
         };
         let safe_ns = 2.0 * (spread_ns + answer_ns);
-        let margin_ns =
-            if self.locks { safe_ns.min(period_ns / 4.0) } else { spread_ns.min(period_ns * UNNOTICED) };
+        let margin_ns = if self.locks {
+            safe_ns.min(period_ns / 4.0)
+        } else {
+            spread_ns.min(period_ns * UNNOTICED)
+        };
         self.aim_ns = Some((at_ns + lag_ns + margin_ns, margin_ns));
         // A commit that has waited for longer than planned was off the grid, or part of a backlog.
         let may_have_more = seen_ns - lag_ns > margin_ns + safe_ns.min(period_ns / 4.0);
-        if may_have_more { asked.answered_ns } else { self.within_reach(at_ns + lag_ns + margin_ns, now_ns) }
+        if may_have_more {
+            asked.answered_ns
+        } else {
+            self.within_reach(at_ns + lag_ns + margin_ns, now_ns)
+        }
     }
 
     /// Notes a miss. Returns when to request the version again.
     pub(super) fn miss(&mut self, asked: RequestTimes) -> u64 {
         let (now_ns, answer_ns) = (asked.answered_ns as f64, self.answered(asked));
-        if let Some((aim_ns, _)) = self.aim_ns.filter(|(aim_ns, _)| *aim_ns > asked.at_ns as f64) {
+        if let Some((aim_ns, _)) = self
+            .aim_ns
+            .filter(|(aim_ns, _)| *aim_ns > asked.at_ns as f64)
+        {
             return self.within_reach(aim_ns, now_ns);
         }
         self.was_early = true;
         let silent_ns = now_ns - *self.found_ns.get_or_insert(now_ns);
         // The pause doubles while a commit is overdue.
-        let overdue_ns =
-            self.aim_ns.map_or(f64::INFINITY, |(aim_ns, margin_ns)| (now_ns - aim_ns).max(margin_ns));
-        let least_ns = if self.locks { LOCKED_ANSWERS * answer_ns } else { MIN_PAUSE.as_nanos() as f64 };
-        (now_ns + overdue_ns.min(self.longest_wait_ns(silent_ns)).max(least_ns).min(self.expected_ns)) as u64
+        let overdue_ns = self.aim_ns.map_or(f64::INFINITY, |(aim_ns, margin_ns)| {
+            (now_ns - aim_ns).max(margin_ns)
+        });
+        let least_ns = if self.locks {
+            LOCKED_ANSWERS * answer_ns
+        } else {
+            MIN_PAUSE.as_nanos() as f64
+        };
+        (now_ns
+            + overdue_ns
+                .min(self.longest_wait_ns(silent_ns))
+                .max(least_ns)
+                .min(self.expected_ns)) as u64
     }
 
     /// How long a commit that can't be predicted may wait, when none has come for `silent_ns`.
@@ -138,7 +181,8 @@ impl Predictor {
             _ if silent_ns > IDLE_INTERVALS * self.expected_ns => self.expected_ns,
             None => LEAST_WAIT * self.expected_ns,
             Some(gap_ns) => {
-                let wait_ns = WAIT_NS.clamp(LEAST_WAIT * self.expected_ns, MOST_WAIT * self.expected_ns);
+                let wait_ns =
+                    WAIT_NS.clamp(LEAST_WAIT * self.expected_ns, MOST_WAIT * self.expected_ns);
                 (WAIT_COMMITS * gap_ns).max(silent_ns).min(wait_ns)
             }
         }
@@ -147,18 +191,25 @@ impl Predictor {
     /// Returns `aim_ns`, or one expected interval from now if `aim_ns` is much further away.
     fn within_reach(&self, aim_ns: f64, now_ns: f64) -> u64 {
         let is_far = aim_ns - now_ns > 1.25 * self.expected_ns;
-        (if is_far { now_ns + self.expected_ns } else { aim_ns.max(now_ns) }) as u64
+        (if is_far {
+            now_ns + self.expected_ns
+        } else {
+            aim_ns.max(now_ns)
+        }) as u64
     }
 
-    /// Notes a response time, and returns the usual one. Fixed steps keep sleeping GETs from counting much.
+    /// Notes a response time, and returns the usual one. Fixed steps keep sleeping GETs from
+    /// counting much.
     fn answered(&mut self, asked: RequestTimes) -> f64 {
         let usual_ns = self.answer_ns.unwrap_or(asked.took_ns()).max(1.0);
-        *self.answer_ns.insert(asked.took_ns().clamp(usual_ns / 1.1, usual_ns * 1.1))
+        *self
+            .answer_ns
+            .insert(asked.took_ns().clamp(usual_ns / 1.1, usual_ns * 1.1))
     }
 }
 
-/// The least time from sending a commit to sending a GET that finds it. In the methods, `seen_ns` is that time as observed
-/// for the last commit.
+/// The least time from sending a commit to sending a GET that finds it. In the methods, `seen_ns`
+/// is that time as observed for the last commit.
 #[derive(Debug)]
 struct Lag {
     ns: f64,
@@ -174,7 +225,14 @@ struct Lag {
 
 impl Lag {
     fn new(ns: f64) -> Self {
-        Self { ns, set_ns: ns, lowest_ns: ns, failures: 0, since_failure: 0, early_ns: Vec::new() }
+        Self {
+            ns,
+            set_ns: ns,
+            lowest_ns: ns,
+            failures: 0,
+            since_failure: 0,
+            early_ns: Vec::new(),
+        }
     }
 
     /// The first GET hit.
@@ -189,7 +247,8 @@ impl Lag {
         self.step_to(self.ns + step_ns, seen_ns);
     }
 
-    /// A GET hit, probably after it had met the commit's lock. It may just have been slow, so such steps don't add up.
+    /// A GET hit, probably after it had met the commit's lock. It may just have been slow, so such
+    /// steps don't add up.
     fn slept(&mut self, seen_ns: f64, answer_ns: f64) {
         let unlocked_ns = seen_ns + LOCKED_ANSWERS * answer_ns;
         self.early_ns.push(unlocked_ns);
@@ -197,12 +256,14 @@ impl Lag {
     }
 
     fn step_to(&mut self, ns: f64, seen_ns: f64) {
-        [self.ns, self.set_ns, self.lowest_ns] = [ns, self.set_ns, self.lowest_ns].map(|ns| ns.min(seen_ns));
+        [self.ns, self.set_ns, self.lowest_ns] =
+            [ns, self.set_ns, self.lowest_ns].map(|ns| ns.min(seen_ns));
         self.since_failure = self.since_failure.saturating_add(1);
         let retry_at = RETRY_AFTER << (2 * self.failures.clamp(1, 5) - 2);
         if self.early_ns.len() == EARLY_IN_A_ROW {
             self.ns = self.early_ns.drain(..).fold(f64::INFINITY, f64::min);
-            (self.set_ns, self.failures, self.since_failure) = (self.ns, self.failures.saturating_add(1), 0);
+            (self.set_ns, self.failures, self.since_failure) =
+                (self.ns, self.failures.saturating_add(1), 0);
         } else if self.failures > 0 && self.since_failure == retry_at {
             (self.ns, self.set_ns) = (self.lowest_ns, self.lowest_ns);
         } else if self.since_failure == retry_at + RETRY_AFTER {

@@ -1,5 +1,6 @@
-//! Fetches data files while their commit is on its way, which takes a round trip out of the latency. A name comes from a
-//! notification, or follows from the last file of a table's only producer. Nothing is delivered unless the log adds it.
+//! Fetches data files while their commit is on its way, which takes a round trip out of the
+//! latency. A name comes from a notification, or follows from the last file of a table's only
+//! producer. Nothing is delivered unless the log adds it.
 
 use std::time::Duration;
 
@@ -21,7 +22,8 @@ const MAX_BYTES: u64 = 4 << 20;
 const MAX_VERSIONS: u64 = 8;
 /// How often a predicted file is requested, so that an idle table costs nothing more.
 const MAX_GUESSES: u32 = 4;
-/// A producer counts as the only producer after this many commits in a row. Two in a row are common among several producers.
+/// A producer counts as the only producer after this many commits in a row. Two in a row are common
+/// among several producers.
 const ALONE_AFTER: u32 = 5;
 /// On a store whose GETs are faster than this, guessing costs more than it gains.
 const SLOW_GET: Duration = Duration::from_millis(3);
@@ -39,7 +41,8 @@ pub(super) struct Prefetch {
     producer: Option<ProducerEpoch>,
     /// How many commits in a row that producer has made.
     in_a_row: u32,
-    /// The predicted next file of `producer`, with the size of its last file, and how many more GETs may be sent for it.
+    /// The predicted next file of `producer`, with the size of its last file, and how many more
+    /// GETs may be sent for it.
     predicted: Option<(Created, u32)>,
 }
 
@@ -54,13 +57,24 @@ impl Prefetch {
     /// Holds no more than `max_bytes`; with 0, nothing is prefetched.
     pub(super) fn new(lake: Lake, max_bytes: u64) -> Self {
         let max_bytes = max_bytes.min(MAX_BYTES);
-        Self { lake, max_bytes, files: Vec::new(), version: 0, producer: None, in_a_row: 0, predicted: None }
+        Self {
+            lake,
+            max_bytes,
+            files: Vec::new(),
+            version: 0,
+            producer: None,
+            in_a_row: 0,
+            predicted: None,
+        }
     }
 
-    /// Starts to fetch an object if it is a data file, isn't fetched yet, and there is room. Returns whether it did.
+    /// Starts to fetch an object if it is a data file, isn't fetched yet, and there is room.
+    /// Returns whether it did.
     pub(super) fn start(&mut self, object: Created) -> bool {
-        self.files.retain(|file| file.body.clone().now_or_never() != Some(None));
-        let free_bytes = self.max_bytes - self.files.iter().map(|file| file.object.size).sum::<u64>();
+        self.files
+            .retain(|file| file.body.clone().now_or_never() != Some(None));
+        let free_bytes =
+            self.max_bytes - self.files.iter().map(|file| file.object.size).sum::<u64>();
         let is_wanted = self.files.len() < MAX_FILES
             && object.size < free_bytes
             && is_data_file(&self.lake.relative(&object.key))
@@ -69,9 +83,17 @@ impl Prefetch {
             let (lake, Created { key, size }) = (self.lake.clone(), object.clone());
             // Dropping the set ends the download.
             let mut get =
-                tokio::task::JoinSet::from_iter([async move { lake.read_data_file(&key, size).await }]);
-            let body = async move { get.join_next().await?.ok()?.ok()? }.boxed().shared();
-            self.files.push(File { object, after_version: self.version, body });
+                tokio::task::JoinSet::from_iter([
+                    async move { lake.read_data_file(&key, size).await },
+                ]);
+            let body = async move { get.join_next().await?.ok()?.ok()? }
+                .boxed()
+                .shared();
+            self.files.push(File {
+                object,
+                after_version: self.version,
+                body,
+            });
         }
         is_wanted
     }
@@ -87,16 +109,29 @@ impl Prefetch {
     /// Notes a version that was read.
     pub(super) fn passed(&mut self, version: u64, entry: &Entry) {
         self.version = version;
-        self.files.retain(|file| version < file.after_version + MAX_VERSIONS);
+        self.files
+            .retain(|file| version < file.after_version + MAX_VERSIONS);
         self.predicted.take_if(|_| entry.end.is_some());
         let Some(add) = entry.adds.last() else { return };
         let before = std::mem::replace(&mut self.producer, add.origin.map(|origin| origin.by));
-        self.in_a_row = if before == self.producer { self.in_a_row.saturating_add(1) } else { 1 };
+        self.in_a_row = if before == self.producer {
+            self.in_a_row.saturating_add(1)
+        } else {
+            1
+        };
         let pays = self.in_a_row >= ALONE_AFTER && self.lake.store().usual_get() >= Some(SLOW_GET);
-        let last = add.origin.filter(|last| pays && add.path == predictable_name(last.by, last.first_seq));
+        let last = add
+            .origin
+            .filter(|last| pays && add.path == predictable_name(last.by, last.first_seq));
         self.predicted = last.map(|last| {
             let name = predictable_name(last.by, last.first_seq.saturating_add(last.rows));
-            (Created { key: self.lake.prefix().join(&name), size: add.size }, MAX_GUESSES)
+            (
+                Created {
+                    key: self.lake.prefix().join(&name),
+                    size: add.size,
+                },
+                MAX_GUESSES,
+            )
         });
     }
 

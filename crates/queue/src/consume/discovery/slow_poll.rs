@@ -1,16 +1,18 @@
-//! The poll that runs beside notifications, and shows if they fail or are late. Its GETs are timed between two commits: a
-//! GET that meets a commit's PUT on a MinIO cluster can put the PUT to sleep for hundreds of milliseconds.
+//! The poll that runs beside notifications, and shows if they fail or are late. Its GETs are timed
+//! between two commits: a GET that meets a commit's PUT on a MinIO cluster can put the PUT to sleep
+//! for hundreds of milliseconds.
 
 use std::time::Duration;
 
 use super::poll::{RequestTimes, Sent};
 
 const MIN_PAUSE: Duration = Duration::from_millis(100);
-/// One version in this many is requested a third of a pause before its event is due. Otherwise events that are all equally
-/// late would look right.
+/// One version in this many is requested a third of a pause before its event is due. Otherwise
+/// events that are all equally late would look right.
 const AUDIT_EVERY: u64 = 25;
-/// Replaces `AUDIT_EVERY` while the time in the last entry says that events are prompt, so that an early GET could meet the
-/// commit. That time is of the producer's clock, so the check never stops entirely.
+/// Replaces `AUDIT_EVERY` while the time in the last entry says that events are prompt, so that an
+/// early GET could meet the commit. That time is of the producer's clock, so the check never stops
+/// entirely.
 const AUDIT_PROMPT_EVERY: u64 = 1_000;
 
 /// Says after each hit and each miss when to send the next GET, unless an event prompts it.
@@ -20,7 +22,9 @@ pub(super) struct SlowPoll {
 
 impl SlowPoll {
     pub(super) fn new(expected: Duration) -> Self {
-        Self { pause_ns: expected.max(MIN_PAUSE).as_nanos() as u64 }
+        Self {
+            pause_ns: expected.max(MIN_PAUSE).as_nanos() as u64,
+        }
     }
 
     pub(super) fn hit(&self, version: u64, asked: RequestTimes, sent: Option<Sent>) -> u64 {
@@ -29,9 +33,18 @@ impl SlowPoll {
         let looks_prompt = |sent: Sent| {
             (0.0..early_ns as f64 + 2.0 * sent.put_ns).contains(&(asked.at_ns as f64 - sent.at_ns))
         };
-        let every = if sent.is_some_and(looks_prompt) { AUDIT_PROMPT_EVERY } else { AUDIT_EVERY };
+        let every = if sent.is_some_and(looks_prompt) {
+            AUDIT_PROMPT_EVERY
+        } else {
+            AUDIT_EVERY
+        };
         let is_audit = version % every == every - 1;
-        asked.at_ns + if is_audit { self.pause_ns - early_ns } else { self.pause_ns * 3 / 2 }
+        asked.at_ns
+            + if is_audit {
+                self.pause_ns - early_ns
+            } else {
+                self.pause_ns * 3 / 2
+            }
     }
 
     pub(super) fn miss(&self, asked: RequestTimes) -> u64 {
@@ -45,13 +58,21 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    /// How many of 2,000 commits, 100 ms apart and 15 ms long, are requested before their event, which seems to take `event_ms`.
+    /// How many of 2,000 commits, 100 ms apart and 15 ms long, are requested before their event,
+    /// which seems to take `event_ms`.
     fn audits(event_ms: Option<i64>) -> usize {
         let is_audit = |version: &u64| {
             let at_ns = (version + 10) * 100 * MS;
             let sent = event_ms.map(|ms| at_ns as f64 - (ms * MS as i64) as f64);
-            let sent = sent.map(|at_ns| Sent { sealed_ns: at_ns, at_ns, put_ns: (15 * MS) as f64 });
-            let asked = RequestTimes { at_ns, answered_ns: at_ns + 8 * MS };
+            let sent = sent.map(|at_ns| Sent {
+                sealed_ns: at_ns,
+                at_ns,
+                put_ns: (15 * MS) as f64,
+            });
+            let asked = RequestTimes {
+                at_ns,
+                answered_ns: at_ns + 8 * MS,
+            };
             SlowPoll::new(Duration::from_millis(100)).hit(*version, asked, sent) < at_ns + 100 * MS
         };
         (0..2_000).filter(is_audit).count()

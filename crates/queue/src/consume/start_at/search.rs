@@ -1,9 +1,10 @@
 //! Finds the version of a time.
 //!
-//! An entry has two times. The writer's time survives a copy of the table, but is from before the PUT, and the writer's
-//! clock may be wrong. The store's time comes from a single clock, but has whole seconds. Some stores also date an object by
-//! the beginning of its PUT. So an entry counts from two seconds after the store's time, or from its writer's time if that
-//! is later. A writer whose clock is fast puts the times out of order, so the search looks back from what it found.
+//! An entry has two times. The writer's time survives a copy of the table, but is from before the
+//! PUT, and the writer's clock may be wrong. The store's time comes from a single clock, but has
+//! whole seconds. Some stores also date an object by the beginning of its PUT. So an entry counts
+//! from two seconds after the store's time, or from its writer's time if that is later. A writer
+//! whose clock is fast puts the times out of order, so the search looks back from what it found.
 
 use futures::future::BoxFuture;
 
@@ -21,7 +22,12 @@ impl StartAt {
     /// Searches the log if this is a time or an age, in about 15 round trips for 100,000 versions.
     pub(crate) fn locate(self, lake: &Lake) -> BoxFuture<'_, Result<ResolvedStart, CoreError>> {
         Box::pin(async move {
-            let at = |start| Ok(ResolvedStart { start, before_oldest: None });
+            let at = |start| {
+                Ok(ResolvedStart {
+                    start,
+                    before_oldest: None,
+                })
+            };
             let oldest = match self {
                 Self::Earliest => return at(Start::Earliest),
                 // The caller asks for the snapshot with `ConsumerOptions::from_snapshot`.
@@ -29,7 +35,9 @@ impl StartAt {
                 Self::Version(version) => return at(Start::Version(version)),
                 Self::Time(_) | Self::Age(_) => lake.oldest_version().await?,
             };
-            let Some(oldest) = oldest else { return at(Start::Earliest) };
+            let Some(oldest) = oldest else {
+                return at(Start::Earliest);
+            };
             // The store's time is known from its answers so far.
             let time_ms = match self {
                 Self::Time(time) => unix_ms(time),
@@ -42,7 +50,8 @@ impl StartAt {
             let first = first_since(lake, oldest, time_ms).await?;
             if first > oldest {
                 // The log may have been cleaned during the search.
-                if lake.read_entry(first - 1).await?.is_none() && lake.oldest_version().await? > Some(oldest)
+                if lake.read_entry(first - 1).await?.is_none()
+                    && lake.oldest_version().await? > Some(oldest)
                 {
                     return self.locate(lake).await;
                 }
@@ -50,17 +59,24 @@ impl StartAt {
             }
             let read = lake.read_backlog_entry(oldest).await?;
             // If the entry was cleaned away just now, its time is unknown.
-            let committed_ms =
-                read.bytes.as_ref().map_or(time_ms, |_| stamp_ms(&read).unwrap_or(read.written_ms));
-            let before_oldest =
-                system_time(committed_ms).map(|committed| BeforeOldest { version: oldest, committed });
-            Ok(ResolvedStart { start: Start::Earliest, before_oldest })
+            let committed_ms = read
+                .bytes
+                .as_ref()
+                .map_or(time_ms, |_| stamp_ms(&read).unwrap_or(read.written_ms));
+            let before_oldest = system_time(committed_ms).map(|committed| BeforeOldest {
+                version: oldest,
+                committed,
+            });
+            Ok(ResolvedStart {
+                start: Start::Earliest,
+                before_oldest,
+            })
         })
     }
 }
 
-/// The store's time, or up to a second earlier. The store's answers have whole seconds, and this host's clock gives the rest
-/// unless it is ahead.
+/// The store's time, or up to a second earlier. The store's answers have whole seconds, and this
+/// host's clock gives the rest unless it is ahead.
 fn earliest_now_ms(lake: &Lake) -> i64 {
     let now_ms = lake.store().now_ms();
     now_ms - (s3mq_clock::wall_us() / 1_000 - now_ms).clamp(0, 1_000)
@@ -71,15 +87,16 @@ async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, Core
     let is_since = |read: &ReadEntry| read.bytes.is_some() && counts_from_ms(read) >= time_ms;
     let end = latest_version(lake, oldest).await? + 1;
     let mut first = search(lake, oldest..end, is_since).await?;
-    // `copied` is the last version before `first` that adds rows and counts as older than `time_ms`, although the store
-    // received it later.
+    // `copied` is the last version before `first` that adds rows and counts as older than
+    // `time_ms`, although the store received it later.
     let (mut unread, mut copied) = (first, None);
     while unread > oldest.max(first.saturating_sub(LOOK_BACK)) {
         let versions = oldest.max(first.saturating_sub(LOOK_BACK))..unread;
         unread = versions.start;
         let mut before = Entries::new(lake, versions.rev());
         while let Some(read) = before.next().await? {
-            // A gap may hide messages since that time. Start at the gap, so that the consumer reports it.
+            // A gap may hide messages since that time. Start at the gap, so that the consumer
+            // reports it.
             if is_since(&read) || (read.bytes.is_none() && read.version + 1 == first) {
                 (first, copied) = (read.version, None);
             } else if stored_by_ms(&read) >= time_ms
@@ -103,13 +120,14 @@ fn stamp_ms(read: &ReadEntry) -> Option<i64> {
     read.parse().ok()??.committed_ms
 }
 
-/// The latest time at which an entry may have become readable: the end of the store's second, and a second for its PUT.
+/// The latest time at which an entry may have become readable: the end of the store's second, and a
+/// second for its PUT.
 fn stored_by_ms(read: &ReadEntry) -> i64 {
     read.written_ms + 1_999
 }
 
-/// The time that the search uses for an entry. If the store's time is later than clock skew can explain, the table was
-/// copied, and only the writer's time counts.
+/// The time that the search uses for an entry. If the store's time is later than clock skew can
+/// explain, the table was copied, and only the writer's time counts.
 pub(super) fn counts_from_ms(read: &ReadEntry) -> i64 {
     match stamp_ms(read) {
         Some(stamp_ms) if read.written_ms.saturating_sub(stamp_ms) > MAX_SKEW_MS => stamp_ms,

@@ -1,5 +1,6 @@
-//! The checksum of our data files: the CRC-32 of all other bytes of the file, as eight hexadecimal digits in the footer's
-//! metadata. The Parquet crate writes no checksums of pages, and these would leave out the footer and the pages' headers.
+//! The checksum of our data files: the CRC-32 of all other bytes of the file, as eight hexadecimal
+//! digits in the footer's metadata. The Parquet crate writes no checksums of pages, and these would
+//! leave out the footer and the pages' headers.
 
 use std::ops::Range;
 
@@ -16,7 +17,9 @@ pub(crate) fn finish(writer: ArrowWriter<Vec<u8>>) -> parquet::errors::Result<By
     finish_file(writer.into_serialized_writer()?.0)
 }
 
-pub(super) fn finish_file(mut writer: SerializedFileWriter<Vec<u8>>) -> parquet::errors::Result<Bytes> {
+pub(super) fn finish_file(
+    mut writer: SerializedFileWriter<Vec<u8>>,
+) -> parquet::errors::Result<Bytes> {
     writer.append_key_value_metadata(KeyValue::new(KEY.to_owned(), "0".repeat(DIGITS)));
     let mut file = writer.into_inner()?;
     if let Some((place, checksum)) = calculate(&file) {
@@ -28,16 +31,33 @@ pub(super) fn finish_file(mut writer: SerializedFileWriter<Vec<u8>>) -> parquet:
 /// Fails if a file with this footer has a checksum that doesn't match.
 pub(super) fn verify(file: &[u8], footer: &FileMetaData) -> Result<(), String> {
     // Other writers, such as pyarrow, copy the metadata of a file that they rewrite.
-    let is_ours = footer.created_by().is_some_and(|creator| creator.starts_with("s3mq "));
-    let has_one = is_ours && footer.key_value_metadata().into_iter().flatten().any(|pair| pair.key == KEY);
-    let matches = || calculate(file).is_some_and(|(place, checksum)| file[place] == *checksum.as_bytes());
-    if has_one && !matches() { Err("its checksum doesn't match".to_owned()) } else { Ok(()) }
+    let is_ours = footer
+        .created_by()
+        .is_some_and(|creator| creator.starts_with("s3mq "));
+    let has_one = is_ours
+        && footer
+            .key_value_metadata()
+            .into_iter()
+            .flatten()
+            .any(|pair| pair.key == KEY);
+    let matches =
+        || calculate(file).is_some_and(|(place, checksum)| file[place] == *checksum.as_bytes());
+    if has_one && !matches() {
+        Err("its checksum doesn't match".to_owned())
+    } else {
+        Ok(())
+    }
 }
 
 /// Where a file has its checksum, and what that should be.
 fn calculate(file: &[u8]) -> Option<(Range<usize>, String)> {
-    // No text of a user comes after the metadata. Between key and value are the value's field header and length.
-    let start = file.windows(KEY.len()).rposition(|bytes| bytes == KEY.as_bytes())? + KEY.len() + 2;
+    // No text of a user comes after the metadata. Between key and value are the value's field
+    // header and length.
+    let start = file
+        .windows(KEY.len())
+        .rposition(|bytes| bytes == KEY.as_bytes())?
+        + KEY.len()
+        + 2;
     let mut crc = crc32fast::Hasher::new();
     crc.update(file.get(..start)?);
     crc.update(file.get(start + DIGITS..)?);

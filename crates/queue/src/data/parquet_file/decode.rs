@@ -36,13 +36,13 @@ pub(crate) struct Decoded {
     pub retractions: u64,
     /// Rows whose `data` is null, left out of the chunks.
     pub nulls: u64,
-    /// Why the rows don't fit the table's schema, in which case no rows are returned. Such a file is intact, and must not be
-    /// skipped.
+    /// Why the rows don't fit the table's schema, in which case no rows are returned. Such a file
+    /// is intact, and must not be skipped.
     pub mismatch: Option<String>,
 }
 
-/// Some rows: the messages, with their sequence numbers and due times if the file has them, and with their keys if these
-/// were requested too.
+/// Some rows: the messages, with their sequence numbers and due times if the file has them, and
+/// with their keys if these were requested too.
 #[derive(Clone, Debug)]
 pub(crate) struct Chunk {
     pub data: Data,
@@ -67,15 +67,22 @@ pub(crate) type IsDeleted = Arc<dyn Fn(u64) -> bool + Send + Sync>;
 const CHUNK_ROWS: usize = 128 * 1024;
 /// The most rows in a chunk if their decoded size is unknown: few enough for rows of a megabyte.
 const MAX_UNSIZED_ROWS: u64 = 64;
-/// Typed rows that are decoded `MAX_UNSIZED_ROWS` at a time are joined into parts of about this many rows.
+/// Typed rows that are decoded `MAX_UNSIZED_ROWS` at a time are joined into parts of about this
+/// many rows.
 const JOINED_ROWS: u64 = 8 * 1024;
 
 impl Opened {
     /// Decodes the file from row `first_row` on, in parts of about `part_bytes`.
     pub(crate) fn decoder(self, first_row: u64, part_bytes: usize) -> Decoder {
-        let max_rows = if self.decoded_bytes().is_some() { CHUNK_ROWS as u64 } else { MAX_UNSIZED_ROWS };
+        let max_rows = if self.decoded_bytes().is_some() {
+            CHUNK_ROWS as u64
+        } else {
+            MAX_UNSIZED_ROWS
+        };
         // Rows take at least as many bytes decoded as encoded.
-        let bytes = self.decoded_bytes().unwrap_or_else(|| self.uncompressed_bytes());
+        let bytes = self
+            .decoded_bytes()
+            .unwrap_or_else(|| self.uncompressed_bytes());
         let rows_of_a_part = part_bytes as u128 * u128::from(self.rows) / u128::from(bytes.max(1));
         let chunk_rows = rows_of_a_part.clamp(1, max_rows.into()) as usize;
         let rows_a_part = match self.row_reader {
@@ -83,7 +90,14 @@ impl Opened {
             Some(_) if max_rows == MAX_UNSIZED_ROWS => JOINED_ROWS,
             Some(_) => 1,
         };
-        let Self { file, footer, found, row_reader, columns, rows } = self;
+        let Self {
+            file,
+            footer,
+            found,
+            row_reader,
+            columns,
+            rows,
+        } = self;
         Decoder {
             file,
             footer,
@@ -102,7 +116,8 @@ impl Opened {
     }
 }
 
-/// Decodes a data file part by part, since a few kilobytes of dictionary and run lengths can decode to billions of rows.
+/// Decodes a data file part by part, since a few kilobytes of dictionary and run lengths can decode
+/// to billions of rows.
 pub(crate) struct Decoder {
     file: Bytes,
     footer: ArrowReaderMetadata,
@@ -138,13 +153,20 @@ impl Decoder {
 
     fn decode(&mut self) -> Result<Decoded, String> {
         if self.found.data.is_none() && self.row_reader.is_none() {
-            // A column that was added later is null in older files (Delta protocol, "Schema Serialization Format").
+            // A column that was added later is null in older files (Delta protocol, "Schema
+            // Serialization Format").
             let rows = self.rows.saturating_sub(self.row);
-            return Ok(Decoded { rows, is_last: true, nulls: rows, ..Decoded::default() });
+            return Ok(Decoded {
+                rows,
+                is_last: true,
+                nulls: rows,
+                ..Decoded::default()
+            });
         }
         let (mut decoded, mut bytes, mut pieces) = (Decoded::default(), 0, Vec::new());
         // After the last row, read on to see the end of the file.
-        while (bytes < self.part_bytes && decoded.rows < self.rows_a_part) || self.row == self.rows {
+        while (bytes < self.part_bytes && decoded.rows < self.rows_a_part) || self.row == self.rows
+        {
             let Some(rows) = self.next_chunk()? else {
                 expect_rows(self.row, self.rows)?;
                 decoded.is_last = true;
@@ -157,7 +179,9 @@ impl Decoder {
             decoded.rows += rows.num_rows() as u64;
             let rows = self.without_deleted(rows)?;
             let chunk_bytes = match self.row_reader.as_ref().map(|reader| reader.conform(&rows)) {
-                None => decoded.take(&rows, self.found).map(|()| rows.get_array_memory_size())?,
+                None => decoded
+                    .take(&rows, self.found)
+                    .map(|()| rows.get_array_memory_size())?,
                 Some(Ok(rows)) => {
                     let bytes = rows.get_array_memory_size();
                     pieces.push(rows);
@@ -170,21 +194,32 @@ impl Decoder {
                 self.read_fewer_at_a_time(chunk_bytes / self.part_bytes.max(1));
             }
         }
-        match self.row_reader.as_ref().filter(|_| !pieces.is_empty()).map(|reader| reader.chunk(pieces)) {
+        match self
+            .row_reader
+            .as_ref()
+            .filter(|_| !pieces.is_empty())
+            .map(|reader| reader.chunk(pieces))
+        {
             None => Ok(decoded),
-            Some(Ok(chunk)) => Ok(Decoded { chunks: vec![chunk], ..decoded }),
+            Some(Ok(chunk)) => Ok(Decoded {
+                chunks: vec![chunk],
+                ..decoded
+            }),
             Some(Err(problem)) => Ok(Decoded::mismatch(problem)),
         }
     }
 
     /// Drops the deleted rows from `rows`, which must be the rows that were read last.
     fn without_deleted(&self, rows: RecordBatch) -> Result<RecordBatch, String> {
-        let Some(is_deleted) = &self.is_deleted else { return Ok(rows) };
+        let Some(is_deleted) = &self.is_deleted else {
+            return Ok(rows);
+        };
         let kept = (self.row - rows.num_rows() as u64..self.row).map(|row| Some(!is_deleted(row)));
         filter_record_batch(&rows, &kept.collect()).map_err(|error| error.to_string())
     }
 
-    /// The next rows. If the Parquet crate can't decode so many at a time, tries fewer: an array has at most 2 GiB.
+    /// The next rows. If the Parquet crate can't decode so many at a time, tries fewer: an array
+    /// has at most 2 GiB.
     fn next_chunk(&mut self) -> Result<Option<RecordBatch>, String> {
         loop {
             let mut reader = match self.reader.take() {
@@ -224,7 +259,11 @@ impl Decoder {
 
 impl Decoded {
     fn mismatch(reason: String) -> Self {
-        Self { is_last: true, mismatch: Some(reason), ..Self::default() }
+        Self {
+            is_last: true,
+            mismatch: Some(reason),
+            ..Self::default()
+        }
     }
 
     fn take(&mut self, rows: &RecordBatch, found: Found) -> Result<(), String> {
@@ -233,9 +272,14 @@ impl Decoded {
         let numbers = |index| column(index)?.as_primitive_opt::<Int64Type>().cloned();
         let key = column(found.key).and_then(|keys| keys.as_string_opt().cloned());
         let named = |(index, (name, _))| Some((name, column(index)?.clone()));
-        let dead_letter: Option<Vec<_>> = found.dead_letter.into_iter().zip(DEAD_LETTER).map(named).collect();
-        let dead_letter =
-            dead_letter.and_then(|columns| Some(Arc::new(StructArray::try_from(columns).ok()?) as ArrayRef));
+        let dead_letter: Option<Vec<_>> = found
+            .dead_letter
+            .into_iter()
+            .zip(DEAD_LETTER)
+            .map(named)
+            .collect();
+        let dead_letter = dead_letter
+            .and_then(|columns| Some(Arc::new(StructArray::try_from(columns).ok()?) as ArrayRef));
         let mut chunk = Chunk {
             data: Data::Bytes(as_binary(data)?),
             key,
@@ -262,7 +306,13 @@ impl Decoded {
 
 impl Chunk {
     pub(crate) fn new(data: Data, key: Option<StringArray>) -> Self {
-        Self { data, key, seq: None, due_us: None, dead_letter: None }
+        Self {
+            data,
+            key,
+            seq: None,
+            due_us: None,
+            dead_letter: None,
+        }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -303,38 +353,65 @@ impl Chunk {
         self.map(|column| take(column, &rows, None))
     }
 
-    fn map(&self, select: impl Fn(&dyn Array) -> Result<ArrayRef, ArrowError>) -> Result<Self, String> {
+    fn map(
+        &self,
+        select: impl Fn(&dyn Array) -> Result<ArrayRef, ArrowError>,
+    ) -> Result<Self, String> {
         let select = |column: &dyn Array| select(column).map_err(|error| error.to_string());
         let numbers = |numbers: &Option<Int64Array>| -> Result<_, String> {
-            let selected = numbers.as_ref().map(|numbers| select(numbers)).transpose()?;
+            let selected = numbers
+                .as_ref()
+                .map(|numbers| select(numbers))
+                .transpose()?;
             Ok(selected.map(|selected| selected.as_primitive().clone()))
         };
         let data = match &self.data {
             Data::Bytes(data) => Data::Bytes(select(data)?.as_binary().clone()),
             Data::Rows(Rows(rows)) => {
-                let columns = rows.columns().iter().map(|column| select(column)).collect::<Result<_, _>>()?;
+                let columns = rows
+                    .columns()
+                    .iter()
+                    .map(|column| select(column))
+                    .collect::<Result<_, _>>()?;
                 Data::Rows(Rows(
-                    RecordBatch::try_new(rows.schema(), columns).map_err(|error| error.to_string())?,
+                    RecordBatch::try_new(rows.schema(), columns)
+                        .map_err(|error| error.to_string())?,
                 ))
             }
         };
-        let key = self.key.as_ref().map(|key| select(key)).transpose()?.map(|key| key.as_string().clone());
+        let key = self
+            .key
+            .as_ref()
+            .map(|key| select(key))
+            .transpose()?
+            .map(|key| key.as_string().clone());
         let dead_letter = self.dead_letter.as_deref().map(select).transpose()?;
-        Ok(Self { data, key, seq: numbers(&self.seq)?, due_us: numbers(&self.due_us)?, dead_letter })
+        Ok(Self {
+            data,
+            key,
+            seq: numbers(&self.seq)?,
+            due_us: numbers(&self.due_us)?,
+            dead_letter,
+        })
     }
 }
 
 fn as_binary(data: &ArrayRef) -> Result<BinaryArray, String> {
     match data.data_type() {
-        // arrow-cast isn't optimized, so the copy is made here. A column over 2 GiB gets its error from `cast` below.
-        DataType::FixedSizeBinary(_) if i32::try_from(data.as_fixed_size_binary().values().len()).is_ok() => {
+        // arrow-cast isn't optimized, so the copy is made here. A column over 2 GiB gets its error
+        // from `cast` below.
+        DataType::FixedSizeBinary(_)
+            if i32::try_from(data.as_fixed_size_binary().values().len()).is_ok() =>
+        {
             Ok(data.as_fixed_size_binary().iter().collect())
         }
         DataType::Binary | DataType::Utf8 | DataType::FixedSizeBinary(_) => {
             let data = cast(data, &DataType::Binary).map_err(|error| error.to_string())?;
             Ok(data.as_binary().clone())
         }
-        other => Err(format!("its column `data` is {other}, not binary or string")),
+        other => Err(format!(
+            "its column `data` is {other}, not binary or string"
+        )),
     }
 }
 

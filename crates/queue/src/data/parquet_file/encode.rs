@@ -1,5 +1,5 @@
-//! Encodes a batch of messages. Its file is cheap to write and uncompressed by default, since a run should measure the store
-//! and not how well timestamps compress.
+//! Encodes a batch of messages. Its file is cheap to write and uncompressed by default, since a run
+//! should measure the store and not how well timestamps compress.
 
 use std::sync::Arc;
 
@@ -21,7 +21,9 @@ use crate::data::stamps::write_runs;
 use crate::data::stats_columns::StatsColumns;
 
 /// How the column `data` is encoded.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema,
+)]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 #[serde(rename_all = "snake_case")]
 pub enum DataEncoding {
@@ -33,7 +35,9 @@ pub enum DataEncoding {
 }
 
 /// How data files are compressed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema,
+)]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 #[serde(rename_all = "snake_case")]
 pub enum DataCompression {
@@ -67,7 +71,10 @@ pub struct DataFormat {
 
 impl From<DataEncoding> for DataFormat {
     fn from(encoding: DataEncoding) -> Self {
-        Self { encoding, ..Self::default() }
+        Self {
+            encoding,
+            ..Self::default()
+        }
     }
 }
 
@@ -75,7 +82,8 @@ impl From<DataEncoding> for DataFormat {
 const PAGE_BYTES: usize = 1 << 20;
 /// Other readers hold a whole page in memory.
 const MAX_ONE_PAGE_BYTES: usize = 16 << 20;
-/// The Parquet crate's default write batch size, in rows. With large messages, it makes pages larger than [`PAGE_BYTES`].
+/// The Parquet crate's default write batch size, in rows. With large messages, it makes pages
+/// larger than [`PAGE_BYTES`].
 const MIN_WRITE_ROWS: usize = 1024;
 
 impl Batch {
@@ -84,14 +92,23 @@ impl Batch {
     /// # Errors
     /// Fails if the messages can't be encoded. The text says why.
     pub fn file_bytes(self, format: DataFormat) -> Result<u64, String> {
-        let schema = self.schema().map(|schema| schema.to_json()).unwrap_or_default();
-        encode(self, 0, 0, format, &StatsColumns::new(&schema, &Default::default()))
-            .map(|file| file.body.len() as u64)
+        let schema = self
+            .schema()
+            .map(|schema| schema.to_json())
+            .unwrap_or_default();
+        encode(
+            self,
+            0,
+            0,
+            format,
+            &StatsColumns::new(&schema, &Default::default()),
+        )
+        .map(|file| file.body.len() as u64)
     }
 }
 
-/// Encodes a batch. Fails if only some of its messages have a key or a due time. Any other error is a bug of ours or of the
-/// Parquet crate.
+/// Encodes a batch. Fails if only some of its messages have a key or a due time. Any other error is
+/// a bug of ours or of the Parquet crate.
 pub(crate) fn encode(
     batch: Batch,
     producer: i32,
@@ -99,7 +116,10 @@ pub(crate) fn encode(
     format: DataFormat,
     stats_columns: &StatsColumns,
 ) -> Result<Encoded, String> {
-    let DataFormat { encoding, compression } = format;
+    let DataFormat {
+        encoding,
+        compression,
+    } = format;
     let mut metadata = Vec::new();
     if let Some(sealed_us) = batch.sealed_us.filter(|_| !batch.handed_over.is_empty()) {
         let mut runs = String::new();
@@ -122,24 +142,42 @@ pub(crate) fn encode(
     };
     let (rows, payload_bytes) = (offsets.len() - 1, values.len());
     let key_bytes = batch.keys.as_ref().map_or(0, |keys| keys.text.len());
-    let data =
-        BinaryArray::new(OffsetBuffer::new(ScalarBuffer::from(offsets)), Buffer::from_vec(values), None);
+    let data = BinaryArray::new(
+        OffsetBuffer::new(ScalarBuffer::from(offsets)),
+        Buffer::from_vec(values),
+        None,
+    );
     let first_seq = first_seq as i64;
     let columns: [(&str, ArrayRef); 3] = [
         (DATA, Arc::new(data)),
         (PRODUCER, Arc::new(Int32Array::from_value(producer, rows))),
-        (SEQ, Arc::new(Int64Array::from_iter_values(first_seq..first_seq + rows as i64))),
+        (
+            SEQ,
+            Arc::new(Int64Array::from_iter_values(
+                first_seq..first_seq + rows as i64,
+            )),
+        ),
     ];
     let keys = batch.keys.map(|keys| -> (&str, ArrayRef) {
         let offsets = OffsetBuffer::new(ScalarBuffer::from(keys.offsets));
         let has_key = |row| keys.absent.binary_search(&row).is_err();
         let nulls = (!keys.absent.is_empty()).then(|| (0..rows).map(has_key).collect());
-        (KEY, Arc::new(StringArray::new(offsets, Buffer::from_vec(keys.text.into_bytes()), nulls)))
+        (
+            KEY,
+            Arc::new(StringArray::new(
+                offsets,
+                Buffer::from_vec(keys.text.into_bytes()),
+                nulls,
+            )),
+        )
     });
     let due_us = (!batch.due_us.is_empty())
         .then(|| -> (&str, ArrayRef) { (DUE_US, Arc::new(Int64Array::from(batch.due_us))) });
     if encoding == DataEncoding::Prefix {
-        metadata.push(KeyValue::new(DATA_BYTES.to_owned(), payload_bytes.to_string()));
+        metadata.push(KeyValue::new(
+            DATA_BYTES.to_owned(),
+            payload_bytes.to_string(),
+        ));
     }
     let mut properties = WriterProperties::builder()
         .set_key_value_metadata((!metadata.is_empty()).then_some(metadata))
@@ -150,8 +188,8 @@ pub(crate) fn encode(
         .set_offset_index_disabled(true)
         .set_data_page_row_count_limit(usize::MAX)
         .set_max_row_group_row_count(None)
-        // The writer allocates memory for this many rows, and only then checks whether the page is full. So use about as
-        // many rows as fit in a page.
+        // The writer allocates memory for this many rows, and only then checks whether the page is
+        // full. So use about as many rows as fit in a page.
         .set_write_batch_size((rows * PAGE_BYTES / payload_bytes.max(1)).max(MIN_WRITE_ROWS))
         .set_column_encoding(
             ColumnPath::from(DATA),
@@ -169,17 +207,21 @@ pub(crate) fn encode(
             .set_column_statistics_enabled(ColumnPath::from(KEY), EnabledStatistics::Chunk);
     }
     if due_us.is_some() {
-        properties = properties.set_column_encoding(ColumnPath::from(DUE_US), Encoding::DELTA_BINARY_PACKED);
+        properties =
+            properties.set_column_encoding(ColumnPath::from(DUE_US), Encoding::DELTA_BINARY_PACKED);
     }
-    let options =
-        ArrowWriterOptions::new().with_properties(properties.build()).with_skip_arrow_metadata(true);
+    let options = ArrowWriterOptions::new()
+        .with_properties(properties.build())
+        .with_skip_arrow_metadata(true);
     // Length prefixes and the number columns take less than six bytes per row.
     let file = Vec::with_capacity(payload_bytes + key_bytes + 6 * rows + 4096);
     let write = || {
         // This declares columns without nulls as non-nullable.
         let rows = RecordBatch::try_from_iter(columns.into_iter().chain(keys).chain(due_us))?;
         let mut writer = ArrowWriter::try_new_with_options(file, rows.schema(), options)?;
-        if format == DataFormat::default() && (PAGE_BYTES..=MAX_ONE_PAGE_BYTES).contains(&payload_bytes) {
+        if format == DataFormat::default()
+            && (PAGE_BYTES..=MAX_ONE_PAGE_BYTES).contains(&payload_bytes)
+        {
             return one_page::write(writer, &rows).map(Encoded::from);
         }
         writer.write(&rows)?;

@@ -1,6 +1,7 @@
-//! Checks a data file for contents that make the Parquet crate abort the process or run for hours (seen with 59.3.2, the
-//! newest version that deltalake accepts). `catch_unwind` doesn't help against that. The checks are for damaged files and
-//! those that a fuzzer finds, and trust the types that a file gives its fields.
+//! Checks a data file for contents that make the Parquet crate abort the process or run for hours
+//! (seen with 59.3.2, the newest version that deltalake accepts). `catch_unwind` doesn't help
+//! against that. The checks are for damaged files and those that a fuzzer finds, and trust the
+//! types that a file gives its fields.
 
 use std::slice;
 use std::sync::Arc;
@@ -31,31 +32,44 @@ enum Seen {
 /// A file's footer, without its length and the magic bytes.
 fn footer_of(file: &[u8]) -> Option<&[u8]> {
     let (before, length) = file.strip_suffix(b"PAR1")?.split_last_chunk()?;
-    before.get(before.len().checked_sub(u32::from_le_bytes(*length) as usize)?..)
+    before.get(
+        before
+            .len()
+            .checked_sub(u32::from_le_bytes(*length) as usize)?..,
+    )
 }
 
-/// A copy of a file whose footer declares lists with another width of integers than the format has; `None` for any other
-/// file. All widths are encoded alike, and only the Parquet crate insists on the right one.
+/// A copy of a file whose footer declares lists with another width of integers than the format has;
+/// `None` for any other file. All widths are encoded alike, and only the Parquet crate insists on
+/// the right one.
 pub(super) fn with_usual_lists(file: &[u8]) -> Option<Bytes> {
     let mut repaired = None::<Vec<u8>>;
-    pass(&mut footer_of(file)?, STRUCT, [0; 2], 0, &mut |path, seen| {
-        let (left, kind) = match (path, seen) {
-            // A column's encodings, and its histograms of levels.
-            ([3, 2], Seen::Integers(left)) => (left, 5),
-            ([16, 2 | 3], Seen::Integers(left)) => (left, 6),
-            _ => return,
-        };
-        let at = file.len() - 8 - left;
-        if file[at] & 0x0f != kind {
-            repaired.get_or_insert_with(|| file.to_vec())[at] = file[at] & 0xf0 | kind;
-        }
-    })?;
+    pass(
+        &mut footer_of(file)?,
+        STRUCT,
+        [0; 2],
+        0,
+        &mut |path, seen| {
+            let (left, kind) = match (path, seen) {
+                // A column's encodings, and its histograms of levels.
+                ([3, 2], Seen::Integers(left)) => (left, 5),
+                ([16, 2 | 3], Seen::Integers(left)) => (left, 6),
+                _ => return,
+            };
+            let at = file.len() - 8 - left;
+            if file[at] & 0x0f != kind {
+                repaired.get_or_insert_with(|| file.to_vec())[at] = file[at] & 0xf0 | kind;
+            }
+        },
+    )?;
     repaired.map(Bytes::from)
 }
 
 /// Checks a file's footer. A file without one passes, since the Parquet crate reports that.
 pub(super) fn check_footer(file: &[u8]) -> Result<(), String> {
-    let Some(mut footer) = footer_of(file) else { return Ok(()) };
+    let Some(mut footer) = footer_of(file) else {
+        return Ok(());
+    };
     // The number of children of each schema element.
     let mut children = Vec::new();
     let mut see = |path: Path, value: Seen| match (path, value, children.last_mut()) {
@@ -66,18 +80,23 @@ pub(super) fn check_footer(file: &[u8]) -> Result<(), String> {
     pass(&mut footer, STRUCT, [0; 2], 0, &mut see).ok_or("its footer is broken")?;
     let mut elements = children.iter();
     while elements.len() > 0 {
-        is_tree(&mut elements, 0).then_some(()).ok_or("the schema in its footer is broken")?;
+        is_tree(&mut elements, 0)
+            .then_some(())
+            .ok_or("the schema in its footer is broken")?;
     }
     Ok(())
 }
 
-/// Whether the next element of a schema and those below it have no more children than there are elements, in at most
-/// [`MAX_DEPTH`] levels.
+/// Whether the next element of a schema and those below it have no more children than there are
+/// elements, in at most [`MAX_DEPTH`] levels.
 ///
-/// `parquet_schema_from_array` allocates memory for all children that are announced (16 GiB for 2^31 of them, where a
-/// smaller machine aborts) and calls itself for each (300,000 nested groups overflow the stack).
+/// `parquet_schema_from_array` allocates memory for all children that are announced (16 GiB for
+/// 2^31 of them, where a smaller machine aborts) and calls itself for each (300,000 nested groups
+/// overflow the stack).
 fn is_tree(elements: &mut slice::Iter<'_, i64>, depth: usize) -> bool {
-    let Some(&children) = elements.next() else { return false };
+    let Some(&children) = elements.next() else {
+        return false;
+    };
     depth < MAX_DEPTH
         && (0..=elements.len() as i64).contains(&children)
         && (0..children).all(|_| is_tree(elements, depth + 1))
@@ -90,7 +109,12 @@ pub(super) fn check_pages(
     is_wanted: impl Fn(usize) -> bool,
 ) -> Result<(), String> {
     for group in metadata.row_groups() {
-        for (_, column) in group.columns().iter().enumerate().filter(|(index, _)| is_wanted(*index)) {
+        for (_, column) in group
+            .columns()
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| is_wanted(*index))
+        {
             let (start, length) = column.byte_range();
             let end = start.saturating_add(length).min(file.len() as u64);
             let pages = &file[start.min(end) as usize..end as usize];
@@ -102,14 +126,16 @@ pub(super) fn check_pages(
     Ok(())
 }
 
-/// Reads the page headers of a column. Returns whether any page has values that begin with a count, or `None` if a header
-/// is broken.
+/// Reads the page headers of a column. Returns whether any page has values that begin with a count,
+/// or `None` if a header is broken.
 ///
-/// For a dictionary, the crate allocates memory for as many values as its header announces: 8 GiB for 2^31 of them.
+/// For a dictionary, the crate allocates memory for as many values as its header announces: 8 GiB
+/// for 2^31 of them.
 fn check_headers(mut pages: &[u8]) -> Option<bool> {
     let mut is_counted = false;
     while !pages.is_empty() {
-        // The size of the page after and before decompression, and the number of values if it is a dictionary.
+        // The size of the page after and before decompression, and the number of values if it is a
+        // dictionary.
         let (mut room, mut bytes, mut values) = (0, 0, 0);
         let mut see = |path: Path, value: Seen| match (path, value) {
             ([0, 2], Seen::Integer(value)) => room = value,
@@ -124,16 +150,24 @@ fn check_headers(mut pages: &[u8]) -> Option<bool> {
     Some(is_counted)
 }
 
-/// Checks that the values of no page begin with a count that is higher than the page's number of values.
+/// Checks that the values of no page begin with a count that is higher than the page's number of
+/// values.
 ///
-/// `DELTA_LENGTH_BYTE_ARRAY` has one such count, and `DELTA_BYTE_ARRAY` two. The crate allocates memory for as many lengths
-/// as the count says: one wrong byte asks for 128 GiB, and the process aborts.
+/// `DELTA_LENGTH_BYTE_ARRAY` has one such count, and `DELTA_BYTE_ARRAY` two. The crate allocates
+/// memory for as many lengths as the count says: one wrong byte asks for 128 GiB, and the process
+/// aborts.
 fn check_counts(file: &Bytes, column: &ColumnChunkMetaData) -> Result<(), String> {
-    let levels = [column.column_descr().max_rep_level(), column.column_descr().max_def_level()];
+    let levels = [
+        column.column_descr().max_rep_level(),
+        column.column_descr().max_def_level(),
+    ];
     let rows = usize::try_from(column.num_values()).unwrap_or(0);
     let said = |error: ParquetError| error.to_string();
-    for page in SerializedPageReader::new(Arc::new(file.clone()), column, rows, None).map_err(said)? {
-        pass_counts(&page.map_err(said)?, levels).ok_or("a page has fewer values than it declares")?;
+    for page in
+        SerializedPageReader::new(Arc::new(file.clone()), column, rows, None).map_err(said)?
+    {
+        pass_counts(&page.map_err(said)?, levels)
+            .ok_or("a page has fewer values than it declares")?;
     }
     Ok(())
 }
@@ -145,7 +179,12 @@ fn pass_counts(page: &Page, levels: [i16; 2]) -> Option<()> {
         Encoding::DELTA_BYTE_ARRAY => 2,
         _ => return Some(()),
     };
-    if let Page::DataPageV2 { rep_levels_byte_len, def_levels_byte_len, .. } = page {
+    if let Page::DataPageV2 {
+        rep_levels_byte_len,
+        def_levels_byte_len,
+        ..
+    } = page
+    {
         values = values.get(*rep_levels_byte_len as usize + *def_levels_byte_len as usize..)?;
     } else {
         for _ in levels.iter().filter(|level| **level > 0) {
@@ -159,7 +198,9 @@ fn pass_counts(page: &Page, levels: [i16; 2]) -> Option<()> {
 /// Skips a run of at most `max` numbers in `DELTA_BINARY_PACKED`.
 fn pass_run(run: &mut &[u8], max: u64) -> Option<()> {
     let (block, parts, count, _first) = (varint(run)?, varint(run)?, varint(run)?, varint(run)?);
-    let part = block.checked_div(parts).filter(|part| *part > 0 && count <= max)?;
+    let part = block
+        .checked_div(parts)
+        .filter(|part| *part > 0 && count <= max)?;
     let mut left = count.saturating_sub(1);
     while left > 0 {
         let _least = varint(run)?;
@@ -181,9 +222,10 @@ const STRUCT: u8 = 12;
 
 /// Skips a value in Thrift's compact protocol, and calls `see` for its structures and integers.
 ///
-/// Each element of a list must take at least one byte. `decode_metadata` allocates memory for as many row groups as are
-/// announced: 192 GiB for 2^31 of them, and the process aborts. `skip_till_depth` iterates over lists of unknown fields: a
-/// few thousand lists of 2^31 booleans, which take no bytes, keep it busy for hours.
+/// Each element of a list must take at least one byte. `decode_metadata` allocates memory for as
+/// many row groups as are announced: 192 GiB for 2^31 of them, and the process aborts.
+/// `skip_till_depth` iterates over lists of unknown fields: a few thousand lists of 2^31 booleans,
+/// which take no bytes, keep it busy for hours.
 fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<'_>) -> Option<()> {
     match kind {
         // A boolean's value is in its type.
@@ -191,7 +233,10 @@ fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<
         3 => *rest = rest.get(1..)?,
         4..=6 => {
             let value = varint(rest)?;
-            see(path, Seen::Integer((value >> 1) as i64 ^ -((value & 1) as i64)));
+            see(
+                path,
+                Seen::Integer((value >> 1) as i64 ^ -((value & 1) as i64)),
+            );
         }
         7 => *rest = rest.get(8..)?,
         8 => {
@@ -203,7 +248,11 @@ fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<
             if matches!(header & 0x0f, 4..=6) {
                 see(path, Seen::Integers(rest.len() + 1));
             }
-            let length = if header < 0xf0 { u64::from(header >> 4) } else { varint(rest)? };
+            let length = if header < 0xf0 {
+                u64::from(header >> 4)
+            } else {
+                varint(rest)?
+            };
             if length > rest.len() as u64 || length > 0 && header & 0x0f <= 2 {
                 return None;
             }
@@ -236,5 +285,10 @@ fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<
 fn varint(bytes: &mut &[u8]) -> Option<u64> {
     let length = bytes.iter().take(10).position(|byte| *byte < 0x80)? + 1;
     let number = bytes.split_off(..length)?;
-    Some(number.iter().rev().fold(0, |value, byte| value << 7 | u64::from(byte & 0x7f)))
+    Some(
+        number
+            .iter()
+            .rev()
+            .fold(0, |value, byte| value << 7 | u64::from(byte & 0x7f)),
+    )
 }

@@ -1,8 +1,9 @@
-//! Converts the dates and times of files in Spark's legacy calendar, which Spark 2 writes, and later versions on request.
+//! Converts the dates and times of files in Spark's legacy calendar, which Spark 2 writes, and
+//! later versions on request.
 //!
-//! The legacy calendar is Julian before 1582-10-15, so a placeholder such as 0001-01-01 would come two days early.
-//! Times before 1900 also depend on Java's history of the writer's time zone. We don't have that history, so such times
-//! are refused unless the zone is UTC.
+//! The legacy calendar is Julian before 1582-10-15, so a placeholder such as 0001-01-01 would come
+//! two days early. Times before 1900 also depend on Java's history of the writer's time zone. We
+//! don't have that history, so such times are refused unless the zone is UTC.
 
 use std::sync::Arc;
 
@@ -33,7 +34,8 @@ impl LegacyCalendar {
     pub(super) fn of(file: &FileMetaData, columns: &ProjectionMask) -> Option<Self> {
         let value = |name| {
             let mut pairs = file.key_value_metadata()?.iter();
-            let pair = pairs.find(|pair| pair.key.strip_prefix("org.apache.spark.") == Some(name))?;
+            let pair =
+                pairs.find(|pair| pair.key.strip_prefix("org.apache.spark.") == Some(name))?;
             Some(pair.value.as_deref().unwrap_or_default())
         };
         let version = value("version")?;
@@ -43,8 +45,13 @@ impl LegacyCalendar {
         let read = leaves.filter(|(index, _)| columns.leaf_included(*index));
         (has_dates || has_int96).then(|| Self {
             has_dates,
-            int96_leaves: read.map(|(_, leaf)| has_int96 && leaf.physical_type() == Type::INT96).collect(),
-            is_utc: matches!(value("timeZone"), Some("UTC" | "Etc/UTC" | "GMT" | "Etc/GMT" | "Z" | "+00:00")),
+            int96_leaves: read
+                .map(|(_, leaf)| has_int96 && leaf.physical_type() == Type::INT96)
+                .collect(),
+            is_utc: matches!(
+                value("timeZone"),
+                Some("UTC" | "Etc/UTC" | "GMT" | "Etc/GMT" | "Z" | "+00:00")
+            ),
         })
     }
 
@@ -54,7 +61,10 @@ impl LegacyCalendar {
             return Ok(rows.clone());
         }
         let mut int96_leaves = self.int96_leaves.iter().copied();
-        let columns = rows.columns().iter().map(|column| self.convert_array(column, &mut int96_leaves));
+        let columns = rows
+            .columns()
+            .iter()
+            .map(|column| self.convert_array(column, &mut int96_leaves));
         RecordBatch::try_new(rows.schema(), columns.collect::<Result<_, _>>()?).map_err(text)
     }
 
@@ -66,15 +76,27 @@ impl LegacyCalendar {
         if array.data_type().is_nested() {
             let (data, mut children) = (array.to_data(), Vec::new());
             for child in data.child_data() {
-                children.push(self.convert_array(&make_array(child.clone()), int96_leaves)?.to_data());
+                children.push(
+                    self.convert_array(&make_array(child.clone()), int96_leaves)?
+                        .to_data(),
+                );
             }
-            return data.into_builder().child_data(children).build().map(make_array).map_err(text);
+            return data
+                .into_builder()
+                .child_data(children)
+                .build()
+                .map(make_array)
+                .map_err(text);
         }
         let is_int96 = int96_leaves.next() == Some(true);
         match array.data_type() {
             DataType::Date32 if self.has_dates => {
                 let convert = |day: i32| day.saturating_add(shift_days(day.into()) as i32);
-                Ok(Arc::new(array.as_primitive::<Date32Type>().unary::<_, Date32Type>(convert)))
+                Ok(Arc::new(
+                    array
+                        .as_primitive::<Date32Type>()
+                        .unary::<_, Date32Type>(convert),
+                ))
             }
             // A `timestamp_ntz` is never in the legacy calendar.
             DataType::Timestamp(unit, zone) if is_int96 || (self.has_dates && zone.is_some()) => {
@@ -93,7 +115,12 @@ impl LegacyCalendar {
         };
         let times = cast(array, &DataType::Int64).map_err(text)?;
         let times = times.as_primitive::<Int64Type>();
-        if !self.is_utc && times.iter().flatten().any(|time| time < FIRST_DAY_OF_1900 * a_day) {
+        if !self.is_utc
+            && times
+                .iter()
+                .flatten()
+                .any(|time| time < FIRST_DAY_OF_1900 * a_day)
+        {
             return Err("it has a time before 1900 in Spark's legacy calendar, which s3mq converts only if the writer's time \
                         zone is UTC; Spark can rewrite it with the rebase mode CORRECTED".to_owned());
         }
@@ -102,7 +129,8 @@ impl LegacyCalendar {
     }
 }
 
-/// How many days to add to a day of the legacy calendar to get the Gregorian day with the same year, month and day.
+/// How many days to add to a day of the legacy calendar to get the Gregorian day with the same
+/// year, month and day.
 fn shift_days(day: i64) -> i64 {
     /// The Julian 0000-03-01. Years count from March here, so that each ends with its leap day.
     const YEAR_ZERO: i64 = -719_470;

@@ -17,11 +17,14 @@ use crate::data::stats_columns::StatsColumns;
 /// How much of a file of rows is decoded at a time.
 const PART_BYTES: usize = 8 << 20;
 
-/// Makes one file with the rows of `files` in the same order, and with every column that any of them has. It is compressed
-/// and has statistics, since it is for readers of the table: consumers get the original files.
+/// Makes one file with the rows of `files` in the same order, and with every column that any of
+/// them has. It is compressed and has statistics, since it is for readers of the table: consumers
+/// get the original files.
 pub(crate) fn merge(files: Vec<Opened>, stats_columns: &StatsColumns) -> Result<Encoded, String> {
     let expected = files.iter().map(|file| file.rows).sum();
-    let schema = files.first().and_then(|file| Some(file.row_reader.as_ref()?.layout.schema.clone()));
+    let schema = files
+        .first()
+        .and_then(|file| Some(file.row_reader.as_ref()?.layout.schema.clone()));
     let write = || match schema {
         Some(schema) => write_rows(files, &schema, stats_columns),
         None => write(files),
@@ -33,9 +36,12 @@ pub(crate) fn merge(files: Vec<Opened>, stats_columns: &StatsColumns) -> Result<
 impl Opened {
     /// Reads the whole file. Without a checksum, nothing else shows that a page is broken.
     pub(crate) fn with_readable_pages(self) -> Result<Self, String> {
-        let reader =
-            ParquetRecordBatchReaderBuilder::new_with_metadata(self.file.clone(), self.footer.clone());
-        let read = || -> ParquetResult<()> { reader.build()?.try_for_each(|batch| Ok(batch.map(drop)?)) };
+        let reader = ParquetRecordBatchReaderBuilder::new_with_metadata(
+            self.file.clone(),
+            self.footer.clone(),
+        );
+        let read =
+            || -> ParquetResult<()> { reader.build()?.try_for_each(|batch| Ok(batch.map(drop)?)) };
         catch_panic(|| read().map_err(|error| error.to_string())).map(|()| self)
     }
 }
@@ -46,13 +52,15 @@ fn write_rows(
     schema: &s3mq_rows::Schema,
     stats_columns: &StatsColumns,
 ) -> ParquetResult<(Encoded, u64)> {
-    let properties = WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default()));
+    let properties =
+        WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default()));
     let (mut writer, mut count) = (RowWriter::new(schema, stats_columns, properties)?, 0);
     for file in files {
         let (mut decoder, mut is_last) = (file.decoder(0, PART_BYTES), false);
         while !is_last {
             let part = decoder.next_part().map_err(ParquetError::General)?;
-            part.mismatch.map_or(Ok(()), |mismatch| Err(ParquetError::General(mismatch)))?;
+            part.mismatch
+                .map_or(Ok(()), |mismatch| Err(ParquetError::General(mismatch)))?;
             for chunk in &part.chunks {
                 if let Data::Rows(rows) = &chunk.data {
                     writer.write(&rows.0)?;
@@ -69,7 +77,11 @@ fn write_rows(
 fn write(files: Vec<Opened>) -> ParquetResult<(Encoded, u64)> {
     let nullable = |file: &Opened| {
         let fields = file.footer.schema().fields().iter();
-        Schema::new(fields.map(|field| field.as_ref().clone().with_nullable(true)).collect::<Vec<_>>())
+        Schema::new(
+            fields
+                .map(|field| field.as_ref().clone().with_nullable(true))
+                .collect::<Vec<_>>(),
+        )
     };
     let schema = SchemaRef::new(Schema::try_merge(files.iter().map(nullable))?);
     let properties = WriterProperties::builder()
@@ -78,8 +90,10 @@ fn write(files: Vec<Opened>) -> ParquetResult<(Encoded, u64)> {
         .set_dictionary_enabled(false)
         .set_column_encoding(ColumnPath::from(PRODUCER), Encoding::DELTA_BINARY_PACKED)
         .set_column_encoding(ColumnPath::from(SEQ), Encoding::DELTA_BINARY_PACKED);
-    let (mut writer, mut rows) =
-        (ArrowWriter::try_new(Vec::new(), schema.clone(), Some(properties.build()))?, 0);
+    let (mut writer, mut rows) = (
+        ArrowWriter::try_new(Vec::new(), schema.clone(), Some(properties.build()))?,
+        0,
+    );
     for Opened { file, footer, .. } in files {
         for batch in ParquetRecordBatchReaderBuilder::new_with_metadata(file, footer).build()? {
             let batch = batch?;

@@ -1,5 +1,6 @@
-//! Writes the messages of a large, uncompressed file straight into it, as one page. The Parquet crate's writer would copy
-//! them four times, and its reader would move them whenever a further page outgrows its buffer.
+//! Writes the messages of a large, uncompressed file straight into it, as one page. The Parquet
+//! crate's writer would copy them four times, and its reader would move them whenever a further
+//! page outgrows its buffer.
 
 use std::io::{self, Read};
 
@@ -36,7 +37,12 @@ pub(super) fn write(writer: ArrowWriter<Vec<u8>>, rows: &RecordBatch) -> Result<
     };
     let mut group = file.next_row_group()?;
     group.append_column(&page, written)?;
-    for (index, mut column) in factory.create_column_writers(0)?.into_iter().enumerate().skip(1) {
+    for (index, mut column) in factory
+        .create_column_writers(0)?
+        .into_iter()
+        .enumerate()
+        .skip(1)
+    {
         compute_leaves(rows.schema().field(index), rows.column(index))?
             .iter()
             .try_for_each(|leaf| column.write(leaf))?;
@@ -51,32 +57,49 @@ pub(super) fn write(writer: ArrowWriter<Vec<u8>>, rows: &RecordBatch) -> Result<
 struct Page {
     header: Vec<u8>,
     messages: BinaryArray,
-    /// The next message to read, and how many of its bytes were read, including those of its length.
+    /// The next message to read, and how many of its bytes were read, including those of its
+    /// length.
     next: usize,
     offset: usize,
 }
 
 impl Page {
     fn new(messages: BinaryArray) -> Self {
-        // Thrift's compact protocol: the marks of a next field that is an i32, and of the struct two fields on.
+        // Thrift's compact protocol: the marks of a next field that is an i32, and of the struct
+        // two fields on.
         const I32: u8 = 0x15;
         const DATA_PAGE_HEADER: u8 = 0x2c;
         const DATA_PAGE: usize = 0;
         const PLAIN: usize = 0;
         const RLE: usize = 3;
         let field = |number: usize| {
-            let sevens = std::iter::successors(Some(2 * number), |rest| (*rest >= 0x80).then_some(rest >> 7));
-            [I32]
-                .into_iter()
-                .chain(sevens.map(|rest| if rest < 0x80 { rest as u8 } else { rest as u8 | 0x80 }))
+            let sevens = std::iter::successors(Some(2 * number), |rest| {
+                (*rest >= 0x80).then_some(rest >> 7)
+            });
+            [I32].into_iter().chain(sevens.map(|rest| {
+                if rest < 0x80 {
+                    rest as u8
+                } else {
+                    rest as u8 | 0x80
+                }
+            }))
         };
         let bytes = body_bytes(&messages);
         let mut header = Vec::from_iter([DATA_PAGE, bytes, bytes].into_iter().flat_map(field));
         header.push(DATA_PAGE_HEADER);
-        header.extend([messages.len(), PLAIN, RLE, RLE].into_iter().flat_map(field));
+        header.extend(
+            [messages.len(), PLAIN, RLE, RLE]
+                .into_iter()
+                .flat_map(field),
+        );
         // The ends of both structs.
         header.extend([0, 0]);
-        Self { header, messages, next: 0, offset: 0 }
+        Self {
+            header,
+            messages,
+            next: 0,
+            offset: 0,
+        }
     }
 }
 
@@ -127,6 +150,9 @@ impl ChunkReader for Page {
 
     fn get_bytes(&self, start: u64, length: usize) -> Result<Bytes> {
         let mut bytes = vec![0; length];
-        self.get_read(start)?.read_exact(&mut bytes).map(|()| bytes.into()).map_err(ParquetError::from)
+        self.get_read(start)?
+            .read_exact(&mut bytes)
+            .map(|()| bytes.into())
+            .map_err(ParquetError::from)
     }
 }

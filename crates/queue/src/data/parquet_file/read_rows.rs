@@ -24,54 +24,97 @@ pub(super) struct RowReader {
 }
 
 impl RowReader {
-    /// The bytes of each row that don't come from the file, of which `leaves_read` columns are read.
+    /// The bytes of each row that don't come from the file, of which `leaves_read` columns are
+    /// read.
     pub(super) fn filled_bytes(&self, leaves_read: usize) -> u64 {
-        let all: usize =
-            self.layout.schema.arrow().fields().iter().map(|field| leaves(field.data_type())).sum();
-        let values: usize = self.partition_values.iter().flat_map(|(_, value)| value).map(String::len).sum();
+        let all: usize = self
+            .layout
+            .schema
+            .arrow()
+            .fields()
+            .iter()
+            .map(|field| leaves(field.data_type()))
+            .sum();
+        let values: usize = self
+            .partition_values
+            .iter()
+            .flat_map(|(_, value)| value)
+            .map(String::len)
+            .sum();
         all.saturating_sub(leaves_read) as u64 * BYTES_A_NULL + values as u64
     }
 
     /// Fails if the file's values aren't of the table's types.
     pub(super) fn conform(&self, rows: &RecordBatch) -> Result<RecordBatch, String> {
-        let converted = self.calendar.as_ref().map(|calendar| calendar.convert(rows)).transpose()?;
+        let converted = self
+            .calendar
+            .as_ref()
+            .map(|calendar| calendar.convert(rows))
+            .transpose()?;
         let rows = converted.as_ref().unwrap_or(rows);
-        self.layout.schema.conform_file(rows, &self.partition_values).map_err(|error| error.to_string())
+        self.layout
+            .schema
+            .conform_file(rows, &self.partition_values)
+            .map_err(|error| error.to_string())
     }
 
     /// Joins conformed rows into one chunk, so that any of them can be delivered without a copy.
     pub(super) fn chunk(&self, mut pieces: Vec<RecordBatch>) -> Result<Chunk, String> {
         let rows = match pieces.len() {
             1 => pieces.remove(0),
-            _ => concat_batches(self.layout.schema.arrow(), &pieces).map_err(|error| error.to_string())?,
+            _ => concat_batches(self.layout.schema.arrow(), &pieces)
+                .map_err(|error| error.to_string())?,
         };
-        let key = self.layout.key.map(|column| s3mq_rows::keys(rows.column(column)));
-        let due_us = rows.column_by_name(DUE_US).and_then(|column| column.as_primitive_opt().cloned());
-        Ok(Chunk { due_us, ..Chunk::new(Data::Rows(Rows(rows)), key) })
+        let key = self
+            .layout
+            .key
+            .map(|column| s3mq_rows::keys(rows.column(column)));
+        let due_us = rows
+            .column_by_name(DUE_US)
+            .and_then(|column| column.as_primitive_opt().cloned());
+        Ok(Chunk {
+            due_us,
+            ..Chunk::new(Data::Rows(Rows(rows)), key)
+        })
     }
 }
 
-/// Makes the reader decode INT96, Spark's form of a timestamp, to microseconds. Nanoseconds wrap around outside the years
-/// 1677 to 2262.
-pub(super) fn with_int96_in_microseconds(footer: ArrowReaderMetadata) -> Result<ArrowReaderMetadata, String> {
-    let are_int96 =
-        || footer.parquet_schema().columns().iter().map(|leaf| leaf.physical_type() == Type::INT96);
+/// Makes the reader decode INT96, Spark's form of a timestamp, to microseconds. Nanoseconds wrap
+/// around outside the years 1677 to 2262.
+pub(super) fn with_int96_in_microseconds(
+    footer: ArrowReaderMetadata,
+) -> Result<ArrowReaderMetadata, String> {
+    let are_int96 = || {
+        footer
+            .parquet_schema()
+            .columns()
+            .iter()
+            .map(|leaf| leaf.physical_type() == Type::INT96)
+    };
     if !are_int96().any(|is| is) {
         return Ok(footer);
     }
     let mut are_int96 = are_int96();
-    let fields: Vec<_> =
-        footer.schema().fields().iter().map(|field| retyped(field, &mut are_int96)).collect();
+    let fields: Vec<_> = footer
+        .schema()
+        .fields()
+        .iter()
+        .map(|field| retyped(field, &mut are_int96))
+        .collect();
     let options = ArrowReaderOptions::new().with_schema(Arc::new(Schema::new(fields)));
-    ArrowReaderMetadata::try_new(footer.metadata().clone(), options).map_err(|error| error.to_string())
+    ArrowReaderMetadata::try_new(footer.metadata().clone(), options)
+        .map_err(|error| error.to_string())
 }
 
 /// `are_int96` has an item for each leaf, from the first of this field on.
 fn retyped(field: &FieldRef, are_int96: &mut impl Iterator<Item = bool>) -> FieldRef {
     let data_type = match field.data_type() {
-        DataType::Struct(fields) => {
-            DataType::Struct(fields.iter().map(|field| retyped(field, are_int96)).collect())
-        }
+        DataType::Struct(fields) => DataType::Struct(
+            fields
+                .iter()
+                .map(|field| retyped(field, are_int96))
+                .collect(),
+        ),
         DataType::List(element) => DataType::List(retyped(element, are_int96)),
         DataType::Map(entry, is_sorted) => DataType::Map(retyped(entry, are_int96), *is_sorted),
         _ if are_int96.next() == Some(true) => DataType::Timestamp(TimeUnit::Microsecond, None),

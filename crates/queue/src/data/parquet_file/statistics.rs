@@ -1,5 +1,6 @@
-//! A data file of rows repeats its log statistics in its footer, where the leader of a group commit finds them. The leader
-//! reads only the end of the file, so the statistics have their own checksum: a wrong bound would hide rows from queries.
+//! A data file of rows repeats its log statistics in its footer, where the leader of a group commit
+//! finds them. The leader reads only the end of the file, so the statistics have their own
+//! checksum: a wrong bound would hide rows from queries.
 
 use parquet::file::metadata::{KeyValue, ParquetMetaDataReader};
 
@@ -12,15 +13,22 @@ pub(super) fn entry(stats: &str) -> KeyValue {
     KeyValue::new(KEY.to_owned(), format!("{}{stats}", checksum(stats)))
 }
 
-/// The statistics in the last bytes of a file; `None` unless these bytes hold the whole footer, and the statistics are
-/// intact.
+/// The statistics in the last bytes of a file; `None` unless these bytes hold the whole footer, and
+/// the statistics are intact.
 pub(crate) fn statistics_in(end: &[u8]) -> Option<String> {
     let (before, [a, b, c, d, ..]) = end.split_last_chunk::<8>()?;
-    let footer = &before[before.len().checked_sub(u32::from_le_bytes([*a, *b, *c, *d]) as usize)?..];
+    let footer = &before[before
+        .len()
+        .checked_sub(u32::from_le_bytes([*a, *b, *c, *d]) as usize)?..];
     guard::check_footer(end).ok()?;
-    let decode = || ParquetMetaDataReader::decode_metadata(footer).map_err(|error| error.to_string());
+    let decode =
+        || ParquetMetaDataReader::decode_metadata(footer).map_err(|error| error.to_string());
     let footer = catch_panic(decode).ok()?;
-    let entry = footer.file_metadata().key_value_metadata()?.iter().find(|entry| entry.key == KEY)?;
+    let entry = footer
+        .file_metadata()
+        .key_value_metadata()?
+        .iter()
+        .find(|entry| entry.key == KEY)?;
     let (sum, stats) = entry.value.as_deref()?.split_at_checked(8)?;
     (sum == checksum(stats)).then(|| stats.to_owned())
 }
@@ -41,7 +49,8 @@ mod tests {
     #[test]
     fn the_end_of_a_file_gives_its_statistics_or_none() {
         let schema =
-            Schema::from_json(r#"{"type":"struct","fields":[{"name":"id","type":"long"}]}"#).unwrap();
+            Schema::from_json(r#"{"type":"struct","fields":[{"name":"id","type":"long"}]}"#)
+                .unwrap();
         let mut batch = Batch::new(Some(&schema));
         batch.try_push(br#"{"id":7}"#).unwrap();
         let columns = StatsColumns::new(&schema.to_json(), &Default::default());

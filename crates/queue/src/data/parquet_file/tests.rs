@@ -13,7 +13,12 @@ use super::*;
 use crate::data::batch::Batch;
 use crate::data::columns::ByteLayout;
 
-fn encode(batch: Batch, producer: i32, first_seq: u64, format: DataFormat) -> Result<Bytes, String> {
+fn encode(
+    batch: Batch,
+    producer: i32,
+    first_seq: u64,
+    format: DataFormat,
+) -> Result<Bytes, String> {
     super::encode(batch, producer, first_seq, format, &Default::default()).map(|file| file.body)
 }
 
@@ -21,7 +26,10 @@ fn open(file: Bytes, rows: Option<u64>) -> Result<Opened, String> {
     super::open(
         file,
         rows,
-        &Layout::Bytes(ByteLayout { diff: Some(Physical::named("diff")), ..ByteLayout::OURS }),
+        &Layout::Bytes(ByteLayout {
+            diff: Some(Physical::named("diff")),
+            ..ByteLayout::OURS
+        }),
     )
 }
 
@@ -71,11 +79,17 @@ fn keys_are_written_once_a_file_and_messages_read_without_them() {
         batch.push_key(format_args!("customer {}", n % 3));
     }
     let file = encode(batch.clone(), 0, 0, DataFormat::default()).unwrap();
-    assert_eq!(messages(&decode(file.clone(), Some(9_000)).unwrap()), vec![b"x"; 9_000]);
+    assert_eq!(
+        messages(&decode(file.clone(), Some(9_000)).unwrap()),
+        vec![b"x"; 9_000]
+    );
     let text = String::from_utf8_lossy(&file);
     assert_eq!(text.matches("customer 1").count(), 1);
     let opened = open(file, Some(9_000)).unwrap();
-    assert!(opened.decoded_bytes().is_some(), "without that, a file takes all the room that there is");
+    assert!(
+        opened.decoded_bytes().is_some(),
+        "without that, a file takes all the room that there is"
+    );
 
     batch.push(b"without a key");
     assert!(encode(batch, 0, 0, DataFormat::default()).is_err());
@@ -83,7 +97,9 @@ fn keys_are_written_once_a_file_and_messages_read_without_them() {
 
 fn foreign(columns: Vec<(&str, ArrayRef)>) -> Bytes {
     let rows = RecordBatch::try_from_iter_with_nullable(
-        columns.into_iter().map(|(name, column)| (name, column, true)),
+        columns
+            .into_iter()
+            .map(|(name, column)| (name, column, true)),
     )
     .unwrap();
     // Three rows a group, dictionary and compression as other writers have them.
@@ -109,7 +125,11 @@ fn strings_retractions_and_nulls_of_other_writers_are_understood() {
     ]));
     let diff: ArrayRef = Arc::new(Int64Array::from(vec![1, -1, 1, 1, 1, -1, 1]));
     let time: ArrayRef = Arc::new(Int64Array::from(vec![7; 7]));
-    let decoded = decode(foreign(vec![("time", time), ("data", data), ("diff", diff)]), None).unwrap();
+    let decoded = decode(
+        foreign(vec![("time", time), ("data", data), ("diff", diff)]),
+        None,
+    )
+    .unwrap();
     assert_eq!(messages(&decoded), [b"a", b"d", b"e", b"g"]);
     assert_eq!((decoded.retractions, decoded.nulls), (2, 1));
     assert!(decoded.chunks.iter().all(|chunk| chunk.seq.is_none()));
@@ -120,8 +140,11 @@ fn only_a_negative_diff_retracts_whatever_its_width() {
     use arrow_schema::DataType::{Int8, Int16, Int32, Int64};
     for width in [Int8, Int16, Int32, Int64] {
         let data: ArrayRef = Arc::new(StringArray::from(vec!["a", "b", "c", "d"]));
-        let diff =
-            arrow_cast::cast(&Int64Array::from(vec![Some(1), Some(-1), Some(0), None]), &width).unwrap();
+        let diff = arrow_cast::cast(
+            &Int64Array::from(vec![Some(1), Some(-1), Some(0), None]),
+            &width,
+        )
+        .unwrap();
         let decoded = decode(foreign(vec![("data", data), ("diff", diff)]), None).unwrap();
         assert_eq!(messages(&decoded), [b"a", b"c", b"d"], "{width}");
     }
@@ -130,7 +153,10 @@ fn only_a_negative_diff_retracts_whatever_its_width() {
 /// A file as releases before 0.1.4 wrote it, in which damage reaches the decoder.
 fn without_checksum(file: &[u8]) -> Bytes {
     let mut file = file.to_vec();
-    let key = file.windows(10).rposition(|bytes| bytes == b"s3mq.crc32").unwrap();
+    let key = file
+        .windows(10)
+        .rposition(|bytes| bytes == b"s3mq.crc32")
+        .unwrap();
     file[key] = b'_';
     file.into()
 }
@@ -139,22 +165,33 @@ fn without_checksum(file: &[u8]) -> Bytes {
 fn with_any_bit_flipped_the_messages_are_right_or_the_file_is_refused() {
     let read = |file: Vec<u8>| -> Result<Vec<_>, String> {
         let chunks = decode(file.into(), Some(2))?.chunks.into_iter();
-        Ok(chunks.map(|chunk| (chunk.bytes().cloned(), chunk.key, chunk.seq, chunk.due_us)).collect())
+        Ok(chunks
+            .map(|chunk| (chunk.bytes().cloned(), chunk.key, chunk.seq, chunk.due_us))
+            .collect())
     };
     let mut batch = Batch::default();
     // The second key looks like the checksum's own, and the footer has it among the statistics.
-    for (key, message) in [("ann", "pay 100"), ("s3mq.crc32\u{18}\u{8}00000000", "pay 250")] {
+    for (key, message) in [
+        ("ann", "pay 100"),
+        ("s3mq.crc32\u{18}\u{8}00000000", "pay 250"),
+    ] {
         batch.push_keyed(Some(key), message.as_bytes());
         batch.push_due_us(7);
     }
-    let compressed = DataFormat { encoding: DataEncoding::Prefix, compression: DataCompression::Zstd };
+    let compressed = DataFormat {
+        encoding: DataEncoding::Prefix,
+        compression: DataCompression::Zstd,
+    };
     for format in [DataFormat::default(), compressed] {
         let file = encode(batch.clone(), 1, 5, format).unwrap().to_vec();
         let sent = read(file.clone()).unwrap();
         for bit in 0..8 * file.len() {
             let mut flipped = file.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
-            assert!(read(flipped).ok().is_none_or(|received| received == sent), "bit {bit} of {format:?}");
+            assert!(
+                read(flipped).ok().is_none_or(|received| received == sent),
+                "bit {bit} of {format:?}"
+            );
         }
     }
 }
@@ -162,25 +199,36 @@ fn with_any_bit_flipped_the_messages_are_right_or_the_file_is_refused() {
 #[test]
 fn a_checksum_that_another_writer_has_copied_is_ignored() {
     let rows =
-        RecordBatch::try_from_iter([("data", Arc::new(StringArray::from(vec!["a"])) as ArrayRef)]).unwrap();
+        RecordBatch::try_from_iter([("data", Arc::new(StringArray::from(vec!["a"])) as ArrayRef)])
+            .unwrap();
     let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), None).unwrap();
     writer.write(&rows).unwrap();
-    writer.append_key_value_metadata(KeyValue::new("s3mq.crc32".to_owned(), "01234567".to_owned()));
-    assert_eq!(messages(&decode(writer.into_inner().unwrap().into(), None).unwrap()), [b"a"]);
+    writer.append_key_value_metadata(KeyValue::new(
+        "s3mq.crc32".to_owned(),
+        "01234567".to_owned(),
+    ));
+    assert_eq!(
+        messages(&decode(writer.into_inner().unwrap().into(), None).unwrap()),
+        [b"a"]
+    );
 }
 
 /// Files of ours and of others, in all their encodings.
 fn real_files() -> Vec<Bytes> {
     let texts = || (0..300).map(|n| format!("message {} of some length", n % 40));
-    let compressed = |compression| DataFormat { compression, ..DataFormat::default() };
+    let compressed = |compression| DataFormat {
+        compression,
+        ..DataFormat::default()
+    };
     let formats = [
         DataEncoding::Plain.into(),
         DataEncoding::Prefix.into(),
         compressed(DataCompression::Lz4),
         compressed(DataCompression::Zstd),
     ];
-    let mut files: Vec<_> =
-        formats.map(|format| without_checksum(&encode(texts().collect(), 9, 5, format).unwrap())).into();
+    let mut files: Vec<_> = formats
+        .map(|format| without_checksum(&encode(texts().collect(), 9, 5, format).unwrap()))
+        .into();
     let data: ArrayRef = Arc::new(arrow_array::StringArray::from_iter_values(texts()));
     let diff: ArrayRef = Arc::new(Int64Array::from_iter_values(0..300));
     for (compression, dictionary, rows_a_group) in [
@@ -231,8 +279,13 @@ proptest! {
 
 #[test]
 fn a_panic_of_the_parquet_reader_is_one_file_that_is_refused() {
-    let file = encode((0..300).map(|n| format!("message {n}")).collect(), 9, 5, DataEncoding::Prefix.into())
-        .unwrap();
+    let file = encode(
+        (0..300).map(|n| format!("message {n}")).collect(),
+        9,
+        5,
+        DataEncoding::Prefix.into(),
+    )
+    .unwrap();
     let file = without_checksum(&file);
     let mut panics = 0;
     for at in file.len() - 300..file.len() {
@@ -264,14 +317,18 @@ fn parts(file: Bytes, first_row: u64, part_bytes: usize) -> Result<Vec<Vec<Vec<u
 #[test]
 fn a_small_file_of_many_rows_comes_in_parts() {
     // The file stores one message and a repeat count, in a few kilobytes.
-    let data: ArrayRef =
-        Arc::new(arrow_array::StringArray::from_iter_values((0..500_000).map(|_| "message")));
+    let data: ArrayRef = Arc::new(arrow_array::StringArray::from_iter_values(
+        (0..500_000).map(|_| "message"),
+    ));
     let rows = RecordBatch::try_from_iter([("data", data)]).unwrap();
     let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), None).unwrap();
     writer.write(&rows).unwrap();
     let file = Bytes::from(writer.into_inner().unwrap());
     assert!(file.len() < 10_000, "{}", file.len());
-    assert_eq!(messages(&decode(file.clone(), None).unwrap()).len(), 500_000);
+    assert_eq!(
+        messages(&decode(file.clone(), None).unwrap()).len(),
+        500_000
+    );
     for part_bytes in [1, 1 << 20, 2 << 20] {
         let parts = parts(file.clone(), 499_000, part_bytes).unwrap();
         assert_eq!(parts.concat().len(), 1_000);
@@ -280,11 +337,16 @@ fn a_small_file_of_many_rows_comes_in_parts() {
     assert_eq!(parts.concat().len(), 500_000);
     // Only the mean size of the rows is known, and a buffer may be twice as large as its contents.
     let bytes = |part: &Vec<Vec<u8>>| part.len() * ("message".len() + size_of::<i32>());
-    assert!(parts.iter().all(|part| bytes(part) <= 2 << 20), "{:?}", parts.iter().map(bytes).max());
+    assert!(
+        parts.iter().all(|part| bytes(part) <= 2 << 20),
+        "{:?}",
+        parts.iter().map(bytes).max()
+    );
 }
 
 proptest! {
-    /// However a file is cut into parts, and wherever decoding begins, all rows come once and in order.
+    /// However a file is cut into parts, and wherever decoding begins, all rows come once and in
+    /// order.
     #[test]
     #[ignore = "slow"]
     fn the_parts_of_a_file_are_the_file(which in 0usize..6, first_row in 0u64..300, part_bytes in 1usize..20_000) {
@@ -304,31 +366,49 @@ fn a_column_that_was_added_later_is_null() {
 
 #[test]
 fn what_rows_decode_to_is_known_from_the_footer() {
-    let texts: ArrayRef = Arc::new(arrow_array::StringArray::from_iter_values((0..1_000).map(|_| "message")));
+    let texts: ArrayRef = Arc::new(arrow_array::StringArray::from_iter_values(
+        (0..1_000).map(|_| "message"),
+    ));
     // A dictionary of one value, and run lengths.
     let file = foreign(vec![("data", texts)]);
     let opened = open(file.clone(), None).unwrap();
     assert_eq!(opened.decoded_bytes(), Some(1_000 * (7 + 4)));
-    let encoded =
-        encode(["a message"; 100].into_iter().collect(), 0, 0, DataEncoding::Prefix.into()).unwrap();
+    let encoded = encode(
+        ["a message"; 100].into_iter().collect(),
+        0,
+        0,
+        DataEncoding::Prefix.into(),
+    )
+    .unwrap();
     // `data` with an offset a value, and `seq`.
-    assert_eq!(open(encoded, None).unwrap().decoded_bytes(), Some(100 * (9 + 4) + 100 * 8));
+    assert_eq!(
+        open(encoded, None).unwrap().decoded_bytes(),
+        Some(100 * (9 + 4) + 100 * 8)
+    );
 }
 
 /// The file has a dictionary, and its footer doesn't give the decoded size.
 #[test]
 fn a_file_of_unknown_size_comes_in_parts() {
     let text = "x".repeat(1 << 16);
-    let texts: ArrayRef = Arc::new(arrow_array::StringArray::from_iter_values((0..1_000).map(|_| &text)));
+    let texts: ArrayRef = Arc::new(arrow_array::StringArray::from_iter_values(
+        (0..1_000).map(|_| &text),
+    ));
     let rows = RecordBatch::try_from_iter([("data", texts)]).unwrap();
-    let properties = WriterProperties::builder().set_statistics_enabled(EnabledStatistics::None).build();
+    let properties = WriterProperties::builder()
+        .set_statistics_enabled(EnabledStatistics::None)
+        .build();
     let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), Some(properties)).unwrap();
     writer.write(&rows).unwrap();
     let file = Bytes::from(writer.into_inner().unwrap());
     assert_eq!(open(file.clone(), None).unwrap().decoded_bytes(), None);
     let parts = parts(file, 0, 1 << 20).unwrap();
     assert_eq!(parts.concat().len(), 1_000);
-    let most = parts.iter().map(|part| part.len() * text.len()).max().unwrap();
+    let most = parts
+        .iter()
+        .map(|part| part.len() * text.len())
+        .max()
+        .unwrap();
     assert!(most <= 5 << 20, "{most} bytes");
 }
 
@@ -349,7 +429,11 @@ fn a_file_of_rows_of_all_sizes_comes_in_parts() {
     loop {
         let part = decoder.next_part().unwrap();
         received += part.rows;
-        bytes += part.chunks.iter().map(|chunk| chunk.bytes().unwrap().value_data().len()).sum::<usize>();
+        bytes += part
+            .chunks
+            .iter()
+            .map(|chunk| chunk.bytes().unwrap().value_data().len())
+            .sum::<usize>();
         if part.is_last {
             break;
         }
@@ -363,27 +447,60 @@ fn a_schema_without_end_is_refused() {
     // Groups of one child each: a repetition, a name, and how many children.
     let groups = [0x35, 2, 0x18, 1, b'x', 0x15, 2, 0].repeat(300_000);
     // The version, the list of the schema's elements with its length, no rows, no row groups.
-    let footer =
-        [&[0x15, 2, 0x19, 0xfc, 0xe0, 0xa7, 0x12], groups.as_slice(), &[0x16, 0, 0x19, 0x0c, 0]].concat();
-    let file = [b"PAR1", footer.as_slice(), &(footer.len() as u32).to_le_bytes(), b"PAR1"].concat();
-    assert_eq!(decode(file.into(), None).unwrap_err(), "the schema in its footer is broken");
+    let footer = [
+        &[0x15, 2, 0x19, 0xfc, 0xe0, 0xa7, 0x12],
+        groups.as_slice(),
+        &[0x16, 0, 0x19, 0x0c, 0],
+    ]
+    .concat();
+    let file = [
+        b"PAR1",
+        footer.as_slice(),
+        &(footer.len() as u32).to_le_bytes(),
+        b"PAR1",
+    ]
+    .concat();
+    assert_eq!(
+        decode(file.into(), None).unwrap_err(),
+        "the schema in its footer is broken"
+    );
 }
 
 #[test]
 fn a_merged_file_has_every_column_of_any_file_and_a_checksum() {
     let ours = encode(Batch::from_iter(["a"]), 0, 0, DataFormat::default()).unwrap();
     let data: ArrayRef = Arc::new(BinaryArray::from_iter_values(["b"]));
-    let wider = foreign(vec![("amount", Arc::new(Int64Array::from(vec![7]))), ("data", data)]);
-    let merged = merge([ours, wider].map(|file| open(file, Some(1)).unwrap()).into(), &Default::default())
+    let wider = foreign(vec![
+        ("amount", Arc::new(Int64Array::from(vec![7]))),
+        ("data", data),
+    ]);
+    let merged = merge(
+        [ours, wider]
+            .map(|file| open(file, Some(1)).unwrap())
+            .into(),
+        &Default::default(),
+    )
+    .unwrap()
+    .body;
+    assert_eq!(
+        messages(&decode(merged.clone(), Some(2)).unwrap()),
+        [b"a", b"b"]
+    );
+    let mut reader = ParquetRecordBatchReaderBuilder::try_new(merged.clone())
         .unwrap()
-        .body;
-    assert_eq!(messages(&decode(merged.clone(), Some(2)).unwrap()), [b"a", b"b"]);
-    let mut reader = ParquetRecordBatchReaderBuilder::try_new(merged.clone()).unwrap().build().unwrap();
+        .build()
+        .unwrap();
     let rows = reader.next().unwrap().unwrap();
-    assert_eq!(*rows["amount"].as_primitive::<Int64Type>(), Int64Array::from(vec![None, Some(7)]));
+    assert_eq!(
+        *rows["amount"].as_primitive::<Int64Type>(),
+        Int64Array::from(vec![None, Some(7)])
+    );
     let mut damaged = merged.to_vec();
     damaged[10] ^= 1;
-    assert_eq!(decode(damaged.into(), None).unwrap_err(), "its checksum doesn't match");
+    assert_eq!(
+        decode(damaged.into(), None).unwrap_err(),
+        "its checksum doesn't match"
+    );
 }
 
 #[test]
@@ -394,9 +511,15 @@ fn a_footer_may_declare_a_list_with_another_width_of_integers() {
     writer.write(&rows).unwrap();
     let mut file = writer.into_inner().unwrap();
     // The histogram of the definition levels is a list of two i64: 0 and 6.
-    let at = file.windows(3).rposition(|bytes| bytes == [0x26, 0x00, 0x0c]).unwrap();
+    let at = file
+        .windows(3)
+        .rposition(|bytes| bytes == [0x26, 0x00, 0x0c])
+        .unwrap();
     file[at] = 0x24;
-    assert_eq!(open(file.into(), Some(6)).map(|opened| opened.rows()), Ok(6));
+    assert_eq!(
+        open(file.into(), Some(6)).map(|opened| opened.rows()),
+        Ok(6)
+    );
 }
 
 #[test]
@@ -406,7 +529,8 @@ fn a_file_of_one_large_page_decodes_to_the_same() {
             Vec::from_iter((0..number * 1_999_993 % longest).map(|at| (number + at) as u8))
         }));
         let mut batch = Batch::default();
-        sent.iter().for_each(|message| batch.push_keyed((!message.is_empty()).then_some("key"), message));
+        sent.iter()
+            .for_each(|message| batch.push_keyed((!message.is_empty()).then_some("key"), message));
         assert!(batch.bytes() > 1 << 20);
         let file = encode(batch, 1, 0, DataFormat::default()).unwrap();
         assert!(messages(&decode(file, Some(count as u64)).unwrap()) == sent);

@@ -11,12 +11,13 @@ use s3mq_rows::{Schema, Stats};
 use super::{CREATED_BY, Encoded, checksum, statistics};
 use crate::data::stats_columns::StatsColumns;
 
-/// A column whose dictionary reaches this size goes on without one. A larger dictionary is slow, and saves little in a small
-/// file.
+/// A column whose dictionary reaches this size goes on without one. A larger dictionary is slow,
+/// and saves little in a small file.
 const DICTIONARY_BYTES: usize = 128 << 10;
 
-/// How many columns get delta encoding, and how many may have a dictionary. The Parquet crate reserves 1 MiB and 72 KiB for
-/// each such column, however few values it has: gigabytes for a table of thousands of columns.
+/// How many columns get delta encoding, and how many may have a dictionary. The Parquet crate
+/// reserves 1 MiB and 72 KiB for each such column, however few values it has: gigabytes for a table
+/// of thousands of columns.
 const DELTA_COLUMNS: usize = 32;
 const DICTIONARY_COLUMNS: usize = 512;
 
@@ -51,27 +52,37 @@ impl RowWriter {
                 properties = properties.set_column_dictionary_enabled(path.clone(), false);
             }
             properties = match leaf.physical_type() {
-                // The bounds of floats leave out NaN, which DuckDB and Spark sort above all numbers. They would skip rows
-                // with NaN.
+                // The bounds of floats leave out NaN, which DuckDB and Spark sort above all
+                // numbers. They would skip rows with NaN.
                 Type::FLOAT | Type::DOUBLE => {
                     properties.set_column_statistics_enabled(path, EnabledStatistics::None)
                 }
-                // Delta encoding suits ids and times, which rise and seldom repeat. It also needs few bits for a small range
-                // of values.
+                // Delta encoding suits ids and times, which rise and seldom repeat. It also needs
+                // few bits for a small range of values.
                 Type::INT32 | Type::INT64 if deltas.next().is_some() => properties
                     .set_column_dictionary_enabled(path.clone(), false)
                     .set_column_encoding(path, Encoding::DELTA_BINARY_PACKED),
                 _ => properties,
             };
         }
-        let options =
-            ArrowWriterOptions::new().with_properties(properties.build()).with_skip_arrow_metadata(true);
-        let writer = ArrowWriter::try_new_with_options(Vec::new(), schema.arrow().clone(), options)?;
-        Ok(Self { writer, stats: Stats::for_columns(schema, |path| stats_columns.contains(path)), stored })
+        let options = ArrowWriterOptions::new()
+            .with_properties(properties.build())
+            .with_skip_arrow_metadata(true);
+        let writer =
+            ArrowWriter::try_new_with_options(Vec::new(), schema.arrow().clone(), options)?;
+        Ok(Self {
+            writer,
+            stats: Stats::for_columns(schema, |path| stats_columns.contains(path)),
+            stored,
+        })
     }
 
     pub(super) fn write(&mut self, rows: &RecordBatch) -> Result<()> {
-        let stored = self.stored.as_ref().map(|schema| schema.conform_file(rows, &[])).transpose();
+        let stored = self
+            .stored
+            .as_ref()
+            .map(|schema| schema.conform_file(rows, &[]))
+            .transpose();
         let stored = stored.map_err(|error| ParquetError::General(error.to_string()))?;
         let rows = stored.as_ref().unwrap_or(rows);
         self.stats.add(rows);
@@ -80,7 +91,11 @@ impl RowWriter {
 
     pub(super) fn finish(mut self) -> Result<Encoded> {
         let stats = self.stats.to_json();
-        self.writer.append_key_value_metadata(statistics::entry(&stats));
-        Ok(Encoded { body: checksum::finish(self.writer)?, stats: Some(stats) })
+        self.writer
+            .append_key_value_metadata(statistics::entry(&stats));
+        Ok(Encoded {
+            body: checksum::finish(self.writer)?,
+            stats: Some(stats),
+        })
     }
 }

@@ -2,7 +2,10 @@ use super::*;
 use proptest::prelude::*;
 
 fn by() -> ProducerEpoch {
-    ProducerEpoch { producer: 3, epoch: Uuid::new_v4() }
+    ProducerEpoch {
+        producer: 3,
+        epoch: Uuid::new_v4(),
+    }
 }
 
 #[test]
@@ -21,21 +24,46 @@ fn what_a_commit_writes_reads_back() {
         data_bytes: 100,
         upload: None,
         stats: None,
-        origin: Origin { by, first_seq: n * 100, rows: 100 },
+        origin: Origin {
+            by,
+            first_seq: n * 100,
+            rows: 100,
+        },
         stamps: stamps.clone(),
     };
     let entry = Entry::parse(&commit_of_files(commit_id, 1, &[file(0), file(1)])).unwrap();
     assert_eq!(entry.commit_id, Some(commit_id));
     assert_eq!(entry.adds.len(), 2);
-    assert_eq!(entry.adds[1].origin, Some(Origin { by, first_seq: 100, rows: 100 }));
+    assert_eq!(
+        entry.adds[1].origin,
+        Some(Origin {
+            by,
+            first_seq: 100,
+            rows: 100
+        })
+    );
     assert_eq!((entry.adds[1].rows, entry.adds[1].size), (Some(100), 11));
-    assert_eq!((entry.adds[1].stamps.as_ref(), entry.commit_sent_us), (Some(&stamps), Some(1)));
+    assert_eq!(
+        (entry.adds[1].stamps.as_ref(), entry.commit_sent_us),
+        (Some(&stamps), Some(1))
+    );
     assert!(!entry.removes_rows && entry.end.is_none() && entry.protocol.is_none());
 
-    let end = EndOfStream { by, count: 200, committed_us: None, version: 0 };
+    let end = EndOfStream {
+        by,
+        count: 200,
+        committed_us: None,
+        version: 0,
+    };
     let entry = Entry::parse(&commit_of_end(commit_id, end, 7_000)).unwrap();
-    let read_back = EndOfStream { committed_us: Some(7_000), ..end };
-    assert_eq!((entry.end, entry.commit_id), (Some(read_back), Some(commit_id)));
+    let read_back = EndOfStream {
+        committed_us: Some(7_000),
+        ..end
+    };
+    assert_eq!(
+        (entry.end, entry.commit_id),
+        (Some(read_back), Some(commit_id))
+    );
     assert!(entry.adds.is_empty());
 }
 
@@ -77,7 +105,10 @@ fn what_is_wrong_is_said_on_one_line_of_bounded_length() {
         format!(r#"{{"protocol":{{"minReaderVersion":"{long}"}}}}"#),
     ] {
         let error = Entry::parse(broken.as_bytes()).unwrap_err();
-        assert!(error.len() < 400 && !error.contains('\n') && error.starts_with("line 1"), "{error}");
+        assert!(
+            error.len() < 400 && !error.contains('\n') && error.starts_with("line 1"),
+            "{error}"
+        );
     }
 }
 

@@ -5,7 +5,11 @@ use crate::storage::Config;
 #[tokio::test]
 async fn paths_in_the_log_are_relative_or_uris_of_the_bucket() {
     let config = Config::of_server("http://127.0.0.1:1", "bucket", "key", "secret").unwrap();
-    let lake = Lake::new(&Store::connect(config).await.unwrap(), "a/table".parse().unwrap()).unwrap();
+    let lake = Lake::new(
+        &Store::connect(config).await.unwrap(),
+        "a/table".parse().unwrap(),
+    )
+    .unwrap();
     let key = |path: &str| {
         let entry = serde_json::json!({ "add": { "path": path, "size": 1 } }).to_string();
         lake.data_key(&Entry::parse(entry.as_bytes()).unwrap().adds[0].path)

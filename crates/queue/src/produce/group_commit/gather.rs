@@ -1,4 +1,5 @@
-//! How a leader finds the files of other producers: from the store's notifications, or else by LISTs.
+//! How a leader finds the files of other producers: from the store's notifications, or else by
+//! LISTs.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -16,12 +17,13 @@ use crate::log::lake::Lake;
 use crate::storage::Created;
 use s3mq_clock::{Anchor, boottime_ns};
 
-/// The wait before the first LIST is adapted so that about one round in this many needs a second one.
+/// The wait before the first LIST is adapted so that about one round in this many needs a second
+/// one.
 const LISTED_AGAIN_ONE_IN: u32 = 20;
 /// The shortest pause between two LISTs.
 const MIN_PAUSE: Duration = Duration::from_millis(1);
-/// Files of others that are older than this, or were gathered longer ago, are left to their own producers: retention deletes
-/// files that no commit adds.
+/// Files of others that are older than this, or were gathered longer ago, are left to their own
+/// producers: retention deletes files that no commit adds.
 const STALE_AFTER: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
@@ -32,14 +34,15 @@ pub(super) struct Gatherer {
     table: u32,
     interval: Duration,
     pub peers: Peers,
-    /// Recent files of others by producer and first sequence number, with the version that each was announced after.
+    /// Recent files of others by producer and first sequence number, with the version that each was
+    /// announced after.
     files: BTreeMap<(ProducerEpoch, u64), (u64, StoredFile)>,
     /// The store's notifications of new files; `None` while another producer leads.
     events: Option<mpsc::Receiver<Created>>,
     /// The first sequence number of our own latest file that an event named.
     heard_own: Option<u64>,
-    /// Whether the event of our own file came within the last round. If so, the events of other producers' files are relied
-    /// on.
+    /// Whether the event of our own file came within the last round. If so, the events of other
+    /// producers' files are relied on.
     hears: bool,
     list_delay: Duration,
     /// When files were last gathered, on the boot-time clock.
@@ -47,7 +50,13 @@ pub(super) struct Gatherer {
 }
 
 impl Gatherer {
-    pub(super) fn new(lake: Lake, anchor: Anchor, by: ProducerEpoch, table: u32, interval: Duration) -> Self {
+    pub(super) fn new(
+        lake: Lake,
+        anchor: Anchor,
+        by: ProducerEpoch,
+        table: u32,
+        interval: Duration,
+    ) -> Self {
         Self {
             lake,
             anchor,
@@ -64,8 +73,9 @@ impl Gatherer {
         }
     }
 
-    /// Waits for the files that others sealed together with `own`, for half an interval at most. Returns all files that were
-    /// announced after one of these versions or a later one, sorted by producer and sequence number.
+    /// Waits for the files that others sealed together with `own`, for half an interval at most.
+    /// Returns all files that were announced after one of these versions or a later one, sorted by
+    /// producer and sequence number.
     pub(super) async fn gather(
         &mut self,
         own: &StoredFile,
@@ -75,7 +85,11 @@ impl Gatherer {
             self.stop_listening();
         }
         self.gathered_ns = boottime_ns();
-        self.events.get_or_insert_with(|| self.lake.store().listen(&self.lake.prefix().child(DIRECTORY)));
+        self.events.get_or_insert_with(|| {
+            self.lake
+                .store()
+                .listen(&self.lake.prefix().child(DIRECTORY))
+        });
         self.peers.begin_round(own.stamps.sealed_us);
         let deadline = Instant::now() + (self.interval / 2).min(STALE_AFTER / 2);
         // If an irregular producer has a file at all, its PUT takes about as long as ours.
@@ -90,11 +104,13 @@ impl Gatherer {
             self.list_until(deadline, grace, &versions).await?;
         }
         self.peers.end_round();
-        self.files.retain(|_, (after, _)| *after >= *versions.start());
+        self.files
+            .retain(|_, (after, _)| *after >= *versions.start());
         Ok(self.files.values().map(|(_, file)| file))
     }
 
-    /// Notes that the round of `own` is committed. If files were left out because of gaps, an event was lost.
+    /// Notes that the round of `own` is committed. If files were left out because of gaps, an event
+    /// was lost.
     pub(super) fn committed(&mut self, own: &StoredFile, has_gaps: bool) {
         self.take_events();
         self.hears = !has_gaps && self.heard_own >= Some(own.origin.first_seq);
@@ -118,13 +134,19 @@ impl Gatherer {
                 (Some(events), Missing::Irregular) => (events, for_irregular),
                 (Some(events), Missing::Regular) => (events, for_regular),
             };
-            let Ok(Some(created)) = timeout_at(deadline, events.recv()).await else { return };
+            let Ok(Some(created)) = timeout_at(deadline, events.recv()).await else {
+                return;
+            };
             self.on_created(created);
         }
     }
 
     fn take_events(&mut self) {
-        while let Some(created) = self.events.as_mut().and_then(|events| events.try_recv().ok()) {
+        while let Some(created) = self
+            .events
+            .as_mut()
+            .and_then(|events| events.try_recv().ok())
+        {
             self.on_created(created);
         }
     }
@@ -145,7 +167,11 @@ impl Gatherer {
         grace: Duration,
         versions: &RangeInclusive<u64>,
     ) -> Result<(), CoreError> {
-        let delay = if self.peers.has_irregular() { self.list_delay.max(grace) } else { self.list_delay };
+        let delay = if self.peers.has_irregular() {
+            self.list_delay.max(grace)
+        } else {
+            self.list_delay
+        };
         if !delay.is_zero() {
             sleep(delay).await;
         }
@@ -167,39 +193,58 @@ impl Gatherer {
 
     async fn list(&mut self, versions: &RangeInclusive<u64>) -> Result<(), CoreError> {
         let (lake, after) = (&self.lake, &format!("{:020}", versions.start()));
-        let list = |directory: String| async move { lake.list_files(&directory, after, STALE_AFTER).await };
+        let list = |directory: String| async move {
+            lake.list_files(&directory, after, STALE_AFTER).await
+        };
         let listed = futures::future::try_join_all(directories(versions).map(list)).await?;
-        listed.into_iter().flatten().for_each(|file| self.note(file));
+        listed
+            .into_iter()
+            .flatten()
+            .for_each(|file| self.note(file));
         Ok(())
     }
 
     /// Keeps a file if it is another producer's, of this table, and complete.
     fn note(&mut self, Created { key, size }: Created) {
-        let Some(announced) = key.filename().and_then(Announcement::parse) else { return };
-        let Announcement { after, origin, stamps_us: [sealed_us, queued_us, encoded_us], .. } = announced;
+        let Some(announced) = key.filename().and_then(Announcement::parse) else {
+            return;
+        };
+        let Announcement {
+            after,
+            origin,
+            stamps_us: [sealed_us, queued_us, encoded_us],
+            ..
+        } = announced;
         let is_of_the_table = [self.table, After::fenceable(self.table)].contains(&after.table);
         if !is_of_the_table || size != announced.size || origin.by == self.by {
             return;
         }
         self.peers.saw(origin.by, sealed_us);
         // A hedged file has two names. Either will do.
-        self.files.entry((origin.by, origin.first_seq)).or_insert_with(|| {
-            let stored_us = self.anchor.now_us();
-            let stamps =
-                ProducerStamps { handed_over: Vec::new(), sealed_us, queued_us, encoded_us, stored_us };
-            (
-                after.version,
-                StoredFile {
-                    path: self.lake.relative(&key),
-                    size,
-                    data_bytes: 0,
-                    upload: None,
-                    stats: None,
-                    origin,
-                    stamps,
-                },
-            )
-        });
+        self.files
+            .entry((origin.by, origin.first_seq))
+            .or_insert_with(|| {
+                let stored_us = self.anchor.now_us();
+                let stamps = ProducerStamps {
+                    handed_over: Vec::new(),
+                    sealed_us,
+                    queued_us,
+                    encoded_us,
+                    stored_us,
+                };
+                (
+                    after.version,
+                    StoredFile {
+                        path: self.lake.relative(&key),
+                        size,
+                        data_bytes: 0,
+                        upload: None,
+                        stats: None,
+                        origin,
+                        stamps,
+                    },
+                )
+            });
     }
 }
 
@@ -213,9 +258,20 @@ mod tests {
     async fn a_file_that_is_not_whole_is_left_out_and_one_with_two_names_is_taken_once() {
         let mut gatherer = group(&[], &[]).await.gatherer;
         let mut note = |stamp_us, size| {
-            let after = After { table: 0, version: 7 };
-            let announced = Announcement { after, origin: origin(2, 0), size: 10, stamps_us: [stamp_us; 3] };
-            gatherer.note(Created { key: announced.path().into(), size });
+            let after = After {
+                table: 0,
+                version: 7,
+            };
+            let announced = Announcement {
+                after,
+                origin: origin(2, 0),
+                size: 10,
+                stamps_us: [stamp_us; 3],
+            };
+            gatherer.note(Created {
+                key: announced.path().into(),
+                size,
+            });
             gatherer.files.len()
         };
         assert_eq!([note(0, 0), note(0, 10), note(1, 10)], [0, 1, 1]);

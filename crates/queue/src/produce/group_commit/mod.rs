@@ -1,14 +1,17 @@
-//! Group commit: one of several producers on a table commits the data files of all (`docs/decisions/0010`).
+//! Group commit: one of several producers on a table commits the data files of all
+//! (`docs/decisions/0010`).
 //!
-//! Storing a data file announces it: its key contains what its `add` action needs. The producer that leads gathers these
-//! keys when a file of its own is stored, and commits all files that are stored by then in one entry. The others read the
-//! log until their files are committed. No leader is appointed: a producer that finds its file committed by another producer
-//! follows that producer, and a producer that waits too long for this becomes a leader.
+//! Storing a data file announces it: its key contains what its `add` action needs. The producer
+//! that leads gathers these keys when a file of its own is stored, and commits all files that are
+//! stored by then in one entry. The others read the log until their files are committed. No leader
+//! is appointed: a producer that finds its file committed by another producer follows that
+//! producer, and a producer that waits too long for this becomes a leader.
 //!
-//! The log alone ensures that no file is committed twice. The key names a version that existed before the file was stored.
-//! Only later versions can add the file, and a producer that commits it has read all of these. The key also identifies the
-//! table: files may outlive it, and another table may be created in its place. No file is committed after the end of its
-//! epoch's stream, which is how a [`Fence`](super::fence::Fence) works.
+//! The log alone ensures that no file is committed twice. The key names a version that existed
+//! before the file was stored. Only later versions can add the file, and a producer that commits it
+//! has read all of these. The key also identifies the table: files may outlive it, and another
+//! table may be created in its place. No file is committed after the end of its epoch's stream,
+//! which is how a [`Fence`](super::fence::Fence) works.
 
 mod gather;
 mod peers;
@@ -36,8 +39,8 @@ use crate::log::lake::Lake;
 use crate::table::commit::{Committed, Committer, Proposal};
 use s3mq_clock::Anchor;
 
-/// The leader looks only for files that were announced at most this many versions ago. Producers commit older files
-/// themselves.
+/// The leader looks only for files that were announced at most this many versions ago. Producers
+/// commit older files themselves.
 const MAX_VERSIONS_AGO: u64 = 8;
 
 /// How long a producer waits for the leader to commit its file, in commit intervals.
@@ -52,7 +55,10 @@ pub(crate) struct KnownTip {
 
 impl KnownTip {
     pub(crate) fn get(&self) -> After {
-        After { table: self.table, version: self.version.load(Relaxed) }
+        After {
+            table: self.table,
+            version: self.version.load(Relaxed),
+        }
     }
 }
 
@@ -67,20 +73,23 @@ pub(crate) struct GroupCommit {
     /// All versions after this one, up to `tip`, were read.
     read_after: u64,
     tip: KnownTip,
-    /// The sequence number of each epoch's first message that isn't committed. Epochs that ended stay, because their last
-    /// files are still listed.
+    /// The sequence number of each epoch's first message that isn't committed. Epochs that ended
+    /// stay, because their last files are still listed.
     next_seqs: HashMap<ProducerEpoch, u64>,
     /// The producer that commits our files; `None` if this producer commits the files of all.
     leader: Option<ProducerEpoch>,
     gatherer: Gatherer,
     /// Notifications of the leader's commits; `None` while this producer leads.
     hints: Option<Hints>,
-    /// Our own files that aren't committed, and those of others that were gathered for the next commit.
+    /// Our own files that aren't committed, and those of others that were gathered for the next
+    /// commit.
     own: Vec<StoredFile>,
     others: Vec<StoredFile>,
-    /// The latest version in which another producer committed files of ours, and the commit id of its entry.
+    /// The latest version in which another producer committed files of ours, and the commit id of
+    /// its entry.
     committed_by_another: (u64, Uuid),
-    /// All versions in which other producers committed our files, since the last call of `take_progress`.
+    /// All versions in which other producers committed our files, since the last call of
+    /// `take_progress`.
     progress: Vec<Progress>,
     commit_id: Uuid,
     commit_sent_us: i64,
@@ -131,7 +140,10 @@ impl GroupCommit {
             by,
             interval,
             read_after: version,
-            tip: KnownTip { table, version: Arc::new(AtomicU64::new(version)) },
+            tip: KnownTip {
+                table,
+                version: Arc::new(AtomicU64::new(version)),
+            },
             next_seqs: HashMap::new(),
             leader: None,
             hints: None,
@@ -144,7 +156,8 @@ impl GroupCommit {
         }
     }
 
-    /// Announces our files so that the leaders of earlier releases, which commit files of ended epochs, leave them alone.
+    /// Announces our files so that the leaders of earlier releases, which commit files of ended
+    /// epochs, leave them alone.
     pub(crate) fn for_leaders_that_heed_fences(mut self) -> Self {
         self.tip.table = After::fenceable(self.tip.table);
         self
@@ -173,13 +186,20 @@ impl GroupCommit {
             Err(NotCommitted::Unneeded) => {
                 let (version, commit_id) = self.committed_by_another;
                 let conflicts = std::mem::take(&mut committer.lost_puts);
-                Ok(CommittedBy::Another { version, commit_id, conflicts })
+                Ok(CommittedBy::Another {
+                    version,
+                    commit_id,
+                    conflicts,
+                })
             }
             Err(NotCommitted::Failed(error)) => Err(error),
         }
     }
 
-    async fn wait_and_commit(&mut self, committer: &mut Committer) -> Result<Committed, NotCommitted> {
+    async fn wait_and_commit(
+        &mut self,
+        committer: &mut Committer,
+    ) -> Result<Committed, NotCommitted> {
         let stored = Instant::now();
         // Our files may have been committed together with earlier files of ours.
         self.drop_committed()?;
@@ -187,10 +207,12 @@ impl GroupCommit {
         while self.leader.is_some() && self.tip.get().version < is_listed_before {
             self.wait_for_the_leader().await;
             committer.read_to_tip(self).await?;
-            self.leader =
-                self.leader.filter(|_| stored.elapsed() <= self.interval * LEADER_TIMEOUT_INTERVALS);
+            self.leader = self
+                .leader
+                .filter(|_| stored.elapsed() <= self.interval * LEADER_TIMEOUT_INTERVALS);
         }
-        // If there still is a leader, it no longer lists files as old as ours, so we commit only our own files.
+        // If there still is a leader, it no longer lists files as old as ours, so we commit only
+        // our own files.
         let leads_with = self.own.last().filter(|_| self.leader.is_none()).cloned();
         self.others.clear();
         if let Some(own) = &leads_with {
@@ -199,7 +221,8 @@ impl GroupCommit {
             let versions = tip.saturating_sub(MAX_VERSIONS_AGO).max(self.read_after)..=tip;
             let is_new = |origin: Origin| Some(&origin.first_seq) >= self.next_seqs.get(&origin.by);
             let gathered = self.gatherer.gather(own, versions).await?;
-            self.others.extend(gathered.filter(|file| is_new(file.origin)).cloned());
+            self.others
+                .extend(gathered.filter(|file| is_new(file.origin)).cloned());
             // Only files of rows have statistics.
             if own.stats.is_some() {
                 statistics::fetch(&self.lake, &mut self.others).await;
@@ -207,14 +230,20 @@ impl GroupCommit {
         }
         (self.commit_id, self.commit_sent_us) = (random::id(), self.anchor.now_us());
         let committed = committer.commit_proposal(self).await?;
-        self.files().iter().for_each(|file| self.committed(file.origin));
+        self.files()
+            .iter()
+            .for_each(|file| self.committed(file.origin));
         self.tip.version.store(committed.version, Relaxed);
-        let has_gaps = self.others.iter().any(|file| file.origin.first_seq > self.next_seq(file.origin.by));
+        let has_gaps = self
+            .others
+            .iter()
+            .any(|file| file.origin.first_seq > self.next_seq(file.origin.by));
         leads_with.inspect(|own| self.gatherer.committed(own, has_gaps));
         Ok(committed)
     }
 
-    /// Waits until the leader has probably committed. No message waits for this, so consumers get to read the entry first.
+    /// Waits until the leader has probably committed. No message waits for this, so consumers get
+    /// to read the entry first.
     async fn wait_for_the_leader(&mut self) {
         self.gatherer.stop_listening();
         let listen = || Hints::listen(&self.lake, &self.lake.prefix().child("_delta_log"));
@@ -230,34 +259,55 @@ impl GroupCommit {
 
     /// The version with which the first of our files was announced.
     fn own_announced_after(&self) -> u64 {
-        let name = self.own.first().and_then(|file| file.path.rsplit('/').next());
-        name.and_then(Announcement::parse).map_or(0, |announcement| announcement.after.version)
+        let name = self
+            .own
+            .first()
+            .and_then(|file| file.path.rsplit('/').next());
+        name.and_then(Announcement::parse)
+            .map_or(0, |announcement| announcement.after.version)
     }
 
     /// Drops our files that are committed. Fails with [`NotCommitted::Unneeded`] if none are left.
     fn drop_committed(&mut self) -> Result<(), NotCommitted> {
         let next_seq = self.next_seq(self.by);
         self.own.retain(|file| file.origin.first_seq >= next_seq);
-        if self.own.is_empty() { Err(NotCommitted::Unneeded) } else { Ok(()) }
+        if self.own.is_empty() {
+            Err(NotCommitted::Unneeded)
+        } else {
+            Ok(())
+        }
     }
 
     fn next_seq(&self, by: ProducerEpoch) -> u64 {
         self.next_seqs.get(&by).copied().unwrap_or(0)
     }
 
-    fn committed(&mut self, Origin { by, first_seq, rows }: Origin) {
-        self.next_seqs.insert(by, self.next_seq(by).max(first_seq.saturating_add(rows)));
+    fn committed(
+        &mut self,
+        Origin {
+            by,
+            first_seq,
+            rows,
+        }: Origin,
+    ) {
+        self.next_seqs
+            .insert(by, self.next_seq(by).max(first_seq.saturating_add(rows)));
     }
 
-    /// The files of the next commit: our own, and those of each other epoch that follow its committed messages without a
-    /// gap.
+    /// The files of the next commit: our own, and those of each other epoch that follow its
+    /// committed messages without a gap.
     fn files(&self) -> Vec<StoredFile> {
         let mut files = self.own.clone();
         let mut next = None;
         for file in &self.others {
-            let Origin { by, first_seq, rows } = file.origin;
-            let expected =
-                next.filter(|(epoch, _)| *epoch == by).map_or_else(|| self.next_seq(by), |(_, seq)| seq);
+            let Origin {
+                by,
+                first_seq,
+                rows,
+            } = file.origin;
+            let expected = next
+                .filter(|(epoch, _)| *epoch == by)
+                .map_or_else(|| self.next_seq(by), |(_, seq)| seq);
             if first_seq == expected {
                 next = Some((by, first_seq + rows));
                 files.push(file.clone());
@@ -275,7 +325,11 @@ impl Proposal for GroupCommit {
     }
 
     fn entry(&self) -> Bytes {
-        Bytes::from(commit_of_files(self.commit_id, self.commit_sent_us, &self.files()))
+        Bytes::from(commit_of_files(
+            self.commit_id,
+            self.commit_sent_us,
+            &self.files(),
+        ))
     }
 
     fn files_to_keep(&mut self) -> &mut [StoredFile] {
@@ -306,10 +360,14 @@ impl Proposal for GroupCommit {
             self.next_seqs.insert(end.by, u64::MAX);
         }
         // A leader that has ended its stream commits nothing more.
-        self.leader = self.leader.filter(|leader| entry.end.is_none_or(|end| end.by != *leader));
+        self.leader = self
+            .leader
+            .filter(|leader| entry.end.is_none_or(|end| end.by != *leader));
         let origins = || entry.adds.iter().filter_map(|add| add.origin);
         origins().for_each(|origin| self.committed(origin));
-        let Some(progress) = Progress::in_entry(self.by, version, entry) else { return Ok(()) };
+        let Some(progress) = Progress::in_entry(self.by, version, entry) else {
+            return Ok(());
+        };
         self.progress.push(progress);
         // In an entry, the files of the producer that committed it come first.
         self.leader = origins().next().map(|origin| origin.by);
@@ -318,20 +376,41 @@ impl Proposal for GroupCommit {
     }
 
     fn skipped(&mut self, next: u64) -> Result<(), NotCommitted> {
-        let sealed_us = self.own.iter().map(|file| file.stamps.sealed_us).min().unwrap_or(i64::MAX);
-        // Half of the shortest retention, because the process that cleans the log may have a different clock.
+        let sealed_us = self
+            .own
+            .iter()
+            .map(|file| file.stamps.sealed_us)
+            .min()
+            .unwrap_or(i64::MAX);
+        // Half of the shortest retention, because the process that cleans the log may have a
+        // different clock.
         let min_cleaned_age_us = (MIN_RETENTION / 2).as_micros() as i64;
         // An anchor may not count the time in which the machine slept.
-        let sent_ns =
-            self.own.iter().filter_map(|file| Some(file.upload.as_ref()?.1)).min().unwrap_or(u64::MAX);
+        let sent_ns = self
+            .own
+            .iter()
+            .filter_map(|file| Some(file.upload.as_ref()?.1))
+            .min()
+            .unwrap_or(u64::MAX);
         let since_upload_us = (s3mq_clock::boottime_ns().saturating_sub(sent_ns) / 1_000) as i64;
-        if self.anchor.now_us().saturating_sub(sealed_us).max(since_upload_us) > min_cleaned_age_us {
+        if self
+            .anchor
+            .now_us()
+            .saturating_sub(sealed_us)
+            .max(since_upload_us)
+            > min_cleaned_age_us
+        {
             let place = self.lake.describe();
             let detail = "versions were cleaned away before this producer had read them; another producer may have \
                           committed this producer's messages in those versions";
-            return Err(CoreError::CommitUnknown { place, detail: detail.to_owned() }.into());
+            return Err(CoreError::CommitUnknown {
+                place,
+                detail: detail.to_owned(),
+            }
+            .into());
         }
-        // It isn't known which files of others these versions committed. Only files announced from here on are considered.
+        // It isn't known which files of others these versions committed. Only files announced from
+        // here on are considered.
         self.read_after = next - 1;
         self.tip.version.store(next - 1, Relaxed);
         self.others.clear();
@@ -346,19 +425,38 @@ mod tests {
 
     pub(crate) fn origin(producer: i32, first_seq: u64) -> Origin {
         let epoch = Uuid::from_u128(u128::from(producer.unsigned_abs()));
-        Origin { by: ProducerEpoch { producer, epoch }, first_seq, rows: 10 }
+        Origin {
+            by: ProducerEpoch { producer, epoch },
+            first_seq,
+            rows: 10,
+        }
     }
 
     pub(crate) async fn group(own: &[Origin], others: &[Origin]) -> GroupCommit {
         let config =
-            crate::storage::Config::of_server("http://127.0.0.1:1", "s3mq", "key", "secret").unwrap();
+            crate::storage::Config::of_server("http://127.0.0.1:1", "s3mq", "key", "secret")
+                .unwrap();
         let store = crate::storage::Store::connect(config).await.unwrap();
         let lake = Lake::new(&store, "queue".parse().unwrap()).unwrap();
-        let stamps =
-            ProducerStamps { handed_over: vec![], sealed_us: 0, queued_us: 0, encoded_us: 0, stored_us: 0 };
+        let stamps = ProducerStamps {
+            handed_over: vec![],
+            sealed_us: 0,
+            queued_us: 0,
+            encoded_us: 0,
+            stored_us: 0,
+        };
         let file = |origin: &Origin| {
-            let after = After { table: 0, version: 7 };
-            let path = Announcement { after, origin: *origin, size: 1, stamps_us: [0; 3] }.path();
+            let after = After {
+                table: 0,
+                version: 7,
+            };
+            let path = Announcement {
+                after,
+                origin: *origin,
+                size: 1,
+                stamps_us: [0; 3],
+            }
+            .path();
             StoredFile {
                 path,
                 size: 1,
@@ -374,7 +472,10 @@ mod tests {
             Anchor::now(),
             origin(1, 0).by,
             Duration::ZERO,
-            After { table: 0, version: 7 },
+            After {
+                table: 0,
+                version: 7,
+            },
         );
         group.own = own.iter().map(file).collect();
         group.others = others.iter().map(file).collect();
@@ -383,7 +484,10 @@ mod tests {
 
     fn committed(group: &GroupCommit) -> Vec<(i32, u64)> {
         let files = group.files();
-        files.iter().map(|file| (file.origin.by.producer, file.origin.first_seq)).collect()
+        files
+            .iter()
+            .map(|file| (file.origin.by.producer, file.origin.first_seq))
+            .collect()
     }
 
     /// An entry that adds these files.
@@ -397,16 +501,28 @@ mod tests {
             partition_values: Vec::new(),
             deletion_vector: None,
         };
-        Entry { adds: origins.iter().map(add).collect(), ..Entry::default() }
+        Entry {
+            adds: origins.iter().map(add).collect(),
+            ..Entry::default()
+        }
     }
 
     #[s3mq_testkit::test]
     async fn each_stream_is_committed_without_a_gap() {
-        let others = [origin(2, 0), origin(2, 10), origin(3, 20), origin(4, 0), origin(4, 20)];
+        let others = [
+            origin(2, 0),
+            origin(2, 10),
+            origin(3, 20),
+            origin(4, 0),
+            origin(4, 20),
+        ];
         let mut group = group(&[origin(1, 0)], &others).await;
         assert_eq!(committed(&group), [(1, 0), (2, 0), (2, 10), (4, 0)]);
-        // Another producer's commit leaves fewer files, and shows where the third producer continues.
-        group.passed(8, &entry(&[origin(2, 0), origin(3, 10), origin(4, 0)])).unwrap();
+        // Another producer's commit leaves fewer files, and shows where the third producer
+        // continues.
+        group
+            .passed(8, &entry(&[origin(2, 0), origin(3, 10), origin(4, 0)]))
+            .unwrap();
         assert_eq!(committed(&group), [(1, 0), (2, 10), (3, 20)]);
         assert_eq!(group.leader, None);
     }
@@ -420,7 +536,9 @@ mod tests {
         assert_eq!(committed(&group), [(1, 0)]);
         assert_eq!((group.read_after, group.tip.get().version), (19, 19));
         group.own[0].stamps.sealed_us -= 6_000_000;
-        assert!(matches!(group.skipped(30), Err(NotCommitted::Failed(error)) if error.is_of_a_commit()));
+        assert!(
+            matches!(group.skipped(30), Err(NotCommitted::Failed(error)) if error.is_of_a_commit())
+        );
     }
 
     #[s3mq_testkit::test]
@@ -432,9 +550,25 @@ mod tests {
             group.passed(9, &entry(&[origin(2, 0), origin(1, 10)])),
             Err(NotCommitted::Unneeded)
         ));
-        assert_eq!((group.tip.get().version, group.leader), (9, Some(origin(2, 0).by)));
-        let end = crate::EndOfStream { by: origin(2, 0).by, count: 10, committed_us: None, version: 0 };
-        group.passed(10, &Entry { end: Some(end), ..Entry::default() }).unwrap();
+        assert_eq!(
+            (group.tip.get().version, group.leader),
+            (9, Some(origin(2, 0).by))
+        );
+        let end = crate::EndOfStream {
+            by: origin(2, 0).by,
+            count: 10,
+            committed_us: None,
+            version: 0,
+        };
+        group
+            .passed(
+                10,
+                &Entry {
+                    end: Some(end),
+                    ..Entry::default()
+                },
+            )
+            .unwrap();
         assert_eq!(group.leader, None, "nobody commits for us any more");
     }
 }

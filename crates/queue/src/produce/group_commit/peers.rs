@@ -1,14 +1,17 @@
-//! Whose files a leader waits for. A file that misses the commit waits for a whole interval, so the leader waits for each
-//! producer that has had a file in the last intervals. It waits only briefly for producers that often have none.
+//! Whose files a leader waits for. A file that misses the commit waits for a whole interval, so the
+//! leader waits for each producer that has had a file in the last intervals. It waits only briefly
+//! for producers that often have none.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::log::entry::ProducerEpoch;
 
-/// A producer with more strikes than this is irregular. A single hiccup gives two: one for being late, one for the gap.
+/// A producer with more strikes than this is irregular. A single hiccup gives two: one for being
+/// late, one for the gap.
 const MAX_STRIKES: f64 = 2.5;
-/// The share of a producer's strikes that remains after a file that followed its previous file without a gap.
+/// The share of a producer's strikes that remains after a file that followed its previous file
+/// without a gap.
 const FORGIVEN: f64 = 0.9;
 /// A producer is forgotten after this many intervals without a file.
 const FORGOTTEN_AFTER: f64 = 100.0;
@@ -50,19 +53,28 @@ impl Peer {
 
 impl Peers {
     pub(super) fn new(interval: Duration) -> Self {
-        Self { interval_us: interval.as_micros().max(1) as f64, peers: BTreeMap::new(), round: 0.0 }
+        Self {
+            interval_us: interval.as_micros().max(1) as f64,
+            peers: BTreeMap::new(),
+            round: 0.0,
+        }
     }
 
     /// Begins the round of the leader's batch that was sealed at this time.
     pub(super) fn begin_round(&mut self, sealed_us: i64) {
         self.round = sealed_us as f64 / self.interval_us;
-        self.peers.retain(|_, peer| self.round - peer.round < FORGOTTEN_AFTER);
+        self.peers
+            .retain(|_, peer| self.round - peer.round < FORGOTTEN_AFTER);
     }
 
     /// Notes a file of another producer, new or not.
     pub(super) fn saw(&mut self, by: ProducerEpoch, sealed_us: i64) {
         let round = sealed_us as f64 / self.interval_us;
-        let peer = self.peers.entry(by).or_insert(Peer { round, strikes: 0.0, has_ended: false });
+        let peer = self.peers.entry(by).or_insert(Peer {
+            round,
+            strikes: 0.0,
+            has_ended: false,
+        });
         match round - peer.round {
             ..=0.0 => return,
             ..1.5 => peer.strikes *= FORGIVEN,
@@ -72,20 +84,31 @@ impl Peers {
     }
 
     pub(super) fn ended(&mut self, by: ProducerEpoch) {
-        self.peers.entry(by).and_modify(|peer| peer.has_ended = true);
+        self.peers
+            .entry(by)
+            .and_modify(|peer| peer.has_ended = true);
     }
 
     pub(super) fn missing(&self) -> Missing {
-        self.peers.values().map(|peer| peer.missing(self.round)).max().unwrap_or(Missing::Nobody)
+        self.peers
+            .values()
+            .map(|peer| peer.missing(self.round))
+            .max()
+            .unwrap_or(Missing::Nobody)
     }
 
     pub(super) fn has_irregular(&self) -> bool {
-        self.peers.values().any(|peer| peer.missing(self.round) == Missing::Irregular)
+        self.peers
+            .values()
+            .any(|peer| peer.missing(self.round) == Missing::Irregular)
     }
 
     /// Ends the round. Producers that were waited for in vain get a strike.
     pub(super) fn end_round(&mut self) {
-        let late = self.peers.values_mut().filter(|peer| peer.missing(self.round) == Missing::Regular);
+        let late = self
+            .peers
+            .values_mut()
+            .filter(|peer| peer.missing(self.round) == Missing::Regular);
         late.for_each(|peer| peer.strikes += 1.0);
     }
 }
@@ -94,14 +117,21 @@ impl Peers {
 mod tests {
     use super::*;
 
-    /// How long a producer is waited for in each round (`R`egular, `i`rregular), if it has files where `sends` has an `x`.
+    /// How long a producer is waited for in each round (`R`egular, `i`rregular), if it has files
+    /// where `sends` has an `x`.
     fn waits(sends: &str) -> String {
         let mut peers = Peers::new(Duration::from_micros(100));
         let round = |(round, sends): (i64, char)| {
             peers.begin_round(round * 100);
             let missing = peers.missing();
             if sends == 'x' {
-                peers.saw(ProducerEpoch { producer: 2, epoch: uuid::Uuid::nil() }, round * 100 + 1);
+                peers.saw(
+                    ProducerEpoch {
+                        producer: 2,
+                        epoch: uuid::Uuid::nil(),
+                    },
+                    round * 100 + 1,
+                );
                 assert_eq!(peers.missing(), Missing::Nobody);
             }
             peers.end_round();

@@ -1,4 +1,5 @@
-//! The statistics of others' files, which are too long for a key. The leader reads them from the files' footers.
+//! The statistics of others' files, which are too long for a key. The leader reads them from the
+//! files' footers.
 
 use std::time::Duration;
 
@@ -13,10 +14,15 @@ const GETS_AT_ONCE: usize = 64;
 /// How long a commit waits for the statistics.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Fills in the statistics of these files. A file without statistics is still committed, but no query can skip it.
+/// Fills in the statistics of these files. A file without statistics is still committed, but no
+/// query can skip it.
 pub(super) async fn fetch(lake: &Lake, files: &mut [StoredFile]) {
     let gets: Vec<_> = files.iter_mut().map(|file| fetch_one(lake, file)).collect();
-    let _ = timeout(TIMEOUT, stream::iter(gets).buffer_unordered(GETS_AT_ONCE).count()).await;
+    let _ = timeout(
+        TIMEOUT,
+        stream::iter(gets).buffer_unordered(GETS_AT_ONCE).count(),
+    )
+    .await;
 }
 
 async fn fetch_one(lake: &Lake, file: &mut StoredFile) {

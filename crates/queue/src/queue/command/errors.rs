@@ -1,4 +1,5 @@
-//! What the command must know of an error for its exit code and its advice. The kind alone doesn't give them.
+//! What the command must know of an error for its exit code and its advice. The kind alone doesn't
+//! give them.
 
 use crate::error::{CoreError, ErrorKind, Foreign};
 use crate::queue::Error;
@@ -35,9 +36,14 @@ impl Error {
             (Some(CoreError::CleanedAway { .. }), _) => Problem::CleanedAway,
             (Some(CoreError::RowsRemoved { .. }), _) => Problem::RowsRemoved,
             // These errors were released as plain failures, unlike the others of their kinds.
-            (Some(CoreError::NoTable(_) | CoreError::OutsideLog { .. } | CoreError::Vanished { .. }), _) => {
-                Problem::Other
-            }
+            (
+                Some(
+                    CoreError::NoTable(_)
+                    | CoreError::OutsideLog { .. }
+                    | CoreError::Vanished { .. },
+                ),
+                _,
+            ) => Problem::Other,
             (_, ErrorKind::Invalid | ErrorKind::NotFound) => Problem::Options,
             (_, ErrorKind::Broken) => Problem::BrokenLog,
             _ => Problem::Other,
@@ -46,7 +52,9 @@ impl Error {
 
     /// The error's text without the advice that names the library's options.
     pub fn without_advice(&self) -> String {
-        self.core.as_ref().map_or_else(|| self.to_string(), ToString::to_string)
+        self.core
+            .as_ref()
+            .map_or_else(|| self.to_string(), ToString::to_string)
     }
 
     /// The error for objects that s3mq didn't make, in a place that had to be empty.

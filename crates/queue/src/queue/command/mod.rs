@@ -1,5 +1,5 @@
-//! What the `s3mq` command needs beyond the documented API: stamps and counts for the bench, and the calls that administer
-//! tables and stores. Any release may change it.
+//! What the `s3mq` command needs beyond the documented API: stamps and counts for the bench, and
+//! the calls that administer tables and stores. Any release may change it.
 
 mod errors;
 mod roles;

@@ -15,10 +15,13 @@ use crate::storage::Requests;
 use crate::table::checkpoint::CheckpointOptions;
 use crate::table::reading::Reading;
 
-/// Makes the checkpoint of a version outside the producer, and returns the requests that this took. The
-/// future may be dropped.
-pub type MakeCheckpoint =
-    Arc<dyn Fn(u64, CheckpointOptions) -> BoxFuture<'static, (Requests, Result<(), String>)> + Send + Sync>;
+/// Makes the checkpoint of a version outside the producer, and returns the requests that this took.
+/// The future may be dropped.
+pub type MakeCheckpoint = Arc<
+    dyn Fn(u64, CheckpointOptions) -> BoxFuture<'static, (Requests, Result<(), String>)>
+        + Send
+        + Sync,
+>;
 
 impl ProducerSettings {
     /// Leaves the checkpoints to `make`.
@@ -29,7 +32,10 @@ impl ProducerSettings {
                 .map(|(requests, made)| (requests, made.map_err(CoreError::Checkpoint)))
                 .boxed()
         };
-        Self { checkpoint_hook: Some(CheckpointHook(Arc::new(hook))), ..self }
+        Self {
+            checkpoint_hook: Some(CheckpointHook(Arc::new(hook))),
+            ..self
+        }
     }
 }
 
@@ -44,13 +50,17 @@ impl ProducerBuilder {
 impl ConsumerSettings {
     /// The defaults, for a table of bytes or of rows.
     pub fn for_any_table() -> Self {
-        Self { reading: Reading::ANY, ..Self::default() }
+        Self {
+            reading: Reading::ANY,
+            ..Self::default()
+        }
     }
 }
 
 #[doc(hidden)]
 impl Queue {
-    /// Opens a consumer that waits for a missing table without a warning, since a bench starts its consumers first.
+    /// Opens a consumer that waits for a missing table without a warning, since a bench starts its
+    /// consumers first.
     pub async fn consumer_with(&self, settings: ConsumerSettings) -> Result<QueueConsumer, Error> {
         let mut consumer = self.open_consumer(self.lake.bound(), settings).await?;
         consumer.has_waited = true;
@@ -60,8 +70,9 @@ impl Queue {
 
 #[doc(hidden)]
 impl QueueConsumer {
-    /// Waits for what [`receive_batch`](Self::receive_batch) takes its messages from: a batch with its stamps, a lost file
-    /// or the end of a stream. Returns `None` after [`check_log`](Self::check_log) if nothing is left. Cancel safe.
+    /// Waits for what [`receive_batch`](Self::receive_batch) takes its messages from: a batch with
+    /// its stamps, a lost file or the end of a stream. Returns `None` after
+    /// [`check_log`](Self::check_log) if nothing is left. Cancel safe.
     pub async fn receive_stamped(&mut self) -> Result<Option<Received>, Error> {
         Ok(self.next(usize::MAX).await?)
     }

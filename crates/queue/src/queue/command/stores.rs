@@ -1,4 +1,5 @@
-//! Connecting to a store and checking it, step by step. [`Queue::open`](crate::Queue::open) does it all at once.
+//! Connecting to a store and checking it, step by step. [`Queue::open`](crate::Queue::open) does it
+//! all at once.
 
 use std::sync::Arc;
 
@@ -15,7 +16,9 @@ fn failed(error: StoreError) -> Error {
 
 /// Builds the clients of a store whose errors have this wording. Sends nothing to the store.
 pub async fn connect(config: Config, wording: Wording) -> Result<Store, Error> {
-    Store::connect_with(Settings { config, wording }, Arc::default(), None).await.map_err(failed)
+    Store::connect_with(Settings { config, wording }, Arc::default(), None)
+        .await
+        .map_err(failed)
 }
 
 /// Creates the bucket, unless it exists and is ours.
@@ -30,7 +33,9 @@ pub async fn check_store(
     prefix: &Prefix,
     report: impl FnMut(&'static str),
 ) -> Result<bool, Error> {
-    check_reporting(needs, store, prefix, report).await.map_err(failed)
+    check_reporting(needs, store, prefix, report)
+        .await
+        .map_err(failed)
 }
 
 pub(crate) async fn check_reporting(
@@ -41,7 +46,12 @@ pub(crate) async fn check_reporting(
 ) -> Result<bool, StoreError> {
     // Through a channel, since `report` need not be `Send`.
     let (sender, mut passed) = mpsc::unbounded_channel();
-    let checks = storage::check_store(needs, store, prefix, Box::new(move |check| _ = sender.send(check)));
+    let checks = storage::check_store(
+        needs,
+        store,
+        prefix,
+        Box::new(move |check| _ = sender.send(check)),
+    );
     let reports = async {
         while let Some(check) = passed.recv().await {
             report(check);
@@ -56,7 +66,9 @@ pub async fn check_conditions(
     prefix: &Prefix,
     stop: impl Future<Output = ()> + Send,
 ) -> Result<Option<storage::Conditions>, Error> {
-    storage::check_conditions(store, prefix, Box::pin(stop)).await.map_err(failed)
+    storage::check_conditions(store, prefix, Box::pin(stop))
+        .await
+        .map_err(failed)
 }
 
 /// Checks whether a PUT with `If-Match` creates an object that isn't there.
@@ -73,5 +85,7 @@ pub async fn measure_round_trips(
     body_bytes: usize,
     stop: impl Future<Output = ()>,
 ) -> Result<Option<Vec<RoundTrip>>, Error> {
-    storage::measure_round_trips(trips, store, prefix, count, body_bytes, stop).await.map_err(failed)
+    storage::measure_round_trips(trips, store, prefix, count, body_bytes, stop)
+        .await
+        .map_err(failed)
 }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use super::SubscriptionSettings;
 use crate::queue::{Error, Queue, name_of};
 use crate::subscription::{
-    Delivery, Dispatcher, Receiver, Subscription, SubscriptionHandle, SubscriptionMonitor, SubscriptionStats,
+    Delivery, Dispatcher, Receiver, Subscription, SubscriptionHandle, SubscriptionMonitor,
+    SubscriptionStats,
 };
 use crate::subscription_spec::SubscriptionName;
 
@@ -18,12 +19,17 @@ impl Queue {
         name: SubscriptionName,
         settings: SubscriptionSettings,
     ) -> Result<OpenSubscription, Error> {
-        Ok(OpenSubscription(Subscription::open(&self.lake, name, settings).await?))
+        Ok(OpenSubscription(
+            Subscription::open(&self.lake, name, settings).await?,
+        ))
     }
 
     /// Creates a monitor of a subscription. Sends no request.
     pub fn monitor(&self, subscription: &str) -> Result<Monitor, Error> {
-        Ok(Monitor(SubscriptionMonitor::new(&self.lake, name_of(subscription)?)))
+        Ok(Monitor(SubscriptionMonitor::new(
+            &self.lake,
+            name_of(subscription)?,
+        )))
     }
 }
 
@@ -41,7 +47,10 @@ impl OpenSubscription {
     pub fn dispatch(self, handlers: usize, inbox_size: usize) -> (Dispatch, Vec<Inbox>) {
         let handle = self.handle();
         let (dispatcher, receivers) = self.0.dispatch(handlers, inbox_size);
-        (Dispatch { dispatcher, handle }, receivers.into_iter().map(Inbox).collect())
+        (
+            Dispatch { dispatcher, handle },
+            receivers.into_iter().map(Inbox).collect(),
+        )
     }
 
     /// Saves all acknowledgements, and gives the subscription back.
@@ -49,7 +58,8 @@ impl OpenSubscription {
         Ok(self.0.close().await?)
     }
 
-    /// Like [`close`](Self::close) after all streams have ended: the next consumer counts ends from 0.
+    /// Like [`close`](Self::close) after all streams have ended: the next consumer counts ends
+    /// from 0.
     pub async fn finish(self) -> Result<(), Error> {
         Ok(self.0.finish().await?)
     }

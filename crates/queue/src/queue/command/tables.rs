@@ -1,4 +1,5 @@
-//! Administering a queue's table. The functions of the same names in [`low_level`](crate::low_level) describe the calls.
+//! Administering a queue's table. The functions of the same names in
+//! [`low_level`](crate::low_level) describe the calls.
 
 use crate::consume::start_at::{ResolvedStart, StartAt};
 use crate::error::Foreign;
@@ -18,15 +19,22 @@ impl Queue {
         Ok(Self::from_checked(Lake::new(store, prefix)?))
     }
 
-    /// Returns this queue, bound to the first table that it or a clone opens. Any other table is refused.
+    /// Returns this queue, bound to the first table that it or a clone opens. Any other table is
+    /// refused.
     #[must_use]
     pub fn bound(&self) -> Self {
-        Self { lake: self.lake.bound(), ..self.clone() }
+        Self {
+            lake: self.lake.bound(),
+            ..self.clone()
+        }
     }
 
     #[must_use]
     pub fn without_notifications(&self) -> Self {
-        Self { lake: self.lake.without_notifications(), ..self.clone() }
+        Self {
+            lake: self.lake.without_notifications(),
+            ..self.clone()
+        }
     }
 
     /// Marks the tables that this queue creates, so that a bench may empty them.
@@ -86,9 +94,18 @@ impl Queue {
     }
 
     /// Returns each table that s3mq made with the number of its objects, and all other objects.
-    pub async fn find_owned(&self, nested: bool) -> Result<(Vec<(Self, u64)>, Option<Foreign>), Error> {
+    pub async fn find_owned(
+        &self,
+        nested: bool,
+    ) -> Result<(Vec<(Self, u64)>, Option<Foreign>), Error> {
         let (tables, foreign) = ownership::find_owned(&self.lake, nested).await?;
-        Ok((tables.into_iter().map(|(lake, objects)| (Self::from_checked(lake), objects)).collect(), foreign))
+        Ok((
+            tables
+                .into_iter()
+                .map(|(lake, objects)| (Self::from_checked(lake), objects))
+                .collect(),
+            foreign,
+        ))
     }
 
     pub async fn what_is_left(&self) -> String {

@@ -24,7 +24,10 @@ type ReadStamp = fn(&[u8]) -> Option<i64>;
 #[doc(hidden)]
 impl Queue {
     /// Whether deleting the table is known to lose nothing but test messages.
-    pub fn has_only_test_messages(&self, read_stamp: ReadStamp) -> BoxFuture<'_, Result<bool, Error>> {
+    pub fn has_only_test_messages(
+        &self,
+        read_stamp: ReadStamp,
+    ) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(async move {
             let lake = &self.lake.keeping_log();
             Ok(match open_if_there(lake).await {
@@ -37,8 +40,14 @@ impl Queue {
                             || has_only_due_times(&self.lake, &table, read_stamp).await?)
                 }
                 // A preload that is killed leaves gaps in the log.
-                Err(error) if error.is_broken_table() || matches!(error, CoreError::Unsupported { .. }) => {
-                    metadata_of_broken_log(lake).await?.as_ref().is_some_and(is_marked)
+                Err(error)
+                    if error.is_broken_table()
+                        || matches!(error, CoreError::Unsupported { .. }) =>
+                {
+                    metadata_of_broken_log(lake)
+                        .await?
+                        .as_ref()
+                        .is_some_and(is_marked)
                         || is_deleted(lake).await?
                 }
                 Err(error) => return Err(error.into()),
@@ -48,26 +57,41 @@ impl Queue {
 
     /// Whether `send`, or a library's producer with the default id, has committed.
     pub fn has_real_producer(&self) -> BoxFuture<'_, Result<bool, Error>> {
-        Box::pin(async move { Ok(has_producer(&self.lake.keeping_log(), None, DEFAULT_PRODUCER_ID).await?) })
+        Box::pin(async move {
+            Ok(has_producer(&self.lake.keeping_log(), None, DEFAULT_PRODUCER_ID).await?)
+        })
     }
 }
 
 fn is_marked(metadata: &Metadata) -> bool {
-    metadata.configuration.get(TEST_MESSAGES).is_some_and(|value| value == "true")
+    metadata
+        .configuration
+        .get(TEST_MESSAGES)
+        .is_some_and(|value| value == "true")
 }
 
-/// Whether the table has messages, and each was due between the table's creation and the message's commit. Benches before
-/// 0.1.5 left such tables without a mark.
-async fn has_only_due_times(lake: &Lake, table: &Opened, read_stamp: ReadStamp) -> Result<bool, CoreError> {
-    let Some(created_ms) = table.metadata.created_time else { return Ok(false) };
+/// Whether the table has messages, and each was due between the table's creation and the message's
+/// commit. Benches before 0.1.5 left such tables without a mark.
+async fn has_only_due_times(
+    lake: &Lake,
+    table: &Opened,
+    read_stamp: ReadStamp,
+) -> Result<bool, CoreError> {
+    let Some(created_ms) = table.metadata.created_time else {
+        return Ok(false);
+    };
     let options = ConsumerOptions {
         start: Start::Version(table.version),
         from_snapshot: true,
         reading: Reading::ANY,
         ..ConsumerOptions::default()
     };
-    let snapshot = Selection { wants: Box::new(|_| true), wants_all: false };
-    let (mut consumer, mut has_messages) = (Consumer::open_for(lake, options, snapshot).await?, false);
+    let snapshot = Selection {
+        wants: Box::new(|_| true),
+        wants_all: false,
+    };
+    let (mut consumer, mut has_messages) =
+        (Consumer::open_for(lake, options, snapshot).await?, false);
     loop {
         let batch = match consumer.follow().await? {
             Followed::Received(Received::Batch(batch)) => batch,
@@ -76,11 +100,16 @@ async fn has_only_due_times(lake: &Lake, table: &Opened, read_stamp: ReadStamp) 
             Followed::Version(_) | Followed::Skipped { .. } => return Ok(has_messages),
         };
         let committed_ms = batch.committed_ms.unwrap_or_else(|| lake.store().now_ms());
-        let life_ms = created_ms.saturating_sub(MAX_SKEW_MS)..committed_ms.saturating_add(MAX_SKEW_MS);
+        let life_ms =
+            created_ms.saturating_sub(MAX_SKEW_MS)..committed_ms.saturating_add(MAX_SKEW_MS);
         let is_within_life = |due_us: &i64| life_ms.contains(&(due_us / 1_000));
         let with_due_time = match batch.part(0..batch.len()).due_us() {
             Some(column) => column.flatten().filter(is_within_life).count(),
-            None => batch.messages().filter_map(read_stamp).filter(is_within_life).count(),
+            None => batch
+                .messages()
+                .filter_map(read_stamp)
+                .filter(is_within_life)
+                .count(),
         };
         if with_due_time < batch.len() || batch.nulls > 0 {
             return Ok(false);

@@ -1,5 +1,5 @@
-//! The batches of a producer from their closing until they are committed or have failed. Batches are
-//! committed, or fail, in the order of their closing.
+//! The batches of a producer from their closing until they are committed or have failed. Batches
+//! are committed, or fail, in the order of their closing.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -48,36 +48,65 @@ struct Closed {
 impl Batches {
     /// Creates an empty list for a first epoch that begins after this version.
     pub(super) fn new(version: u64) -> Self {
-        Self { progress: Progress { messages: 0, version }, ..Self::default() }
+        Self {
+            progress: Progress {
+                messages: 0,
+                version,
+            },
+            ..Self::default()
+        }
     }
 
     pub(super) fn push(&mut self, batch: Batch, outcome: Outcome, closed_at: Duration) {
         let messages = batch.len() as u64;
-        self.waiting.push_back(Closed { batch: Some(Arc::new(batch)), messages, end: 0, closed_at, outcome });
+        self.waiting.push_back(Closed {
+            batch: Some(Arc::new(batch)),
+            messages,
+            end: 0,
+            closed_at,
+            outcome,
+        });
     }
 
     /// Whether the waiting batches are less than a full batch together.
     pub(super) fn has_room(&self, max_bytes: usize) -> bool {
-        let waiting = || self.waiting.iter().filter_map(|closed| closed.batch.as_deref());
-        let key_bytes = waiting().filter_map(|batch| batch.keys.as_ref()).map(|keys| keys.text.len());
+        let waiting = || {
+            self.waiting
+                .iter()
+                .filter_map(|closed| closed.batch.as_deref())
+        };
+        let key_bytes = waiting()
+            .filter_map(|batch| batch.keys.as_ref())
+            .map(|keys| keys.text.len());
         waiting().map(Batch::bytes).sum::<usize>() < max_bytes.max(1)
             && waiting().map(Batch::len).sum::<usize>() < Cadence::MAX_BATCH_MESSAGES
             && key_bytes.sum::<usize>() < MAX_KEY_BYTES
     }
 
-    /// The next batch for the current epoch. With `keep`, the batch stays available for a later epoch.
+    /// The next batch for the current epoch. With `keep`, the batch stays available for a later
+    /// epoch.
     pub(super) fn next_to_append(&mut self, keep: bool) -> Option<Arc<Batch>> {
         let mut closed = self.waiting.pop_front()?;
-        let batch = if keep { closed.batch.clone() } else { closed.batch.take() };
+        let batch = if keep {
+            closed.batch.clone()
+        } else {
+            closed.batch.take()
+        };
         self.epoch_messages += closed.messages;
-        self.appended.push_back(Closed { end: self.epoch_messages, ..closed });
+        self.appended.push_back(Closed {
+            end: self.epoch_messages,
+            ..closed
+        });
         batch
     }
 
     /// Confirms the batches that a commit of the current epoch contains.
     pub(super) fn confirm(&mut self, progress: Progress) {
         self.progress = self.progress.max(progress);
-        while self.appended.front().is_some_and(|closed| closed.end <= progress.messages)
+        while self
+            .appended
+            .front()
+            .is_some_and(|closed| closed.end <= progress.messages)
             && let Some(closed) = self.appended.pop_front()
         {
             self.committed += closed.messages;
@@ -90,16 +119,26 @@ impl Batches {
         self.progress
     }
 
-    /// Begins the next epoch after this version, with the batches that the current epoch left uncommitted.
+    /// Begins the next epoch after this version, with the batches that the current epoch left
+    /// uncommitted.
     pub(super) fn begin_epoch(&mut self, version: u64) {
         self.appended.append(&mut self.waiting);
         self.waiting = std::mem::take(&mut self.appended);
-        (self.epoch_messages, self.progress) = (0, Progress { messages: 0, version });
+        (self.epoch_messages, self.progress) = (
+            0,
+            Progress {
+                messages: 0,
+                version,
+            },
+        );
     }
 
     /// Fails the batches that were closed at this time or before.
     pub(super) fn fail_until(&mut self, closed_at: Duration, error: &Error) {
-        let count = self.all().take_while(|closed| closed.closed_at <= closed_at).count();
+        let count = self
+            .all()
+            .take_while(|closed| closed.closed_at <= closed_at)
+            .count();
         self.fail_first(count, error);
     }
 
@@ -108,7 +147,11 @@ impl Batches {
     }
 
     fn fail_first(&mut self, count: usize, error: &Error) {
-        let first = std::iter::from_fn(|| self.appended.pop_front().or_else(|| self.waiting.pop_front()));
+        let first = std::iter::from_fn(|| {
+            self.appended
+                .pop_front()
+                .or_else(|| self.waiting.pop_front())
+        });
         for closed in first.take(count) {
             self.failed += closed.messages;
             self.last_error = Some(error.clone());
@@ -124,7 +167,10 @@ impl Batches {
     /// The outcome of the last batch, or a success if there is none.
     pub(super) fn last_outcome(&self) -> Outcome {
         let success = || Arc::new(SetOnce::from(Ok(self.progress.version)));
-        self.waiting.back().or(self.appended.back()).map_or_else(success, |closed| closed.outcome.clone())
+        self.waiting
+            .back()
+            .or(self.appended.back())
+            .map_or_else(success, |closed| closed.outcome.clone())
     }
 
     fn all(&self) -> impl Iterator<Item = &Closed> {

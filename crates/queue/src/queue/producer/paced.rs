@@ -1,7 +1,8 @@
 //! A producer whose [`Batcher`](super::Batcher) runs on the caller's thread.
 //!
-//! The bench's pacer hands messages over once a millisecond. If the producer's task closed its batches, the messages that
-//! became due in the last millisecond of an interval would wait for a whole further one.
+//! The bench's pacer hands messages over once a millisecond. If the producer's task closed its
+//! batches, the messages that became due in the last millisecond of an interval would wait for a
+//! whole further one.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -22,8 +23,8 @@ use crate::queue::{Error, Queue};
 /// What the producer's task tells a [`PacedProducer`], which has a single epoch.
 #[derive(Debug, Default)]
 pub(super) struct EpochReport {
-    /// The epoch, and how many of its batches are near enough to their commit for the next batch to be
-    /// closed.
+    /// The epoch, and how many of its batches are near enough to their commit for the next batch to
+    /// be closed.
     pub started: SetOnce<(ProducerEpoch, watch::Receiver<u64>)>,
     pub has_appended: Notify,
     pub totals: Mutex<Appended>,
@@ -45,7 +46,11 @@ pub struct PacedProducer {
 
 impl PacedProducer {
     /// Opens a table that has the columns of `options`, and creates it if there is none.
-    pub async fn open(queue: &Queue, options: ProducerOptions, interval: Duration) -> Result<Self, Error> {
+    pub async fn open(
+        queue: &Queue,
+        options: ProducerOptions,
+        interval: Duration,
+    ) -> Result<Self, Error> {
         let lake = queue.lake.bound();
         let opened = options.open_table(&lake).await?;
         let rules = Rules {
@@ -59,29 +64,50 @@ impl PacedProducer {
             message_timeout: None,
             lake,
         };
-        let epochs = Epochs { options, tip: Tip::from(&opened) };
+        let epochs = Epochs {
+            options,
+            tip: Tip::from(&opened),
+        };
         let producer = QueueProducer::start(epochs, rules, None, &queue.registry);
-        let (epoch, far_enough) = unless_failed(&producer, producer.0.epoch.started.wait()).await?.clone();
+        let (epoch, far_enough) = unless_failed(&producer, producer.0.epoch.started.wait())
+            .await?
+            .clone();
         let has_collided = producer.0.state.lock().batcher.has_collided.clone();
-        Ok(Self { producer, epoch, cold_open: opened.took, far_enough, has_collided })
+        Ok(Self {
+            producer,
+            epoch,
+            cold_open: opened.took,
+            far_enough,
+            has_collided,
+        })
     }
 
     /// Returns once there was room for the batch, and before it is committed. Not cancel safe.
     pub async fn append(&mut self, batch: Batch) -> Result<(), Error> {
         let shared = &self.producer.0;
         // Without a message timeout, the time of closing doesn't matter.
-        shared.state.lock().closed.push(batch, Outcome::default(), Duration::ZERO);
+        shared
+            .state
+            .lock()
+            .closed
+            .push(batch, Outcome::default(), Duration::ZERO);
         shared.changed.notify_one();
         unless_failed(&self.producer, shared.epoch.has_appended.notified()).await
     }
 
     /// Like [`QueueProducer::close`], and returns what was committed.
     pub async fn close(self) -> Result<Appended, Error> {
-        self.producer.close().await.map(|()| *self.producer.0.epoch.totals.lock())
+        self.producer
+            .close()
+            .await
+            .map(|()| *self.producer.0.epoch.totals.lock())
     }
 }
 
-async fn unless_failed<T>(producer: &QueueProducer, work: impl Future<Output = T>) -> Result<T, Error> {
+async fn unless_failed<T>(
+    producer: &QueueProducer,
+    work: impl Future<Output = T>,
+) -> Result<T, Error> {
     tokio::select! {
         biased;
         done = work => Ok(done),

@@ -9,53 +9,71 @@ use crate::data::rows::count_within;
 use crate::produce::cadence::Cadence;
 
 impl QueueProducer {
-    /// The columns of the table, as they were when the producer was opened; `None` if the messages are bytes.
+    /// The columns of the table, as they were when the producer was opened; `None` if the messages
+    /// are bytes.
     pub fn schema(&self) -> Option<&Schema> {
         self.0.rules.schema.as_ref()
     }
 
-    /// Like [`send`](Self::send) for a row: a [`Value::Struct`], or a [`Value::Map`] with the names of
-    /// columns as keys. A row that doesn't fit the [schema](Self::schema) fails with
+    /// Like [`send`](Self::send) for a row: a [`Value::Struct`], or a [`Value::Map`] with the names
+    /// of columns as keys. A row that doesn't fit the [schema](Self::schema) fails with
     /// [`ErrorKind::Invalid`](crate::ErrorKind::Invalid), and the producer goes on.
     pub async fn send_row(&self, row: &Value<'_>) -> Result<Confirmation, Error> {
         self.schema().ok_or_else(|| self.has_no_rows())?;
         let push = |rows: &mut RowBuilder| rows.push(row).map_err(Error::from);
-        self.admit_rows(Size { count: 1, ..Size::default() }, push).await
-    }
-
-    /// Like [`send_row`](Self::send_row) for a copy of these rows, which are committed together or not at all. Columns are
-    /// matched by name, and converted if every value fits.
-    pub async fn send_rows(&self, rows: &RecordBatch) -> Result<Confirmation, Error> {
-        self.send_conformed(
-            &self.conform(|schema| schema.conform_frame_within(rows, Self::MAX_SEND_BYTES)).await?,
+        self.admit_rows(
+            Size {
+                count: 1,
+                ..Size::default()
+            },
+            push,
         )
         .await
     }
 
-    /// Like [`send_some`](Self::send_some) for rows: sends some rows from the front, and returns how many.
+    /// Like [`send_row`](Self::send_row) for a copy of these rows, which are committed together or
+    /// not at all. Columns are matched by name, and converted if every value fits.
+    pub async fn send_rows(&self, rows: &RecordBatch) -> Result<Confirmation, Error> {
+        self.send_conformed(
+            &self
+                .conform(|schema| schema.conform_frame_within(rows, Self::MAX_SEND_BYTES))
+                .await?,
+        )
+        .await
+    }
+
+    /// Like [`send_some`](Self::send_some) for rows: sends some rows from the front, and returns
+    /// how many.
     pub async fn send_some_rows(&self, rows: &RecordBatch) -> Result<(usize, Confirmation), Error> {
         let max_bytes = self.0.rules.max_batch_bytes / PARTS;
         let most = rows.num_rows().min(Cadence::MAX_BATCH_MESSAGES / PARTS);
         let rows = rows.slice(0, most);
-        let first =
-            self.conform(|schema| schema.conform_first_rows(&rows, max_bytes, Self::MAX_SEND_BYTES)).await?;
-        let count = count_within(first.num_rows(), max_bytes, |count| s3mq_rows::bytes(&first, 0..count));
+        let first = self
+            .conform(|schema| schema.conform_first_rows(&rows, max_bytes, Self::MAX_SEND_BYTES))
+            .await?;
+        let count = count_within(first.num_rows(), max_bytes, |count| {
+            s3mq_rows::bytes(&first, 0..count)
+        });
         Ok((count, self.send_conformed(&first.slice(0, count)).await?))
     }
 
-    /// Sends the first of these rows until they fill a part of a batch, and returns how many. With their nulls, they may be
-    /// far larger than their JSON.
+    /// Sends the first of these rows until they fill a part of a batch, and returns how many. With
+    /// their nulls, they may be far larger than their JSON.
     pub(super) async fn send_some_json<'a>(
         &self,
         messages: impl Iterator<Item = (Option<&'a str>, &'a [u8])> + Clone,
     ) -> Result<(usize, Confirmation), Error> {
         let (count, mut sent) = (messages.clone().count(), 0);
-        let bytes = messages.clone().map(|(_, json)| json.len() + self.0.row_bytes).sum();
+        let bytes = messages
+            .clone()
+            .map(|(_, json)| json.len() + self.0.row_bytes)
+            .sum();
         let part_bytes = self.0.rules.max_batch_bytes / PARTS;
         let pushed = &mut sent;
         let push = move |rows: &mut RowBuilder| {
             for (index, (_, json)) in messages.clone().enumerate() {
-                rows.push_json(json).map_err(|error| Error::from(error).at_row(index, count))?;
+                rows.push_json(json)
+                    .map_err(|error| Error::from(error).at_row(index, count))?;
                 *pushed = index + 1;
                 if Self::MAX_SEND_BYTES - rows.room() > part_bytes {
                     break;
@@ -63,18 +81,32 @@ impl QueueProducer {
             }
             Ok(())
         };
-        let confirmation = self.admit_rows(Size { count, bytes, key_bytes: 0 }, push).await?;
+        let confirmation = self
+            .admit_rows(
+                Size {
+                    count,
+                    bytes,
+                    key_bytes: 0,
+                },
+                push,
+            )
+            .await?;
         Ok((sent, confirmation))
     }
 
     async fn send_conformed(&self, conformed: &RecordBatch) -> Result<Confirmation, Error> {
         let count = conformed.num_rows();
-        let size = Size { count, bytes: s3mq_rows::bytes(conformed, 0..count), key_bytes: 0 };
+        let size = Size {
+            count,
+            bytes: s3mq_rows::bytes(conformed, 0..count),
+            key_bytes: 0,
+        };
         let push = |rows: &mut RowBuilder| rows.append(conformed).map_err(Error::from);
         self.admit_rows(size, push).await
     }
 
-    /// Converts a frame with the current schema, or with a newer one if the current schema refuses it.
+    /// Converts a frame with the current schema, or with a newer one if the current schema refuses
+    /// it.
     async fn conform(
         &self,
         convert: impl Fn(&Schema) -> Result<RecordBatch, RowError>,
@@ -83,13 +115,15 @@ impl QueueProducer {
         loop {
             match convert(&schema) {
                 Ok(conformed) => return Ok(conformed),
-                Err(refusal) => schema = self.newer_schema(&schema, &refusal).await.ok_or(refusal)?,
+                Err(refusal) => {
+                    schema = self.newer_schema(&schema, &refusal).await.ok_or(refusal)?
+                }
             }
         }
     }
 
-    /// Has `push` add rows to the open batch, as many as can be sent at once. If `push` fails, its rows are
-    /// taken back, and it is called again if the table has a newer schema.
+    /// Has `push` add rows to the open batch, as many as can be sent at once. If `push` fails, its
+    /// rows are taken back, and it is called again if the table has a newer schema.
     pub(super) async fn admit_rows(
         &self,
         size: Size,
@@ -110,9 +144,11 @@ impl QueueProducer {
                 Ok(confirmation) => return Ok(confirmation),
                 Err(error) => error,
             };
-            let refusal =
-                std::error::Error::source(&error).and_then(|source| source.downcast_ref::<RowError>());
-            let Some((used, refusal)) = refused_by.as_ref().zip(refusal) else { return Err(error) };
+            let refusal = std::error::Error::source(&error)
+                .and_then(|source| source.downcast_ref::<RowError>());
+            let Some((used, refusal)) = refused_by.as_ref().zip(refusal) else {
+                return Err(error);
+            };
             if self.newer_schema(used, refusal).await.is_none() {
                 return Err(error);
             }
@@ -133,6 +169,9 @@ pub(super) fn push_json<'a>(
     count: usize,
     lines: impl Iterator<Item = &'a [u8]>,
 ) -> Result<(), Error> {
-    let push = |(index, line)| rows.push_json(line).map_err(|error| Error::from(error).at_row(index, count));
+    let push = |(index, line)| {
+        rows.push_json(line)
+            .map_err(|error| Error::from(error).at_row(index, count))
+    };
     lines.enumerate().try_for_each(push)
 }

@@ -1,6 +1,8 @@
-//! The task of a producer: it closes batches and appends them, and with `continue_after_outage`, has one epoch follow another.
+//! The task of a producer: it closes batches and appends them, and with `continue_after_outage`,
+//! has one epoch follow another.
 //!
-//! Messages run out of time only between two epochs. Within an epoch, the timeouts of its requests decide.
+//! Messages run out of time only between two epochs. Within an epoch, the timeouts of its requests
+//! decide.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -18,8 +20,8 @@ use crate::produce::producer::{Producer, ProducerOptions, Tip};
 use crate::storage::{LOOK_INTERVAL, MAX_BACKOFF};
 use crate::table::access::Access;
 
-/// The messages of a batch run out of time together. So a batch that is held up is closed after the message
-/// timeout divided by this number.
+/// The messages of a batch run out of time together. So a batch that is held up is closed after the
+/// message timeout divided by this number.
 const PARTS_OF_THE_TIMEOUT: u32 = 32;
 
 /// How a producer's epochs append.
@@ -34,7 +36,10 @@ impl Shared {
     /// Appends batches until the producer is closed or fails.
     pub(super) async fn run(self: &Arc<Self>, epochs: Epochs) -> Result<(), Error> {
         let Some(timeout) = self.rules.message_timeout else {
-            return self.append_all(self.start_epoch(&epochs)).await.map_err(epoch_error);
+            return self
+                .append_all(self.start_epoch(&epochs))
+                .await
+                .map_err(epoch_error);
         };
         let ended = tokio::select! {
             biased;
@@ -51,22 +56,39 @@ impl Shared {
         Producer::start(&self.rules.lake, options.clone(), *tip, confirm)
     }
 
-    async fn run_epochs(self: &Arc<Self>, mut epochs: Epochs, timeout: Duration) -> Result<(), Error> {
+    async fn run_epochs(
+        self: &Arc<Self>,
+        mut epochs: Epochs,
+        timeout: Duration,
+    ) -> Result<(), Error> {
         loop {
             let producer = self.start_epoch(&epochs);
             let by = producer.epoch();
-            let Err(error) = self.append_all(producer).await else { return Ok(()) };
-            // After an outage, the log may not show what became of a commit. If the store refuses commits, the fence fails too.
+            let Err(error) = self.append_all(producer).await else {
+                return Ok(());
+            };
+            // After an outage, the log may not show what became of a commit. If the store refuses
+            // commits, the fence fails too.
             let is_of_a_commit = error.is_of_a_commit();
             let error = epoch_error(error);
-            if !is_of_a_commit && error.kind() != ErrorKind::Unavailable || self.state.lock().is_done() {
+            if !is_of_a_commit && error.kind() != ErrorKind::Unavailable
+                || self.state.lock().is_done()
+            {
                 return Err(error);
             }
             let place = self.rules.lake.describe();
-            tracing::warn!("{error}; the producer of {place} goes on once the store takes commits again");
+            tracing::warn!(
+                "{error}; the producer of {place} goes on once the store takes commits again"
+            );
             let known = self.state.lock().closed.progress();
-            let fence = Fence::new(&self.rules.lake, self.rules.anchor.clone(), by, known, epochs.tip.asked)
-                .with_access(Access::to_write(self.rules.schema.as_ref()));
+            let fence = Fence::new(
+                &self.rules.lake,
+                self.rules.anchor.clone(),
+                by,
+                known,
+                epochs.tip.asked,
+            )
+            .with_access(Access::to_write(self.rules.schema.as_ref()));
             let fenced = async {
                 // Epochs that fail at once must not fill the log with their ends.
                 sleep(MAX_BACKOFF.saturating_sub(epochs.tip.asked.elapsed())).await;
@@ -79,7 +101,10 @@ impl Shared {
                 fenced = fenced => fenced?,
             };
             let closed = &mut self.state.lock().closed;
-            fenced.found.into_iter().for_each(|progress| closed.confirm(progress));
+            fenced
+                .found
+                .into_iter()
+                .for_each(|progress| closed.confirm(progress));
             if fenced.has_unread_versions {
                 closed.fail_appended(&error);
             }
@@ -95,7 +120,10 @@ impl Shared {
         if !self.rules.is_in_group {
             self.state.lock().batcher.has_collided = producer.collision_flag();
         }
-        let _ = self.epoch.started.set((producer.epoch(), far_enough.clone()));
+        let _ = self
+            .epoch
+            .started
+            .set((producer.epoch(), far_enough.clone()));
         let (mut timer, mut committed, mut appended) = (Timer::new(), producer.committed(), 0);
         let mut has_failed = pin!(async move { while committed.changed().await.is_ok() {} });
         let keep = self.rules.message_timeout.is_some();
@@ -130,17 +158,24 @@ impl Shared {
                 },
             }
         }
-        producer.finish().await.map(|totals| *self.epoch.totals.lock() = totals)
+        producer
+            .finish()
+            .await
+            .map(|totals| *self.epoch.totals.lock() = totals)
     }
 
-    /// Closes each batch that is still open `delay` after its interval. It also keeps the running time going.
+    /// Closes each batch that is still open `delay` after its interval. It also keeps the running
+    /// time going.
     async fn close_overdue_batches(&self, delay: Duration) -> Infallible {
         loop {
             sleep(LOOK_INTERVAL).await;
             let mut state = self.state.lock();
             let open_for = state.running_time().saturating_sub(state.opened_at);
-            let interval =
-                if state.is_urgent || state.is_closed { Duration::ZERO } else { self.rules.interval };
+            let interval = if state.is_urgent || state.is_closed {
+                Duration::ZERO
+            } else {
+                self.rules.interval
+            };
             if !state.batcher.batch.is_empty()
                 && open_for > interval + delay.max(LOOK_INTERVAL)
                 && state.closed.has_room(self.rules.max_batch_bytes)
@@ -152,7 +187,8 @@ impl Shared {
         }
     }
 
-    /// Fails the batches whose time runs out. Returns once the producer is closed and has none left.
+    /// Fails the batches whose time runs out. Returns once the producer is closed and has none
+    /// left.
     async fn expire_until_done(&self, timeout: Duration, error: &Error) {
         loop {
             {
@@ -169,8 +205,8 @@ impl Shared {
     }
 }
 
-/// Converts an epoch's error. A runtime that ends drops the epoch's tasks and the producer's in any order.
-/// Callers get the same kind of error either way.
+/// Converts an epoch's error. A runtime that ends drops the epoch's tasks and the producer's in any
+/// order. Callers get the same kind of error either way.
 fn epoch_error(error: CoreError) -> Error {
     match error {
         CoreError::TaskEnded(_) => Error::from(error).with_kind(ErrorKind::Closed),

@@ -1,4 +1,5 @@
-//! The table of a producer: it is created if there is none, and checked against the producer's options.
+//! The table of a producer: it is created if there is none, and checked against the producer's
+//! options.
 
 use futures::future::BoxFuture;
 use s3mq_rows::Schema;
@@ -29,7 +30,11 @@ impl ProducerBuilder {
     async fn open_table_unboxed(&self, lake: &Lake) -> Result<(Opened, Option<Schema>), Error> {
         let key = [OptionalColumn::Key.described()];
         let new = match (&self.schema, self.key.as_deref()) {
-            (None, None) => Ok(NewTable::Bytes(if self.keys == Some(false) { &[] } else { &key })),
+            (None, None) => Ok(NewTable::Bytes(if self.keys == Some(false) {
+                &[]
+            } else {
+                &key
+            })),
             (None, Some(_)) => Err("a key column needs a schema".to_owned()),
             (Some(schema), key) => NewTable::rows(schema, key).map_err(|error| error.to_string()),
         };
@@ -46,8 +51,12 @@ impl ProducerBuilder {
         // The loop repeats only after this producer or another writer has changed the table.
         loop {
             let opened = open(lake).await?;
-            let Opened { protocol, metadata, .. } = &opened;
-            let schema = self.check_table(metadata).map_err(|reason| Access::Write.refused(lake, reason))?;
+            let Opened {
+                protocol, metadata, ..
+            } = &opened;
+            let schema = self
+                .check_table(metadata)
+                .map_err(|reason| Access::Write.refused(lake, reason))?;
             Access::to_write(schema.as_ref()).check(lake, Some(protocol), Some(metadata))?;
             check_writable(lake, protocol, metadata, self.options.append_to_existing).await?;
             if self.retention.is_some() {
@@ -60,15 +69,17 @@ impl ProducerBuilder {
         }
     }
 
-    /// Checks the given schema against the table's. Returns the table's new `schemaString` if columns are to
-    /// be added.
+    /// Checks the given schema against the table's. Returns the table's new `schemaString` if
+    /// columns are to be added.
     fn schema_to_commit(
         &self,
         lake: &Lake,
         opened: &Opened,
         table: Option<&Schema>,
     ) -> Result<Option<String>, Error> {
-        let Some((table, given)) = table.zip(self.schema.as_ref()) else { return Ok(None) };
+        let Some((table, given)) = table.zip(self.schema.as_ref()) else {
+            return Ok(None);
+        };
         let refused = |reason| Error::from(Access::Write.refused(lake, reason));
         let deferring = self
             .add_columns
@@ -76,7 +87,9 @@ impl ProducerBuilder {
             .transpose()
             .map_err(|error| refused(error.to_string()))?;
         let given = deferring.as_ref().unwrap_or(given);
-        table.check_settings(given).map_err(|error| refused(error.to_string()))?;
+        table
+            .check_settings(given)
+            .map_err(|error| refused(error.to_string()))?;
         if self.add_columns {
             let grown = with_columns(opened, given).map_err(refused)?;
             for warning in grown.iter().flat_map(|_| given.warnings_for(table)) {
@@ -84,7 +97,9 @@ impl ProducerBuilder {
             }
             return Ok(grown);
         }
-        let Err(problem) = table.check_columns(given) else { return Ok(None) };
+        let Err(problem) = table.check_columns(given) else {
+            return Ok(None);
+        };
         // The option is named only if it would help.
         with_columns(opened, given).map_err(refused)?;
         let remedy = Remedy::AddColumns;

@@ -11,11 +11,17 @@ pub const MESSAGES: Metric = Metric {
     help: "Messages that this process has sent or received",
 };
 
-pub const PENDING: Metric =
-    Metric { name: "s3mq_producer_pending", kind: Sum, help: "Messages that wait for their commit" };
+pub const PENDING: Metric = Metric {
+    name: "s3mq_producer_pending",
+    kind: Sum,
+    help: "Messages that wait for their commit",
+};
 
-pub const FAILED: Metric =
-    Metric { name: "s3mq_producer_failed_total", kind: Total, help: "Messages whose commit has failed" };
+pub const FAILED: Metric = Metric {
+    name: "s3mq_producer_failed_total",
+    kind: Total,
+    help: "Messages whose commit has failed",
+};
 
 pub const REJECTED: Metric = Metric {
     name: "s3mq_producer_rejected_total",
@@ -35,8 +41,11 @@ pub const HAS_TABLE: Metric = Metric {
     help: "0 while a consumer waits for its table to be created",
 };
 
-pub const CONSUMER_PERMITS: Metric =
-    Metric { name: "s3mq_consumer_permits", kind: Sum, help: "Messages that the program is waiting for" };
+pub const CONSUMER_PERMITS: Metric = Metric {
+    name: "s3mq_consumer_permits",
+    kind: Sum,
+    help: "Messages that the program is waiting for",
+};
 
 pub const CONSUMER_WAITED: Metric = Metric {
     name: "s3mq_consumer_waited_seconds_total",
@@ -50,14 +59,23 @@ pub const BACKLOG: Metric = Metric {
     help: "Unacknowledged messages of the whole subscription",
 };
 
-pub const ACKNOWLEDGED: Metric =
-    Metric { name: "s3mq_subscription_acknowledged_total", kind: Total, help: "Messages acknowledged" };
+pub const ACKNOWLEDGED: Metric = Metric {
+    name: "s3mq_subscription_acknowledged_total",
+    kind: Total,
+    help: "Messages acknowledged",
+};
 
-pub const REFUSED: Metric =
-    Metric { name: "s3mq_subscription_refused_total", kind: Total, help: "Messages refused or dropped" };
+pub const REFUSED: Metric = Metric {
+    name: "s3mq_subscription_refused_total",
+    kind: Total,
+    help: "Messages refused or dropped",
+};
 
-pub const REDELIVERED: Metric =
-    Metric { name: "s3mq_subscription_redelivered_total", kind: Total, help: "Messages redelivered" };
+pub const REDELIVERED: Metric = Metric {
+    name: "s3mq_subscription_redelivered_total",
+    kind: Total,
+    help: "Messages redelivered",
+};
 
 pub const BURIED: Metric = Metric {
     name: "s3mq_subscription_dead_lettered_total",
@@ -65,11 +83,17 @@ pub const BURIED: Metric = Metric {
     help: "Messages moved to the dead-letter table",
 };
 
-pub const CURSOR_WRITES: Metric =
-    Metric { name: "s3mq_subscription_cursor_writes_total", kind: Total, help: "Writes of the cursor" };
+pub const CURSOR_WRITES: Metric = Metric {
+    name: "s3mq_subscription_cursor_writes_total",
+    kind: Total,
+    help: "Writes of the cursor",
+};
 
-pub const WAITS: Metric =
-    Metric { name: "s3mq_subscription_waits_total", kind: Total, help: "Times that delivery had to wait" };
+pub const WAITS: Metric = Metric {
+    name: "s3mq_subscription_waits_total",
+    kind: Total,
+    help: "Times that delivery had to wait",
+};
 
 pub const UNACKNOWLEDGED: Metric = Metric {
     name: "s3mq_subscription_unacknowledged",
@@ -89,8 +113,11 @@ pub const AWAITING: Metric = Metric {
     help: "Messages awaiting redelivery",
 };
 
-pub const PERMITS: Metric =
-    Metric { name: "s3mq_subscription_permits", kind: Sum, help: "Messages that the program is waiting for" };
+pub const PERMITS: Metric = Metric {
+    name: "s3mq_subscription_permits",
+    kind: Sum,
+    help: "Messages that the program is waiting for",
+};
 
 pub const WAITED: Metric = Metric {
     name: "s3mq_subscription_waited_seconds",
@@ -98,8 +125,11 @@ pub const WAITED: Metric = Metric {
     help: "Total time that delivery has waited, by reason",
 };
 
-pub const IS_ANSWERING: Metric =
-    Metric { name: "s3mq_store_answering", kind: Min, help: "0 while the store doesn't answer" };
+pub const IS_ANSWERING: Metric = Metric {
+    name: "s3mq_store_answering",
+    kind: Min,
+    help: "0 while the store doesn't answer",
+};
 
 pub const UNANSWERED: Metric = Metric {
     name: "s3mq_store_unanswered_seconds",

@@ -1,7 +1,7 @@
 //! The metrics of all that a queue has opened, in Prometheus's text format 0.0.4.
 //!
-//! Producers or consumers with the same labels share their series. The counts of a dropped producer or
-//! consumer stay. Otherwise the sum would fall, which Prometheus takes for a restart.
+//! Producers or consumers with the same labels share their series. The counts of a dropped producer
+//! or consumer stay. Otherwise the sum would fall, which Prometheus takes for a restart.
 
 pub mod catalog;
 mod page;
@@ -17,11 +17,11 @@ pub use self::page::{Kind, Metric, Page, with_label};
 use super::{ConsumerMetrics, ProducerMetrics, Queue, StoreMetrics};
 use crate::log::lake::Lake;
 
-/// The metrics of these queues and of all that they have opened, as one page for Prometheus, with the labels `table` and
-/// `subscription`. Serve it as `text/plain; version=0.0.4`.
+/// The metrics of these queues and of all that they have opened, as one page for Prometheus, with
+/// the labels `table` and `subscription`. Serve it as `text/plain; version=0.0.4`.
 ///
-/// This call sends no request and doesn't wait. From the first call on, each subscription also counts its
-/// backlog in the background, every 5 s, for the later pages.
+/// This call sends no request and doesn't wait. From the first call on, each subscription also
+/// counts its backlog in the background, every 5 s, for the later pages.
 pub fn prometheus_text<'a>(queues: impl IntoIterator<Item = &'a Queue>) -> String {
     let (mut page, mut seen) = (Page::default(), Vec::new());
     for Queue { registry, .. } in queues {
@@ -88,7 +88,11 @@ impl Registry {
 
     /// Waits until the metrics page is first requested.
     pub(super) async fn until_watched(&self) {
-        let _ = self.is_watched.subscribe().wait_for(|is_watched| *is_watched).await;
+        let _ = self
+            .is_watched
+            .subscribe()
+            .wait_for(|is_watched| *is_watched)
+            .await;
     }
 
     fn add_to(&self, page: &mut Page) {
@@ -138,7 +142,11 @@ impl Page {
 
     pub(super) fn add_producer(&mut self, table: &str, producer: &ProducerMetrics) {
         let labels = with_label("", "table", table);
-        self.add(catalog::MESSAGES, &with_label(&labels, "role", "producer"), producer.sent as f64);
+        self.add(
+            catalog::MESSAGES,
+            &with_label(&labels, "role", "producer"),
+            producer.sent as f64,
+        );
         self.add(catalog::PENDING, &labels, producer.pending as f64);
         self.add(catalog::FAILED, &labels, producer.failed as f64);
     }
@@ -159,7 +167,14 @@ impl Page {
     ) {
         let labels = with_label(&with_label("", "table", table), "subscription", more.name);
         self.add_deliveries(&labels, consumer, [catalog::PERMITS, catalog::WAITED]);
-        self.add(catalog::OLDEST, &labels, consumer.oldest_unacknowledged.unwrap_or_default().as_secs_f64());
+        self.add(
+            catalog::OLDEST,
+            &labels,
+            consumer
+                .oldest_unacknowledged
+                .unwrap_or_default()
+                .as_secs_f64(),
+        );
         let counts = [
             (catalog::ACKNOWLEDGED, consumer.acknowledged),
             (catalog::REFUSED, consumer.refused),
@@ -170,19 +185,39 @@ impl Page {
             (catalog::CURSOR_WRITES, more.cursor_writes),
             (catalog::WAITS, more.waits),
         ];
-        for (metric, count) in counts.into_iter().chain(more.backlog.map(|count| (catalog::BACKLOG, count))) {
+        for (metric, count) in counts
+            .into_iter()
+            .chain(more.backlog.map(|count| (catalog::BACKLOG, count)))
+        {
             self.add(metric, &labels, count as f64);
         }
     }
 
-    fn add_deliveries(&mut self, labels: &str, consumer: &ConsumerMetrics, [permits, waited]: [Metric; 2]) {
-        self.add(catalog::MESSAGES, &with_label(labels, "role", "consumer"), consumer.delivered as f64);
+    fn add_deliveries(
+        &mut self,
+        labels: &str,
+        consumer: &ConsumerMetrics,
+        [permits, waited]: [Metric; 2],
+    ) {
+        self.add(
+            catalog::MESSAGES,
+            &with_label(labels, "role", "consumer"),
+            consumer.delivered as f64,
+        );
         self.add(catalog::LAG, labels, consumer.lag.as_secs_f64());
         self.add(catalog::HAS_TABLE, labels, consumer.has_table.into());
-        let wanted = if consumer.permits == usize::MAX { f64::INFINITY } else { consumer.permits as f64 };
+        let wanted = if consumer.permits == usize::MAX {
+            f64::INFINITY
+        } else {
+            consumer.permits as f64
+        };
         self.add(permits, labels, wanted);
         for (reason, time) in &consumer.waited {
-            self.add(waited, &with_label(labels, "reason", reason.into()), time.as_secs_f64());
+            self.add(
+                waited,
+                &with_label(labels, "reason", reason.into()),
+                time.as_secs_f64(),
+            );
         }
     }
 }

@@ -6,8 +6,8 @@ use std::fmt;
 /// What a metric's values are, which decides how the values of one series are combined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// A sum that only grows. It is a counter if its name ends in `_total`; the other totals were released as
-    /// gauges.
+    /// A sum that only grows. It is a counter if its name ends in `_total`; the other totals were
+    /// released as gauges.
     Total,
     /// A gauge whose values add up.
     Sum,
@@ -42,7 +42,10 @@ impl Metric {
 
 /// Returns `labels` with one more label.
 pub fn with_label(labels: &str, name: &str, value: &str) -> String {
-    let value = value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
+    let value = value
+        .replace('\\', r"\\")
+        .replace('"', "\\\"")
+        .replace('\n', r"\n");
     let separator = if labels.is_empty() { "" } else { "," };
     format!("{labels}{separator}{name}=\"{value}\"")
 }
@@ -62,7 +65,10 @@ impl Page {
 
     /// Combines a value with the one that its series already has.
     pub(super) fn add(&mut self, metric: Metric, labels: &str, value: f64) {
-        let known = self.values.get(&metric).and_then(|series| series.get(labels));
+        let known = self
+            .values
+            .get(&metric)
+            .and_then(|series| series.get(labels));
         let combined = match (known, metric.kind) {
             (None, _) | (_, Kind::Summary) => value,
             (Some(known), Kind::Total | Kind::Sum) => known + value,
@@ -113,13 +119,24 @@ mod tests {
 
     #[test]
     fn the_value_of_a_label_is_escaped() {
-        assert_eq!(with_label("a=\"b\"", "table", "c\"d\\e\nf"), r#"a="b",table="c\"d\\e\nf""#);
+        assert_eq!(
+            with_label("a=\"b\"", "table", "c\"d\\e\nf"),
+            r#"a="b",table="c\"d\\e\nf""#
+        );
     }
 
     #[test]
     fn a_page_has_the_type_of_each_metric_and_the_latest_value_that_was_set() {
-        let sent = Metric { name: "sent_total", kind: Kind::Total, help: "Sent" };
-        let wait = Metric { name: "wait_seconds", kind: Kind::Summary, help: "Wait" };
+        let sent = Metric {
+            name: "sent_total",
+            kind: Kind::Total,
+            help: "Sent",
+        };
+        let wait = Metric {
+            name: "wait_seconds",
+            kind: Kind::Summary,
+            help: "Wait",
+        };
         let mut page = Page::default();
         page.set(sent, "", 1.0);
         page.set(sent, "", 100.0);

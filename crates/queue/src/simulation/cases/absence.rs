@@ -32,13 +32,24 @@ fn retention_keeps_the_backlog_of_a_subscription_that_is_never_listed() {
 fn retention_finds_a_subscription_of_an_earlier_release_that_seems_to_be_missing() {
     each(async |world| {
         world.leave_a_backlog().await;
-        world.bucket.lock().objects.retain(|key, _| !key.contains(REGISTRATION));
+        world
+            .bucket
+            .lock()
+            .objects
+            .retain(|key, _| !key.contains(REGISTRATION));
         world.maintain_keeping(Frozen::Now, true).await;
         world.bucket.lock().unlisted = ("/subscriptions/", 4);
         world.bucket.lock().not_found = ("cursor.json", 3);
         world.thaw().await;
         sleep(2 * SECOND).await;
-        assert!(world.bucket.lock().objects.keys().any(|key| key.contains(REGISTRATION)));
+        assert!(
+            world
+                .bucket
+                .lock()
+                .objects
+                .keys()
+                .any(|key| key.contains(REGISTRATION))
+        );
     });
 }
 
@@ -53,7 +64,10 @@ fn log_cleanup_leaves_no_entry_behind_that_a_listing_lacks() {
             world.bucket.lock().unlisted = (lacking, 99);
             world.round(false).await;
             let versions = world.versions();
-            assert!(versions[0] >= 5 && versions.is_sorted_by(|a, b| a + 1 == *b), "{versions:?}");
+            assert!(
+                versions[0] >= 5 && versions.is_sorted_by(|a, b| a + 1 == *b),
+                "{versions:?}"
+            );
         });
     }
 }
@@ -66,7 +80,9 @@ fn clean_finds_the_lock_of_a_bench_that_a_listing_lacks() {
         let _running = lock_prefix(&place("all/bench"), "a bench").await.unwrap();
         world.bucket.lock().unlisted = ("all/bench/.s3mq-bench.lock", 99);
         world.bucket.lock().not_found = ("all/bench/.s3mq-bench.lock", 1);
-        let error = lock_out_benches(&place("all"), true, "clean").await.unwrap_err();
+        let error = lock_out_benches(&place("all"), true, "clean")
+            .await
+            .unwrap_err();
         assert!(error.to_string().contains("held by a bench"), "{error}");
     });
 }
@@ -78,6 +94,13 @@ fn clean_deletes_a_first_entry_that_a_listing_lacks() {
         world.bucket.lock().unlisted = ("00000000000000000000.json", 99);
         world.kill(Role::Consumer, 1);
         world.clean().await;
-        assert!(world.bucket.lock().objects.keys().all(|key| !key.starts_with("t/")));
+        assert!(
+            world
+                .bucket
+                .lock()
+                .objects
+                .keys()
+                .all(|key| !key.starts_with("t/"))
+        );
     });
 }

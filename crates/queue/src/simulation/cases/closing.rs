@@ -1,12 +1,13 @@
-//! A subscription that fails ends in time, and saves what was acknowledged. A producer ends in time beside a
-//! busy producer.
+//! A subscription that fails ends in time, and saves what was acknowledged. A producer ends in time
+//! beside a busy producer.
 
 use super::*;
 
 const STALL_TIMEOUT: Duration = Duration::from_secs(6);
 
 impl World {
-    /// Sends six messages, and opens a subscription that has acknowledged the first three, but not saved that.
+    /// Sends six messages, and opens a subscription that has acknowledged the first three, but not
+    /// saved that.
     async fn acknowledge_some(&mut self, lake: &Lake) -> Subscription {
         self.produce_batches(Frozen::No, 2, SECOND).await;
         sleep(5 * SECOND).await;
@@ -26,7 +27,10 @@ impl World {
     }
 
     async fn backlog(&self) -> u64 {
-        subscription_stats(&self.lake, &name()).await.unwrap().backlog
+        subscription_stats(&self.lake, &name())
+            .await
+            .unwrap()
+            .backlog
     }
 }
 
@@ -58,7 +62,11 @@ fn without_a_store_a_subscription_ends_at_the_stall_timeout() {
         );
         if world.random.random_bool(0.5) {
             subscription.close().await.unwrap_err();
-            assert!(since.elapsed() < STALL_TIMEOUT + 4 * SECOND, "{:?}", since.elapsed());
+            assert!(
+                since.elapsed() < STALL_TIMEOUT + 4 * SECOND,
+                "{:?}",
+                since.elapsed()
+            );
             world.upset("the acknowledgements are lost");
             world.bucket.lock().outage = None;
         } else {
@@ -94,7 +102,10 @@ fn closing_saves_acknowledgements_although_dead_letters_fail() {
 #[test]
 fn a_dispatcher_that_fails_saves_acknowledgements() {
     each(async |world| {
-        let (dispatcher, receivers) = world.acknowledge_some(&world.lake.clone()).await.dispatch(1, 10);
+        let (dispatcher, receivers) = world
+            .acknowledge_some(&world.lake.clone())
+            .await
+            .dispatch(1, 10);
         drop(receivers);
         sleep(SECOND / 10).await;
         dispatcher.end().await.unwrap_err();
@@ -126,13 +137,20 @@ fn waits_that_the_caller_ends_count_as_idle() {
             subscription.ack(&message);
             world.bucket.lock().ledger.acknowledge(number);
         }
-        let idle = |subscription: &Subscription| subscription.activity().waited_seconds[&WaitReason::Data];
+        let idle =
+            |subscription: &Subscription| subscription.activity().waited_seconds[&WaitReason::Data];
         let _ = timeout(SECOND, next(&mut subscription)).await;
         let before = idle(&subscription);
         for _ in 0..40 {
-            timeout(SECOND / 20, next(&mut subscription)).await.unwrap_err();
+            timeout(SECOND / 20, next(&mut subscription))
+                .await
+                .unwrap_err();
         }
-        assert!((idle(&subscription) - before - 2.0).abs() < 0.1, "{}", idle(&subscription) - before);
+        assert!(
+            (idle(&subscription) - before - 2.0).abs() < 0.1,
+            "{}",
+            idle(&subscription) - before
+        );
         subscription.close().await.unwrap();
     });
 }
@@ -147,13 +165,20 @@ fn a_member_that_opens_the_table_is_not_idle() {
                 ..SubscriptionOptions::default()
             };
             sleep(5 * SECOND).await;
-            let mut subscription = Subscription::open(&world.lake, name(), options).await.unwrap();
+            let mut subscription = Subscription::open(&world.lake, name(), options)
+                .await
+                .unwrap();
             sleep(5 * SECOND).await;
             world.bucket.lock().other_delay = SECOND;
-            timeout(SECOND / 2, next(&mut subscription)).await.unwrap_err();
+            timeout(SECOND / 2, next(&mut subscription))
+                .await
+                .unwrap_err();
             world.bucket.lock().other_delay = Duration::ZERO;
             let waited = subscription.activity().waited_seconds;
-            assert!(waited[&WaitReason::Reads] > 0.49 && waited[&WaitReason::Data] < 0.01, "{waited:?}");
+            assert!(
+                waited[&WaitReason::Reads] > 0.49 && waited[&WaitReason::Data] < 0.01,
+                "{waited:?}"
+            );
             sleep(SECOND).await;
             subscription.close().await.unwrap();
         }
@@ -172,12 +197,23 @@ fn short_timeouts_do_not_keep_suspected_messages_back() {
             ..SubscriptionOptions::default()
         };
         for _crash in 0..2 {
-            let mut subscription = Subscription::open(&world.lake, name(), options.clone()).await.unwrap();
+            let mut subscription = Subscription::open(&world.lake, name(), options.clone())
+                .await
+                .unwrap();
             let (mut held, since) = (Vec::new(), Instant::now());
             while held.len() < 6 {
-                // After a crash, the second message waits five minutes for the first to be acknowledged.
-                assert!(since.elapsed() < 330 * SECOND, "{} messages came", held.len());
-                held.extend(timeout(SECOND / 20, next(&mut subscription)).await.map(Result::unwrap));
+                // After a crash, the second message waits five minutes for the first to be
+                // acknowledged.
+                assert!(
+                    since.elapsed() < 330 * SECOND,
+                    "{} messages came",
+                    held.len()
+                );
+                held.extend(
+                    timeout(SECOND / 20, next(&mut subscription))
+                        .await
+                        .map(Result::unwrap),
+                );
             }
             subscription.save().await.unwrap();
         }
@@ -201,8 +237,11 @@ fn a_producer_closes_beside_one_that_commits_without_a_break() {
     for group_commit in [None, Some(SECOND / 1_000)] {
         run_seeded(0, async {
             let (_connection, lake) = table(&Arc::default()).await;
-            let options =
-                ProducerOptions { checkpoint_interval: 0, group_commit, ..ProducerOptions::default() };
+            let options = ProducerOptions {
+                checkpoint_interval: 0,
+                group_commit,
+                ..ProducerOptions::default()
+            };
             let mut closing = Producer::open(&lake, options.clone()).await.unwrap();
             let busy = Producer::open(&lake, options).await.unwrap();
             closing.append(Batch::from_iter(["first"])).await.unwrap();
@@ -212,7 +251,10 @@ fn a_producer_closes_beside_one_that_commits_without_a_break() {
             closing.append(Batch::from_iter(["last"])).await.unwrap();
             let closed = timeout(SECOND, closing.finish()).await;
             assert_eq!(
-                closed.unwrap_or_else(|_| panic!("it lost every race: {group_commit:?}")).unwrap().messages,
+                closed
+                    .unwrap_or_else(|_| panic!("it lost every race: {group_commit:?}"))
+                    .unwrap()
+                    .messages,
                 2
             );
             committed.mark_unchanged();

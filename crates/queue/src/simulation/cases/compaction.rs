@@ -28,7 +28,9 @@ fn compacting(files_a_commit: usize) -> RetentionOptions {
 async fn actions(lake: &Lake, version: u64, kind: &str) -> Vec<Value> {
     let entry = lake.read_entry(version).await.unwrap().unwrap();
     let lines = serde_json::Deserializer::from_slice(&entry).into_iter::<Value>();
-    lines.filter_map(|line| line.unwrap().get(kind).cloned()).collect()
+    lines
+        .filter_map(|line| line.unwrap().get(kind).cloned())
+        .collect()
 }
 
 /// The lower bounds of each file that the latest version adds.
@@ -43,7 +45,9 @@ async fn choose_stats_columns(lake: &Lake, names: &str) {
     let (mut metadata, id) = (actions(lake, 0, "metaData").await.remove(0), random::id());
     metadata["configuration"]["delta.dataSkippingStatsColumns"] = names.into();
     let entry = commit_of_metadata("SET TBLPROPERTIES", id, lake.store().now_ms(), &metadata);
-    lake.write_entry(open(lake).await.unwrap().version + 1, entry.into(), id).await.unwrap();
+    lake.write_entry(open(lake).await.unwrap().version + 1, entry.into(), id)
+        .await
+        .unwrap();
 }
 
 fn ids_and_mails() -> Schema {
@@ -58,7 +62,9 @@ fn running_producers_their_leader_and_compaction_obey_the_choice_of_statistics()
             let (_connection, lake) = table(&Arc::default()).await;
             let mut producers = Vec::new();
             for _ in 0..count {
-                let builder = Queue::from_checked(lake.clone()).producer().schema(ids_and_mails());
+                let builder = Queue::from_checked(lake.clone())
+                    .producer()
+                    .schema(ids_and_mails());
                 producers.push(builder.group_commit(count > 1).open().await.unwrap());
             }
             let send = async |times| {
@@ -78,7 +84,10 @@ fn running_producers_their_leader_and_compaction_obey_the_choice_of_statistics()
                 bounds
             };
             let of_each = |bounds: fn(usize) -> Value| Vec::from_iter((0..count).map(bounds));
-            assert_eq!(send(5).await, of_each(|id| json!({ "id": id, "mail": "ann" })));
+            assert_eq!(
+                send(5).await,
+                of_each(|id| json!({ "id": id, "mail": "ann" }))
+            );
             // The producers learn of this only after they have stored their next files.
             choose_stats_columns(&lake, "id").await;
             assert_eq!(send(1).await, of_each(|id| json!({ "id": id })));
@@ -96,42 +105,94 @@ fn a_producer_compacts_long_before_anything_expires() {
     run_seeded(0, async {
         let (_connection, lake) = table(&Arc::default()).await;
         let schema =
-            Schema::from_json(r#"{"type":"struct","fields":[{"name":"id","type":"long"}]}"#).unwrap();
-        let builder =
-            Queue::from_checked(lake.clone()).producer().schema(schema).checkpoint_interval(0).compact(true);
-        assert_eq!(builder.clone().open().await.unwrap_err().kind(), ErrorKind::Invalid);
-        let producer = builder.retention(86_400 * SECOND).commit_interval(SECOND / 50).open().await.unwrap();
+            Schema::from_json(r#"{"type":"struct","fields":[{"name":"id","type":"long"}]}"#)
+                .unwrap();
+        let builder = Queue::from_checked(lake.clone())
+            .producer()
+            .schema(schema)
+            .checkpoint_interval(0)
+            .compact(true);
+        assert_eq!(
+            builder.clone().open().await.unwrap_err().kind(),
+            ErrorKind::Invalid
+        );
+        let producer = builder
+            .retention(86_400 * SECOND)
+            .commit_interval(SECOND / 50)
+            .open()
+            .await
+            .unwrap();
         for id in 0..=RetentionOptions::FILES_A_COMMIT {
-            producer.send(format!(r#"{{"id":{id}}}"#)).await.unwrap().await.unwrap();
+            producer
+                .send(format!(r#"{{"id":{id}}}"#))
+                .await
+                .unwrap()
+                .await
+                .unwrap();
         }
         sleep(60 * SECOND).await;
-        let files = live_files(&lake, open(&lake).await.unwrap().version, Order::ByTime).await.unwrap();
-        assert_eq!(files.iter().map(|file| file.rows).collect::<Vec<_>>(), [Some(1_000), Some(1)]);
+        let files = live_files(&lake, open(&lake).await.unwrap().version, Order::ByTime)
+            .await
+            .unwrap();
+        assert_eq!(
+            files.iter().map(|file| file.rows).collect::<Vec<_>>(),
+            [Some(1_000), Some(1)]
+        );
         let latest = open(&lake).await.unwrap().version;
-        assert_eq!(last_checkpoint(&lake).await.unwrap(), Some(latest), "readers replay the merged files");
+        assert_eq!(
+            last_checkpoint(&lake).await.unwrap(),
+            Some(latest),
+            "readers replay the merged files"
+        );
 
         // Two more merged files are too few for a new checkpoint, among the thousand that it names.
         producer.send(r#"{"id":0}"#).await.unwrap().await.unwrap();
-        assert_eq!(maintain(&lake, &compacting(2)).await.unwrap().compacted_files, 2);
-        assert_eq!(last_checkpoint(&lake).await.unwrap(), Some(latest + 1), "not that of the compaction");
+        assert_eq!(
+            maintain(&lake, &compacting(2))
+                .await
+                .unwrap()
+                .compacted_files,
+            2
+        );
+        assert_eq!(
+            last_checkpoint(&lake).await.unwrap(),
+            Some(latest + 1),
+            "not that of the compaction"
+        );
     });
 }
 
 /// Deletes the data files that have left the table, as another client's VACUUM does.
 async fn vacuum(bucket: &Mutex<Bucket>, lake: &Lake) {
-    let live = live_files(lake, open(lake).await.unwrap().version, Order::ByTime).await.unwrap();
-    let is_kept = |key: &str| key.starts_with("t/_") || live.iter().any(|file| key.ends_with(&file.path));
+    let live = live_files(lake, open(lake).await.unwrap().version, Order::ByTime)
+        .await
+        .unwrap();
+    let is_kept =
+        |key: &str| key.starts_with("t/_") || live.iter().any(|file| key.ends_with(&file.path));
     bucket.lock().objects.retain(|key, _| is_kept(key));
 }
 
-/// The files of a version in the order in which release 0.1.4 counts them. This must not follow changes of the product.
+/// The files of a version in the order in which release 0.1.4 counts them. This must not follow
+/// changes of the product.
 async fn released_snapshot(lake: &Lake, version: u64) -> Vec<String> {
-    let (mut files, mut latest_ms) = (Vec::<(bool, i64, Option<u64>, String)>::new(), HashMap::new());
+    let (mut files, mut latest_ms) = (
+        Vec::<(bool, i64, Option<u64>, String)>::new(),
+        HashMap::new(),
+    );
     for version in 0..=version {
-        let [adds, removes] = [actions(lake, version, "add").await, actions(lake, version, "remove").await];
-        files.retain(|file| adds.iter().chain(&removes).all(|action| action["path"] != *file.3));
+        let [adds, removes] = [
+            actions(lake, version, "add").await,
+            actions(lake, version, "remove").await,
+        ];
+        files.retain(|file| {
+            adds.iter()
+                .chain(&removes)
+                .all(|action| action["path"] != *file.3)
+        });
         for add in adds {
-            let first_seq = add["tags"]["s3mq.firstSeq"].as_str().map(|seq| seq.parse().unwrap());
+            let first_seq = add["tags"]["s3mq.firstSeq"]
+                .as_str()
+                .map(|seq| seq.parse().unwrap());
             let mut ms = add["modificationTime"].as_i64().unwrap();
             if let Some(epoch) = add["tags"]["s3mq.epoch"].as_str() {
                 ms = *latest_ms
@@ -139,18 +200,28 @@ async fn released_snapshot(lake: &Lake, version: u64) -> Vec<String> {
                     .and_modify(|latest| *latest = ms.max(*latest))
                     .or_insert(ms);
             }
-            files.push((first_seq.is_some(), ms, first_seq, add["path"].as_str().unwrap().to_owned()));
+            files.push((
+                first_seq.is_some(),
+                ms,
+                first_seq,
+                add["path"].as_str().unwrap().to_owned(),
+            ));
         }
     }
     files.sort();
     files.into_iter().map(|file| file.3).collect()
 }
 
-/// A saved position counts files. So each release resumes the other's snapshots if both have the same list.
+/// A saved position counts files. So each release resumes the other's snapshots if both have the
+/// same list.
 async fn assert_snapshot_is_as_released(lake: &Lake) {
     let version = open(lake).await.unwrap().version;
-    let paths: Vec<_> =
-        live_files(lake, version, Order::ByTime).await.unwrap().into_iter().map(|file| file.path).collect();
+    let paths: Vec<_> = live_files(lake, version, Order::ByTime)
+        .await
+        .unwrap()
+        .into_iter()
+        .map(|file| file.path)
+        .collect();
     assert_eq!(paths, released_snapshot(lake, version).await);
 }
 
@@ -158,7 +229,8 @@ async fn assert_snapshot_is_as_released(lake: &Lake) {
 fn seeds_a_snapshot_of_compacted_files_has_the_order_of_the_commits() {
     for seed in seeds(0..2) {
         let history = async |world: &mut World| {
-            // Producers overlap and follow each other. Their clocks disagree, and some commit as a group.
+            // Producers overlap and follow each other. Their clocks disagree, and some commit as a
+            // group.
             for _round in 0..2 {
                 for _ in 0..4 {
                     world.produce_batches(Frozen::No, 3, SECOND).await;
@@ -166,18 +238,30 @@ fn seeds_a_snapshot_of_compacted_files_has_the_order_of_the_commits() {
                 }
                 sleep(10 * SECOND).await;
                 assert_snapshot_is_as_released(&world.lake).await;
-                assert_eq!(maintain(&world.lake, &compacting(4)).await.unwrap().compacted_files, 12);
+                assert_eq!(
+                    maintain(&world.lake, &compacting(4))
+                        .await
+                        .unwrap()
+                        .compacted_files,
+                    12
+                );
                 assert_snapshot_is_as_released(&world.lake).await;
             }
             vacuum(&world.bucket, &world.lake).await;
-            let consumer = Queue::from_checked(world.lake.clone()).consumer().start(StartAt::Earliest);
+            let consumer = Queue::from_checked(world.lake.clone())
+                .consumer()
+                .start(StartAt::Earliest);
             let mut consumer = consumer.open().await.unwrap();
             let order = world.bucket.lock().ledger.order.clone();
             assert_eq!(order.len(), 72);
             for number in order {
                 let message = consumer.receive().await.unwrap();
                 assert!(message.position().is_in_snapshot());
-                assert_eq!(str::from_utf8(message.data()).unwrap(), ledger::message(number), "seed {seed}");
+                assert_eq!(
+                    str::from_utf8(message.data()).unwrap(),
+                    ledger::message(number),
+                    "seed {seed}"
+                );
             }
             world.bucket.lock().ledger.forget_table();
         };
@@ -191,18 +275,37 @@ fn files_that_are_large_or_unreadable_keep_their_place_among_the_merged_ones() {
         let bucket = Arc::default();
         let (_connection, lake) = table(&bucket).await;
         let queue = Queue::from_checked(lake.clone());
-        let producer = queue.producer().schema(ids_and_mails()).open().await.unwrap();
+        let producer = queue
+            .producer()
+            .schema(ids_and_mails())
+            .open()
+            .await
+            .unwrap();
         for id in 0..8 {
             let mail = "a".repeat(if id == 2 { 4 << 20 } else { 1 });
-            producer.send(format!(r#"{{"id":{id},"mail":"{mail}"}}"#)).await.unwrap().await.unwrap();
+            producer
+                .send(format!(r#"{{"id":{id},"mail":"{mail}"}}"#))
+                .await
+                .unwrap()
+                .await
+                .unwrap();
         }
         let before = live_files(&lake, 8, Order::ByTime).await.unwrap();
         choose_stats_columns(&lake, "id").await;
         bucket.lock().denied = Some(before[4].path.clone().leak());
-        assert_eq!(maintain(&lake, &compacting(6)).await.unwrap().compacted_files, 5);
+        assert_eq!(
+            maintain(&lake, &compacting(6))
+                .await
+                .unwrap()
+                .compacted_files,
+            5
+        );
         bucket.lock().denied = None;
         let from = |id| json!({ "id": id });
-        assert_eq!(latest_bounds(&lake).await, [from(0), from(2), from(3), Value::Null, from(5)]);
+        assert_eq!(
+            latest_bounds(&lake).await,
+            [from(0), from(2), from(3), Value::Null, from(5)]
+        );
         assert_eq!(
             live_files(&lake, 10, Order::ByTime).await.unwrap()[1].path,
             before[2].path,
@@ -210,7 +313,10 @@ fn files_that_are_large_or_unreadable_keep_their_place_among_the_merged_ones() {
         );
         let operations = [9, 10].map(|version| lake.read_entry(version));
         let entries = futures::future::try_join_all(operations).await.unwrap();
-        assert!(format!("{entries:?}").contains("COMPACT AND REORDER"), "checksums would count it twice");
+        assert!(
+            format!("{entries:?}").contains("COMPACT AND REORDER"),
+            "checksums would count it twice"
+        );
         assert_eq!(
             live_files(&lake, 8, Order::ByTime).await.unwrap(),
             before,
@@ -218,10 +324,18 @@ fn files_that_are_large_or_unreadable_keep_their_place_among_the_merged_ones() {
         );
         assert_snapshot_is_as_released(&lake).await;
         vacuum(&bucket, &lake).await;
-        let mut consumer = queue.consumer().start(StartAt::Earliest).open().await.unwrap();
+        let mut consumer = queue
+            .consumer()
+            .start(StartAt::Earliest)
+            .open()
+            .await
+            .unwrap();
         for id in 0..8 {
             let rows = consumer.receive_batch(1).await.unwrap().rows().unwrap();
-            assert_eq!(s3mq_rows::Value::from_array(rows.column(0), 0), s3mq_rows::Value::Integer(id));
+            assert_eq!(
+                s3mq_rows::Value::from_array(rows.column(0), 0),
+                s3mq_rows::Value::Integer(id)
+            );
         }
         assert!(consumer.receive_timeout(SECOND).await.unwrap().is_none());
     });
@@ -229,11 +343,22 @@ fn files_that_are_large_or_unreadable_keep_their_place_among_the_merged_ones() {
 
 /// The number of actions in the last checkpoint, and its bytes.
 fn checkpoint_size(bucket: &Mutex<Bucket>) -> (i64, usize) {
-    let read = |name: &str| bucket.lock().objects[&format!("t/_delta_log/{name}")].body.clone();
+    let read = |name: &str| {
+        bucket.lock().objects[&format!("t/_delta_log/{name}")]
+            .body
+            .clone()
+    };
     let hint: Value = serde_json::from_slice(&read("_last_checkpoint")).unwrap();
     let file = read(&checkpoint_name(hint["version"].as_u64().unwrap()));
-    let actions = SerializedFileReader::new(file.clone()).unwrap().metadata().file_metadata().num_rows();
-    assert_eq!((&hint["size"], &hint["sizeInBytes"]), (&json!(actions), &json!(file.len())));
+    let actions = SerializedFileReader::new(file.clone())
+        .unwrap()
+        .metadata()
+        .file_metadata()
+        .num_rows();
+    assert_eq!(
+        (&hint["size"], &hint["sizeInBytes"]),
+        (&json!(actions), &json!(file.len()))
+    );
     (actions, file.len())
 }
 
@@ -251,8 +376,14 @@ fn a_queue_of_a_week_is_as_cheap_as_one_of_two_days() {
     run_seeded(0, async {
         let bucket = Arc::default();
         let (_connection, lake) = table(&bucket).await;
-        let options = RetentionOptions { retention: 30 * SECOND, compact: false, ..compacting(1_000) };
-        let mut producer = Producer::open(&lake, ProducerOptions::default()).await.unwrap();
+        let options = RetentionOptions {
+            retention: 30 * SECOND,
+            compact: false,
+            ..compacting(1_000)
+        };
+        let mut producer = Producer::open(&lake, ProducerOptions::default())
+            .await
+            .unwrap();
         let mut days = Vec::new();
         for round in 1..=7 * 4 {
             commit_batches(&mut producer, 20).await;
@@ -260,11 +391,15 @@ fn a_queue_of_a_week_is_as_cheap_as_one_of_two_days() {
             let requests = maintain(&lake, &options).await.unwrap().requests.total();
             let (actions, bytes) = checkpoint_size(&bucket);
             if round % 4 == 0 {
-                println!("day {}: {actions} actions, {bytes} bytes, {requests} requests", round / 4);
+                println!(
+                    "day {}: {actions} actions, {bytes} bytes, {requests} requests",
+                    round / 4
+                );
                 days.push(actions);
             }
         }
-        // The protocol, the metadata, the producer's transaction, its latest files, and those that the four rounds of a day removed.
+        // The protocol, the metadata, the producer's transaction, its latest files, and those that
+        // the four rounds of a day removed.
         assert_eq!(days[1..], [3 + 20 + 4 * 20; 6]);
     });
 }
@@ -274,8 +409,13 @@ fn a_checkpoint_names_a_removed_file_that_is_stored_or_may_only_be_unlisted() {
     run_seeded(0, async {
         let bucket = Arc::<Mutex<Bucket>>::default();
         let (_connection, lake) = table(&bucket).await;
-        let options = RetentionOptions { retention: 30 * 86_400 * SECOND, ..compacting(5) };
-        let mut producer = Producer::open(&lake, ProducerOptions::default()).await.unwrap();
+        let options = RetentionOptions {
+            retention: 30 * 86_400 * SECOND,
+            ..compacting(5)
+        };
+        let mut producer = Producer::open(&lake, ProducerOptions::default())
+            .await
+            .unwrap();
         commit_batches(&mut producer, 5).await;
         assert_eq!(maintain(&lake, &options).await.unwrap().compacted_files, 5);
         // After two days, the log still needs the merged files.

@@ -16,7 +16,11 @@ struct Quoting {
 #[async_trait::async_trait]
 impl HttpService for Quoting {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        if self.ignores_bare && request.headers().get("if-match").is_some_and(|tag| tag.as_bytes()[0] != b'"')
+        if self.ignores_bare
+            && request
+                .headers()
+                .get("if-match")
+                .is_some_and(|tag| tag.as_bytes()[0] != b'"')
         {
             request.headers_mut().remove("if-match");
         }
@@ -33,11 +37,16 @@ async fn bare_etags_are_used_only_if_the_store_refuses_stale_ones() {
     for ignores_bare in [false, true] {
         let bucket = Arc::default();
         let server = S3::default()
-            .start_in_front_of(Arc::new(Quoting { connection: Connection::open(&bucket), ignores_bare }))
+            .start_in_front_of(Arc::new(Quoting {
+                connection: Connection::open(&bucket),
+                ignores_bare,
+            }))
             .await;
-        // The first process meets the refusal when it renews the lease, and the second when it takes it.
+        // The first process meets the refusal when it renews the lease, and the second when it
+        // takes it.
         for generation in 1..=2 {
-            let config = Config::of_server(&server.endpoint(), BUCKET, ACCESS_KEY, SECRET_KEY).unwrap();
+            let config =
+                Config::of_server(&server.endpoint(), BUCKET, ACCESS_KEY, SECRET_KEY).unwrap();
             let store = Store::connect(config).await.unwrap();
             let held = async {
                 let lease = Lease::take(&store, "a/_s3mq/lease".into(), "me", SECOND).await?;

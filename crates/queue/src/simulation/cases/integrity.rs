@@ -5,7 +5,11 @@ use super::*;
 #[test]
 #[ignore = "slow"]
 fn a_backlog_outlasts_a_gateway_that_finds_nothing() {
-    for outage in [(404, "", Of::All), (404, "", Of::Reads), (404, "NoSuchKey", Of::ReadsOfDataFiles)] {
+    for outage in [
+        (404, "", Of::All),
+        (404, "", Of::Reads),
+        (404, "NoSuchKey", Of::ReadsOfDataFiles),
+    ] {
         each(async |world| {
             world.stream().await;
             world.freeze(Role::Consumer, Frozen::Now, 1);
@@ -58,7 +62,13 @@ fn a_rotten_file_is_reported_and_never_compacted() {
             keep_unacknowledged: false,
             clear_append_only: false,
         };
-        assert!(maintain(&world.lake, &options).await.unwrap().compacted_files > 0);
+        assert!(
+            maintain(&world.lake, &options)
+                .await
+                .unwrap()
+                .compacted_files
+                > 0
+        );
     });
 }
 
@@ -69,7 +79,11 @@ fn refused_messages_hold_no_others_back() {
         world.produce_batches(Frozen::No, 30, SECOND / 100).await;
         world.consume().await;
         sleep(20 * SECOND).await;
-        assert_eq!(world.bucket.lock().ledger.acknowledged.len(), 75, "all but every sixth");
+        assert_eq!(
+            world.bucket.lock().ledger.acknowledged.len(),
+            75,
+            "all but every sixth"
+        );
     });
 }
 
@@ -77,14 +91,29 @@ fn refused_messages_hold_no_others_back() {
 fn messages_that_take_long_to_fail_leave_time_for_new_ones() {
     each(async |world| {
         world.produce_batches(Frozen::No, 20, SECOND / 100).await;
-        let options =
-            SubscriptionOptions { subscription_type: world.subscription_type, ..Default::default() };
-        let mut subscription = Subscription::open(&world.lake, name(), options).await.unwrap();
+        let options = SubscriptionOptions {
+            subscription_type: world.subscription_type,
+            ..Default::default()
+        };
+        let mut subscription = Subscription::open(&world.lake, name(), options)
+            .await
+            .unwrap();
         let since = Instant::now();
         while world.bucket.lock().ledger.acknowledged.len() < 40 {
-            assert!(since.elapsed() < 30 * SECOND, "{:?}", world.bucket.lock().ledger.acknowledged);
-            let Delivery::Messages(one) = subscription.receive_ahead(1, 64).await.unwrap() else { continue };
-            let number = world.bucket.lock().ledger.delivered(one.iter().next().unwrap()).unwrap();
+            assert!(
+                since.elapsed() < 30 * SECOND,
+                "{:?}",
+                world.bucket.lock().ledger.acknowledged
+            );
+            let Delivery::Messages(one) = subscription.receive_ahead(1, 64).await.unwrap() else {
+                continue;
+            };
+            let number = world
+                .bucket
+                .lock()
+                .ledger
+                .delivered(one.iter().next().unwrap())
+                .unwrap();
             sleep(SECOND / 10).await;
             if number < 20 {
                 subscription.nack(one);
@@ -97,7 +126,11 @@ fn messages_that_take_long_to_fail_leave_time_for_new_ones() {
     });
 }
 
-async fn gather(subscription: &mut Subscription, count: usize, patience: Duration) -> Vec<Messages> {
+async fn gather(
+    subscription: &mut Subscription,
+    count: usize,
+    patience: Duration,
+) -> Vec<Messages> {
     let (mut gathered, deadline) = (Vec::new(), Instant::now() + patience);
     while gathered.len() < count
         && let Ok(delivery) = tokio::time::timeout_at(deadline, subscription.receive(1)).await
@@ -114,11 +147,18 @@ fn a_message_is_tried_alone_unless_its_handler_waits_for_more_for_minutes() {
     for (patience, expected) in [(20 * SECOND, 1), (400 * SECOND, 3)] {
         simulate(0, async |world| {
             world.produce_batches(Frozen::No, 1, SECOND).await;
-            let options = SubscriptionOptions { max_redeliveries: Some(1), ..Default::default() };
-            let mut first = Subscription::open(&world.lake, name(), options.clone()).await.unwrap();
+            let options = SubscriptionOptions {
+                max_redeliveries: Some(1),
+                ..Default::default()
+            };
+            let mut first = Subscription::open(&world.lake, name(), options.clone())
+                .await
+                .unwrap();
             assert_eq!(gather(&mut first, 3, patience).await.len(), 3);
             first.close_with(CloseReason::Failed).await.unwrap();
-            let mut second = Subscription::open(&world.lake, name(), options).await.unwrap();
+            let mut second = Subscription::open(&world.lake, name(), options)
+                .await
+                .unwrap();
             assert_eq!(gather(&mut second, 3, patience).await.len(), expected);
             second.close().await.unwrap();
         })
@@ -128,14 +168,18 @@ fn a_message_is_tried_alone_unless_its_handler_waits_for_more_for_minutes() {
 
 #[test]
 fn an_entry_that_arrives_changed_once_skips_nothing() {
-    let changes: [fn(&str) -> String; 2] =
-        [|entry| entry.replace(".parquet", ".parquez"), |entry| entry.replace("{\"add\"", "{\"adz\"")];
+    let changes: [fn(&str) -> String; 2] = [
+        |entry| entry.replace(".parquet", ".parquez"),
+        |entry| entry.replace("{\"add\"", "{\"adz\""),
+    ];
     for change in changes {
         simulate(0, async |world| {
             world.produce_batches(Frozen::No, 1, SECOND).await;
             sleep(5 * SECOND).await;
             let (connection, lake) = table(&world.bucket).await;
-            let mut consumer = Consumer::open(&lake, ConsumerOptions::default()).await.unwrap();
+            let mut consumer = Consumer::open(&lake, ConsumerOptions::default())
+                .await
+                .unwrap();
             while !matches!(consumer.next().await.unwrap(), Received::End(_)) {}
             connection.freeze(Frozen::Now);
             world.produce_batches(Frozen::No, 1, SECOND).await;
@@ -144,7 +188,8 @@ fn an_entry_that_arrives_changed_once_skips_nothing() {
             connection.freeze(Frozen::No);
             let error = consumer.next().await.unwrap_err();
             assert!(
-                error.kind() != ErrorKind::Broken && error.to_string().contains("two answers differ"),
+                error.kind() != ErrorKind::Broken
+                    && error.to_string().contains("two answers differ"),
                 "{error}"
             );
         })
@@ -158,13 +203,29 @@ fn a_file_that_was_replaced_by_another_is_reported() {
         world.produce_batches(Frozen::No, 2, SECOND).await;
         sleep(5 * SECOND).await;
         let intact = world.bucket.lock().objects.clone();
-        let files: Vec<_> = intact.keys().filter(|key| key.ends_with(".parquet")).collect();
-        world.bucket.lock().objects.insert(files[0].clone(), intact[files[1]].clone());
-        let mut consumer = Consumer::open(&world.lake, ConsumerOptions::default()).await.unwrap();
-        let both = [consumer.next().await.unwrap(), consumer.next().await.unwrap()];
+        let files: Vec<_> = intact
+            .keys()
+            .filter(|key| key.ends_with(".parquet"))
+            .collect();
+        world
+            .bucket
+            .lock()
+            .objects
+            .insert(files[0].clone(), intact[files[1]].clone());
+        let mut consumer = Consumer::open(&world.lake, ConsumerOptions::default())
+            .await
+            .unwrap();
+        let both = [
+            consumer.next().await.unwrap(),
+            consumer.next().await.unwrap(),
+        ];
         let is_reported =
             |one: &Received| matches!(one, Received::Lost(lost) if files[0].ends_with(&lost.path));
-        assert_eq!(both.iter().filter(|one| is_reported(one)).count(), 1, "{both:?}");
+        assert_eq!(
+            both.iter().filter(|one| is_reported(one)).count(),
+            1,
+            "{both:?}"
+        );
         world.bucket.lock().objects = intact.clone();
     })
     .unwrap();

@@ -36,13 +36,19 @@ impl Service {
                 };
                 if let Delivery::Messages(one) = delivery {
                     let numbers = ledger::messages_in(one.iter().next().unwrap());
-                    numbers.into_iter().for_each(|number| bucket.lock().ledger.acknowledge(number));
+                    numbers
+                        .into_iter()
+                        .for_each(|number| bucket.lock().ledger.acknowledge(number));
                     subscription.ack(&one);
                     times.lock().push(Instant::now());
                 }
             }
         });
-        Self { received, stop, task }
+        Self {
+            received,
+            stop,
+            task,
+        }
     }
 
     async fn close(self) {
@@ -61,7 +67,11 @@ impl World {
         let waiting = self.bucket.lock().ledger.missing();
         sleep(time).await;
         let missing = self.bucket.lock().ledger.missing();
-        assert!(waiting.iter().all(|number| !missing.contains(number)), "{}", self.subscription_type);
+        assert!(
+            waiting.iter().all(|number| !missing.contains(number)),
+            "{}",
+            self.subscription_type
+        );
     }
 
     /// How many requests with each of these texts are sent within this time.
@@ -69,7 +79,12 @@ impl World {
         let before = self.bucket.lock().requests.len();
         sleep(time).await;
         let requests = &self.bucket.lock().requests[before..];
-        texts.map(|text| requests.iter().filter(|request| request.contains(text)).count())
+        texts.map(|text| {
+            requests
+                .iter()
+                .filter(|request| request.contains(text))
+                .count()
+        })
     }
 }
 
@@ -95,7 +110,11 @@ fn messages_flow_soon_after_a_consumer_has_joined_or_closed() {
         sleep(SECOND * world.random.random_range(200..220) / 10).await;
         // Either the coordinator or another member closes.
         let closes_first = !world.subscription_type.has_members() || world.random.random_bool(0.5);
-        let (closing, staying) = if closes_first { (first, second) } else { (second, first) };
+        let (closing, staying) = if closes_first {
+            (first, second)
+        } else {
+            (second, first)
+        };
         closing.close().await;
         sleep(SECOND).await;
         world.flows_within(SOON - SECOND).await;
@@ -148,9 +167,18 @@ fn the_messages_of_a_killed_consumer_move_after_its_lease() {
         world.upset("the first consumer is killed");
         first.task.abort();
         sleep(LONG_LEASE / 2).await;
-        assert!(!world.bucket.lock().ledger.missing().is_empty(), "its lease holds");
-        let leases = if world.subscription_type.has_members() { 2 } else { 1 };
-        world.flows_within(leases * LONG_LEASE - LONG_LEASE / 2 + SOON).await;
+        assert!(
+            !world.bucket.lock().ledger.missing().is_empty(),
+            "its lease holds"
+        );
+        let leases = if world.subscription_type.has_members() {
+            2
+        } else {
+            1
+        };
+        world
+            .flows_within(leases * LONG_LEASE - LONG_LEASE / 2 + SOON)
+            .await;
         second.close().await;
     });
 }
@@ -162,10 +190,15 @@ fn idle_consumers_write_only_to_renew_and_seldom_list() {
         world.produce(Frozen::No).await;
         let services = [Service::start(world).await, Service::start(world).await];
         sleep(2 * LONG_LEASE).await;
-        let [puts, of_members, of_the_log] =
-            world.count(4 * LONG_LEASE, [": PUT ", "%2Fmembers%2F", "_delta_log%2F"]).await;
+        let [puts, of_members, of_the_log] = world
+            .count(4 * LONG_LEASE, [": PUT ", "%2Fmembers%2F", "_delta_log%2F"])
+            .await;
         // With members, there is a third lease: the coordinator's.
-        let (leases, readers) = if world.subscription_type.has_members() { (3, 2) } else { (1, 1) };
+        let (leases, readers) = if world.subscription_type.has_members() {
+            (3, 2)
+        } else {
+            (1, 1)
+        };
         assert!(puts <= 12 * leases, "{puts}");
         assert!(of_members <= 4, "{of_members}");
         assert!((2..=3 * readers).contains(&of_the_log), "{of_the_log}");

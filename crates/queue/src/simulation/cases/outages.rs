@@ -1,4 +1,5 @@
-//! Producers that continue after an outage, while the PUTs that they gave up reach the store at any time.
+//! Producers that continue after an outage, while the PUTs that they gave up reach the store at any
+//! time.
 
 use futures::future::join_all;
 
@@ -18,19 +19,31 @@ impl World {
     async fn service(&mut self, group_commit: bool, continues: bool) -> Service {
         let (connection, lake) = table_with_timeouts(&self.bucket, STALL_TIMEOUT).await;
         let queue = Queue::from_checked(lake);
-        let producer = queue.producer().group_commit(group_commit).continue_after_outage(continues);
-        Service { connection, producer: producer.open().await.unwrap(), queue, sent: Vec::new() }
+        let producer = queue
+            .producer()
+            .group_commit(group_commit)
+            .continue_after_outage(continues);
+        Service {
+            connection,
+            producer: producer.open().await.unwrap(),
+            queue,
+            sent: Vec::new(),
+        }
     }
 
     async fn send(&mut self, service: &mut Service) -> Confirmation {
-        let confirmation = service.producer.send(ledger::message(self.next_message)).await.unwrap();
+        let confirmation = service
+            .producer
+            .send(ledger::message(self.next_message))
+            .await
+            .unwrap();
         service.sent.push((self.next_message, confirmation.clone()));
         self.next_message += 1;
         confirmation
     }
 
-    /// Closes a producer, and checks what it has reported against the log. Returns how many of its messages
-    /// have failed, and how many of these are committed.
+    /// Closes a producer, and checks what it has reported against the log. Returns how many of its
+    /// messages have failed, and how many of these are committed.
     async fn check(&self, Service { producer, sent, .. }: &Service) -> (usize, usize) {
         let closed = producer.close().await;
         let versions = join_all(sent.iter().map(|(_, confirmation)| confirmation.version())).await;
@@ -53,9 +66,17 @@ impl World {
         }
         let own = |number: &&u64| sent.iter().any(|(sent, _)| sent == *number);
         let order = Vec::from_iter(ledger.order.iter().filter(own).copied());
-        ledger.require(order.is_sorted(), || format!("a producer's messages come as {order:?}"));
-        let first = versions.iter().take_while(|version| version.is_ok()).count() as u64;
-        assert_eq!((producer.committed_messages(), producer.pending_messages()), (first, 0));
+        ledger.require(order.is_sorted(), || {
+            format!("a producer's messages come as {order:?}")
+        });
+        let first = versions
+            .iter()
+            .take_while(|version| version.is_ok())
+            .count() as u64;
+        assert_eq!(
+            (producer.committed_messages(), producer.pending_messages()),
+            (first, 0)
+        );
         assert_eq!(closed.is_err(), failed > 0, "{closed:?}");
         (failed, committed_anyway)
     }
@@ -71,7 +92,8 @@ async fn cut_off_at_random(world: &mut World, totals: &Mutex<(usize, usize)>) {
         services.push(world.service(group_commit, true).await);
     }
     world.consume().await;
-    // Some PUTs are applied at once, and only their answers are lost. Others come after the next epoch has begun.
+    // Some PUTs are applied at once, and only their answers are lost. Others come after the next
+    // epoch has begun.
     let lands = *[0.0, 0.05, 0.5].choose(&mut world.random).unwrap();
     let mut back_at = [0; 3];
     for tick in 0..100 {
@@ -81,7 +103,9 @@ async fn cut_off_at_random(world: &mut World, totals: &Mutex<(usize, usize)>) {
             } else if (*back_at..50).contains(&tick) && world.random.random_bool(0.08) {
                 *back_at = tick + world.random.random_range(15..40);
                 let requests = world.random.random_range(0..4);
-                world.history.push(format!("ticks {tick}..{back_at}: cut off after {requests} requests"));
+                world.history.push(format!(
+                    "ticks {tick}..{back_at}: cut off after {requests} requests"
+                ));
                 service.connection.cut_off_after(requests);
             }
             if world.random.random_bool(0.5) {
@@ -90,8 +114,15 @@ async fn cut_off_at_random(world: &mut World, totals: &Mutex<(usize, usize)>) {
         }
         sleep(SECOND * world.random.random_range(200..400) / 1_000).await;
         let late = world.bucket.lock().late_puts.len();
-        if late > 0 && world.random.random_bool(if tick < 70 { lands } else { 1.0 }) {
-            world.bucket.lock().apply_late_put(world.random.random_range(0..late));
+        if late > 0
+            && world
+                .random
+                .random_bool(if tick < 70 { lands } else { 1.0 })
+        {
+            world
+                .bucket
+                .lock()
+                .apply_late_put(world.random.random_range(0..late));
         }
     }
     for service in &mut services {
@@ -109,7 +140,14 @@ fn seeds_a_message_that_has_failed_is_never_committed_twice_or_after_a_later_one
     let (totals, seeds) = (Mutex::default(), seeds(0..4));
     for seed in seeds.clone().step_by(2) {
         let bucket = simulate(seed, async |world| cut_off_at_random(world, &totals).await);
-        assert_eq!(bucket.unwrap_or_else(|problem| panic!("{problem}")).ledger.lost_files.len(), 0);
+        assert_eq!(
+            bucket
+                .unwrap_or_else(|problem| panic!("{problem}"))
+                .ledger
+                .lost_files
+                .len(),
+            0
+        );
     }
     let (failed, committed_anyway) = totals.into_inner();
     println!("{failed} messages failed, and {committed_anyway} of them were committed");
@@ -119,14 +157,20 @@ fn seeds_a_message_that_has_failed_is_never_committed_twice_or_after_a_later_one
 #[test]
 fn a_leader_commits_no_file_of_an_epoch_that_has_ended() {
     simulate(0, async |world| {
-        let (mut leader, mut service) = (world.service(true, false).await, world.service(true, true).await);
+        let (mut leader, mut service) = (
+            world.service(true, false).await,
+            world.service(true, true).await,
+        );
         service.connection.cut_off_after(0);
         world.send(&mut service).await.await.unwrap_err();
         service.connection.reconnect();
         world.send(&mut service).await.await.unwrap();
         world.bucket.lock().apply_late_put(0);
         world.send(&mut leader).await.await.unwrap();
-        assert_eq!((world.check(&service).await, world.check(&leader).await), ((1, 0), (0, 0)));
+        assert_eq!(
+            (world.check(&service).await, world.check(&leader).await),
+            ((1, 0), (0, 0))
+        );
     })
     .unwrap();
 }
@@ -166,11 +210,18 @@ fn each_message_fails_in_its_own_time_and_flush_and_close_report_it() {
         let mut waits = Vec::new();
         for _ in 0..40 {
             let (confirmation, since) = (world.send(&mut service).await, Instant::now());
-            waits.push(tokio::spawn(async move { (confirmation.await.is_err(), since.elapsed()) }));
+            waits.push(tokio::spawn(async move {
+                (confirmation.await.is_err(), since.elapsed())
+            }));
             sleep(SECOND / 2).await;
         }
         let error = service.producer.flush().await.unwrap_err();
-        assert!(error.to_string().starts_with("40 messages have failed: the store has"), "{error}");
+        assert!(
+            error
+                .to_string()
+                .starts_with("40 messages have failed: the store has"),
+            "{error}"
+        );
         for (has_failed, waited) in join_all(waits).await.into_iter().map(Result::unwrap) {
             assert!(
                 has_failed && (STALL_TIMEOUT..STALL_TIMEOUT + 2 * SECOND).contains(&waited),
@@ -182,7 +233,10 @@ fn each_message_fails_in_its_own_time_and_flush_and_close_report_it() {
         let last = world.send(&mut service).await;
         service.producer.flush().await.unwrap();
         let together = |index: usize| service.sent[index].1.clone().and(last.clone());
-        assert_eq!(together(0).version().await.unwrap(), last.version().await.unwrap());
+        assert_eq!(
+            together(0).version().await.unwrap(),
+            last.version().await.unwrap()
+        );
         assert!(together(1).and(last.clone()).await.is_err() && !together(1).is_committed());
         assert_eq!(world.check(&service).await, (40, 0));
     })
@@ -197,8 +251,15 @@ fn closing_during_an_outage_ends_with_the_last_message() {
         world.send(&mut service).await;
         sleep(2 * STALL_TIMEOUT).await;
         world.send(&mut service).await;
-        let closed = timeout(STALL_TIMEOUT + SECOND, service.producer.close()).await.unwrap();
-        assert!(closed.unwrap_err().to_string().starts_with("2 messages have failed"));
+        let closed = timeout(STALL_TIMEOUT + SECOND, service.producer.close())
+            .await
+            .unwrap();
+        assert!(
+            closed
+                .unwrap_err()
+                .to_string()
+                .starts_with("2 messages have failed")
+        );
     })
     .unwrap();
 }
@@ -256,19 +317,28 @@ fn a_message_that_a_leader_has_committed_during_the_outage_is_not_sent_again() {
 #[test]
 fn by_default_an_outage_ends_a_producer_and_a_refusal_ends_any() {
     simulate(0, async |world| {
-        for (continues, outage) in
-            [(false, (503, "SlowDown", Of::All)), (true, (403, "AccessDenied", Of::All))]
-        {
+        for (continues, outage) in [
+            (false, (503, "SlowDown", Of::All)),
+            (true, (403, "AccessDenied", Of::All)),
+        ] {
             let mut service = world.service(false, continues).await;
             world.bucket.lock().outage = Some(outage);
-            let error = world.send(&mut service).await.await.unwrap_err().to_string();
+            let error = world
+                .send(&mut service)
+                .await
+                .await
+                .unwrap_err()
+                .to_string();
             world.bucket.lock().outage = None;
             let producer = service.producer;
             assert_eq!(producer.send("a").await.unwrap_err().to_string(), error);
             for _ in 0..2 {
                 assert_eq!(producer.flush().await.unwrap_err().to_string(), error);
             }
-            assert_eq!((producer.committed_messages(), producer.pending_messages()), (0, 1));
+            assert_eq!(
+                (producer.committed_messages(), producer.pending_messages()),
+                (0, 1)
+            );
         }
     })
     .unwrap();

@@ -1,4 +1,5 @@
-//! Processes that each live for less than a lease, as cron jobs do, replace a killed holder and spare a living one.
+//! Processes that each live for less than a lease, as cron jobs do, replace a killed holder and
+//! spare a living one.
 
 use super::*;
 use crate::table::key_forms::MAINTAINER;
@@ -17,7 +18,8 @@ fn with_each_lease(history: impl AsyncFn(&mut World) + Copy) {
 }
 
 impl World {
-    /// Kills two consumers, leaves them a backlog, and waits until 10 s after their leases have run out.
+    /// Kills two consumers, leaves them a backlog, and waits until 10 s after their leases have run
+    /// out.
     async fn leave_killed_consumers(&mut self) {
         self.produce_batches(Frozen::No, 1, SECOND).await;
         self.consume().await;
@@ -30,15 +32,22 @@ impl World {
 
     /// The keys of the leases that have a holder.
     fn held_leases(&self) -> Vec<String> {
-        let is_held =
-            |body| serde_json::from_slice(body).is_ok_and(|record: Value| record["holder"].is_string());
+        let is_held = |body| {
+            serde_json::from_slice(body).is_ok_and(|record: Value| record["holder"].is_string())
+        };
         let objects = self.bucket.lock().objects.clone();
-        objects.iter().filter(|(_, object)| is_held(&object.body)).map(|(key, _)| key.clone()).collect()
+        objects
+            .iter()
+            .filter(|(_, object)| is_held(&object.body))
+            .map(|(key, _)| key.clone())
+            .collect()
     }
 
     fn subscriber(&self) -> SubscriptionBuilder {
         let builder = Queue::from_checked(self.lake.clone()).subscription("s");
-        builder.subscription_type(self.subscription_type).lease(self.lease)
+        builder
+            .subscription_type(self.subscription_type)
+            .lease(self.lease)
     }
 }
 
@@ -49,7 +58,12 @@ fn a_worker_gets_the_messages_of_killed_consumers_before_it_finds_none() {
         world.leave_killed_consumers().await;
         world.work().await;
         sleep(6 * SECOND).await;
-        assert_eq!(world.bucket.lock().ledger.missing(), [0; 0], "{}", world.subscription_type);
+        assert_eq!(
+            world.bucket.lock().ledger.missing(),
+            [0; 0],
+            "{}",
+            world.subscription_type
+        );
         assert_eq!(world.held_leases(), [""; 0]);
     });
 }
@@ -62,7 +76,12 @@ fn a_worker_gets_the_messages_although_the_dates_make_the_lease_seem_younger() {
         world.bucket.lock().ahead_ms -= 8_000;
         world.work().await;
         sleep(15 * SECOND).await;
-        assert_eq!(world.bucket.lock().ledger.missing(), [0; 0], "{}", world.subscription_type);
+        assert_eq!(
+            world.bucket.lock().ledger.missing(),
+            [0; 0],
+            "{}",
+            world.subscription_type
+        );
     });
 }
 
@@ -74,7 +93,13 @@ fn workers_that_start_together_all_wait_for_the_killed_members_slots() {
             world.leave_killed_consumers().await;
             let first_message = async || {
                 let mut subscription = world.subscriber().open().await.unwrap();
-                assert!(subscription.receive_timeout(SECOND / 2).await.unwrap().is_some());
+                assert!(
+                    subscription
+                        .receive_timeout(SECOND / 2)
+                        .await
+                        .unwrap()
+                        .is_some()
+                );
                 subscription
             };
             let (first, second) = tokio::join!(first_message(), first_message());
@@ -88,14 +113,20 @@ fn workers_that_start_together_all_wait_for_the_killed_members_slots() {
 fn a_living_consumer_keeps_its_lease_although_the_stores_nodes_disagree() {
     with_each_lease(async |world| {
         world.stream().await;
-        // The lease is long enough that the holder doesn't renew it while a worker waits for two seconds.
-        let lease = Lease::take(world.lake.store(), "lease".into(), "first", 9 * SECOND).await.unwrap();
+        // The lease is long enough that the holder doesn't renew it while a worker waits for two
+        // seconds.
+        let lease = Lease::take(world.lake.store(), "lease".into(), "first", 9 * SECOND)
+            .await
+            .unwrap();
         world.bucket.lock().written_behind_ms = 10_000;
         for _ in 0..4 {
             world.work().await;
             sleep(3 * SECOND + SECOND / 5).await;
             let second = Lease::take(world.lake.store(), "lease".into(), "second", SECOND).await;
-            assert!(matches!(second, Err(CoreError::LeaseHeld { .. })), "{second:?}");
+            assert!(
+                matches!(second, Err(CoreError::LeaseHeld { .. })),
+                "{second:?}"
+            );
         }
         world.collect();
         lease.release().await;
@@ -127,13 +158,18 @@ fn a_living_consumer_keeps_its_lease_against_a_worker_that_starts_as_an_outage_e
 fn a_holder_whose_retries_have_ended_renews_soon_after_an_outage() {
     simulate(0, async |world| {
         let (_connection, lake) = table_with_timeouts(&world.bucket, SECOND).await;
-        let _held = Lease::take(lake.store(), "lease".into(), "first", LONG_LEASE).await.unwrap();
+        let _held = Lease::take(lake.store(), "lease".into(), "first", LONG_LEASE)
+            .await
+            .unwrap();
         for seconds in [70, 75, 80] {
             world.bucket.lock().outage = Some((503, "ServiceUnavailable", Of::All));
             sleep(seconds * SECOND).await;
             world.bucket.lock().outage = None;
             let second = Lease::take(world.lake.store(), "lease".into(), "second", SECOND).await;
-            assert!(matches!(second, Err(CoreError::LeaseHeld { .. })), "{second:?}");
+            assert!(
+                matches!(second, Err(CoreError::LeaseHeld { .. })),
+                "{second:?}"
+            );
         }
     })
     .unwrap();
@@ -146,10 +182,19 @@ fn the_old_lock_of_a_killed_bench_is_taken_in_two_seconds_unless_it_has_no_date(
             drop(lock_prefix(&world.lake, "killed").await.unwrap());
             sleep(41 * SECOND).await;
             if !has_date {
-                world.bucket.lock().objects.values_mut().for_each(|object| object.written_ms = 0);
+                world
+                    .bucket
+                    .lock()
+                    .objects
+                    .values_mut()
+                    .for_each(|object| object.written_ms = 0);
             }
             let began = Instant::now();
-            lock_prefix(&world.lake, "next").await.unwrap().release().await;
+            lock_prefix(&world.lake, "next")
+                .await
+                .unwrap()
+                .release()
+                .await;
             assert_eq!(began.elapsed().as_secs(), seconds);
         }
         world.bucket.lock().objects.clear();
@@ -170,7 +215,11 @@ fn opening_a_subscription_leaves_no_lease_wherever_it_is_cancelled() {
                 }
                 leases_released().await;
                 assert_eq!(world.held_leases(), [""; 0], "after {ms} ms");
-                world.bucket.lock().objects.retain(|key, _| !key.contains("/subscriptions/"));
+                world
+                    .bucket
+                    .lock()
+                    .objects
+                    .retain(|key, _| !key.contains("/subscriptions/"));
             }
             panic!("it never opens");
         })
@@ -181,9 +230,15 @@ fn opening_a_subscription_leaves_no_lease_wherever_it_is_cancelled() {
 #[test]
 fn a_producer_that_closes_during_a_round_of_retention_releases_its_lease() {
     simulate(0, async |world| {
-        let builder = Queue::from_checked(world.lake.clone()).producer().retention(RETENTION);
+        let builder = Queue::from_checked(world.lake.clone())
+            .producer()
+            .retention(RETENTION);
         let producer = builder.keep_unacknowledged(true).open().await.unwrap();
-        while !world.held_leases().iter().any(|key| key.ends_with(MAINTAINER)) {
+        while !world
+            .held_leases()
+            .iter()
+            .any(|key| key.ends_with(MAINTAINER))
+        {
             sleep(SECOND / 10).await;
         }
         producer.close().await.unwrap();

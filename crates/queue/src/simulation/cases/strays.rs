@@ -15,9 +15,14 @@ fn a_commit_that_strays_into_the_next_table_leaves_it_whole() {
         sleep(5 * SECOND).await;
         world.thaw().await;
         let versions = world.versions();
-        assert!(world.bucket.lock().ledger.has_strayed && versions.len() > 5, "{versions:?}");
+        assert!(
+            world.bucket.lock().ledger.has_strayed && versions.len() > 5,
+            "{versions:?}"
+        );
         assert_eq!(versions, Vec::from_iter(0..versions.len() as u64));
-        let mut consumer = Consumer::open(&world.lake, ConsumerOptions::default()).await.unwrap();
+        let mut consumer = Consumer::open(&world.lake, ConsumerOptions::default())
+            .await
+            .unwrap();
         consumer.ask();
         while let Some(received) = consumer.next_or_nothing().await.unwrap() {
             assert!(!matches!(received, Received::Lost(_)), "{received:?}");
@@ -35,11 +40,15 @@ fn a_commit_that_strays_far_beyond_the_end_of_the_next_table_is_taken_back() {
         let mut old = Committer::after(frozen, 5_000, s3mq_clock::BootInstant::now());
         connection.freeze(Frozen::BeforeACommit);
         let id = random::id();
-        let commit = tokio::spawn(async move { old.commit(commit_of_nothing(id, 0).into(), id).await });
+        let commit =
+            tokio::spawn(async move { old.commit(commit_of_nothing(id, 0).into(), id).await });
         world.produce_batches(Frozen::No, 1, SECOND).await;
         sleep(5 * SECOND).await;
         connection.freeze(Frozen::No);
-        assert!(matches!(commit.await.unwrap(), Err(CoreError::MadeAnew { .. })));
+        assert!(matches!(
+            commit.await.unwrap(),
+            Err(CoreError::MadeAnew { .. })
+        ));
         assert!(world.bucket.lock().ledger.has_strayed);
         assert_eq!(world.versions(), [0, 1, 2]);
     })
@@ -69,7 +78,10 @@ fn a_checkpoint_that_strays_into_the_next_table_is_taken_back() {
         next.retain(|key, _| !key.contains("checkpoint"));
         world.fill().await;
         world.bucket.lock().replaced = Some(("3.checkpoint.parquet", next.clone()));
-        make_checkpoint(&world.lake, 3, CheckpointOptions::default()).await.1.unwrap_err();
+        make_checkpoint(&world.lake, 3, CheckpointOptions::default())
+            .await
+            .1
+            .unwrap_err();
         assert!(world.take_table().keys().eq(next.keys()));
     })
     .unwrap();
@@ -79,7 +91,10 @@ fn a_checkpoint_that_strays_into_the_next_table_is_taken_back() {
 fn log_cleanup_deletes_nothing_of_the_next_table() {
     simulate(0, async |world| {
         world.fill().await;
-        make_checkpoint(&world.lake, 5, CheckpointOptions::default()).await.1.unwrap();
+        make_checkpoint(&world.lake, 5, CheckpointOptions::default())
+            .await
+            .1
+            .unwrap();
         let old = world.take_table();
         advance(20 * RETENTION).await;
         world.fill().await;
@@ -90,7 +105,11 @@ fn log_cleanup_deletes_nothing_of_the_next_table() {
         world.round(false).await;
         assert!(world.bucket.lock().replaced.is_none());
         let left = world.take_table();
-        assert!(next.keys().all(|key| left.contains_key(key)), "{:?}", left.keys());
+        assert!(
+            next.keys().all(|key| left.contains_key(key)),
+            "{:?}",
+            left.keys()
+        );
     })
     .unwrap();
 }
@@ -99,10 +118,17 @@ fn log_cleanup_deletes_nothing_of_the_next_table() {
 fn a_transaction_that_strays_into_the_next_table_is_set_back() {
     simulate(0, async |world| {
         let (connection, lake) = table(&world.bucket).await;
-        let options = || ProducerOptions { columns: vec![OptionalColumn::Key], ..ProducerOptions::default() };
+        let options = || ProducerOptions {
+            columns: vec![OptionalColumn::Key],
+            ..ProducerOptions::default()
+        };
         let mut old = TransactionalProducer::open(&lake, options()).await.unwrap();
         let from = |done: i64| {
-            [Transaction { app_id: "copy", expected: (done > 0).then_some(done), next: done + 1 }]
+            [Transaction {
+                app_id: "copy",
+                expected: (done > 0).then_some(done),
+                next: done + 1,
+            }]
         };
         for done in 0..4 {
             old.append(Batch::default(), &from(done)).await.unwrap();
@@ -114,9 +140,14 @@ fn a_transaction_that_strays_into_the_next_table_is_set_back() {
         world.produce_batches(Frozen::No, 1, SECOND).await;
         sleep(5 * SECOND).await;
         connection.freeze(Frozen::No);
-        assert!(matches!(stray.await.unwrap(), Err(CoreError::MadeAnew { .. })));
+        assert!(matches!(
+            stray.await.unwrap(),
+            Err(CoreError::MadeAnew { .. })
+        ));
         for _ in 0..2 {
-            let mut new = TransactionalProducer::open(&world.lake, options()).await.unwrap();
+            let mut new = TransactionalProducer::open(&world.lake, options())
+                .await
+                .unwrap();
             assert_eq!(new.last_txns(["copy"]).await.unwrap(), [None]);
             // Beyond the newest entries, it is the kernel that finds them.
             world.produce_batches(Frozen::No, 30, SECOND / 100).await;
@@ -129,14 +160,22 @@ fn a_transaction_that_strays_into_the_next_table_is_set_back() {
 #[test]
 fn rows_that_stray_into_the_next_table_stay_only_if_it_has_their_columns() {
     let columns = |kind| {
-        Schema::from_json(format!(r#"{{"type":"struct","fields":[{{"name":"id","type":"{kind}"}}]}}"#)).ok()
+        Schema::from_json(format!(
+            r#"{{"type":"struct","fields":[{{"name":"id","type":"{kind}"}}]}}"#
+        ))
+        .ok()
     };
     for (next, files) in [(columns("long"), 1), (columns("string"), 0), (None, 0)] {
         run_seeded(0, async {
             let bucket = Arc::default();
             let (connection, lake) = table(&bucket).await;
-            let options = |schema| ProducerOptions { schema, ..ProducerOptions::default() };
-            let mut old = TransactionalProducer::open(&lake, options(columns("long"))).await.unwrap();
+            let options = |schema| ProducerOptions {
+                schema,
+                ..ProducerOptions::default()
+            };
+            let mut old = TransactionalProducer::open(&lake, options(columns("long")))
+                .await
+                .unwrap();
             let mut rows = Batch::new(columns("long").as_ref());
             rows.try_push(br#"{"id":1}"#).unwrap();
             connection.freeze(Frozen::BeforeACommit);
@@ -144,11 +183,19 @@ fn rows_that_stray_into_the_next_table_stay_only_if_it_has_their_columns() {
             sleep(SECOND).await;
             let (_connection, lake) = table(&bucket).await;
             delete_tables(std::slice::from_ref(&lake)).await.unwrap();
-            TransactionalProducer::open(&lake, options(next)).await.unwrap();
+            TransactionalProducer::open(&lake, options(next))
+                .await
+                .unwrap();
             sleep(5 * SECOND).await;
             connection.freeze(Frozen::No);
-            assert!(matches!(stray.await.unwrap(), Err(CoreError::MadeAnew { .. })));
-            assert_eq!(live_files(&lake, 2, Order::ByTime).await.unwrap().len(), files);
+            assert!(matches!(
+                stray.await.unwrap(),
+                Err(CoreError::MadeAnew { .. })
+            ));
+            assert_eq!(
+                live_files(&lake, 2, Order::ByTime).await.unwrap().len(),
+                files
+            );
         });
     }
 }

@@ -1,5 +1,5 @@
-//! Histories in which nothing breaks, but ordinary features meet. Each has promises that hold only on a healthy store, such
-//! as bounds on time, requests and attempts.
+//! Histories in which nothing breaks, but ordinary features meet. Each has promises that hold only
+//! on a healthy store, such as bounds on time, requests and attempts.
 
 mod other_client;
 mod restarts;
@@ -10,25 +10,34 @@ use super::*;
 
 type SharedBucket = Arc<Mutex<Bucket>>;
 
-/// Runs a history for each seed. A request takes up to `max_latency_ms`: always the same time, or a new one now and then.
-fn for_seeds(max_latency_ms: u64, history: impl AsyncFn(&mut SmallRng, &SharedBucket) -> Result<(), String>) {
+/// Runs a history for each seed. A request takes up to `max_latency_ms`: always the same time, or a
+/// new one now and then.
+fn for_seeds(
+    max_latency_ms: u64,
+    history: impl AsyncFn(&mut SmallRng, &SharedBucket) -> Result<(), String>,
+) {
     let failures = Vec::from_iter(seeds(0..2).filter_map(|seed| {
         println!("seed {seed}");
         let outcome = run_seeded(seed, async {
             let (mut random, bucket) = (SmallRng::seed_from_u64(seed), SharedBucket::default());
-            let latency = Duration::from_millis(random.random_range(max_latency_ms / 4..=max_latency_ms));
+            let latency =
+                Duration::from_millis(random.random_range(max_latency_ms / 4..=max_latency_ms));
             s3mq_testkit::set_round_trip(latency);
             if random.random() {
                 tokio::spawn(async move {
                     loop {
-                        s3mq_testkit::set_round_trip(latency.mul_f64(0.5 + random::fraction() / 2.0));
+                        s3mq_testkit::set_round_trip(
+                            latency.mul_f64(0.5 + random::fraction() / 2.0),
+                        );
                         sleep(2 * latency).await;
                     }
                 });
             }
             history(&mut random, &bucket).await
         });
-        outcome.err().map(|problem| format!("seed {seed}: {problem}"))
+        outcome
+            .err()
+            .map(|problem| format!("seed {seed}: {problem}"))
     }));
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
@@ -42,7 +51,10 @@ fn pick<T: Copy>(random: &mut SmallRng, choices: &[T]) -> T {
 }
 
 fn texts(batch: &MessageBatch) -> Vec<String> {
-    batch.data().map(|data| str::from_utf8(data).unwrap().to_owned()).collect()
+    batch
+        .data()
+        .map(|data| str::from_utf8(data).unwrap().to_owned())
+        .collect()
 }
 
 /// What a consumer gets until it has waited in vain.

@@ -1,4 +1,5 @@
-//! Another Delta client appends, deletes, restores and cleans the log, while a subscription reads in several lives.
+//! Another Delta client appends, deletes, restores and cleans the log, while a subscription reads
+//! in several lives.
 
 use object_store::ObjectStoreExt;
 use rand::seq::SliceRandom;
@@ -19,24 +20,38 @@ impl Client {
     }
 
     async fn commit(&self, operation: &str, actions: Vec<Value>) {
-        let info =
-            json!({ "commitInfo": { "operation": operation, "timestamp": self.lake.store().now_ms() } });
+        let info = json!({ "commitInfo": { "operation": operation, "timestamp": self.lake.store().now_ms() } });
         let lines = Vec::from_iter([info].iter().chain(&actions).map(Value::to_string));
         let name = format!("_delta_log/{:020}.json", self.latest().await + 1);
-        self.lake.write_file(&name, lines.join("\n").into()).await.unwrap();
+        self.lake
+            .write_file(&name, lines.join("\n").into())
+            .await
+            .unwrap();
     }
 
     /// Has a producer of s3mq commit messages to a table, which may be another.
     async fn produce(&mut self, lake: &Lake, count: usize) {
-        let producer = Queue::from_checked(lake.clone()).producer().open().await.unwrap();
+        let producer = Queue::from_checked(lake.clone())
+            .producer()
+            .open()
+            .await
+            .unwrap();
         for _ in 0..count {
             let text = format!("m{}", self.files.len());
             producer.send_keyed("key", &text).await.unwrap();
             producer.flush().await.unwrap();
-            let entry = lake.read_entry(open(lake).await.unwrap().version).await.unwrap().unwrap();
+            let entry = lake
+                .read_entry(open(lake).await.unwrap().version)
+                .await
+                .unwrap()
+                .unwrap();
             self.files.push((
                 text,
-                serde_json::Deserializer::from_slice(&entry).into_iter().last().unwrap().unwrap(),
+                serde_json::Deserializer::from_slice(&entry)
+                    .into_iter()
+                    .last()
+                    .unwrap()
+                    .unwrap(),
             ));
         }
         producer.close().await.unwrap();
@@ -46,10 +61,18 @@ impl Client {
         let (_, elsewhere) = table(&Arc::default()).await;
         self.produce(&elsewhere, 1).await;
         let (text, action) = self.files.last_mut().unwrap();
-        let file =
-            elsewhere.read_file(&elsewhere.prefix().join(action["add"]["path"].as_str().unwrap())).await;
+        let file = elsewhere
+            .read_file(
+                &elsewhere
+                    .prefix()
+                    .join(action["add"]["path"].as_str().unwrap()),
+            )
+            .await;
         let name = format!("{text}.parquet");
-        self.lake.write_file(&name, file.unwrap().unwrap()).await.unwrap();
+        self.lake
+            .write_file(&name, file.unwrap().unwrap())
+            .await
+            .unwrap();
         (action["add"]["path"], action["add"]["tags"]) = (name.into(), Value::Null);
         let action = action.clone();
         self.commit("WRITE", vec![action]).await;
@@ -57,8 +80,10 @@ impl Client {
 
     async fn delete_and_restore(&self, random: &mut SmallRng) {
         let mut adds = Vec::from_iter(self.files.iter().map(|(_, add)| add.clone()));
-        let remove = |add: &Value| json!({ "remove": { "path": add["add"]["path"], "dataChange": true } });
-        self.commit("DELETE", adds.iter().map(remove).collect()).await;
+        let remove =
+            |add: &Value| json!({ "remove": { "path": add["add"]["path"], "dataChange": true } });
+        self.commit("DELETE", adds.iter().map(remove).collect())
+            .await;
         adds.shuffle(random);
         self.commit("RESTORE", adds).await;
     }
@@ -66,9 +91,17 @@ impl Client {
     async fn clean_log(&self) {
         self.commit("VACUUM END", Vec::new()).await;
         let latest = self.latest().await;
-        make_checkpoint(&self.lake, latest, CheckpointOptions::default()).await.1.unwrap();
+        make_checkpoint(&self.lake, latest, CheckpointOptions::default())
+            .await
+            .1
+            .unwrap();
         for version in 0..latest {
-            self.lake.store().objects().delete(&self.lake.entry_key(version)).await.unwrap();
+            self.lake
+                .store()
+                .objects()
+                .delete(&self.lake.entry_key(version))
+                .await
+                .unwrap();
         }
     }
 }
@@ -77,10 +110,15 @@ impl Client {
 fn seeds_another_client_changes_neither_the_order_nor_what_is_called_lost() {
     for_seeds(20, async |random, bucket| {
         let (queue, (_, lake)) = (queue(bucket).await, table(bucket).await);
-        let mut client = Client { lake: lake.clone(), files: Vec::new() };
+        let mut client = Client {
+            lake: lake.clone(),
+            files: Vec::new(),
+        };
         client.produce(&lake, 3).await;
-        let (start, skips) =
-            (pick(random, &[StartAt::Version(0), StartAt::Snapshot]), random.random_bool(0.5));
+        let (start, skips) = (
+            pick(random, &[StartAt::Version(0), StartAt::Snapshot]),
+            random.random_bool(0.5),
+        );
         let mut may_repeat = false;
         for _ in 0..3 {
             match random.random_range(0..3) {
@@ -94,11 +132,20 @@ fn seeds_another_client_changes_neither_the_order_nor_what_is_called_lost() {
         }
         let is_damaged = !may_repeat && random.random_bool(0.2);
         if is_damaged {
-            let (_, action) = client.files.remove(random.random_range(0..client.files.len()));
-            bucket.lock().objects.remove(&format!("t/{}", action["add"]["path"].as_str().unwrap()));
+            let (_, action) = client
+                .files
+                .remove(random.random_range(0..client.files.len()));
+            bucket
+                .lock()
+                .objects
+                .remove(&format!("t/{}", action["add"]["path"].as_str().unwrap()));
         }
         let mut cleans = start == StartAt::Snapshot && !is_damaged && random.random_bool(0.3);
-        let kind = if is_damaged { Exclusive } else { pick(random, &[Exclusive, KeyShared]) };
+        let kind = if is_damaged {
+            Exclusive
+        } else {
+            pick(random, &[Exclusive, KeyShared])
+        };
         let builder = queue
             .subscription("s")
             .subscription_type(kind)
@@ -110,7 +157,9 @@ fn seeds_another_client_changes_neither_the_order_nor_what_is_called_lost() {
             let life = async {
                 let mut handler = builder.clone().open().await?;
                 for _ in 0..most {
-                    let Ok(next) = timeout(20 * SECOND, handler.receive_batch(1)).await else { break };
+                    let Ok(next) = timeout(20 * SECOND, handler.receive_batch(1)).await else {
+                        break;
+                    };
                     match next {
                         Ok(batch) => {
                             received.extend(texts(&batch));
@@ -121,7 +170,8 @@ fn seeds_another_client_changes_neither_the_order_nor_what_is_called_lost() {
                 }
                 handler.close().await
             };
-            // A subscription whose snapshot is gone stops, and the operator does what the error advises.
+            // A subscription whose snapshot is gone stops, and the operator does what the error
+            // advises.
             if let Err(error) = life.await {
                 require(error.to_string().contains("snapshot"), error.to_string())?;
                 sleep(5 * SECOND).await;
@@ -135,11 +185,23 @@ fn seeds_another_client_changes_neither_the_order_nor_what_is_called_lost() {
         let mut seen = std::collections::HashSet::new();
         received.retain(|text| seen.insert(text.clone()) || !may_repeat);
         require(
-            matches!((is_damaged, &lost[..]), (false, []) | (true, [Loss::File { messages: Some(1), .. }])),
+            matches!(
+                (is_damaged, &lost[..]),
+                (false, [])
+                    | (
+                        true,
+                        [Loss::File {
+                            messages: Some(1),
+                            ..
+                        }]
+                    )
+            ),
             format!("{start:?}: losses of {lost:?} are reported"),
         )?;
         require(
-            received.iter().eq(client.files.iter().map(|(text, _)| text)),
+            received
+                .iter()
+                .eq(client.files.iter().map(|(text, _)| text)),
             format!("{start:?} delivers {received:?}"),
         )
     });

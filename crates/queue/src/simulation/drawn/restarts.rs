@@ -10,16 +10,21 @@ const BAD: &str = "bad.0";
 fn seeds_only_the_bad_message_becomes_a_dead_letter_and_soon() {
     for_seeds(20, async |random, bucket| {
         let operator = queue(bucket).await;
-        let mut messages = Vec::from_iter((0..random.random_range(3..20)).map(|key| format!("{key}.0")));
+        let mut messages =
+            Vec::from_iter((0..random.random_range(3..20)).map(|key| format!("{key}.0")));
         let mut open = BTreeSet::from_iter(messages.clone());
         messages.insert(random.random_range(0..messages.len()), BAD.to_owned());
         for file in messages.chunks(pick(random, &[7, 20])) {
             send(&operator, file).await;
         }
-        let (kind, is_fatal) =
-            (pick(random, &[Exclusive, Failover, Shared, KeyShared]), random.random_bool(0.4));
-        let (limit, start) =
-            (random.random_range(0..4), pick(random, &[StartAt::Earliest, StartAt::Snapshot]));
+        let (kind, is_fatal) = (
+            pick(random, &[Exclusive, Failover, Shared, KeyShared]),
+            random.random_bool(0.4),
+        );
+        let (limit, start) = (
+            random.random_range(0..4),
+            pick(random, &[StartAt::Earliest, StartAt::Snapshot]),
+        );
         // The operator sets the limit only after the first workers.
         let (unlimited, mut attempts) = (random.random_range(0..3), 0);
         for worker in 0..60 {
@@ -36,8 +41,10 @@ fn seeds_only_the_bad_message_becomes_a_dead_letter_and_soon() {
                 builder = builder.max_backoff(SECOND);
             }
             let (mut handler, mut has_crashed) = (builder.open().await.unwrap(), false);
-            let (end, most) =
-                (Instant::now() + SECOND * pick(random, &[0, 1, 3]), pick(random, &[1, 4, 100]));
+            let (end, most) = (
+                Instant::now() + SECOND * pick(random, &[0, 1, 3]),
+                pick(random, &[1, 4, 100]),
+            );
             while !has_crashed
                 && let Ok(batch) = tokio::time::timeout_at(end, handler.receive_batch(most)).await
             {
@@ -78,8 +85,9 @@ fn seeds_only_the_bad_message_becomes_a_dead_letter_and_soon() {
 fn seeds_a_retry_holds_up_no_other_key() {
     for_seeds(20, async |random, bucket| {
         let queue = queue(bucket).await;
-        let builder =
-            queue.subscription("s").subscription_type(pick(random, &[Exclusive, Shared, KeyShared]));
+        let builder = queue
+            .subscription("s")
+            .subscription_type(pick(random, &[Exclusive, Shared, KeyShared]));
         let builder = builder.max_redeliveries(random.random_range(1..10));
         send(&queue, &["retry.0", "long.0"]).await;
         let mut handler = builder.clone().open().await.unwrap();

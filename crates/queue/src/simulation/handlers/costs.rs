@@ -1,4 +1,5 @@
-//! A crash, a refusal or a hand-over costs requests for the messages concerned, and not for the backlog.
+//! A crash, a refusal or a hand-over costs requests for the messages concerned, and not for the
+//! backlog.
 
 use super::*;
 
@@ -6,12 +7,19 @@ const TYPES: [SubscriptionType; 3] = [Failover, Shared, KeyShared];
 
 /// Returns `count` messages with 100 keys.
 fn numbered(count: usize) -> Vec<String> {
-    (0..count).map(|number| format!("{}.{number}", number % 100)).collect()
+    (0..count)
+        .map(|number| format!("{}.{number}", number % 100))
+        .collect()
 }
 
 /// How many requests had this text, since the last call.
 fn requests(bucket: &Mutex<Bucket>, text: &str) -> usize {
-    bucket.lock().requests.drain(..).filter(|request| request.contains(text)).count()
+    bucket
+        .lock()
+        .requests
+        .drain(..)
+        .filter(|request| request.contains(text))
+        .count()
 }
 
 const SAVE: &str = "PUT /s3mq/t/_s3mq/subscriptions/";
@@ -37,7 +45,11 @@ fn a_crash_does_not_cost_a_put_for_each_message_of_the_backlog() {
             for wanted in &backlog[1..] {
                 expect(&mut next, wanted).await.ack();
             }
-            assert_eq!(requests(&bucket, SAVE), 2, "{subscription_type:?}: one for each further thousand");
+            assert_eq!(
+                requests(&bucket, SAVE),
+                2,
+                "{subscription_type:?}: one for each further thousand"
+            );
         });
     }
 }
@@ -48,7 +60,15 @@ fn crashes_cost_nothing_beyond_what_a_consumer_handles_in_a_lease() {
         send(&queue, &numbered(300)).await;
         let builder = subscription(&queue, Failover).max_redeliveries(5);
         for _ in 0..2 {
-            builder.clone().open().await.unwrap().receive().await.unwrap().ack();
+            builder
+                .clone()
+                .open()
+                .await
+                .unwrap()
+                .receive()
+                .await
+                .unwrap()
+                .ack();
         }
         let mut next = builder.open().await.unwrap();
         for _ in 0..4 {
@@ -73,7 +93,8 @@ fn a_message_that_crashes_each_consumer_becomes_a_dead_letter_alone() {
         (KeyShared, 3, 20, 1, 4),
         (Shared, 3, 20, 1_000, 4),
         (Failover, 2, 0, 1, 3),
-        // Two crashes narrow down the bad message, the third finds it, and then it has its last attempt.
+        // Two crashes narrow down the bad message, the third finds it, and then it has its last
+        // attempt.
         (Failover, 1, 20, 1, 4),
         (Failover, 0, 20, 1, 4),
     ] {
@@ -82,10 +103,14 @@ fn a_message_that_crashes_each_consumer_becomes_a_dead_letter_alone() {
             send(&queue, &all).await;
             let (mut crashes, mut handled) = (0, BTreeSet::new());
             'restart: while crashes <= expected_crashes {
-                let mut handler =
-                    subscription(&queue, subscription_type).max_redeliveries(limit).open().await.unwrap();
-                while let Ok(batch) =
-                    timeout(10 * SECOND, handler.receive_batch(max)).await.map(Result::unwrap)
+                let mut handler = subscription(&queue, subscription_type)
+                    .max_redeliveries(limit)
+                    .open()
+                    .await
+                    .unwrap();
+                while let Ok(batch) = timeout(10 * SECOND, handler.receive_batch(max))
+                    .await
+                    .map(Result::unwrap)
                 {
                     if batch.data().any(|data| data == all[bad].as_bytes()) {
                         crashes += 1;
@@ -96,7 +121,11 @@ fn a_message_that_crashes_each_consumer_becomes_a_dead_letter_alone() {
                 }
                 break;
             }
-            let dead: Vec<_> = dead_letters(&queue).await.into_iter().map(|(text, _)| text).collect();
+            let dead: Vec<_> = dead_letters(&queue)
+                .await
+                .into_iter()
+                .map(|(text, _)| text)
+                .collect();
             let expected = (expected_crashes, &all[bad..=bad], all.len() - 1);
             assert_eq!(
                 (crashes, &dead[..], handled.len()),
@@ -112,11 +141,13 @@ fn a_later_dead_letter_costs_as_much_as_an_early_one() {
     for subscription_type in TYPES {
         with_queue(0, async |queue, _| {
             send(&queue, &numbered(30)).await;
-            let builder =
-                subscription(&queue, subscription_type).lease(3_600 * SECOND).poll_interval(3_600 * SECOND);
+            let builder = subscription(&queue, subscription_type)
+                .lease(3_600 * SECOND)
+                .poll_interval(3_600 * SECOND);
             let (mut handler, mut costs) = (builder.open().await.unwrap(), Vec::new());
             for _ in 0..30 {
-                let (message, before) = (handler.receive().await.unwrap(), queue.requests().total());
+                let (message, before) =
+                    (handler.receive().await.unwrap(), queue.requests().total());
                 message.bury("bad");
                 handler.flush().await.unwrap();
                 costs.push(queue.requests().total() - before);
@@ -137,18 +168,26 @@ fn a_dead_letter_that_a_frozen_consumer_adds_late_is_not_added_again() {
         with_queue(0, async |queue, bucket| {
             send(&queue, &["ann.1", "bob.1", "eve.1", "joe.1"]).await;
             let (connection, lake) = table(&bucket).await;
-            let mut frozen =
-                subscription(&Queue::from_checked(lake), subscription_type).open().await.unwrap();
+            let mut frozen = subscription(&Queue::from_checked(lake), subscription_type)
+                .open()
+                .await
+                .unwrap();
             expect(&mut frozen, "ann.1").await.bury("frozen");
             frozen.flush().await.unwrap();
             connection.freeze(Frozen::BeforeACommit);
             expect(&mut frozen, "bob.1").await.bury("frozen");
             // After an orderly hand-over, the next consumer knows of no crash.
-            let mut between = subscription(&queue, subscription_type).open().await.unwrap();
+            let mut between = subscription(&queue, subscription_type)
+                .open()
+                .await
+                .unwrap();
             expect(&mut between, "bob.1").await;
             between.close().await.unwrap();
 
-            let mut next = subscription(&queue, subscription_type).open().await.unwrap();
+            let mut next = subscription(&queue, subscription_type)
+                .open()
+                .await
+                .unwrap();
             let twice = expect(&mut next, "bob.1").await;
             expect(&mut next, "eve.1").await.bury("next");
             next.flush().await.unwrap();
@@ -160,8 +199,16 @@ fn a_dead_letter_that_a_frozen_consumer_adds_late_is_not_added_again() {
             next.flush().await.unwrap();
             twice.bury("next");
             next.close().await.unwrap();
-            let dead: Vec<_> = dead_letters(&queue).await.into_iter().map(|(text, _)| text).collect();
-            assert_eq!(dead, ["ann.1", "eve.1", "bob.1", "joe.1"], "{subscription_type:?}");
+            let dead: Vec<_> = dead_letters(&queue)
+                .await
+                .into_iter()
+                .map(|(text, _)| text)
+                .collect();
+            assert_eq!(
+                dead,
+                ["ann.1", "eve.1", "bob.1", "joe.1"],
+                "{subscription_type:?}"
+            );
         });
     }
 }
@@ -199,8 +246,11 @@ fn a_batch_that_fails_comes_again_whole() {
         with_queue(0, async |queue, bucket| {
             let all = numbered(1_000);
             send(&queue, &all).await;
-            let mut handler =
-                subscription(&queue, subscription_type).ack_timeout(5 * SECOND).open().await.unwrap();
+            let mut handler = subscription(&queue, subscription_type)
+                .ack_timeout(5 * SECOND)
+                .open()
+                .await
+                .unwrap();
             let mut next = async |max, wanted: &[String]| {
                 let batch = handler.receive_batch(max).await.unwrap();
                 assert!(
@@ -224,9 +274,15 @@ fn a_batch_that_fails_comes_again_whole() {
 
 #[test]
 fn a_backoff_outlasts_orderly_restarts() {
-    let (finished, interrupted) = (crate::CloseReason::default(), crate::CloseReason::Interrupted);
-    for (subscription_type, reason) in [(Failover, finished), (KeyShared, finished), (Failover, interrupted)]
-    {
+    let (finished, interrupted) = (
+        crate::CloseReason::default(),
+        crate::CloseReason::Interrupted,
+    );
+    for (subscription_type, reason) in [
+        (Failover, finished),
+        (KeyShared, finished),
+        (Failover, interrupted),
+    ] {
         with_queue(0, async |queue, bucket| {
             bucket.lock().ahead_ms = 360_000;
             send(&queue, &["bob.1", "ann.1", "ann.2"]).await;
@@ -245,11 +301,17 @@ fn a_backoff_outlasts_orderly_restarts() {
                 }
             }
             requests(&bucket, FETCH);
-            for (wanted, redeliveries, due) in [("bob.1", 1, 30), ("ann.1", 1, 60), ("ann.2", 0, 60)] {
+            for (wanted, redeliveries, due) in
+                [("bob.1", 1, 30), ("ann.1", 1, 60), ("ann.2", 0, 60)]
+            {
                 let message = expect(&mut handler, wanted).await;
                 assert_eq!(message.redeliveries(), redeliveries);
                 // A due time is saved in whole seconds.
-                assert!((due..=due + 1).contains(&since.elapsed().as_secs()), "{:?}", since.elapsed());
+                assert!(
+                    (due..=due + 1).contains(&since.elapsed().as_secs()),
+                    "{:?}",
+                    since.elapsed()
+                );
                 message.ack();
             }
             assert_eq!(requests(&bucket, FETCH), 0);
@@ -262,7 +324,10 @@ fn an_inherited_backoff_does_not_overtake_an_earlier_message_of_its_key() {
     with_queue(0, async |queue, _| {
         send(&queue, &["ann.1", "ann.2"]).await;
         let mut first = subscription(&queue, Failover).open().await.unwrap();
-        let (earlier, later) = (expect(&mut first, "ann.1").await, expect(&mut first, "ann.2").await);
+        let (earlier, later) = (
+            expect(&mut first, "ann.1").await,
+            expect(&mut first, "ann.2").await,
+        );
         earlier.nack_after(30 * SECOND);
         later.nack_after(5 * SECOND);
         first.close().await.unwrap();
@@ -281,10 +346,19 @@ fn a_backoff_moves_with_its_slot_to_a_member_with_several_handlers() {
     with_queue(0, async |queue, bucket| {
         send(&queue, &numbered(300)).await;
         let mut first = subscription(&queue, KeyShared).open().await.unwrap();
-        first.receive_batch(100).await.unwrap().nack_after(30 * SECOND);
+        first
+            .receive_batch(100)
+            .await
+            .unwrap()
+            .nack_after(30 * SECOND);
         let (since, lake) = (Instant::now(), table(&bucket).await.1);
-        let options = SubscriptionOptions { subscription_type: KeyShared, ..Default::default() };
-        let second = Subscription::open(&lake, "s".parse().unwrap(), options).await.unwrap();
+        let options = SubscriptionOptions {
+            subscription_type: KeyShared,
+            ..Default::default()
+        };
+        let second = Subscription::open(&lake, "s".parse().unwrap(), options)
+            .await
+            .unwrap();
         let (_dispatcher, receivers) = second.dispatch(2, 10);
         let handle = async |mut receiver: crate::subscription::Receiver| {
             let mut numbers = Vec::new();
@@ -297,12 +371,19 @@ fn a_backoff_moves_with_its_slot_to_a_member_with_several_handlers() {
             }
             numbers
         };
-        let closing = sleep(10 * SECOND).then(|()| first.close()).map(Result::unwrap);
-        let (numbers, ()) =
-            tokio::join!(futures::future::join_all(receivers.into_iter().map(handle)), closing);
+        let closing = sleep(10 * SECOND)
+            .then(|()| first.close())
+            .map(Result::unwrap);
+        let (numbers, ()) = tokio::join!(
+            futures::future::join_all(receivers.into_iter().map(handle)),
+            closing
+        );
         let mut numbers = numbers.concat();
         numbers.sort_by_key(|number| number % 100);
-        assert_eq!(numbers, Vec::from_iter((0..100).flat_map(|key| [key, key + 100, key + 200])));
+        assert_eq!(
+            numbers,
+            Vec::from_iter((0..100).flat_map(|key| [key, key + 100, key + 200]))
+        );
     });
 }
 

@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// Returns when it acknowledged the message, which is before a waiting consumer would look again by itself.
+/// Returns when it acknowledged the message, which is before a waiting consumer would look again by
+/// itself.
 async fn ack_soon(message: Message) -> Instant {
     sleep(SECOND / 20).await;
     message.ack();
@@ -25,9 +26,14 @@ fn an_acknowledgement_wakes_a_consumer_that_waits_for_its_key() {
 fn an_acknowledgement_wakes_a_consumer_that_waits_for_it() {
     with_queue(0, async |queue, _| {
         send(&queue, &["dropped", "slow"]).await;
-        let builder = subscription(&queue, Exclusive).max_redeliveries(1).nack_delay(Duration::ZERO);
+        let builder = subscription(&queue, Exclusive)
+            .max_redeliveries(1)
+            .nack_delay(Duration::ZERO);
         let mut handler = builder.open().await.unwrap();
-        let (dropped, slow) = (expect(&mut handler, "dropped").await, expect(&mut handler, "slow").await);
+        let (dropped, slow) = (
+            expect(&mut handler, "dropped").await,
+            expect(&mut handler, "slow").await,
+        );
         drop(dropped);
         let acknowledged = tokio::spawn(ack_soon(slow));
         // A last attempt is made alone.
@@ -43,10 +49,27 @@ fn single_calls_and_batches_of_a_consumer_follow_one_another() {
         let mut consumer = queue.consumer().open().await.unwrap();
         assert_eq!(text(&consumer.receive().await.unwrap()), "ann.0");
         let second = consumer.receive().await.unwrap();
-        assert_eq!((text(&second), second.key(), second.position().message), ("bob.1", Some("bob"), 1));
-        assert!(consumer.receive_batch(2).await.unwrap().data().eq([b"2", b"3"]));
-        let last = consumer.receive_timeout(Duration::ZERO).await.unwrap().unwrap();
-        assert_eq!((text(&last), last.key(), last.position().message), ("4", None, 4));
+        assert_eq!(
+            (text(&second), second.key(), second.position().message),
+            ("bob.1", Some("bob"), 1)
+        );
+        assert!(
+            consumer
+                .receive_batch(2)
+                .await
+                .unwrap()
+                .data()
+                .eq([b"2", b"3"])
+        );
+        let last = consumer
+            .receive_timeout(Duration::ZERO)
+            .await
+            .unwrap()
+            .unwrap();
+        assert_eq!(
+            (text(&last), last.key(), last.position().message),
+            ("4", None, 4)
+        );
         assert!(consumer.receive_timeout(SECOND).await.unwrap().is_none());
         assert_eq!(consumer.metrics().delivered, 5);
     });

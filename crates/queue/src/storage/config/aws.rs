@@ -7,8 +7,12 @@ use aws_runtime::env_config::property::PropertiesKey;
 use futures::FutureExt;
 
 /// The variables that say which profile is selected and where its files are.
-const PROFILE_VARIABLES: [&str; 4] =
-    ["AWS_PROFILE", "AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "HOME"];
+const PROFILE_VARIABLES: [&str; 4] = [
+    "AWS_PROFILE",
+    "AWS_CONFIG_FILE",
+    "AWS_SHARED_CREDENTIALS_FILE",
+    "HOME",
+];
 
 #[derive(Default)]
 pub(super) struct AwsSettings {
@@ -26,9 +30,15 @@ impl AwsSettings {
             tracing::warn!("no endpoint or region is taken from the AWS profile: {problem}");
             ProfileSet::default()
         });
-        let property = |name| profiles.get(name).filter(|value| !value.is_empty()).map(str::to_owned);
+        let property = |name| {
+            profiles
+                .get(name)
+                .filter(|value| !value.is_empty())
+                .map(str::to_owned)
+        };
         let is_on = |name: &'static str| {
-            let value = variable(&format!("AWS_{}", name.to_uppercase())).or_else(|| property(name));
+            let value =
+                variable(&format!("AWS_{}", name.to_uppercase())).or_else(|| property(name));
             value.is_some_and(|value| value.eq_ignore_ascii_case("true"))
         };
         Self {
@@ -48,12 +58,19 @@ impl AwsSettings {
 }
 
 /// The command that signs in for the selected profile, if its credentials come from signing in.
-pub(in crate::storage) fn login_command(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+pub(in crate::storage) fn login_command(
+    variable: impl Fn(&str) -> Option<String>,
+) -> Option<String> {
     let profiles = profiles(variable).ok()?;
     source_profiles(&profiles).find_map(|profile| {
-        let kinds =
-            [("login_session", "login"), ("sso_session", "sso login"), ("sso_start_url", "sso login")];
-        let (_, command) = kinds.into_iter().find(|(key, _)| profile.get(key).is_some())?;
+        let kinds = [
+            ("login_session", "login"),
+            ("sso_session", "sso login"),
+            ("sso_start_url", "sso login"),
+        ];
+        let (_, command) = kinds
+            .into_iter()
+            .find(|(key, _)| profile.get(key).is_some())?;
         Some(format!("aws {command} --profile {}", profile.name()))
     })
 }
@@ -61,14 +78,19 @@ pub(in crate::storage) fn login_command(variable: impl Fn(&str) -> Option<String
 /// The selected profile, and those that it takes a role from.
 pub(in crate::storage) fn source_profiles(profiles: &ProfileSet) -> impl Iterator<Item = &Profile> {
     let selected = profiles.get_profile(profiles.selected_profile());
-    let sources =
-        std::iter::successors(selected, |profile| profiles.get_profile(profile.get("source_profile")?));
+    let sources = std::iter::successors(selected, |profile| {
+        profiles.get_profile(profile.get("source_profile")?)
+    });
     // A profile may be its own source.
     sources.take(profiles.profiles().count())
 }
 
-pub(in crate::storage) fn profiles(variable: impl Fn(&str) -> Option<String>) -> Result<ProfileSet, String> {
-    let set = PROFILE_VARIABLES.into_iter().filter_map(|name| Some((name.to_owned(), variable(name)?)));
+pub(in crate::storage) fn profiles(
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<ProfileSet, String> {
+    let set = PROFILE_VARIABLES
+        .into_iter()
+        .filter_map(|name| Some((name.to_owned(), variable(name)?)));
     let environment = set.collect::<HashMap<_, _>>().into();
     // The SDK reads the files with blocking calls, so its future is ready at once.
     let profiles = profile::load(&Default::default(), &environment, &Default::default(), None)
@@ -83,7 +105,13 @@ pub(in crate::storage) fn profiles(variable: impl Fn(&str) -> Option<String>) ->
 
 /// The endpoint for S3 in the `[services]` section that the profile names.
 fn service_endpoint(profiles: &ProfileSet) -> Option<String> {
-    let section = PropertiesKey::builder().section_key("services").section_name(profiles.get("services")?);
-    let key = section.property_name("s3").sub_property_name("endpoint_url").build().ok()?;
+    let section = PropertiesKey::builder()
+        .section_key("services")
+        .section_name(profiles.get("services")?);
+    let key = section
+        .property_name("s3")
+        .sub_property_name("endpoint_url")
+        .build()
+        .ok()?;
     profiles.other_sections().get(&key).cloned()
 }

@@ -1,4 +1,5 @@
-//! Where the store is and how to talk to it: the one configuration that both clients are built from.
+//! Where the store is and how to talk to it: the one configuration that both clients are built
+//! from.
 
 mod address;
 mod aws;
@@ -29,8 +30,8 @@ pub enum Backend {
 /// How requests are signed.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Credentials {
-    /// A fixed pair of keys. The instance metadata service is never asked. If the pair comes from the environment,
-    /// `MINIO_S3_SESSION_TOKEN` or `AWS_S3_SESSION_TOKEN` goes with it.
+    /// A fixed pair of keys. The instance metadata service is never asked. If the pair comes from
+    /// the environment, `MINIO_S3_SESSION_TOKEN` or `AWS_S3_SESSION_TOKEN` goes with it.
     Static {
         /// Access key id.
         access_key: String,
@@ -57,10 +58,12 @@ pub struct Overrides {
     pub endpoint: Option<String>,
     /// Bucket name.
     pub bucket: Option<String>,
-    /// Region that requests are signed for. On AWS, the region of a directory bucket follows from its name.
+    /// Region that requests are signed for. On AWS, the region of a directory bucket follows from
+    /// its name.
     pub region: Option<String>,
-    /// By default the bucket is in the path if an endpoint is given, else in the host's name. On AWS, a name with dots is
-    /// always in the path, and a directory bucket's name is always in the host's name.
+    /// By default the bucket is in the path if an endpoint is given, else in the host's name. On
+    /// AWS, a name with dots is always in the path, and a directory bucket's name is always in the
+    /// host's name.
     pub addressing: Option<Addressing>,
     /// [`Config::request_timeout`]; 30 s when absent.
     pub request_timeout: Option<Duration>,
@@ -99,7 +102,8 @@ pub struct Config {
     pub credentials: Credentials,
     /// Longest a single attempt may take, without the time in which its body is moving.
     pub request_timeout: Duration,
-    /// Longest that a request is retried, all attempts together, while the store answers other requests.
+    /// Longest that a request is retried, all attempts together, while the store answers other
+    /// requests.
     pub retry_timeout: Duration,
     /// Longest outage, in which the store answers no request, before a role gives up.
     pub stall_timeout: Duration,
@@ -131,20 +135,23 @@ impl Deref for Settings {
 /// What is wrong with the configuration.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ConfigError {
-    /// A variable that the backend needs isn't set. The fields are its name and the alternative to setting it.
+    /// A variable that the backend needs isn't set. The fields are its name and the alternative to
+    /// setting it.
     #[error("{0} is not set; set it, or {1}")]
     Missing(&'static str, &'static str),
-    /// Only one of the access key and the secret key is set. The fields are the variable that is set and the one that
-    /// isn't.
+    /// Only one of the access key and the secret key is set. The fields are the variable that is
+    /// set and the one that isn't.
     #[error("{0} is set but {1} is not; set both, or neither to use the AWS default chain")]
     HalfAKey(&'static str, &'static str),
-    /// The endpoint isn't a usable URL. The fields are the endpoint without its credentials, and what is wrong with it.
+    /// The endpoint isn't a usable URL. The fields are the endpoint without its credentials, and
+    /// what is wrong with it.
     #[error("the endpoint `{0}` {1}; give it as http://HOST:PORT or https://HOST")]
     Endpoint(String, String),
     /// Trust in certificates is configured for an endpoint without TLS.
     #[error("{0} has no certificate to trust; leave that setting out, or use https://")]
     NoCertificates(Url),
-    /// Virtual addressing needs a host name to put the bucket before, and the endpoint has an IP address.
+    /// Virtual addressing needs a host name to put the bucket before, and the endpoint has an IP
+    /// address.
     #[error("virtual addressing needs a host name, but {0} has an IP address; give a name instead")]
     NoHostName(Url),
     /// The certificate authorities can't be read.
@@ -174,19 +181,22 @@ impl ConfigError {
     #[must_use]
     pub fn with_wording(self, wording: Wording) -> Self {
         match (self.remedy(), self) {
-            (Some(remedy), Self::Missing(variable, _)) => Self::Missing(variable, remedy.words(wording)),
+            (Some(remedy), Self::Missing(variable, _)) => {
+                Self::Missing(variable, remedy.words(wording))
+            }
             (_, error) => error,
         }
     }
 }
 
 impl Config {
-    /// Resolves the configuration of a backend from the overrides first and then the environment, or names the variable that is
-    /// missing or the value that is malformed.
+    /// Resolves the configuration of a backend from the overrides first and then the environment,
+    /// or names the variable that is missing or the value that is malformed.
     ///
-    /// `minio` reads `MINIO_S3_{ENDPOINT,BUCKET,ACCESS_KEY,SECRET_ACCESS_KEY,REGION}`. `s3` reads
-    /// `AWS_S3_{BUCKET,ACCESS_KEY,SECRET_ACCESS_KEY}`, and the endpoint, region, CA bundle, FIPS and dual-stack settings of
-    /// the standard `AWS_*` variables or the profile. An empty variable counts as not set.
+    /// `minio` reads
+    /// `MINIO_S3_{ENDPOINT,BUCKET,ACCESS_KEY,SECRET_ACCESS_KEY,REGION}`. `s3` reads `AWS_S3_{BUCKET,ACCESS_KEY,SECRET_ACCESS_KEY}`,
+    /// and the endpoint, region, CA bundle, FIPS and dual-stack settings of the standard `AWS_*`
+    /// variables or the profile. An empty variable counts as not set.
     pub fn resolve(
         backend: Backend,
         overrides: &Overrides,
@@ -200,14 +210,22 @@ impl Config {
                 .ok_or(ConfigError::Missing(variable, remedy.default_words()))
         };
         let bucket = |variable| require(&overrides.bucket, variable, Remedy::Bucket);
-        let aws = if backend == Backend::S3 { AwsSettings::read(get) } else { AwsSettings::default() };
+        let aws = if backend == Backend::S3 {
+            AwsSettings::read(get)
+        } else {
+            AwsSettings::default()
+        };
         let mut overrides = overrides.clone();
         let (endpoint, bucket, credentials) = match backend {
             Backend::Minio => {
                 overrides.region = overrides.region.or_else(|| get("MINIO_S3_REGION"));
                 let key = |variable| require(&None, variable, Remedy::AwsBackend);
                 (
-                    Some(require(&overrides.endpoint, "MINIO_S3_ENDPOINT", Remedy::Endpoint)?),
+                    Some(require(
+                        &overrides.endpoint,
+                        "MINIO_S3_ENDPOINT",
+                        Remedy::Endpoint,
+                    )?),
                     bucket("MINIO_S3_BUCKET")?,
                     Credentials::Static {
                         access_key: key("MINIO_S3_ACCESS_KEY")?,
@@ -218,12 +236,19 @@ impl Config {
             Backend::S3 => {
                 let (access, secret) = ("AWS_S3_ACCESS_KEY", "AWS_S3_SECRET_ACCESS_KEY");
                 let credentials = match (get(access), get(secret)) {
-                    (Some(access_key), Some(secret_key)) => Credentials::Static { access_key, secret_key },
+                    (Some(access_key), Some(secret_key)) => Credentials::Static {
+                        access_key,
+                        secret_key,
+                    },
                     (None, None) => Credentials::Chain,
                     (Some(_), None) => return Err(ConfigError::HalfAKey(access, secret)),
                     (None, Some(_)) => return Err(ConfigError::HalfAKey(secret, access)),
                 };
-                (overrides.endpoint.clone().or(aws.endpoint.clone()), bucket("AWS_S3_BUCKET")?, credentials)
+                (
+                    overrides.endpoint.clone().or(aws.endpoint.clone()),
+                    bucket("AWS_S3_BUCKET")?,
+                    credentials,
+                )
             }
         };
         let endpoint = endpoint.as_deref().map(parse_endpoint).transpose()?;
@@ -233,15 +258,24 @@ impl Config {
         {
             return Err(ConfigError::NoCertificates(url.clone()));
         }
-        overrides.trust.authorities().map_err(ConfigError::Authorities)?;
+        overrides
+            .trust
+            .authorities()
+            .map_err(ConfigError::Authorities)?;
         let has_tls = endpoint.as_ref().is_none_or(|url| url.scheme() == "https");
         let trust = match &aws.ca_bundle {
             Some(path) if has_tls && overrides.trust == Trust::System => read_bundle(path)
-                .map_err(|problem| ConfigError::Authorities(format!("AWS CA bundle {path}: {problem}")))?,
+                .map_err(|problem| {
+                    ConfigError::Authorities(format!("AWS CA bundle {path}: {problem}"))
+                })?,
             _ => overrides.trust.clone(),
         };
         let bucket = validate_bucket(bucket)?;
-        let Address { endpoint, addressing, region } = Address::of(&bucket, endpoint, &overrides, &aws)?;
+        let Address {
+            endpoint,
+            addressing,
+            region,
+        } = Address::of(&bucket, endpoint, &overrides, &aws)?;
         if let Some(url) = &endpoint
             && addressing == Addressing::Virtual
             && !matches!(url.host(), Some(Host::Domain(_)))
@@ -262,8 +296,8 @@ impl Config {
         })
     }
 
-    /// A bucket on an S3-compatible server with fixed keys, with the default region and timeouts. Fails like
-    /// [`Config::resolve`].
+    /// A bucket on an S3-compatible server with fixed keys, with the default region and timeouts.
+    /// Fails like [`Config::resolve`].
     pub fn of_server(
         endpoint: &str,
         bucket: &str,
@@ -289,7 +323,12 @@ impl Config {
         retry_timeout: Duration,
         stall_timeout: Duration,
     ) -> Self {
-        Self { request_timeout, retry_timeout, stall_timeout, ..self.clone() }
+        Self {
+            request_timeout,
+            retry_timeout,
+            stall_timeout,
+            ..self.clone()
+        }
     }
 
     /// Whether the bucket is the first segment of the path rather than part of the host name.
@@ -297,12 +336,15 @@ impl Config {
         self.addressing == Addressing::Path
     }
 
-    /// The endpoint; with virtual addressing, the bucket is put before the host's name. On AWS it is the zonal endpoint of
-    /// a directory bucket, and `None` for others.
+    /// The endpoint; with virtual addressing, the bucket is put before the host's name. On AWS it
+    /// is the zonal endpoint of a directory bucket, and `None` for others.
     pub(super) fn bucket_endpoint(&self) -> Option<String> {
         let Some(mut url) = self.endpoint.clone() else {
             let zone = zone_of(&self.bucket)?;
-            return Some(format!("https://{}.s3express-{zone}.{}.{USUAL_DOMAIN}", self.bucket, self.region));
+            return Some(format!(
+                "https://{}.s3express-{zone}.{}.{USUAL_DOMAIN}",
+                self.bucket, self.region
+            ));
         };
         if self.addressing == Addressing::Virtual {
             // `Config::resolve` refuses virtual addressing without a host name.
@@ -329,34 +371,50 @@ impl Config {
     }
 
     pub(super) fn plain_http(&self) -> bool {
-        self.endpoint.as_ref().is_some_and(|url| url.scheme() == "http")
+        self.endpoint
+            .as_ref()
+            .is_some_and(|url| url.scheme() == "http")
     }
 
-    /// Whether bodies are left out of the signature: with TLS and on loopback, since hashing costs more than sending, and
-    /// in directory buckets.
+    /// Whether bodies are left out of the signature: with TLS and on loopback, since hashing costs
+    /// more than sending, and in directory buckets.
     pub fn unsigned_payload(&self) -> bool {
-        !self.plain_http() || self.is_directory_bucket() || self.endpoint.as_ref().is_some_and(is_loopback)
+        !self.plain_http()
+            || self.is_directory_bucket()
+            || self.endpoint.as_ref().is_some_and(is_loopback)
     }
 
     pub(super) fn connect_timeout(&self) -> Duration {
         self.request_timeout.min(Duration::from_secs(5))
     }
 
-    /// A short description of the store for messages: its endpoint and bucket, and a note if its certificate isn't checked.
+    /// A short description of the store for messages: its endpoint and bucket, and a note if its
+    /// certificate isn't checked.
     pub fn describe(&self) -> String {
-        let unchecked = if self.trust == Trust::Anyone { ", certificates not checked" } else { "" };
+        let unchecked = if self.trust == Trust::Anyone {
+            ", certificates not checked"
+        } else {
+            ""
+        };
         match &self.endpoint {
             Some(endpoint) => {
                 let endpoint = endpoint.as_str().trim_end_matches('/');
                 format!("bucket `{}` at {endpoint}{unchecked}", self.bucket)
             }
-            None => format!("bucket `{}` on AWS S3 in {}{unchecked}", self.bucket, self.region),
+            None => format!(
+                "bucket `{}` on AWS S3 in {}{unchecked}",
+                self.bucket, self.region
+            ),
         }
     }
 }
 
 fn read_bundle(path: &str) -> Result<Trust, String> {
-    let trust = Trust::Also(std::fs::read(path).map_err(|error| error.to_string())?.into());
+    let trust = Trust::Also(
+        std::fs::read(path)
+            .map_err(|error| error.to_string())?
+            .into(),
+    );
     trust.authorities()?;
     Ok(trust)
 }
@@ -374,21 +432,30 @@ fn parse_endpoint(text: &str) -> Result<Url, ConfigError> {
     let problem = match Url::parse(text) {
         _ if !text.contains("://") => "has no scheme".to_owned(),
         Err(error) => format!("is not a URL ({error})"),
-        Ok(url) if !matches!(url.scheme(), "http" | "https") => "is neither http nor https".to_owned(),
+        Ok(url) if !matches!(url.scheme(), "http" | "https") => {
+            "is neither http nor https".to_owned()
+        }
         Ok(url) if url.host().is_none() => "has no host".to_owned(),
         Ok(url) if !url.username().is_empty() || url.password().is_some() => {
             "carries credentials, which belong in the access-key variables".to_owned()
         }
-        Ok(url) if url.query().is_some() || url.fragment().is_some() => "has a query or fragment".to_owned(),
+        Ok(url) if url.query().is_some() || url.fragment().is_some() => {
+            "has a query or fragment".to_owned()
+        }
         Ok(url) => return Ok(url),
     };
     Err(ConfigError::Endpoint(redact(text), problem))
 }
 
-/// Removes everything before `@` from an endpoint, except the scheme, in case it contains a password.
+/// Removes everything before `@` from an endpoint, except the scheme, in case it contains a
+/// password.
 fn redact(endpoint: &str) -> String {
-    let Some(at) = endpoint.rfind('@') else { return endpoint.to_owned() };
-    let scheme = ["http://", "https://"].into_iter().find(|scheme| endpoint.starts_with(scheme));
+    let Some(at) = endpoint.rfind('@') else {
+        return endpoint.to_owned();
+    };
+    let scheme = ["http://", "https://"]
+        .into_iter()
+        .find(|scheme| endpoint.starts_with(scheme));
     format!("{}***{}", scheme.unwrap_or_default(), &endpoint[at..])
 }
 
@@ -397,8 +464,17 @@ fn validate_bucket(bucket: String) -> Result<String, ConfigError> {
     let is_alphanumeric = |byte: &u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let bytes = bucket.as_bytes();
     let well_formed = (3..=63).contains(&bytes.len())
-        && bytes.iter().all(|byte| is_alphanumeric(byte) || matches!(byte, b'-' | b'.'))
-        && [bytes.first(), bytes.last()].into_iter().flatten().all(is_alphanumeric)
+        && bytes
+            .iter()
+            .all(|byte| is_alphanumeric(byte) || matches!(byte, b'-' | b'.'))
+        && [bytes.first(), bytes.last()]
+            .into_iter()
+            .flatten()
+            .all(is_alphanumeric)
         && !bucket.contains("..");
-    if well_formed { Ok(bucket) } else { Err(ConfigError::Bucket(bucket)) }
+    if well_formed {
+        Ok(bucket)
+    } else {
+        Err(ConfigError::Bucket(bucket))
+    }
 }

@@ -22,12 +22,27 @@ fn minio_is_read_from_its_variables() {
 
 #[test]
 fn each_missing_variable_is_named() {
-    for missing in
-        ["MINIO_S3_ENDPOINT", "MINIO_S3_BUCKET", "MINIO_S3_ACCESS_KEY", "MINIO_S3_SECRET_ACCESS_KEY"]
-    {
-        let environment = |name: &str| if name == missing { Some(String::new()) } else { minio(name) };
-        let error = Config::resolve(Backend::Minio, &Overrides::default(), environment).unwrap_err();
-        assert!(error.to_string().starts_with(&format!("{missing} is not set")), "{error}");
+    for missing in [
+        "MINIO_S3_ENDPOINT",
+        "MINIO_S3_BUCKET",
+        "MINIO_S3_ACCESS_KEY",
+        "MINIO_S3_SECRET_ACCESS_KEY",
+    ] {
+        let environment = |name: &str| {
+            if name == missing {
+                Some(String::new())
+            } else {
+                minio(name)
+            }
+        };
+        let error =
+            Config::resolve(Backend::Minio, &Overrides::default(), environment).unwrap_err();
+        assert!(
+            error
+                .to_string()
+                .starts_with(&format!("{missing} is not set")),
+            "{error}"
+        );
     }
     let error = Config::resolve(Backend::S3, &Overrides::default(), |_| None).unwrap_err();
     assert!(error.to_string().contains("AWS_S3_BUCKET"), "{error}");
@@ -41,7 +56,10 @@ fn half_a_key_is_refused() {
         _ => None,
     };
     let error = Config::resolve(Backend::S3, &Overrides::default(), environment).unwrap_err();
-    assert!(error.to_string().contains("AWS_S3_SECRET_ACCESS_KEY"), "{error}");
+    assert!(
+        error.to_string().contains("AWS_S3_SECRET_ACCESS_KEY"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -66,9 +84,15 @@ fn malformed_endpoints_are_refused_without_echoing_a_password() {
         "http://h/?q=1",
         "http://[::1",
     ] {
-        let overrides = Overrides { endpoint: Some(endpoint.to_owned()), ..Overrides::default() };
+        let overrides = Overrides {
+            endpoint: Some(endpoint.to_owned()),
+            ..Overrides::default()
+        };
         let error = Config::resolve(Backend::Minio, &overrides, minio).unwrap_err();
-        assert!(matches!(error, ConfigError::Endpoint { .. }), "{endpoint}: {error}");
+        assert!(
+            matches!(error, ConfigError::Endpoint { .. }),
+            "{endpoint}: {error}"
+        );
         assert!(!error.to_string().contains("hunter2"), "{error}");
     }
 }
@@ -82,7 +106,10 @@ fn only_loopback_and_tls_leave_bodies_unsigned() {
         ("https://minio.example", true),
         ("http://minio.example:9000", false),
     ] {
-        let overrides = Overrides { endpoint: Some(endpoint.to_owned()), ..Overrides::default() };
+        let overrides = Overrides {
+            endpoint: Some(endpoint.to_owned()),
+            ..Overrides::default()
+        };
         let config = Config::resolve(Backend::Minio, &overrides, minio).unwrap();
         assert_eq!(config.unsigned_payload(), unsigned, "{endpoint}");
     }
@@ -91,15 +118,31 @@ fn only_loopback_and_tls_leave_bodies_unsigned() {
 #[test]
 fn certificates_are_for_https_and_authorities_have_to_be_some() {
     let resolve = |endpoint: &str, trust| {
-        let overrides = Overrides { endpoint: Some(endpoint.to_owned()), trust, ..Overrides::default() };
+        let overrides = Overrides {
+            endpoint: Some(endpoint.to_owned()),
+            trust,
+            ..Overrides::default()
+        };
         Config::resolve(Backend::Minio, &overrides, minio)
     };
     let nothing = || Trust::Also((*b"no certificate").into());
-    assert!(matches!(resolve("http://h", Trust::Anyone), Err(ConfigError::NoCertificates(_))));
-    assert!(matches!(resolve("http://h", nothing()), Err(ConfigError::NoCertificates(_))));
-    assert!(matches!(resolve("https://h", nothing()), Err(ConfigError::Authorities(_))));
+    assert!(matches!(
+        resolve("http://h", Trust::Anyone),
+        Err(ConfigError::NoCertificates(_))
+    ));
+    assert!(matches!(
+        resolve("http://h", nothing()),
+        Err(ConfigError::NoCertificates(_))
+    ));
+    assert!(matches!(
+        resolve("https://h", nothing()),
+        Err(ConfigError::Authorities(_))
+    ));
     let insecure = resolve("https://h", Trust::Anyone).unwrap();
-    assert_eq!(insecure.describe(), "bucket `queue` at https://h, certificates not checked");
+    assert_eq!(
+        insecure.describe(),
+        "bucket `queue` at https://h, certificates not checked"
+    );
 }
 
 #[test]
@@ -119,31 +162,66 @@ fn aws_variables_come_before_the_profile() {
     std::fs::write(&file, profiles).unwrap();
     let mut variables = vec![("AWS_S3_BUCKET", "queue")];
     for (added, host, region) in [
-        (("AWS_CONFIG_FILE", file.path().to_str().unwrap()), Some("profile"), "eu-west-1"),
-        (("AWS_DEFAULT_REGION", "eu-west-2"), Some("profile"), "eu-west-2"),
+        (
+            ("AWS_CONFIG_FILE", file.path().to_str().unwrap()),
+            Some("profile"),
+            "eu-west-1",
+        ),
+        (
+            ("AWS_DEFAULT_REGION", "eu-west-2"),
+            Some("profile"),
+            "eu-west-2",
+        ),
         (("AWS_PROFILE", "other"), Some("service"), "eu-west-2"),
         (("AWS_ENDPOINT_URL", "http://all"), Some("all"), "eu-west-2"),
-        (("AWS_ENDPOINT_URL_S3", "http://s3"), Some("s3"), "eu-west-2"),
-        (("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true"), None, "eu-west-2"),
+        (
+            ("AWS_ENDPOINT_URL_S3", "http://s3"),
+            Some("s3"),
+            "eu-west-2",
+        ),
+        (
+            ("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true"),
+            None,
+            "eu-west-2",
+        ),
     ] {
         variables.push(added);
-        let get = |name: &str| variables.iter().find(|set| set.0 == name).map(|set| set.1.to_owned());
+        let get = |name: &str| {
+            variables
+                .iter()
+                .find(|set| set.0 == name)
+                .map(|set| set.1.to_owned())
+        };
         let config = Config::resolve(Backend::S3, &Overrides::default(), get).unwrap();
-        assert_eq!((config.endpoint.as_ref().and_then(Url::host_str), &*config.region), (host, region));
+        assert_eq!(
+            (
+                config.endpoint.as_ref().and_then(Url::host_str),
+                &*config.region
+            ),
+            (host, region)
+        );
     }
 }
 
-/// Where the requests for a bucket go, and the region that they are signed for. `settings` are variables, and overrides by
-/// their names.
+/// Where the requests for a bucket go, and the region that they are signed for. `settings` are
+/// variables, and overrides by their names.
 fn address(bucket: &str, settings: &str) -> Result<String, ConfigError> {
     let get = |name: &str| {
-        settings.split(' ').find_map(|set| Some(set.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
+        settings
+            .split(' ')
+            .find_map(|set| Some(set.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
     };
     let overrides = Overrides {
         bucket: Some(bucket.to_owned()),
         endpoint: get("endpoint"),
         region: get("region"),
-        addressing: get("path").map(|is| if is == "true" { Addressing::Path } else { Addressing::Virtual }),
+        addressing: get("path").map(|is| {
+            if is == "true" {
+                Addressing::Path
+            } else {
+                Addressing::Virtual
+            }
+        }),
         ..Overrides::default()
     };
     let config = Config::resolve(Backend::S3, &overrides, get)?;
@@ -154,12 +232,19 @@ fn address(bucket: &str, settings: &str) -> Result<String, ConfigError> {
         addressing: Some(config.addressing),
         ..overrides
     };
-    assert_eq!(format!("{:?}", Config::resolve(Backend::S3, &resolved, get)?), format!("{config:?}"));
+    assert_eq!(
+        format!("{:?}", Config::resolve(Backend::S3, &resolved, get)?),
+        format!("{config:?}")
+    );
     let url = match config.bucket_endpoint() {
         Some(_) => config.bucket_url(),
         None => format!("{:?}", config.addressing),
     };
-    Ok(format!("{} {}", url.trim_start_matches("https://"), config.region))
+    Ok(format!(
+        "{} {}",
+        url.trim_start_matches("https://"),
+        config.region
+    ))
 }
 
 #[test]
@@ -173,7 +258,11 @@ fn a_directory_bucket_is_at_the_host_and_in_the_region_of_its_zone() {
         &format!("endpoint=https://{host}"),
         &format!("AWS_ENDPOINT_URL=https://{bucket}.{host} path=true"),
     ] {
-        assert_eq!(address(bucket, settings).unwrap(), format!("{bucket}.{host}/ us-west-2"), "{settings}");
+        assert_eq!(
+            address(bucket, settings).unwrap(),
+            format!("{bucket}.{host}/ us-west-2"),
+            "{settings}"
+        );
     }
     for (zone, region) in [
         ("use1-az4", "us-east-1"),
@@ -184,11 +273,19 @@ fn a_directory_bucket_is_at_the_host_and_in_the_region_of_its_zone() {
         ("xyz1-az1", "as-given-1"),
     ] {
         let found = address(&format!("a--{zone}--x-s3"), "AWS_REGION=as-given-1").unwrap();
-        assert!(found.ends_with(&format!("s3express-{zone}.{region}.amazonaws.com/ {region}")), "{found}");
+        assert!(
+            found.ends_with(&format!(
+                "s3express-{zone}.{region}.amazonaws.com/ {region}"
+            )),
+            "{found}"
+        );
     }
     let error = address(bucket, "endpoint=https://s3.us-west-2.amazonaws.com").unwrap_err();
     assert!(error.to_string().contains("zone, usw2-az1"), "{error}");
-    assert_eq!(address(bucket, "endpoint=https://own").unwrap(), format!("own/{bucket} us-east-1"));
+    assert_eq!(
+        address(bucket, "endpoint=https://own").unwrap(),
+        format!("own/{bucket} us-east-1")
+    );
     assert_eq!(address("a--usw2-az1", "").unwrap(), "Virtual us-east-1");
 }
 
@@ -197,9 +294,18 @@ fn on_aws_a_name_with_dots_is_in_the_path() {
     for (settings, expected) in [
         ("", "Path us-east-1"),
         ("path=false", "Path us-east-1"),
-        ("endpoint=https://s3.amazonaws.com path=false", "s3.amazonaws.com/a.b us-east-1"),
-        ("region=cn-north-1", "s3.cn-north-1.amazonaws.com.cn/a.b cn-north-1"),
-        ("endpoint=https://s3-own.elb.amazonaws.com path=false", "a.b.s3-own.elb.amazonaws.com/ us-east-1"),
+        (
+            "endpoint=https://s3.amazonaws.com path=false",
+            "s3.amazonaws.com/a.b us-east-1",
+        ),
+        (
+            "region=cn-north-1",
+            "s3.cn-north-1.amazonaws.com.cn/a.b cn-north-1",
+        ),
+        (
+            "endpoint=https://s3-own.elb.amazonaws.com path=false",
+            "a.b.s3-own.elb.amazonaws.com/ us-east-1",
+        ),
     ] {
         assert_eq!(address("a.b", settings).unwrap(), expected, "{settings}");
     }
@@ -209,26 +315,48 @@ fn on_aws_a_name_with_dots_is_in_the_path() {
 fn partitions_fips_and_dual_stack_have_hosts_of_their_own() {
     for (settings, expected) in [
         ("AWS_REGION=us-gov-west-1", "Virtual us-gov-west-1"),
-        ("AWS_REGION=cn-north-1", "queue.s3.cn-north-1.amazonaws.com.cn/ cn-north-1"),
-        ("region=eusc-de-east-1", "queue.s3.eusc-de-east-1.amazonaws.eu/ eusc-de-east-1"),
-        ("AWS_USE_FIPS_ENDPOINT=true", "queue.s3-fips.us-east-1.amazonaws.com/ us-east-1"),
+        (
+            "AWS_REGION=cn-north-1",
+            "queue.s3.cn-north-1.amazonaws.com.cn/ cn-north-1",
+        ),
+        (
+            "region=eusc-de-east-1",
+            "queue.s3.eusc-de-east-1.amazonaws.eu/ eusc-de-east-1",
+        ),
+        (
+            "AWS_USE_FIPS_ENDPOINT=true",
+            "queue.s3-fips.us-east-1.amazonaws.com/ us-east-1",
+        ),
         (
             "endpoint=https://s3-fips.us-east-1.amazonaws.com",
             "queue.s3-fips.us-east-1.amazonaws.com/ us-east-1",
         ),
-        ("AWS_USE_DUALSTACK_ENDPOINT=TRUE", "queue.s3.dualstack.us-east-1.amazonaws.com/ us-east-1"),
-        ("AWS_USE_FIPS_ENDPOINT=true endpoint=https://own", "own/queue us-east-1"),
+        (
+            "AWS_USE_DUALSTACK_ENDPOINT=TRUE",
+            "queue.s3.dualstack.us-east-1.amazonaws.com/ us-east-1",
+        ),
+        (
+            "AWS_USE_FIPS_ENDPOINT=true endpoint=https://own",
+            "own/queue us-east-1",
+        ),
     ] {
         assert_eq!(address("queue", settings).unwrap(), expected, "{settings}");
     }
     let error = address("queue", "region=cn-north-1 AWS_USE_FIPS_ENDPOINT=true").unwrap_err();
-    assert!(error.to_string().contains("does not support FIPS"), "{error}");
+    assert!(
+        error.to_string().contains("does not support FIPS"),
+        "{error}"
+    );
 }
 
 #[test]
 fn r2_gets_no_region_that_is_meant_for_aws() {
     let host = "id.eu.r2.cloudflarestorage.com";
-    for (settings, region) in [("", "auto"), ("AWS_REGION=eu-west-1", "auto"), ("region=weur", "weur")] {
+    for (settings, region) in [
+        ("", "auto"),
+        ("AWS_REGION=eu-west-1", "auto"),
+        ("region=weur", "weur"),
+    ] {
         let found = address("queue", &format!("endpoint=https://{host} {settings}")).unwrap();
         assert_eq!(found, format!("{host}/queue {region}"));
     }

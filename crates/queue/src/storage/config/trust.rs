@@ -19,7 +19,8 @@ pub enum Trust {
 }
 
 impl Trust {
-    /// The certificate authorities that are trusted besides the system's. Fails with what is wrong with the PEM file.
+    /// The certificate authorities that are trusted besides the system's. Fails with what is wrong
+    /// with the PEM file.
     pub(in crate::storage) fn authorities(&self) -> Result<Vec<Certificate>, String> {
         let Self::Also(pem) = self else {
             return Ok(Vec::new());

@@ -1,7 +1,8 @@
 //! What the SDK leaves to its caller when it renews a session of `aws login`.
 //!
-//! Only the region that began a session renews it. And each renewal replaces the refresh token in a file that all processes
-//! share, so the processes take turns: the first renews, and the others then read its keys there.
+//! Only the region that began a session renews it. And each renewal replaces the refresh token in a
+//! file that all processes share, so the processes take turns: the first renews, and the others
+//! then read its keys there.
 
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -22,8 +23,8 @@ use crate::storage::variables::Variables;
 pub(super) const LONGEST_TURN: Duration = Duration::from_secs(20);
 /// A renewal that takes longer hangs, and would keep later ones waiting.
 const LONGEST_RENEWAL: Duration = Duration::from_secs(120);
-/// The SDK renews a token in its last five minutes. The extra seconds are there because the SDK checks a little later than
-/// we do.
+/// The SDK renews a token in its last five minutes. The extra seconds are there because the SDK
+/// checks a little later than we do.
 const RENEWAL_WINDOW: Duration = Duration::from_secs(5 * 60 + 10);
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -40,8 +41,8 @@ impl Login {
     /// The session of the selected profile, or of the profile that it takes a role from.
     pub(super) async fn find(variables: &Variables) -> Option<Self> {
         let profiles = profiles(|name| variables.get(name)).ok()?;
-        let (session, profile) =
-            source_profiles(&profiles).find_map(|profile| Some((profile.get("login_session")?, profile)))?;
+        let (session, profile) = source_profiles(&profiles)
+            .find_map(|profile| Some((profile.get("login_session")?, profile)))?;
         let cache = match variables.get("AWS_LOGIN_CACHE_DIRECTORY") {
             Some(directory) => directory.into(),
             None => Path::new(&variables.get("HOME")?).join(".aws/login/cache"),
@@ -54,13 +55,18 @@ impl Login {
             token = login.token();
         }
         let issued = token.and_then(|token| token.region);
-        login.region =
-            issued.or_else(|| profile.get("region").map(str::to_owned)).filter(|name| is_region(name));
+        login.region = issued
+            .or_else(|| profile.get("region").map(str::to_owned))
+            .filter(|name| is_region(name));
         Some(login)
     }
 
     pub(super) fn in_cache(cache: PathBuf, session: &str) -> Self {
-        Self { cache, session: session.to_owned(), region: None }
+        Self {
+            cache,
+            session: session.to_owned(),
+            region: None,
+        }
     }
 
     fn token(&self) -> Option<Token> {
@@ -70,11 +76,14 @@ impl Login {
 
     /// Whether the SDK may renew the token if it is asked now.
     fn is_due(&self) -> bool {
-        self.token().and_then(|token| token.expiry).is_none_or(|expiry| expiry <= now() + RENEWAL_WINDOW)
+        self.token()
+            .and_then(|token| token.expiry)
+            .is_none_or(|expiry| expiry <= now() + RENEWAL_WINDOW)
     }
 
-    /// If the token is due, waits until no other process renews it, and keeps the others waiting while the result lives.
-    /// Without locks, or after [`LONGEST_TURN`], it goes ahead all the same.
+    /// If the token is due, waits until no other process renews it, and keeps the others waiting
+    /// while the result lives. Without locks, or after [`LONGEST_TURN`], it goes ahead all the
+    /// same.
     pub(super) async fn turn(&self) -> Option<RenewalLock> {
         let (directory, deadline) = (File::open(&self.cache).ok()?, Instant::now() + LONGEST_TURN);
         while self.is_due() {
@@ -88,8 +97,8 @@ impl Login {
     }
 }
 
-/// Fetches credentials, and finishes even if the caller gives up: a refresh token that has been replaced but not saved is
-/// lost.
+/// Fetches credentials, and finishes even if the caller gives up: a refresh token that has been
+/// replaced but not saved is lost.
 pub(super) async fn fetch(
     provider: SharedCredentialsProvider,
     turn: Option<RenewalLock>,
@@ -122,18 +131,35 @@ impl Token {
     /// Parses a cached token; `None` unless it belongs to `session`.
     fn parse(cached: &[u8], session: &str) -> Option<Self> {
         let cached: Value = serde_json::from_slice(cached).ok()?;
-        let claims = BASE64_URL_SAFE_NO_PAD.decode(cached["idToken"].as_str()?.split('.').nth(1)?).ok()?;
+        let claims = BASE64_URL_SAFE_NO_PAD
+            .decode(cached["idToken"].as_str()?.split('.').nth(1)?)
+            .ok()?;
         let claims: Value = serde_json::from_slice(&claims).ok()?;
-        let region =
-            || Some(claims["iss"].as_str()?.strip_prefix("https://")?.split_once(".signin.")?.0.to_owned());
-        let expiry = || DateTime::parse_from_rfc3339(cached["accessToken"]["expiresAt"].as_str()?).ok();
-        (claims["sub"] == session).then(|| Self { region: region(), expiry: expiry().map(SystemTime::from) })
+        let region = || {
+            Some(
+                claims["iss"]
+                    .as_str()?
+                    .strip_prefix("https://")?
+                    .split_once(".signin.")?
+                    .0
+                    .to_owned(),
+            )
+        };
+        let expiry =
+            || DateTime::parse_from_rfc3339(cached["accessToken"]["expiresAt"].as_str()?).ok();
+        (claims["sub"] == session).then(|| Self {
+            region: region(),
+            expiry: expiry().map(SystemTime::from),
+        })
     }
 }
 
 /// Whether a region's name is safe to use as part of a host name.
 fn is_region(name: &str) -> bool {
-    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+    !name.is_empty()
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
 #[cfg(test)]
@@ -146,9 +172,11 @@ mod tests {
     async fn processes_take_turns_only_while_the_token_is_due() {
         let cache = tempfile::tempdir().unwrap();
         let save = |session: &str, year: u32| {
-            let claims = BASE64_URL_SAFE_NO_PAD.encode(serde_json::json!({ "sub": session }).to_string());
+            let claims =
+                BASE64_URL_SAFE_NO_PAD.encode(serde_json::json!({ "sub": session }).to_string());
             let keys = serde_json::json!({ "expiresAt": format!("{year}-01-01T00:00:00Z") });
-            let token = serde_json::json!({ "accessToken": keys, "idToken": format!("e30.{claims}.") });
+            let token =
+                serde_json::json!({ "accessToken": keys, "idToken": format!("e30.{claims}.") });
             fs::write(cache.path().join(session), token.to_string()).unwrap();
         };
         let login = Login::in_cache(cache.path().into(), "own");

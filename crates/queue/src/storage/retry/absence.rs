@@ -1,9 +1,10 @@
-//! When a 404 means that an object isn't there. Messages are skipped and files deleted because of that answer, and a gateway
-//! without a route to the store gives it too.
+//! When a 404 means that an object isn't there. Messages are skipped and files deleted because of
+//! that answer, and a gateway without a route to the store gives it too.
 //!
-//! Only the code `NoSuchKey` is believed at once. The answer to a HEAD has no code, so a GET follows it. Any other 404 is
-//! retried. Some stores and proxies drop the code, so until a store has sent the code once, a listing that lacks the key
-//! will do. A MinIO cluster's listings miss keys that were just overwritten, so such keys take several listings.
+//! Only the code `NoSuchKey` is believed at once. The answer to a HEAD has no code, so a GET
+//! follows it. Any other 404 is retried. Some stores and proxies drop the code, so until a store
+//! has sent the code once, a listing that lacks the key will do. A MinIO cluster's listings miss
+//! keys that were just overwritten, so such keys take several listings.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -15,14 +16,16 @@ use object_store::{Error as StoreError, GetOptions, GetResult, Result};
 use super::RetryingStore;
 use crate::storage::outcome::{NO_SUCH_KEY, OUTCOME, Outcome, note};
 
-/// How many listings have to lack a key of s3mq's own state, which is overwritten, and the pause between them.
+/// How many listings have to lack a key of s3mq's own state, which is overwritten, and the pause
+/// between them.
 const LISTINGS: u32 = 5;
 const LISTING_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone)]
 struct IsPoll;
 
-/// The options of a GET whose 404 only makes its sender ask again later. No listing confirms such an answer.
+/// The options of a GET whose 404 only makes its sender ask again later. No listing confirms such
+/// an answer.
 pub(crate) fn poll_options() -> GetOptions {
     let mut options = GetOptions::default();
     options.extensions.insert(IsPoll);
@@ -31,11 +34,16 @@ pub(crate) fn poll_options() -> GetOptions {
 
 impl RetryingStore {
     /// One attempt of a GET or HEAD.
-    pub(super) async fn get_or_confirm_absence(&self, key: &Path, options: GetOptions) -> Result<GetResult> {
+    pub(super) async fn get_or_confirm_absence(
+        &self,
+        key: &Path,
+        options: GetOptions,
+    ) -> Result<GetResult> {
         let (is_head, is_poll) = (options.head, options.extensions.get::<IsPoll>().is_some());
         let mut answer = self.get(key.clone(), options).await;
         if is_head && matches!(answer, Err(StoreError::NotFound { .. })) {
-            // Boxed, like the listing below: every GET would otherwise have room for these rare requests.
+            // Boxed, like the listing below: every GET would otherwise have room for these rare
+            // requests.
             answer = Box::pin(self.get(key.clone(), GetOptions::default())).await;
         }
         if answer.is_err() && OUTCOME.with(|noted| noted.borrow().is_unproven_404()) {
@@ -44,9 +52,11 @@ impl RetryingStore {
             let is_absent = !self.state.names_absence.load(Relaxed)
                 && (is_poll || (self.lists_keys() && Box::pin(self.is_unlisted(key)).await?));
             note(match is_absent {
-                true => {
-                    Outcome { status: Some(404), code: Some(NO_SUCH_KEY.to_owned()), ..Outcome::default() }
-                }
+                true => Outcome {
+                    status: Some(404),
+                    code: Some(NO_SUCH_KEY.to_owned()),
+                    ..Outcome::default()
+                },
                 false => outcome,
             });
         }
@@ -71,15 +81,26 @@ impl RetryingStore {
 
     /// One attempt of a listing of a single key. Returns the object's size if it is there.
     async fn list_key(&self, key: &Path) -> Result<Option<u64>> {
-        let page = self.pages.list_paginated(Some(key.as_ref()), PaginatedListOptions::default()).await?;
+        let page = self
+            .pages
+            .list_paginated(Some(key.as_ref()), PaginatedListOptions::default())
+            .await?;
         self.has_succeeded.store(true, Relaxed);
-        Ok(page.result.objects.iter().find(|object| object.location == *key).map(|object| object.size))
+        Ok(page
+            .result
+            .objects
+            .iter()
+            .find(|object| object.location == *key)
+            .map(|object| object.size))
     }
 
-    /// The size of an object by another request than a GET: a listing, if the bucket has one for a single key.
+    /// The size of an object by another request than a GET: a listing, if the bucket has one for a
+    /// single key.
     pub(in crate::storage) async fn listed_size(&self, key: &Path) -> Result<Option<u64>> {
         if self.lists_keys() {
-            return self.retry("LIST", key.as_ref(), || self.list_key(key)).await;
+            return self
+                .retry("LIST", key.as_ref(), || self.list_key(key))
+                .await;
         }
         match object_store::ObjectStoreExt::head(self, key).await {
             Err(StoreError::NotFound { .. }) => Ok(None),

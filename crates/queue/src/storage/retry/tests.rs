@@ -5,8 +5,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::*;
 use crate::storage::{Config, Store};
 
-/// A store that gives each request the next of these answers, and then the last one for ever. Also returns the count of
-/// answers given.
+/// A store that gives each request the next of these answers, and then the last one for ever. Also
+/// returns the count of answers given.
 async fn answering(answers: Vec<(&'static str, &'static str)>) -> (Store, Arc<AtomicUsize>) {
     let (address, mut connections) = s3mq_testkit::listen();
     let endpoint = format!("http://{address}");
@@ -16,9 +16,12 @@ async fn answering(answers: Vec<(&'static str, &'static str)>) -> (Store, Arc<At
         while let Some(mut connection) = connections.recv().await {
             let mut request = [0; 8192];
             let _ = connection.read(&mut request).await;
-            let (status, body) = answers[count.fetch_add(1, Ordering::Relaxed).min(answers.len() - 1)];
-            let head =
-                format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n", body.len());
+            let (status, body) =
+                answers[count.fetch_add(1, Ordering::Relaxed).min(answers.len() - 1)];
+            let head = format!(
+                "HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
+                body.len()
+            );
             let _ = connection.write_all((head + body).as_bytes()).await;
         }
     });
@@ -30,10 +33,8 @@ async fn answering(answers: Vec<(&'static str, &'static str)>) -> (Store, Arc<At
     (Store::connect(config).await.unwrap(), given)
 }
 
-const DENIED: &str =
-    "<DeleteResult><Error><Key>a</Key><Code>AccessDenied</Code><Message>no</Message></Error></DeleteResult>";
-const SLOW: &str =
-    "<DeleteResult><Error><Key>a</Key><Code>SlowDown</Code><Message>later</Message></Error></DeleteResult>";
+const DENIED: &str = "<DeleteResult><Error><Key>a</Key><Code>AccessDenied</Code><Message>no</Message></Error></DeleteResult>";
+const SLOW: &str = "<DeleteResult><Error><Key>a</Key><Code>SlowDown</Code><Message>later</Message></Error></DeleteResult>";
 const DELETED: &str = "<DeleteResult><Deleted><Key>a</Key></Deleted></DeleteResult>";
 
 async fn delete(store: Store) -> Result<Vec<Path>> {
@@ -46,9 +47,18 @@ async fn a_key_that_may_not_be_deleted_is_not_asked_for_again_and_one_that_is_re
     let (store, given) = answering(vec![("200 OK", DENIED)]).await;
     let error = delete(store).await.unwrap_err();
     let failed = RequestFailed::among_causes(&error).unwrap();
-    assert_eq!((failed.attempts, given.load(Ordering::Relaxed)), (1, 1), "{error}");
+    assert_eq!(
+        (failed.attempts, given.load(Ordering::Relaxed)),
+        (1, 1),
+        "{error}"
+    );
     assert_eq!(failed.outcome.code.as_deref(), Some("AccessDenied"));
-    let (store, given) = answering(vec![("200 OK", SLOW), ("200 OK", SLOW), ("200 OK", DELETED)]).await;
+    let (store, given) = answering(vec![
+        ("200 OK", SLOW),
+        ("200 OK", SLOW),
+        ("200 OK", DELETED),
+    ])
+    .await;
     delete(store).await.unwrap();
     assert_eq!(given.load(Ordering::Relaxed), 3);
 }
@@ -59,7 +69,8 @@ async fn of_many_keys_the_error_that_stays_counts_and_an_absent_key_is_none() {
     let error = |key: &str, code: &str| {
         format!("<Error><Key>{key}</Key><Code>{code}</Code><Message>said</Message></Error>")
     };
-    let result = |errors: [String; 2]| &*format!("<DeleteResult>{}</DeleteResult>", errors.concat()).leak();
+    let result =
+        |errors: [String; 2]| &*format!("<DeleteResult>{}</DeleteResult>", errors.concat()).leak();
     let mixed = result([error("a", "SlowDown"), error("b", "AccessDenied")]);
     let (store, given) = answering(vec![("200 OK", mixed)]).await;
     let refused = delete(store).await.unwrap_err();
@@ -69,7 +80,10 @@ async fn of_many_keys_the_error_that_stays_counts_and_an_absent_key_is_none() {
     let absent = result([error("a", "NoSuchKey"), error("b", "SlowDown")]);
     let (store, given) = answering(vec![
         ("200 OK", absent),
-        ("200 OK", result([error("a", "NoSuchKey"), error("b", "NoSuchKey")])),
+        (
+            "200 OK",
+            result([error("a", "NoSuchKey"), error("b", "NoSuchKey")]),
+        ),
     ])
     .await;
     assert_eq!(delete(store).await.unwrap(), ["a", "b"].map(Path::from));
@@ -81,9 +95,18 @@ async fn a_code_that_means_not_now_is_retried_whatever_its_status() {
     use object_store::ObjectStoreExt;
     let answers = || {
         vec![
-            ("400 Bad Request", "<Error><Code>RequestTimeout</Code></Error>"),
-            ("409 Conflict", "<Error><Code>OperationAborted</Code></Error>"),
-            ("400 Bad Request", "<Error><Code>ThrottlingException</Code></Error>"),
+            (
+                "400 Bad Request",
+                "<Error><Code>RequestTimeout</Code></Error>",
+            ),
+            (
+                "409 Conflict",
+                "<Error><Code>OperationAborted</Code></Error>",
+            ),
+            (
+                "400 Bad Request",
+                "<Error><Code>ThrottlingException</Code></Error>",
+            ),
             ("403 Forbidden", "<Error><Code>AccessDenied</Code></Error>"),
         ]
     };
@@ -92,8 +115,19 @@ async fn a_code_that_means_not_now_is_retried_whatever_its_status() {
         let (store, given) = answering(answers()).await;
         let error = match method {
             "GET" => store.objects().get(&key).await.map(drop).unwrap_err(),
-            "PUT" => store.objects().put(&key, "x".into()).await.map(drop).unwrap_err(),
-            "LIST" => store.objects().list(None).try_collect::<Vec<_>>().await.map(drop).unwrap_err(),
+            "PUT" => store
+                .objects()
+                .put(&key, "x".into())
+                .await
+                .map(drop)
+                .unwrap_err(),
+            "LIST" => store
+                .objects()
+                .list(None)
+                .try_collect::<Vec<_>>()
+                .await
+                .map(drop)
+                .unwrap_err(),
             _ => delete(store).await.map(drop).unwrap_err(),
         };
         assert_eq!(given.load(Ordering::Relaxed), 4, "{method}: {error}");
@@ -109,11 +143,26 @@ async fn a_request_that_failed_for_good_tells_its_attempts() {
         ("403 No", "<Error><Code>AccessDenied</Code></Error>"),
     ])
     .await;
-    let error = object_store::ObjectStoreExt::get(store.objects(), &Path::from("a")).await.unwrap_err();
+    let error = object_store::ObjectStoreExt::get(store.objects(), &Path::from("a"))
+        .await
+        .unwrap_err();
     let failed = RequestFailed::among_causes(&error).unwrap();
-    assert!(matches!(error, StoreError::PermissionDenied { .. }), "{error}");
-    assert_eq!((failed.attempts, given.load(Ordering::Relaxed), failed.is_retryable), (3, 3, false));
-    assert_eq!((failed.outcome.status, failed.outcome.code.as_deref()), (Some(403), Some("AccessDenied")));
+    assert!(
+        matches!(error, StoreError::PermissionDenied { .. }),
+        "{error}"
+    );
+    assert_eq!(
+        (
+            failed.attempts,
+            given.load(Ordering::Relaxed),
+            failed.is_retryable
+        ),
+        (3, 3, false)
+    );
+    assert_eq!(
+        (failed.outcome.status, failed.outcome.code.as_deref()),
+        (Some(403), Some("AccessDenied"))
+    );
     assert!(error.to_string().contains("GET a, 3 attempts"), "{error}");
 }
 
@@ -128,14 +177,21 @@ const LISTED: (&str, &str) = (
 
 #[s3mq_testkit::test]
 async fn a_404_without_the_stores_code_needs_another_request() {
-    let (get, head) = (GetOptions::default, || GetOptions { head: true, ..GetOptions::default() });
+    let (get, head) = (GetOptions::default, || GetOptions {
+        head: true,
+        ..GetOptions::default()
+    });
     // The answers, all of which are needed, and whether the object is found.
     for (options, answers, is_found) in [
         (get(), vec![NO_SUCH_KEY], false),
         (poll_options(), vec![GATEWAY], false),
         (get(), vec![GATEWAY, UNLISTED], false),
         (get(), vec![GATEWAY, LISTED, ("200 OK", "x")], true),
-        (get(), vec![GATEWAY, LISTED, GATEWAY, GATEWAY, ("200 OK", "x")], true),
+        (
+            get(),
+            vec![GATEWAY, LISTED, GATEWAY, GATEWAY, ("200 OK", "x")],
+            true,
+        ),
         (head(), vec![("404 Not Found", ""), NO_SUCH_KEY], false),
         (head(), vec![("404 Not Found", ""), ("200 OK", "x")], true),
     ] {
@@ -144,18 +200,38 @@ async fn a_404_without_the_stores_code_needs_another_request() {
             Err(StoreError::NotFound { .. }) => false,
             found => found.map(|_| true).unwrap(),
         };
-        assert_eq!((found, given.load(Ordering::Relaxed)), (is_found, answers.len()), "{answers:?}");
+        assert_eq!(
+            (found, given.load(Ordering::Relaxed)),
+            (is_found, answers.len()),
+            "{answers:?}"
+        );
     }
 }
 
 #[s3mq_testkit::test]
 async fn a_gateways_404_is_retried_but_not_for_long_at_the_start() {
     let (store, _) = answering(vec![GATEWAY]).await;
-    let error = store.objects().get_opts(&Path::from("a"), GetOptions::default()).await.unwrap_err();
-    assert!(matches!(error, StoreError::Generic { .. }) && error.to_string().contains("gateway"), "{error}");
-    assert!(!RequestFailed::among_causes(&error).unwrap().is_retryable, "it waited for no timeout: {error}");
-    let (store, given) =
-        answering(vec![GATEWAY, ("200 OK", DELETED), GATEWAY, GATEWAY, ("200 OK", DELETED)]).await;
+    let error = store
+        .objects()
+        .get_opts(&Path::from("a"), GetOptions::default())
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(error, StoreError::Generic { .. }) && error.to_string().contains("gateway"),
+        "{error}"
+    );
+    assert!(
+        !RequestFailed::among_causes(&error).unwrap().is_retryable,
+        "it waited for no timeout: {error}"
+    );
+    let (store, given) = answering(vec![
+        GATEWAY,
+        ("200 OK", DELETED),
+        GATEWAY,
+        GATEWAY,
+        ("200 OK", DELETED),
+    ])
+    .await;
     for requests in [2, 5] {
         delete(store.clone()).await.unwrap();
         assert_eq!(given.load(Ordering::Relaxed), requests);

@@ -6,8 +6,8 @@ use tokio::time::Instant;
 
 use crate::subscription::ownership::Owner;
 
-/// How long deliveries are blocked before a warning. A slow handler blocks deliveries for shorter times in
-/// normal use.
+/// How long deliveries are blocked before a warning. A slow handler blocks deliveries for shorter
+/// times in normal use.
 const WARN_AFTER: Duration = Duration::from_secs(5);
 
 /// What keeps messages from a handler that waits for them.
@@ -40,17 +40,22 @@ impl Blocked {
             self.0 = blocker.map(|blocker| (blocker, Some(Instant::now() + WARN_AFTER)));
         }
         let (blocker, warn_at) = self.0.as_mut()?;
-        warn_at.take_if(|at| *at <= Instant::now()).map(|_| *blocker)
+        warn_at
+            .take_if(|at| *at <= Instant::now())
+            .map(|_| *blocker)
     }
 
     /// Notes that no message waits to be tried alone.
     pub(super) fn end_isolation(&mut self) {
-        self.0.take_if(|(blocker, _)| *blocker == Blocker::Isolation);
+        self.0
+            .take_if(|(blocker, _)| *blocker == Blocker::Isolation);
     }
 
-    /// Notes that more of the table was read. The limits are full all the time while a consumer catches up.
+    /// Notes that more of the table was read. The limits are full all the time while a consumer
+    /// catches up.
     pub(super) fn has_read(&mut self) {
-        self.0.take_if(|(blocker, _)| matches!(blocker, Blocker::InFlight | Blocker::Fetch));
+        self.0
+            .take_if(|(blocker, _)| matches!(blocker, Blocker::InFlight | Blocker::Fetch));
     }
 }
 
@@ -70,14 +75,18 @@ impl Blocker {
                     subscription.name
                 );
             }
-            Self::Isolation => "a message that may be bad is waiting to be retried alone".to_owned(),
+            Self::Isolation => {
+                "a message that may be bad is waiting to be retried alone".to_owned()
+            }
             Self::Redeliveries => "refused messages are redelivered without a delay".to_owned(),
             Self::Holes => format!(
                 "there are more than {} gaps between acknowledged messages",
                 subscription.options.max_ack_holes
             ),
             Self::InFlight => "unacknowledged ones take all of the in-flight limit".to_owned(),
-            Self::HandOver => "a hand-over to another consumer is waiting for acknowledgements".to_owned(),
+            Self::HandOver => {
+                "a hand-over to another consumer is waiting for acknowledgements".to_owned()
+            }
         };
         let refused = match refused {
             0 => String::new(),
@@ -97,9 +106,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_blocker_is_reported_once_when_it_has_lasted() {
         let (mut blocked, full) = (Blocked::default(), Some(Blocker::InFlight));
-        for (has_read, expected) in
-            [(false, None), (true, None), (false, full), (false, None), (true, None), (false, full)]
-        {
+        for (has_read, expected) in [
+            (false, None),
+            (true, None),
+            (false, full),
+            (false, None),
+            (true, None),
+            (false, full),
+        ] {
             if has_read {
                 blocked.has_read();
             }

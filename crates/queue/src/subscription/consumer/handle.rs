@@ -20,7 +20,8 @@ use crate::subscription::directory;
 use crate::subscription::messages::Messages;
 use crate::subscription::ownership::{LEASE_POLL, Owner};
 
-/// What a consumer and its handlers share. [`crate::Subscription`] and [`crate::Receiver`] dereference to it.
+/// What a consumer and its handlers share. [`crate::Subscription`] and [`crate::Receiver`]
+/// dereference to it.
 #[derive(Debug)]
 pub struct SubscriptionHandle {
     pub(super) owner: Arc<Owner>,
@@ -57,8 +58,9 @@ impl SubscriptionHandle {
         &self.owner.lake
     }
 
-    /// Acknowledges messages: they are not delivered again once that is saved, which is after `ack_interval` or
-    /// [`SubscriptionHandle::flush`]. Returns how many were not acknowledged before.
+    /// Acknowledges messages: they are not delivered again once that is saved, which is after
+    /// `ack_interval` or [`SubscriptionHandle::flush`]. Returns how many were not acknowledged
+    /// before.
     pub fn ack(&self, messages: &Messages) -> u64 {
         let mut schedule = self.owner.schedule.lock();
         let new = schedule.ack(messages);
@@ -73,21 +75,24 @@ impl SubscriptionHandle {
     pub(crate) fn ack_up_to(&self, messages: &Messages) -> Result<u64, CoreError> {
         let subscription_type = self.owner.options.subscription_type;
         if subscription_type.has_members() {
-            return Err(CoreError::NotCumulative { name: self.owner.name.clone(), subscription_type });
+            return Err(CoreError::NotCumulative {
+                name: self.owner.name.clone(),
+                subscription_type,
+            });
         }
         let new = self.owner.schedule.lock().ack_cumulative(messages);
         self.owner.changed.notify_one();
         Ok(new)
     }
 
-    /// Refuses messages (a negative acknowledgement): they are delivered again after `nack_delay`, or to the next consumer.
-    /// With `max_redeliveries`, several come again in smaller batches.
+    /// Refuses messages (a negative acknowledgement): they are delivered again after `nack_delay`,
+    /// or to the next consumer. With `max_redeliveries`, several come again in smaller batches.
     pub fn nack(&self, messages: Messages) {
         self.fail(Failure::Refused.of(&messages), messages, None);
     }
 
-    /// Schedules messages for redelivery after `delay`, or as the options say. A delay and a backoff keep the
-    /// order of their keys.
+    /// Schedules messages for redelivery after `delay`, or as the options say. A delay and a
+    /// backoff keep the order of their keys.
     pub(crate) fn fail(&self, failure: Failure, messages: Messages, delay: Option<Duration>) {
         self.owner.schedule.lock().fail(failure, messages, delay);
         self.owner.changed.notify_one();
@@ -126,16 +131,21 @@ impl SubscriptionHandle {
 
     /// The position before which all consumers have acknowledged everything, as they have saved it.
     pub(crate) fn saved_mark_delete(&self) -> BoxFuture<'_, Result<Position, CoreError>> {
-        Box::pin(
-            async move { Ok(directory::read(&self.owner.lake, &self.owner.name).await?.0.mark_delete()) },
-        )
+        Box::pin(async move {
+            Ok(directory::read(&self.owner.lake, &self.owner.name)
+                .await?
+                .0
+                .mark_delete())
+        })
     }
 
-    /// Whether everything up to `version` is acknowledged. Other members' messages count too, since this
-    /// consumer gets them if those members crash.
+    /// Whether everything up to `version` is acknowledged. Other members' messages count too, since
+    /// this consumer gets them if those members crash.
     pub(crate) async fn is_acknowledged_through(&self, version: u64) -> Result<bool, CoreError> {
         let is_own_done = self.mark_delete_position().version > version;
-        if !self.owner.options.subscription_type.has_members() || !(is_own_done || self.is_standby()) {
+        if !self.owner.options.subscription_type.has_members()
+            || !(is_own_done || self.is_standby())
+        {
             return Ok(is_own_done);
         }
         self.save().await?;
@@ -147,7 +157,8 @@ impl SubscriptionHandle {
         self.owner.schedule.lock().mark_delete().is_none()
     }
 
-    /// How many streams have ended since a consumer last finished ([`crate::Subscription::finish`]).
+    /// How many streams have ended since a consumer last finished
+    /// ([`crate::Subscription::finish`]).
     pub fn ended_streams(&self) -> u64 {
         self.owner.schedule.lock().ended.streams
     }
@@ -170,17 +181,23 @@ impl SubscriptionHandle {
                 false => mark_delete.unwrap_or_default(),
             };
             Ok(mark_delete.version > ended
-                && self.owner.lake.read_entry(mark_delete.version).await?.is_none())
+                && self
+                    .owner
+                    .lake
+                    .read_entry(mark_delete.version)
+                    .await?
+                    .is_none())
         })
     }
 
-    /// How many messages this consumer has acknowledged. Cheap, unlike [`SubscriptionHandle::activity`].
+    /// How many messages this consumer has acknowledged. Cheap, unlike
+    /// [`SubscriptionHandle::activity`].
     pub fn acknowledged_messages(&self) -> u64 {
         self.owner.schedule.lock().counts.acknowledged
     }
 
-    /// What this consumer has done so far. The cost of this call grows with the number of refused messages,
-    /// so don't call it for each message.
+    /// What this consumer has done so far. The cost of this call grows with the number of refused
+    /// messages, so don't call it for each message.
     pub fn activity(&self) -> Activity {
         let schedule = self.owner.schedule.lock();
         let (unacknowledged, awaiting_redelivery) = schedule.unacknowledged();
@@ -207,7 +224,9 @@ impl SubscriptionHandle {
     }
 
     pub(super) fn waiting_handler(&self, max: usize) -> WaitingHandler<'_> {
-        let permits = max.min(self.owner.options.max_entries).clamp(1, u16::MAX.into());
+        let permits = max
+            .min(self.owner.options.max_entries)
+            .clamp(1, u16::MAX.into());
         self.permits.fetch_add(permits, SeqCst);
         WaitingHandler(&self.permits, permits)
     }
@@ -216,7 +235,8 @@ impl SubscriptionHandle {
         self.permits.load(SeqCst) > 0
     }
 
-    /// The next messages for a handler; `None` if its queue is empty. `left` grows by how many left the queue.
+    /// The next messages for a handler; `None` if its queue is empty. `left` grows by how many left
+    /// the queue.
     pub(super) async fn next(
         &self,
         queue: &mut VecDeque<Messages>,
@@ -230,7 +250,8 @@ impl SubscriptionHandle {
         Ok(self.owner.schedule.lock().deliver(queue, max, left))
     }
 
-    /// Waits while the lease has run out and may still be renewed: until the store's timeouts end a renewal.
+    /// Waits while the lease has run out and may still be renewed: until the store's timeouts end a
+    /// renewal.
     pub(super) async fn wait_for_lease(&self) -> Result<(), CoreError> {
         while !self.owner.has_lease()? {
             let _wait = TimedWait::new(&self.progress, WaitReason::Lease);

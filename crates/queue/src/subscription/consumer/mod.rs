@@ -1,4 +1,5 @@
-//! A consumer of a subscription: reads the table, and dispatches messages to handlers as its schedule says.
+//! A consumer of a subscription: reads the table, and dispatches messages to handlers as its
+//! schedule says.
 
 mod blocked;
 mod handle;

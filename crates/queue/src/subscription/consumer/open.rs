@@ -53,10 +53,14 @@ impl Subscription {
             ..options.consumer.reading
         };
         options.consumer.reading = saved.map_or(given.clone(), |saved| saved.state.reading(given));
-        // Another type or key, and a table that can't be read, fail before anything is written or waited for.
+        // Another type or key, and a table that can't be read, fail before anything is written or
+        // waited for.
         State::of_type(saved, lake, &name, &options)?;
         if let Some(table) = table {
-            options.consumer.reading.layout(lake, &table.protocol, &table.metadata)?;
+            options
+                .consumer
+                .reading
+                .layout(lake, &table.protocol, &table.metadata)?;
         }
         let has_members = subscription_type.has_members();
         let (taken, has_waited) = match has_members {
@@ -76,8 +80,15 @@ impl Subscription {
         schedule.take(&before.slots);
         schedule.seeks = before.seeks;
         // A standby ends together with the consumer that it took over from.
-        schedule.ended = if has_waited { before.ended.continued() } else { before.ended.for_new_consumer() };
-        let (schedule, progress) = (Arc::new(Mutex::new(schedule)), Arc::new(Mutex::new(Progress::new())));
+        schedule.ended = if has_waited {
+            before.ended.continued()
+        } else {
+            before.ended.for_new_consumer()
+        };
+        let (schedule, progress) = (
+            Arc::new(Mutex::new(schedule)),
+            Arc::new(Mutex::new(Progress::new())),
+        );
         let (kept, waits) = (schedule.clone(), progress.clone());
         let (place, reading) = (lake.clone(), options.consumer.reading.clone());
         let skips_change_commits = options.consumer.skip_change_commits;
@@ -98,15 +109,27 @@ impl Subscription {
             .in_table(&place, &reading)
         });
         let (lake, changed) = (lake.clone(), Notify::new());
-        let owner =
-            Arc::new(Owner { name, lake, options, schedule, lease, failure: Default::default(), changed });
+        let owner = Arc::new(Owner {
+            name,
+            lake,
+            options,
+            schedule,
+            lease,
+            failure: Default::default(),
+            changed,
+        });
         let dead_letters = DeadLetters::new(owner.clone())?;
-        let subscription =
-            Self::new(SubscriptionHandle { owner, progress, dead_letters, permits: AtomicUsize::new(0) });
+        let subscription = Self::new(SubscriptionHandle {
+            owner,
+            progress,
+            dead_letters,
+            permits: AtomicUsize::new(0),
+        });
         let mut guard = ReleaseGuard::<Self> {
             held: None,
             release: match was_left {
-                // Closing this early would hide the previous consumer's crash from the next consumer.
+                // Closing this early would hide the previous consumer's crash from the next
+                // consumer.
                 true => |_| Box::pin(async {}),
                 false => |subscription| Box::pin(async { _ = subscription.close().await }),
             },
@@ -116,7 +139,10 @@ impl Subscription {
             Ok(()) => register(opening.lake(), opening.name()).await,
             failed => failed,
         };
-        #[expect(clippy::expect_used, reason = "the guard holds the subscription only while it begins")]
+        #[expect(
+            clippy::expect_used,
+            reason = "the guard holds the subscription only while it begins"
+        )]
         let subscription = guard.held.take().expect("it was inserted above");
         match begun {
             Ok(()) => Ok(subscription),
@@ -132,7 +158,10 @@ impl Subscription {
     async fn begin(&mut self, id: Uuid, before: State) -> Result<(), CoreError> {
         let shared = self.owner.clone();
         if shared.options.subscription_type.has_members() {
-            self.membership.insert(Membership::join(&shared, id).await?).settle().await;
+            self.membership
+                .insert(Membership::join(&shared, id).await?)
+                .settle()
+                .await;
             return Ok(());
         }
         let is_new = before.slots.is_empty();
@@ -152,7 +181,10 @@ impl Subscription {
         if is_new {
             let first = self.table.first_position().unwrap_or_default();
             let mut state = State::beginning_at(shared.options.subscription_type, first);
-            state.slots.values_mut().for_each(|slot| slot.generation = shared.lease.generation());
+            state
+                .slots
+                .values_mut()
+                .for_each(|slot| slot.generation = shared.lease.generation());
             shared.schedule.lock().take(&state.slots);
             shared.lease.flush().await?;
         }
@@ -160,8 +192,8 @@ impl Subscription {
     }
 }
 
-/// Takes the lease of an `exclusive` or `failover` subscription. Also returns whether it waited for another consumer to
-/// end.
+/// Takes the lease of an `exclusive` or `failover` subscription. Also returns whether it waited for
+/// another consumer to end.
 async fn take_over(
     lake: &Lake,
     name: &SubscriptionName,
@@ -177,11 +209,18 @@ async fn take_over(
             }
             State::of_type(before, lake, name, options)
         };
-        match cursor_object(lake, name).take(&mut watch, &holder(id), options.lease, of_type).await {
+        match cursor_object(lake, name)
+            .take(&mut watch, &holder(id), options.lease, of_type)
+            .await
+        {
             Err(CoreError::LeaseHeld { holder, .. }) => {
                 if options.subscription_type == SubscriptionType::Exclusive {
                     let hint = CoreError::SHARING_HINT;
-                    return Err(CoreError::Held { name: name.clone(), holder, hint });
+                    return Err(CoreError::Held {
+                        name: name.clone(),
+                        holder,
+                        hint,
+                    });
                 }
                 has_waited = true;
                 sleep(POLL.min(options.lease / RENEWALS)).await;
@@ -200,5 +239,6 @@ async fn join_as_member(
 ) -> Result<Taken<State>, CoreError> {
     let own = member_object(lake, name, id);
     let new = |_: Option<&_>| State::of_type(None, lake, name, options);
-    own.take(&mut Watch::default(), &holder(id), options.lease, new).await
+    own.take(&mut Watch::default(), &holder(id), options.lease, new)
+        .await
 }

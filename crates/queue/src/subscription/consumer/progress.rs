@@ -1,4 +1,5 @@
-//! What a consumer has done, what it waits for, and how far it is behind. Only waits and data files read the clock.
+//! What a consumer has done, what it waits for, and how far it is behind. Only waits and data files
+//! read the clock.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -35,12 +36,12 @@ pub enum WaitReason {
     Reads,
     /// No handler was ready for more messages: processing takes longer than producing.
     Permits,
-    /// Messages waited because of their keys. Either the handler for the next key was busy while other
-    /// handlers were free, as when a few keys have most of the messages, or an earlier message with the same
-    /// key was backing off.
+    /// Messages waited because of their keys. Either the handler for the next key was busy while
+    /// other handlers were free, as when a few keys have most of the messages, or an earlier
+    /// message with the same key was backing off.
     Keys,
-    /// Too much was unacknowledged: there were more gaps than `max_ack_holes`, or the in-flight limits were
-    /// reached.
+    /// Too much was unacknowledged: there were more gaps than `max_ack_holes`, or the in-flight
+    /// limits were reached.
     Acknowledgements,
     /// The lease was not renewed in time.
     Lease,
@@ -88,12 +89,20 @@ pub(crate) struct Progress {
 
 impl Progress {
     pub(crate) fn new() -> Self {
-        Self { activity: Activity::default(), opened: Instant::now(), waiting: None, behind_since: None }
+        Self {
+            activity: Activity::default(),
+            opened: Instant::now(),
+            waiting: None,
+            behind_since: None,
+        }
     }
 
-    /// Notes a batch that is delivered next. Returns when it was committed, or the present time if the log doesn't say.
+    /// Notes a batch that is delivered next. Returns when it was committed, or the present time if
+    /// the log doesn't say.
     pub(crate) fn has_read(&mut self, batch: &ReceivedBatch) -> SystemTime {
-        *self.behind_since.insert(batch.commit_time().unwrap_or_else(now))
+        *self
+            .behind_since
+            .insert(batch.commit_time().unwrap_or_else(now))
     }
 
     pub(crate) fn has_caught_up(&mut self) {
@@ -102,7 +111,10 @@ impl Progress {
 
     pub(super) fn begin_wait(&mut self, reason: WaitReason, since: Instant) {
         self.waiting = Some((reason, since));
-        if matches!(reason, WaitReason::Reads | WaitReason::Keys | WaitReason::Acknowledgements) {
+        if matches!(
+            reason,
+            WaitReason::Reads | WaitReason::Keys | WaitReason::Acknowledgements
+        ) {
             self.behind_since.get_or_insert_with(now);
         }
     }
@@ -117,30 +129,54 @@ impl Progress {
         self.waiting.map(|(reason, _)| reason)
     }
 
-    /// The time waited for each reason, for a consumer without a dispatcher. All remaining time counts as
-    /// `Permits`, since the handler was busy then.
+    /// The time waited for each reason, for a consumer without a dispatcher. All remaining time
+    /// counts as `Permits`, since the handler was busy then.
     pub(crate) fn waited(&self) -> BTreeMap<WaitReason, Duration> {
         let now = Instant::now();
         let time = |reason| {
-            let ended = self.activity.waited_seconds.get(&reason).copied().unwrap_or_default();
-            let going_on = self.waiting.filter(|(of, _)| *of == reason).map(|(_, since)| now - since);
-            (reason, Duration::from_secs_f64(ended) + going_on.unwrap_or_default())
+            let ended = self
+                .activity
+                .waited_seconds
+                .get(&reason)
+                .copied()
+                .unwrap_or_default();
+            let going_on = self
+                .waiting
+                .filter(|(of, _)| *of == reason)
+                .map(|(_, since)| now - since);
+            (
+                reason,
+                Duration::from_secs_f64(ended) + going_on.unwrap_or_default(),
+            )
         };
-        let mut waited: BTreeMap<_, _> =
-            WaitReason::iter().filter(|reason| *reason != WaitReason::Permits).map(time).collect();
-        waited.insert(WaitReason::Permits, (now - self.opened).saturating_sub(waited.values().sum()));
+        let mut waited: BTreeMap<_, _> = WaitReason::iter()
+            .filter(|reason| *reason != WaitReason::Permits)
+            .map(time)
+            .collect();
+        waited.insert(
+            WaitReason::Permits,
+            (now - self.opened).saturating_sub(waited.values().sum()),
+        );
         waited
     }
 
-    /// The member's age and idle time, which decide its share of the slots. Waits for the store are left out:
-    /// a slot that moves has its next owner open the table again and catch up, so on a slow store each move
-    /// would cause the next.
+    /// The member's age and idle time, which decide its share of the slots. Waits for the store are
+    /// left out: a slot that moves has its next owner open the table again and catch up, so on a
+    /// slow store each move would cause the next.
     pub(super) fn age_and_idle(&self) -> AgeAndIdle {
         let ms = |reason: WaitReason| {
-            (1e3 * self.activity.waited_seconds.get(&reason).copied().unwrap_or_default()) as u64
+            (1e3 * self
+                .activity
+                .waited_seconds
+                .get(&reason)
+                .copied()
+                .unwrap_or_default()) as u64
         };
         let age_ms = self.opened.elapsed().as_millis() as u64;
-        AgeAndIdle(age_ms.saturating_sub(ms(WaitReason::Reads) + ms(WaitReason::Lease)), ms(WaitReason::Data))
+        AgeAndIdle(
+            age_ms.saturating_sub(ms(WaitReason::Reads) + ms(WaitReason::Lease)),
+            ms(WaitReason::Data),
+        )
     }
 
     pub(crate) fn lag(&self) -> Duration {
@@ -157,16 +193,24 @@ pub(crate) struct TimedWait<'a> {
 
 impl<'a> TimedWait<'a> {
     pub(crate) fn new(progress: &'a Mutex<Progress>, reason: WaitReason) -> Self {
-        // Read the clock under the lock, so that a total never falls below a value that was already reported.
+        // Read the clock under the lock, so that a total never falls below a value that was already
+        // reported.
         let (mut locked, since) = (progress.lock(), Instant::now());
         locked.begin_wait(reason, since);
-        Self { progress, reason, since }
+        Self {
+            progress,
+            reason,
+            since,
+        }
     }
 }
 
 impl Drop for TimedWait<'_> {
     fn drop(&mut self) {
-        self.progress.lock().end_wait().waited(self.reason, self.since.elapsed());
+        self.progress
+            .lock()
+            .end_wait()
+            .waited(self.reason, self.since.elapsed());
     }
 }
 
@@ -186,9 +230,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn waits_for_the_store_make_a_member_neither_busy_nor_idle() {
         let progress = Mutex::new(Progress::new());
-        for (reason, seconds) in
-            [(WaitReason::Data, 1), (WaitReason::Permits, 2), (WaitReason::Reads, 4), (WaitReason::Lease, 8)]
-        {
+        for (reason, seconds) in [
+            (WaitReason::Data, 1),
+            (WaitReason::Permits, 2),
+            (WaitReason::Reads, 4),
+            (WaitReason::Lease, 8),
+        ] {
             let _wait = TimedWait::new(&progress, reason);
             tokio::time::advance(Duration::from_secs(seconds)).await;
         }

@@ -1,5 +1,6 @@
-//! Several handlers in one process. Each grants permits, one for each message that its queue has room for. A message goes
-//! to a handler that waits, else to the one with most permits; with `key_shared`, always to the one for its key.
+//! Several handlers in one process. Each grants permits, one for each message that its queue has
+//! room for. A message goes to a handler that waits, else to the one with most permits; with
+//! `key_shared`, always to the one for its key.
 
 use std::collections::VecDeque;
 use std::ops::Deref;
@@ -50,9 +51,16 @@ struct Queue {
 
 impl Subscription {
     /// Dispatches messages to this many receivers, each with a queue of `queue_size` messages.
-    pub(crate) fn dispatch(self, receivers: usize, queue_size: usize) -> (Dispatcher, Vec<Receiver>) {
-        let receivers =
-            if self.shared.owner.options.subscription_type.has_members() { receivers.max(1) } else { 1 };
+    pub(crate) fn dispatch(
+        self,
+        receivers: usize,
+        queue_size: usize,
+    ) -> (Dispatcher, Vec<Receiver>) {
+        let receivers = if self.shared.owner.options.subscription_type.has_members() {
+            receivers.max(1)
+        } else {
+            1
+        };
         let (queue_size, shared) = (queue_size.max(1), self.shared.clone());
         let pairs = (0..receivers).map(|_| {
             let (sender, incoming) = mpsc::unbounded_channel();
@@ -67,11 +75,24 @@ impl Subscription {
                 queue_size,
                 left: 0,
             };
-            (Queue { sender, permits, is_waiting }, receiver)
+            (
+                Queue {
+                    sender,
+                    permits,
+                    is_waiting,
+                },
+                receiver,
+            )
         });
         let (queues, receivers): (Vec<_>, _) = pairs.unzip();
         let (stop, stopped) = oneshot::channel();
-        (Dispatcher { stop, task: tokio::spawn(self.run(queues, queue_size, stopped)) }, receivers)
+        (
+            Dispatcher {
+                stop,
+                task: tokio::spawn(self.run(queues, queue_size, stopped)),
+            },
+            receivers,
+        )
     }
 
     async fn run(
@@ -81,7 +102,11 @@ impl Subscription {
         mut stopped: oneshot::Receiver<()>,
     ) -> Result<Self, CoreError> {
         // Deliveries are small enough to spread even a few messages over all handlers.
-        let most = if queues.len() == 1 { queue_size } else { queue_size.div_ceil(10) };
+        let most = if queues.len() == 1 {
+            queue_size
+        } else {
+            queue_size.div_ceil(10)
+        };
         loop {
             let dispatched = tokio::select! {
                 biased;
@@ -89,8 +114,14 @@ impl Subscription {
                 dispatched = self.dispatch_next(&queues, most) => dispatched,
             };
             if let Err(error) = dispatched {
-                // Nobody gets the subscription back to close it. The first error says what is wrong.
-                let _ = self.shared.owner.lease.last_writes(self.shared.save()).await;
+                // Nobody gets the subscription back to close it. The first error says what is
+                // wrong.
+                let _ = self
+                    .shared
+                    .owner
+                    .lease
+                    .last_writes(self.shared.save())
+                    .await;
                 return Err(error);
             }
         }
@@ -106,13 +137,20 @@ impl Subscription {
             queues.iter().max_by_key(room).unwrap_or(&queues[0])
         };
         wait_for_permits(&shared, queues, || with_most().permits() > 0).await?;
-        shared.progress.lock().activity.waited(WaitReason::Permits, since.elapsed());
-        let mut messages = match self.next_delivery_unboxed(most.min(with_most().permits())).await? {
+        shared
+            .progress
+            .lock()
+            .activity
+            .waited(WaitReason::Permits, since.elapsed());
+        let mut messages = match self
+            .next_delivery_unboxed(most.min(with_most().permits()))
+            .await?
+        {
             Delivery::Messages(messages) => messages,
             other => return queues[0].send(other),
         };
-        let has_own_keys =
-            shared.owner.options.subscription_type == SubscriptionType::KeyShared && queues.len() > 1;
+        let has_own_keys = shared.owner.options.subscription_type == SubscriptionType::KeyShared
+            && queues.len() > 1;
         while !messages.is_empty() {
             let (first, rest) = messages.split_at(if has_own_keys { 1 } else { usize::MAX });
             let queue = match has_own_keys {
@@ -121,7 +159,11 @@ impl Subscription {
             };
             let since = Instant::now();
             wait_for_permits(&shared, queues, || queue.permits() > 0).await?;
-            shared.progress.lock().activity.waited(WaitReason::Keys, since.elapsed());
+            shared
+                .progress
+                .lock()
+                .activity
+                .waited(WaitReason::Keys, since.elapsed());
             let (some, left) = first.split_at(queue.permits());
             queue.permits.fetch_sub(some.len(), SeqCst);
             queue.is_waiting.store(false, SeqCst);
@@ -142,7 +184,8 @@ impl Queue {
     }
 }
 
-/// Messages in the queue of a dropped receiver would reach nobody. The consumer ends, so that the next one delivers them.
+/// Messages in the queue of a dropped receiver would reach nobody. The consumer ends, so that the
+/// next one delivers them.
 fn dropped() -> CoreError {
     CoreError::TaskEnded("a receiver was dropped before the dispatcher had ended".to_owned())
 }
@@ -199,7 +242,8 @@ impl Receiver {
     /// Grants new permits once half of the queue was used.
     fn grant(&mut self) {
         if self.left * 2 >= self.queue_size {
-            self.permits.fetch_add(std::mem::take(&mut self.left), SeqCst);
+            self.permits
+                .fetch_add(std::mem::take(&mut self.left), SeqCst);
             self.shared.owner.changed.notify_one();
         }
     }

@@ -1,4 +1,5 @@
-//! A consumer's loop: it asks the schedule for the next step, and sends the requests or waits as that step needs.
+//! A consumer's loop: it asks the schedule for the next step, and sends the requests or waits as
+//! that step needs.
 
 use std::collections::VecDeque;
 use std::ops::Deref;
@@ -28,11 +29,13 @@ pub(crate) struct Subscription {
     pub(super) table: TableReader,
     /// Messages for the caller of [`Subscription::receive`].
     queue: VecDeque<Messages>,
-    /// Whether messages have exceeded `max_redeliveries`, and may not be in the dead-letter table yet.
+    /// Whether messages have exceeded `max_redeliveries`, and may not be in the dead-letter table
+    /// yet.
     has_dead_letters: bool,
     /// Adds dead letters, and ends only with an error.
     adding: JoinSet<CoreError>,
-    /// Saves the deliveries that were counted last. As a task, it also finishes for a caller with a short timeout.
+    /// Saves the deliveries that were counted last. As a task, it also finishes for a caller with a
+    /// short timeout.
     saving: JoinSet<Result<(), CoreError>>,
     /// Whether the next delivery is counted and that isn't saved yet.
     must_save: bool,
@@ -55,7 +58,11 @@ const LONGEST_WAIT: Duration = Duration::from_millis(200);
 impl Subscription {
     pub(super) fn new(shared: SubscriptionHandle) -> Self {
         Self {
-            table: TableReader::new(&shared.owner.lake, &shared.owner.options, &shared.owner.schedule),
+            table: TableReader::new(
+                &shared.owner.lake,
+                &shared.owner.options,
+                &shared.owner.schedule,
+            ),
             shared: Arc::new(shared),
             queue: VecDeque::new(),
             has_dead_letters: false,
@@ -77,12 +84,21 @@ impl Subscription {
         self.receive_ahead(max, max).await
     }
 
-    /// Like `receive`, but dispatches up to `ahead` messages at a time, so that the slots are checked only
-    /// once for them. Each message is still delivered, and counted, only when it is returned. With
-    /// `max_redeliveries` nothing is dispatched ahead, since deliveries may be counted then.
-    pub(crate) async fn receive_ahead(&mut self, max: usize, ahead: usize) -> Result<Delivery, CoreError> {
+    /// Like `receive`, but dispatches up to `ahead` messages at a time, so that the slots are
+    /// checked only once for them. Each message is still delivered, and counted, only when it is
+    /// returned. With `max_redeliveries` nothing is dispatched ahead, since deliveries may be
+    /// counted then.
+    pub(crate) async fn receive_ahead(
+        &mut self,
+        max: usize,
+        ahead: usize,
+    ) -> Result<Delivery, CoreError> {
         let shared = self.shared.clone();
-        let ahead = if shared.owner.options.max_redeliveries.is_none() { ahead } else { max };
+        let ahead = if shared.owner.options.max_redeliveries.is_none() {
+            ahead
+        } else {
+            max
+        };
         loop {
             if let Some(messages) = self.try_receive(max) {
                 return Ok(Delivery::Messages(messages));
@@ -105,7 +121,10 @@ impl Subscription {
         if !self.owner.is_active() {
             return None;
         }
-        let (options, mut schedule) = (&self.shared.owner.options, self.shared.owner.schedule.lock());
+        let (options, mut schedule) = (
+            &self.shared.owner.options,
+            self.shared.owner.schedule.lock(),
+        );
         // Messages that are due again pass the new ones that were dispatched ahead.
         if is_new
             && options.max_redeliveries.is_none()
@@ -126,7 +145,10 @@ impl Subscription {
         Box::pin(self.next_delivery_unboxed(max))
     }
 
-    pub(super) async fn next_delivery_unboxed(&mut self, max: usize) -> Result<Delivery, CoreError> {
+    pub(super) async fn next_delivery_unboxed(
+        &mut self,
+        max: usize,
+    ) -> Result<Delivery, CoreError> {
         let (shared, max) = (self.shared.clone(), max.min(self.owner.options.max_entries));
         loop {
             shared.wait_for_lease().await?;
@@ -140,7 +162,8 @@ impl Subscription {
                 Step::Deliver(delivery) => {
                     self.blocked.end_isolation();
                     if let Delivery::Removed(gone) = &delivery {
-                        shared.progress.lock().activity.removed_versions += gone.end() + 1 - gone.start();
+                        shared.progress.lock().activity.removed_versions +=
+                            gone.end() + 1 - gone.start();
                     }
                     return Ok(delivery);
                 }
@@ -164,7 +187,9 @@ impl Subscription {
     /// Reads new messages if that needs no wait, so that they can take their turn.
     fn look_for_new_messages(&mut self) -> Result<(), CoreError> {
         while self.owner.schedule.lock().wants_messages() {
-            let Some(read) = self.table.next().now_or_never() else { break };
+            let Some(read) = self.table.next().now_or_never() else {
+                break;
+            };
             self.take(read?)?;
         }
         if !self.owner.schedule.lock().has_unsent() {
@@ -186,7 +211,11 @@ impl Subscription {
         } else if self.table.is_fetching() {
             Some(Blocker::Fetch)
         } else {
-            self.owner.schedule.lock().is_handing_over().then_some(Blocker::HandOver)
+            self.owner
+                .schedule
+                .lock()
+                .is_handing_over()
+                .then_some(Blocker::HandOver)
         }
     }
 
@@ -205,7 +234,11 @@ impl Subscription {
         } else {
             WaitReason::Data
         };
-        let until = next_redelivery.into_iter().chain([since + LONGEST_WAIT]).min().unwrap_or(since);
+        let until = next_redelivery
+            .into_iter()
+            .chain([since + LONGEST_WAIT])
+            .min()
+            .unwrap_or(since);
         let is_full = shared.owner.schedule.lock().is_full();
         let is_held_up = is_full || self.table.is_full();
         self.note_blocker(self.blocker().filter(|_| shared.has_waiting_handler()));
@@ -215,7 +248,13 @@ impl Subscription {
             false => idle,
         };
         shared.progress.lock().begin_wait(reason, since);
-        let mut wait = Wait { subscription: self, since, is_held_up, idle, fetch_took: None };
+        let mut wait = Wait {
+            subscription: self,
+            since,
+            is_held_up,
+            idle,
+            fetch_took: None,
+        };
         tokio::select! {
             biased;
             read = wait.subscription.table.next(), if !is_full => {
@@ -244,11 +283,13 @@ impl Subscription {
         Ok(())
     }
 
-    /// Waits for the messages that exceeded `max_redeliveries`, and fails if any dead letter can't be added. Cancel safe.
+    /// Waits for the messages that exceeded `max_redeliveries`, and fails if any dead letter can't
+    /// be added. Cancel safe.
     async fn wait_for_dead_letters(&mut self) -> Result<(), CoreError> {
         if self.adding.is_empty() {
             let shared = self.shared.clone();
-            self.adding.spawn(async move { shared.dead_letters.keep_adding().await });
+            self.adding
+                .spawn(async move { shared.dead_letters.keep_adding().await });
         }
         let mut ended = self.adding.try_join_next();
         while ended.is_none() && self.has_dead_letters && self.shared.dead_letters.are_waiting() {
@@ -277,8 +318,12 @@ impl Subscription {
                 let committed = self.progress.lock().has_read(&batch);
                 schedule.read_batch(batch, committed)?;
             }
-            Read::Followed(Followed::Received(Received::Lost(file))) => schedule.read(Delivery::Lost(file)),
-            Read::Followed(Followed::Received(Received::End(end))) => schedule.read(Delivery::End(end)),
+            Read::Followed(Followed::Received(Received::Lost(file))) => {
+                schedule.read(Delivery::Lost(file))
+            }
+            Read::Followed(Followed::Received(Received::End(end))) => {
+                schedule.read(Delivery::End(end))
+            }
             Read::Followed(Followed::Version(version)) => schedule.read_end_of_version(version),
             Read::Followed(Followed::Skipped { version, .. }) => schedule.skip_version(version),
             Read::Followed(Followed::Nothing) => {}
@@ -291,13 +336,18 @@ impl Subscription {
         self.close_with(CloseReason::Finished).await
     }
 
-    pub(crate) fn close_with(self, reason: CloseReason) -> BoxFuture<'static, Result<(), CoreError>> {
+    pub(crate) fn close_with(
+        self,
+        reason: CloseReason,
+    ) -> BoxFuture<'static, Result<(), CoreError>> {
         Box::pin(self.close_unboxed(reason))
     }
 
     async fn close_unboxed(mut self, reason: CloseReason) -> Result<(), CoreError> {
         // The last delivery may have been the last of its version.
-        if let Some(Ok(Read::Followed(Followed::Version(version)))) = self.table.next().now_or_never() {
+        if let Some(Ok(Read::Followed(Followed::Version(version)))) =
+            self.table.next().now_or_never()
+        {
             self.owner.schedule.lock().read_end_of_version(version);
         }
         let shared = self.shared.clone();
@@ -320,7 +370,9 @@ impl Subscription {
 
     async fn add_last_dead_letters(&mut self) -> Result<(), CoreError> {
         let refused = self.owner.schedule.lock().bury_refused();
-        if (!self.dead_letters.are_waiting() && refused.is_empty()) || self.owner.lease.is_over().is_some() {
+        if (!self.dead_letters.are_waiting() && refused.is_empty())
+            || self.owner.lease.is_over().is_some()
+        {
             return Ok(());
         }
         // Save first, since the table of dead letters may be what fails or hangs.
@@ -329,14 +381,16 @@ impl Subscription {
         self.dead_letters.add_waiting().await
     }
 
-    /// Like [`Subscription::close`], for a consumer that has seen all streams end: the next one counts ends from 0.
+    /// Like [`Subscription::close`], for a consumer that has seen all streams end: the next one
+    /// counts ends from 0.
     pub(crate) async fn finish(self) -> Result<(), CoreError> {
         self.owner.schedule.lock().ended.is_counted = true;
         self.close().await
     }
 }
 
-/// Notes a wait when it ends, also by the caller's timeout. A member whose idle time is missing seems busy, and loses slots.
+/// Notes a wait when it ends, also by the caller's timeout. A member whose idle time is missing
+/// seems busy, and loses slots.
 struct Wait<'a> {
     subscription: &'a mut Subscription,
     since: Instant,
@@ -365,7 +419,11 @@ impl Drop for Wait<'_> {
         } else if self.is_held_up {
             activity.waited(WaitReason::Acknowledgements, took);
         } else {
-            let so_far = if table.is_fetching() { took } else { Duration::ZERO };
+            let so_far = if table.is_fetching() {
+                took
+            } else {
+                Duration::ZERO
+            };
             let reads = self.fetch_took.unwrap_or(so_far).min(took);
             activity.waited(WaitReason::Reads, reads);
             activity.waited(self.idle, took - reads);
@@ -374,8 +432,8 @@ impl Drop for Wait<'_> {
 }
 
 impl Drop for Subscription {
-    /// Abandons the lease. Handlers may keep their shared handle for longer, and must not keep the lease
-    /// alive.
+    /// Abandons the lease. Handlers may keep their shared handle for longer, and must not keep the
+    /// lease alive.
     fn drop(&mut self) {
         self.owner.lease.abandon();
     }

@@ -42,14 +42,27 @@ pub(super) enum Read {
 }
 
 impl TableReader {
-    pub(super) fn new(lake: &Lake, options: &SubscriptionOptions, schedule: &Arc<Mutex<Schedule>>) -> Self {
+    pub(super) fn new(
+        lake: &Lake,
+        options: &SubscriptionOptions,
+        schedule: &Arc<Mutex<Schedule>>,
+    ) -> Self {
         let (lake, options, schedule) = (lake.clone(), options.clone(), schedule.clone());
-        Self { lake, options, schedule, opening: JoinSet::new(), consumer: None }
+        Self {
+            lake,
+            options,
+            schedule,
+            opening: JoinSet::new(),
+            consumer: None,
+        }
     }
 
     /// Starts reading where a new subscription begins.
     pub(super) fn start(&mut self) {
-        self.open(self.options.consumer.start, self.options.consumer.from_snapshot);
+        self.open(
+            self.options.consumer.start,
+            self.options.consumer.from_snapshot,
+        );
     }
 
     /// Starts reading with the version or the snapshot that this position is in.
@@ -62,7 +75,8 @@ impl TableReader {
         let (subscription_type, schedule) = (self.options.subscription_type, self.schedule.clone());
         let wants = move |file| {
             let schedule = schedule.lock();
-            // The only consumer of a new subscription gets its slot once it is known where the table begins.
+            // The only consumer of a new subscription gets its slot once it is known where the
+            // table begins.
             let is_new = !subscription_type.has_members() && !schedule.has(0);
             is_new || schedule.needs_file(subscription_type.slot_of_file(file), file)
         };
@@ -72,10 +86,18 @@ impl TableReader {
             || self.options.max_redeliveries.is_some()
             || self.schedule.lock().has_backoffs();
         let wants_all = subscription_type != SubscriptionType::Shared;
-        let selection = Selection { wants: Box::new(wants), wants_all };
+        let selection = Selection {
+            wants: Box::new(wants),
+            wants_all,
+        };
         let (lake, mut options) = (
             self.lake.clone(),
-            ConsumerOptions { start, from_snapshot, with_keys, ..self.options.consumer.clone() },
+            ConsumerOptions {
+                start,
+                from_snapshot,
+                with_keys,
+                ..self.options.consumer.clone()
+            },
         );
         self.consumer = None;
         self.opening = JoinSet::new();
@@ -117,7 +139,9 @@ impl TableReader {
 
     /// How long the reader waited for the last data file.
     pub(super) fn fetch_took(&self) -> Duration {
-        self.consumer.as_ref().map_or(Duration::ZERO, Consumer::fetch_took)
+        self.consumer
+            .as_ref()
+            .map_or(Duration::ZERO, Consumer::fetch_took)
     }
 
     pub(super) fn is_opening(&self) -> bool {
@@ -131,7 +155,9 @@ impl TableReader {
 
     /// Whether there is nothing more to read, as for a member that never had slots.
     pub(super) fn has_caught_up(&self) -> bool {
-        self.consumer.as_ref().map_or(self.opening.is_empty(), Consumer::has_caught_up)
+        self.consumer
+            .as_ref()
+            .map_or(self.opening.is_empty(), Consumer::has_caught_up)
     }
 
     /// Whether the reader fetches nothing because too many messages are unacknowledged.

@@ -1,4 +1,5 @@
-//! The cursor: which messages are acknowledged, and how often the others were delivered. Nothing here sends requests.
+//! The cursor: which messages are acknowledged, and how often the others were delivered. Nothing
+//! here sends requests.
 
 mod ranges;
 
@@ -16,7 +17,11 @@ const FILE_BITS: u32 = 32;
 
 impl Position {
     pub(super) fn offset(self) -> Offset {
-        let Self { version, file, message } = self;
+        let Self {
+            version,
+            file,
+            message,
+        } = self;
         Offset::from(version) << (FILE_BITS + MESSAGE_BITS)
             | Offset::from(file) << MESSAGE_BITS
             | Offset::from(message)
@@ -45,8 +50,8 @@ impl Position {
 /// Which messages are acknowledged.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Cursor {
-    /// Offsets that need no delivery: of acknowledged messages, and between data files. Always contains all before the
-    /// first unacknowledged message.
+    /// Offsets that need no delivery: of acknowledged messages, and between data files. Always
+    /// contains all before the first unacknowledged message.
     done: Ranges,
     /// The end of the last message that was dispatched.
     received: Offset,
@@ -64,7 +69,8 @@ pub(crate) enum Failure {
     /// The message failed together with others, or it isn't known how it failed.
     #[default]
     Together,
-    /// A single message was dropped, or its ack timeout passed. Another message may have been the cause.
+    /// A single message was dropped, or its ack timeout passed. Another message may have been the
+    /// cause.
     Dropped,
     /// A single message was refused.
     Refused,
@@ -81,22 +87,24 @@ pub(super) struct SavedCursor {
     pub mark_delete: Position,
     /// No message from here on was dispatched.
     pub read: Position,
-    /// What is acknowledged after `mark_delete`, as alternating lengths: a gap, then acknowledged offsets.
+    /// What is acknowledged after `mark_delete`, as alternating lengths: a gap, then acknowledged
+    /// offsets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lengths: Vec<Offset>,
-    /// How often unacknowledged messages were delivered: the distance from `mark_delete`, the length and the count.
-    /// Acknowledged ones may lie between.
+    /// How often unacknowledged messages were delivered: the distance from `mark_delete`, the
+    /// length and the count. Acknowledged ones may lie between.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     deliveries: Vec<(Offset, Offset, u32)>,
-    /// When messages that back off are due, in the same form and in Unix seconds by the store's clock.
-    /// Releases up to 0.1.4 drop this field.
+    /// When messages that back off are due, in the same form and in Unix seconds by the store's
+    /// clock. Releases up to 0.1.4 drop this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     due: Vec<(Offset, Offset, u32)>,
-    /// Which messages have failed by themselves, in the same form. Releases up to 0.1.5 drop this field.
+    /// Which messages have failed by themselves, in the same form. Releases up to 0.1.5 drop this
+    /// field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     alone: Vec<(Offset, Offset, u32)>,
-    /// How many earlier owners in a row may have crashed over the next messages. Releases up to 0.1.4 drop
-    /// this field.
+    /// How many earlier owners in a row may have crashed over the next messages. Releases up to
+    /// 0.1.4 drop this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crashes: Option<u32>,
 }
@@ -107,7 +115,13 @@ impl Cursor {
         let start = position.offset();
         let mut done = Ranges::Empty;
         done.insert(0..start, ());
-        Self { done, received: start, deliveries: Ranges::Empty, due: Ranges::Empty, alone: Ranges::Empty }
+        Self {
+            done,
+            received: start,
+            deliveries: Ranges::Empty,
+            due: Ranges::Empty,
+            alone: Ranges::Empty,
+        }
     }
 
     /// The first unacknowledged message, or where the next message will be.
@@ -120,8 +134,8 @@ impl Cursor {
         self.received
     }
 
-    /// Records that the messages at these offsets are dispatched, and that no message lies between them and
-    /// the previous dispatch.
+    /// Records that the messages at these offsets are dispatched, and that no message lies between
+    /// them and the previous dispatch.
     pub(super) fn received(&mut self, offsets: Range<Offset>) {
         self.done.insert(self.received..offsets.start, ());
         self.received = self.received.max(offsets.end);
@@ -135,13 +149,18 @@ impl Cursor {
     }
 
     /// The parts of these offsets that aren't acknowledged.
-    pub(super) fn gaps<'a>(&'a self, offsets: &'a Range<Offset>) -> impl Iterator<Item = Range<Offset>> + 'a {
+    pub(super) fn gaps<'a>(
+        &'a self,
+        offsets: &'a Range<Offset>,
+    ) -> impl Iterator<Item = Range<Offset>> + 'a {
         self.done.gaps(offsets.clone())
     }
 
     /// How many of the messages at these offsets aren't acknowledged.
     pub(super) fn count_open(&self, offsets: &Range<Offset>) -> u64 {
-        self.gaps(offsets).map(|gap| gap.end - gap.start).sum::<Offset>() as u64
+        self.gaps(offsets)
+            .map(|gap| gap.end - gap.start)
+            .sum::<Offset>() as u64
     }
 
     /// Whether none of these offsets is acknowledged.
@@ -178,7 +197,9 @@ impl Cursor {
             return self.deliveries.insert(offsets, times);
         }
         // Leave out the messages that were acknowledged meanwhile.
-        self.done.gaps(offsets).for_each(|offsets| self.deliveries.insert(offsets, times));
+        self.done
+            .gaps(offsets)
+            .for_each(|offsets| self.deliveries.insert(offsets, times));
     }
 
     /// Records that the unacknowledged messages at these offsets back off until this Unix second.
@@ -193,13 +214,17 @@ impl Cursor {
             Failure::Dropped => TRIED_ALONE,
             Failure::Refused => REFUSED_ALONE,
         };
-        self.done.gaps(offsets).for_each(|offsets| self.alone.insert(offsets, value));
+        self.done
+            .gaps(offsets)
+            .for_each(|offsets| self.alone.insert(offsets, value));
     }
 
     /// After a crash, a message that was refused may have been delivered again, and have caused it.
     pub(super) fn suspect_refused(&mut self) {
         let failed = Vec::from_iter(self.alone.iter().map(|(offsets, _)| offsets.clone()));
-        failed.into_iter().for_each(|offsets| self.alone.insert(offsets, TRIED_ALONE));
+        failed
+            .into_iter()
+            .for_each(|offsets| self.alone.insert(offsets, TRIED_ALONE));
     }
 
     pub(super) fn failure(&self, offset: Offset) -> Failure {
@@ -217,7 +242,10 @@ impl Cursor {
 
     /// The Unix seconds until which messages back off, each with the number of messages.
     pub(super) fn backoffs(&self) -> impl Iterator<Item = (u32, u64)> {
-        self.due.iter().map(|(offsets, due)| (*due, self.count_open(offsets))).filter(|(_, count)| *count > 0)
+        self.due
+            .iter()
+            .map(|(offsets, due)| (*due, self.count_open(offsets)))
+            .filter(|(_, count)| *count > 0)
     }
 
     pub(super) fn has_backoffs(&self) -> bool {
@@ -238,12 +266,16 @@ impl Cursor {
         }
     }
 
-    /// Sets the count of deliveries to `times` for all messages before `until` that were delivered exactly
-    /// once.
+    /// Sets the count of deliveries to `times` for all messages before `until` that were delivered
+    /// exactly once.
     pub(super) fn count_again(&mut self, until: Offset, times: u32) {
-        let once = self.deliveries.overlapping(0..until).filter(|(_, times)| **times == 1);
+        let once = self
+            .deliveries
+            .overlapping(0..until)
+            .filter(|(_, times)| **times == 1);
         let once: Vec<_> = once.map(|(offsets, _)| offsets.clone()).collect();
-        once.into_iter().for_each(|offsets| self.deliveries.insert(offsets, times));
+        once.into_iter()
+            .for_each(|offsets| self.deliveries.insert(offsets, times));
     }
 
     /// Acknowledges these offsets. Returns how many of them were not acknowledged before.
@@ -287,14 +319,17 @@ impl Cursor {
         }
     }
 
-    /// Like `save`, with the times at which backoffs end. These times are saved only for the next owner,
-    /// since they can make each write much larger.
+    /// Like `save`, with the times at which backoffs end. These times are saved only for the next
+    /// owner, since they can make each write much larger.
     pub(super) fn hand_over(&self) -> SavedCursor {
-        SavedCursor { due: self.encode(&self.due), ..self.save() }
+        SavedCursor {
+            due: self.encode(&self.due),
+            ..self.save()
+        }
     }
 
-    /// Encodes ranges for saving. Equal values become one entry if only acknowledged messages lie between
-    /// them.
+    /// Encodes ranges for saving. Equal values become one entry if only acknowledged messages lie
+    /// between them.
     fn encode(&self, values: &Ranges<u32>) -> Vec<(Offset, Offset, u32)> {
         let start = self.mark_delete().offset();
         let mut entries: Vec<(Offset, Offset, u32)> = Vec::new();
@@ -324,7 +359,17 @@ impl Cursor {
 }
 
 impl From<&SavedCursor> for Cursor {
-    fn from(SavedCursor { mark_delete, read, lengths, deliveries, due, alone, .. }: &SavedCursor) -> Self {
+    fn from(
+        SavedCursor {
+            mark_delete,
+            read,
+            lengths,
+            deliveries,
+            due,
+            alone,
+            ..
+        }: &SavedCursor,
+    ) -> Self {
         let mut cursor = Self::at(*mark_delete);
         let start = mark_delete.offset();
         let mut end = start;
@@ -333,7 +378,8 @@ impl From<&SavedCursor> for Cursor {
             end = start.saturating_add(pair[1]);
             cursor.done.insert(start..end, ());
         }
-        (cursor.deliveries, cursor.due) = (cursor.decode(start, deliveries), cursor.decode(start, due));
+        (cursor.deliveries, cursor.due) =
+            (cursor.decode(start, deliveries), cursor.decode(start, due));
         cursor.alone = cursor.decode(start, alone);
         cursor.received = read.offset();
         cursor
@@ -349,7 +395,11 @@ mod tests {
     use super::*;
 
     fn position(version: u64, file: u32, message: u64) -> Position {
-        Position { version, file, message }
+        Position {
+            version,
+            file,
+            message,
+        }
     }
 
     fn convert_via_json(cursor: &Cursor) -> Cursor {
@@ -363,9 +413,13 @@ mod tests {
 
     /// The numbers of the messages that aren't acknowledged.
     fn gaps(cursor: &Cursor, first: Position, messages: u64) -> Vec<u64> {
-        let numbers =
-            |gap: Range<Offset>| Position::of(gap.start).message..Position::of(gap.end - 1).message + 1;
-        cursor.gaps(&offsets(first, messages)).flat_map(numbers).collect()
+        let numbers = |gap: Range<Offset>| {
+            Position::of(gap.start).message..Position::of(gap.end - 1).message + 1
+        };
+        cursor
+            .gaps(&offsets(first, messages))
+            .flat_map(numbers)
+            .collect()
     }
 
     #[test]
@@ -391,14 +445,21 @@ mod tests {
         cursor.lost(position(7, 0, 4).rest_of_file());
         cursor.ack(offsets(position(7, 0, 1), 3));
         cursor.received(offsets(position(7, 1, 0), 2));
-        assert_eq!((cursor.mark_delete(), cursor.holes()), (position(7, 0, 0), 1));
+        assert_eq!(
+            (cursor.mark_delete(), cursor.holes()),
+            (position(7, 0, 0), 1)
+        );
         cursor.ack(offsets(position(7, 0, 0), 1));
-        assert_eq!((cursor.mark_delete(), cursor.holes()), (position(7, 1, 0), 0));
+        assert_eq!(
+            (cursor.mark_delete(), cursor.holes()),
+            (position(7, 1, 0), 0)
+        );
         cursor.ack(0..position(7, 1, 1).offset());
         assert_eq!(gaps(&cursor, position(7, 1, 0), 2), [1]);
     }
 
-    /// The saved cursor must stay small when every second one of 100,000 delivered messages is acknowledged.
+    /// The saved cursor must stay small when every second one of 100,000 delivered messages is
+    /// acknowledged.
     #[test]
     #[ignore = "slow"]
     fn many_holes_take_little_room() {
@@ -430,7 +491,9 @@ mod tests {
         cursor.ack(file(2..3));
         let counted = |cursor: &Cursor| {
             let parts = cursor.gaps_by_deliveries(&file(0..10)).into_iter();
-            parts.map(|(offsets, times)| (Position::of(offsets.start).message, times)).collect::<Vec<_>>()
+            parts
+                .map(|(offsets, times)| (Position::of(offsets.start).message, times))
+                .collect::<Vec<_>>()
         };
         let expected = [(0, 1), (3, 1), (4, 2), (5, 1), (6, 0)];
         assert_eq!(counted(&cursor), expected);

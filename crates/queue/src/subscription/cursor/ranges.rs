@@ -1,5 +1,5 @@
-//! Ranges of offsets with a value each. While messages are acknowledged in order there is at most one range, and changing it in
-//! place takes a fraction of what a tree needs.
+//! Ranges of offsets with a value each. While messages are acknowledged in order there is at most
+//! one range, and changing it in place takes a fraction of what a tree needs.
 
 use std::ops::Range;
 
@@ -36,7 +36,9 @@ impl<V: Copy + Eq> Ranges<V> {
         match self {
             _ if new.is_empty() => {}
             Self::Empty => *self = Self::One(new, value),
-            Self::One(one, same) if *same == value && new.start <= one.end && one.start <= new.end => {
+            Self::One(one, same)
+                if *same == value && new.start <= one.end && one.start <= new.end =>
+            {
                 *one = one.start.min(new.start)..one.end.max(new.end);
             }
             _ => self.change_tree(|many| many.insert(new, value)),
@@ -48,7 +50,9 @@ impl<V: Copy + Eq> Ranges<V> {
         match self {
             Self::Empty => {}
             _ if gone.is_empty() => {}
-            Self::One(one, _) if gone.start <= one.start && one.end <= gone.end => *self = Self::Empty,
+            Self::One(one, _) if gone.start <= one.start && one.end <= gone.end => {
+                *self = Self::Empty
+            }
             Self::One(one, _) if gone.start <= one.start => one.start = one.start.max(gone.end),
             Self::One(one, _) if one.end <= gone.end => one.end = one.end.min(gone.start),
             _ => self.change_tree(|many| many.remove(gone)),
@@ -65,7 +69,10 @@ impl<V: Copy + Eq> Ranges<V> {
         change(&mut many);
         *self = match many.len() {
             2.. => Self::Many(many),
-            _ => many.into_iter().next().map_or(Self::Empty, |(one, value)| Self::One(one, value)),
+            _ => many
+                .into_iter()
+                .next()
+                .map_or(Self::Empty, |(one, value)| Self::One(one, value)),
         };
     }
 
@@ -82,13 +89,18 @@ impl<V: Copy + Eq> Ranges<V> {
     pub(crate) fn overlaps(&self, offsets: &Range<Offset>) -> bool {
         match self {
             Self::Empty => false,
-            Self::One(one, _) => offsets.start < one.end && one.start < offsets.end && !offsets.is_empty(),
+            Self::One(one, _) => {
+                offsets.start < one.end && one.start < offsets.end && !offsets.is_empty()
+            }
             Self::Many(many) => !offsets.is_empty() && many.overlaps(offsets),
         }
     }
 
     /// The whole ranges that have any of these offsets.
-    pub(crate) fn overlapping(&self, offsets: Range<Offset>) -> impl Iterator<Item = (&Range<Offset>, &V)> {
+    pub(crate) fn overlapping(
+        &self,
+        offsets: Range<Offset>,
+    ) -> impl Iterator<Item = (&Range<Offset>, &V)> {
         let (one, many) = match self {
             Self::One(one, value) if self.overlaps(&offsets) => (Some((one, value)), None),
             Self::Many(many) if !offsets.is_empty() => (None, Some(many.overlapping(offsets))),
@@ -104,7 +116,10 @@ impl<V: Copy + Eq> Ranges<V> {
     /// The parts of these offsets that are in no range.
     pub(crate) fn gaps(&self, offsets: Range<Offset>) -> impl Iterator<Item = Range<Offset>> {
         let Range { mut start, end } = offsets;
-        let taken = self.overlapping(offsets).map(|(range, _)| range.clone()).chain(Some(end..end));
+        let taken = self
+            .overlapping(offsets)
+            .map(|(range, _)| range.clone())
+            .chain(Some(end..end));
         taken
             .map(move |range| std::mem::replace(&mut start, range.end)..range.start)
             .filter(|gap| !gap.is_empty())
@@ -123,19 +138,40 @@ mod tests {
         let mut random = SmallRng::seed_from_u64(0);
         let (mut ranges, mut each) = (Ranges::Empty, [None; 6]);
         for _ in 0..10_000 {
-            let [changed, asked] = [(); 2].map(|()| random.random_range(0..6)..random.random_range(0..=6));
+            let [changed, asked] =
+                [(); 2].map(|()| random.random_range(0..6)..random.random_range(0..=6));
             let value = random.random_bool(0.5).then(|| random.random_bool(0.8));
-            changed.clone().for_each(|offset: Offset| each[offset as usize] = value);
+            changed
+                .clone()
+                .for_each(|offset: Offset| each[offset as usize] = value);
             match value {
                 Some(value) => ranges.insert(changed, value),
                 None => ranges.remove(changed),
             }
-            assert!((0..6).map(|offset| ranges.get(offset).map(|(_, value)| *value)).eq(each));
-            let count = each.chunk_by(PartialEq::eq).filter(|same| same[0].is_some()).count();
-            assert_eq!((ranges.len(), ranges.iter().count(), ranges.is_empty()), (count, count, count == 0));
+            assert!(
+                (0..6)
+                    .map(|offset| ranges.get(offset).map(|(_, value)| *value))
+                    .eq(each)
+            );
+            let count = each
+                .chunk_by(PartialEq::eq)
+                .filter(|same| same[0].is_some())
+                .count();
+            assert_eq!(
+                (ranges.len(), ranges.iter().count(), ranges.is_empty()),
+                (count, count, count == 0)
+            );
             let is_free = |offset: &Offset| each[*offset as usize].is_none();
-            assert_eq!(ranges.overlaps(&asked), !asked.clone().all(|offset| is_free(&offset)));
-            assert!(ranges.gaps(asked.clone()).flatten().eq(asked.filter(is_free)));
+            assert_eq!(
+                ranges.overlaps(&asked),
+                !asked.clone().all(|offset| is_free(&offset))
+            );
+            assert!(
+                ranges
+                    .gaps(asked.clone())
+                    .flatten()
+                    .eq(asked.filter(is_free))
+            );
         }
     }
 }

@@ -1,5 +1,6 @@
-//! The messages on their way to the dead-letter table: those that exceeded `max_redeliveries`, and those that a handler
-//! buried. A task adds them, so that this depends on no call of the program. They are acknowledged once they are there.
+//! The messages on their way to the dead-letter table: those that exceeded `max_redeliveries`, and
+//! those that a handler buried. A task adds them, so that this depends on no call of the program.
+//! They are acknowledged once they are there.
 
 mod table;
 
@@ -31,22 +32,32 @@ pub(super) struct DeadLetters {
 impl DeadLetters {
     pub(super) fn new(owner: Arc<Owner>) -> Result<Self, CoreError> {
         let table = Table::new(&owner.lake, &owner.name)?.into();
-        Ok(Self { owner, waiting: Mutex::default(), has_more: Notify::new(), table })
+        Ok(Self {
+            owner,
+            waiting: Mutex::default(),
+            has_more: Notify::new(),
+            table,
+        })
     }
 
     pub(super) fn are_waiting(&self) -> bool {
         !self.waiting.lock().is_empty()
     }
 
-    /// Queues runs that the schedule has given up. They have no reason if they were delivered too often.
+    /// Queues runs that the schedule has given up. They have no reason if they were delivered too
+    /// often.
     pub(super) fn queue(&self, runs: Vec<Messages>, reason: Option<&str>) {
         let reason: Option<Arc<str>> = reason.map(|reason| {
-            let end = (0..=MAX_REASON_BYTES.min(reason.len())).rfind(|end| reason.is_char_boundary(*end));
+            let end =
+                (0..=MAX_REASON_BYTES.min(reason.len())).rfind(|end| reason.is_char_boundary(*end));
             reason[..end.unwrap_or(0)].into()
         });
         self.waiting
             .lock()
-            .extend(runs.into_iter().map(|messages| Dead { messages, reason: reason.clone() }));
+            .extend(runs.into_iter().map(|messages| Dead {
+                messages,
+                reason: reason.clone(),
+            }));
         self.has_more.notify_one();
     }
 
@@ -91,19 +102,27 @@ impl DeadLetters {
         }
     }
 
-    /// Returns how many of the first `max` runs go into the next commit, and their unacknowledged messages.
+    /// Returns how many of the first `max` runs go into the next commit, and their unacknowledged
+    /// messages.
     fn next_commit(&self, max: usize) -> (usize, Vec<Dead>) {
         let (waiting, schedule) = (self.waiting.lock(), self.owner.schedule.lock());
         let mut positions = HashSet::new();
-        // After an ack timeout, two handlers may bury the same message. By the next commit it is acknowledged.
+        // After an ack timeout, two handlers may bury the same message. By the next commit it is
+        // acknowledged.
         let fit = waiting.iter().take(max).take_while(|dead| {
-            positions.len() < MAX_DEAD_LETTERS && dead.messages.positions().all(|next| positions.insert(next))
+            positions.len() < MAX_DEAD_LETTERS
+                && dead.messages.positions().all(|next| positions.insert(next))
         });
         let runs = fit.count();
-        let open = waiting[..runs].iter().flat_map(|Dead { messages, reason }| {
-            let parts = schedule.unacknowledged_parts(messages).into_iter();
-            parts.map(|messages| Dead { messages, reason: reason.clone() })
-        });
+        let open = waiting[..runs]
+            .iter()
+            .flat_map(|Dead { messages, reason }| {
+                let parts = schedule.unacknowledged_parts(messages).into_iter();
+                parts.map(|messages| Dead {
+                    messages,
+                    reason: reason.clone(),
+                })
+            });
         (runs, open.collect())
     }
 }

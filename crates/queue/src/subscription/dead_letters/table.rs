@@ -1,16 +1,20 @@
-//! The dead-letter table `{table}-dead-letter`: messages that were buried or delivered too often, with their position, the
-//! number of deliveries and the reason.
+//! The dead-letter table `{table}-dead-letter`: messages that were buried or delivered too often,
+//! with their position, the number of deliveries and the reason.
 //!
-//! A row is stored as JSON, so that the dead-letter table's schema doesn't depend on the queue's columns.
+//! A row is stored as JSON, so that the dead-letter table's schema doesn't depend on the queue's
+//! columns.
 //!
-//! Each letter sets a transaction identifier, which keeps any consumer from adding it again. The identifiers never expire: a
-//! consumer may freeze for any time between checking its lease and reading them.
+//! Each letter sets a transaction identifier, which keeps any consumer from adding it again. The
+//! identifiers never expire: a consumer may freeze for any time between checking its lease and
+//! reading them.
 
 use std::collections::BTreeSet;
 use std::iter;
 use std::sync::Arc;
 
-use arrow_array::{ArrayRef, BinaryArray, Int32Array, Int64Array, RecordBatch, StringArray, new_null_array};
+use arrow_array::{
+    ArrayRef, BinaryArray, Int32Array, Int64Array, RecordBatch, StringArray, new_null_array,
+};
 use arrow_schema::{ArrowError, DataType, Schema};
 use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
@@ -34,10 +38,12 @@ use crate::table::create::{NewTable, create_if_absent};
 use crate::table::open::open_for_writing;
 use crate::table::transaction::{append_once, find_transactions};
 
-/// How much is encoded at a time. The JSON of rows may be many times as large, and an array has at most 2 GiB.
+/// How much is encoded at a time. The JSON of rows may be many times as large, and an array has at
+/// most 2 GiB.
 const PART_BYTES: usize = 1 << 20;
 
-/// Messages for the dead-letter table. Here `redeliveries` counts all deliveries, including the first.
+/// Messages for the dead-letter table. Here `redeliveries` counts all deliveries, including the
+/// first.
 #[derive(Clone, Debug)]
 pub(super) struct Dead {
     pub messages: Messages,
@@ -47,7 +53,10 @@ pub(super) struct Dead {
 
 impl Dead {
     fn singles(&self) -> impl Iterator<Item = Self> {
-        self.messages.singles().map(|messages| Self { messages, reason: self.reason.clone() })
+        self.messages.singles().map(|messages| Self {
+            messages,
+            reason: self.reason.clone(),
+        })
     }
 
     /// Splits the messages into parts of at most [`PART_BYTES`], or of one message.
@@ -56,12 +65,16 @@ impl Dead {
         iter::from_fn(move || {
             let messages;
             (messages, rest) = rest.clone().split_at(rest.within_bytes(PART_BYTES));
-            (!messages.is_empty()).then(|| Self { messages, reason: self.reason.clone() })
+            (!messages.is_empty()).then(|| Self {
+                messages,
+                reason: self.reason.clone(),
+            })
         })
     }
 }
 
-/// Names the transaction of a letter by its subscription, its table, its position there and the subscription's seeks, if any.
+/// Names the transaction of a letter by its subscription, its table, its position there and the
+/// subscription's seeks, if any.
 #[derive(Clone, Debug, PartialEq)]
 struct Names {
     prefix: String,
@@ -69,17 +82,32 @@ struct Names {
 }
 
 impl Names {
-    fn txn(&self, Position { version, file, message }: Position) -> Txn {
-        Txn { app_id: format!("{}{version}.{file}.{message}{}", self.prefix, self.suffix), version: 1 }
+    fn txn(
+        &self,
+        Position {
+            version,
+            file,
+            message,
+        }: Position,
+    ) -> Txn {
+        Txn {
+            app_id: format!("{}{version}.{file}.{message}{}", self.prefix, self.suffix),
+            version: 1,
+        }
     }
 
     fn position(&self, app_id: &str) -> Option<Position> {
-        app_id.strip_prefix(&self.prefix)?.strip_suffix(&self.suffix)?.replace('.', "/").parse().ok()
+        app_id
+            .strip_prefix(&self.prefix)?
+            .strip_suffix(&self.suffix)?
+            .replace('.', "/")
+            .parse()
+            .ok()
     }
 }
 
-/// The open dead-letter table. Its log is searched once. After that, each commit reads the entries that
-/// others have added since.
+/// The open dead-letter table. Its log is searched once. After that, each commit reads the entries
+/// that others have added since.
 #[derive(Debug)]
 struct Opened {
     committer: Committer,
@@ -106,34 +134,54 @@ impl Table {
         let options = ProducerOptions::default();
         let recent = RecentEntries::new(options.checkpoint_interval);
         let checkpoints = Checkpointer::new(lake.clone(), &options, recent);
-        Ok(Self { lake, origin, subscription: subscription.clone(), opened: None, checkpoints })
+        Ok(Self {
+            lake,
+            origin,
+            subscription: subscription.clone(),
+            opened: None,
+            checkpoints,
+        })
     }
 
-    /// Adds messages in one commit, each once for this count of seeks. Letters before the consumer's `mark_delete` position are
-    /// forgotten, which bounds the memory.
+    /// Adds messages in one commit, each once for this count of seeks. Letters before the
+    /// consumer's `mark_delete` position are forgotten, which bounds the memory.
     pub(super) async fn add(
         &mut self,
         dead: &[Dead],
         seeks: u64,
         mark_delete: Position,
     ) -> Result<(), CoreError> {
-        let Some(first) = dead.iter().filter_map(|dead| dead.messages.positions().next()).min() else {
+        let Some(first) = dead
+            .iter()
+            .filter_map(|dead| dead.messages.positions().next())
+            .min()
+        else {
             return Ok(());
         };
         // The messages are acknowledged next, so they must not go into a log that was deleted.
         if let Some(table) = &mut self.opened {
             match table.committer.check_table().await {
-                Err(CoreError::MadeAnew { .. }) => *self = Self::new(&self.origin, &self.subscription)?,
+                Err(CoreError::MadeAnew { .. }) => {
+                    *self = Self::new(&self.origin, &self.subscription)?
+                }
                 checked => checked?,
             }
         }
         let names = Names {
-            prefix: format!("{}/{}/", self.subscription, self.origin.table_id().unwrap_or_default()),
-            suffix: if seeks == 0 { String::new() } else { format!("/{seeks}") },
+            prefix: format!(
+                "{}/{}/",
+                self.subscription,
+                self.origin.table_id().unwrap_or_default()
+            ),
+            suffix: if seeks == 0 {
+                String::new()
+            } else {
+                format!("/{seeks}")
+            },
         };
         loop {
-            // The table is opened again after a call that failed or was cancelled, which may have added its
-            // letters.
+            // The table is opened again after a call that failed or was cancelled, which may have
+            // added its letters.
             let mut table = match self.opened.take() {
                 Some(table) if table.names == names && table.known_from <= first => table,
                 _ => self.open(names.clone(), mark_delete.min(first)).await?,
@@ -160,18 +208,33 @@ impl Table {
         self.checkpoints.opened((&table).into());
         let is_wanted = move |app_id: &str| wanted.position(app_id) >= Some(known_from);
         let found = find_transactions(&keeping, table.version, usize::MAX, is_wanted).await?;
-        let letters = found.keys().filter_map(|app_id| names.position(app_id)).collect();
+        let letters = found
+            .keys()
+            .filter_map(|app_id| names.position(app_id))
+            .collect();
         let committer = Committer::after(self.lake.clone(), table.version, table.asked);
-        Ok(Opened { committer, names, letters, known_from })
+        Ok(Opened {
+            committer,
+            names,
+            letters,
+            known_from,
+        })
     }
 
     /// Commits the messages that the table doesn't have.
     async fn add_missing(&mut self, table: &mut Opened, dead: &[Dead]) -> Result<(), CoreError> {
-        let is_missing =
-            |dead: &Dead| dead.messages.positions().all(|position| !table.letters.contains(&position));
+        let is_missing = |dead: &Dead| {
+            dead.messages
+                .positions()
+                .all(|position| !table.letters.contains(&position))
+        };
         let missing: Vec<_> = match dead.iter().all(is_missing) {
             true => dead.to_vec(),
-            false => dead.iter().flat_map(Dead::singles).filter(is_missing).collect(),
+            false => dead
+                .iter()
+                .flat_map(Dead::singles)
+                .filter(is_missing)
+                .collect(),
         };
         if missing.is_empty() {
             return Ok(());
@@ -179,13 +242,23 @@ impl Table {
         let file = self.encode(&missing).map_err(CoreError::Batch)?;
         let (path, size) = (format!("part-{}.parquet", random::id()), file.len() as u64);
         self.lake.write_file(&path, file).await?;
-        let positions: Vec<_> = missing.iter().flat_map(|dead| dead.messages.positions()).collect();
-        let transactions = positions.iter().map(|position| table.names.txn(*position)).collect();
+        let positions: Vec<_> = missing
+            .iter()
+            .flat_map(|dead| dead.messages.positions())
+            .collect();
+        let transactions = positions
+            .iter()
+            .map(|position| table.names.txn(*position))
+            .collect();
         let file = (path.as_str(), size, positions.len() as u64);
-        let (version, of_others) = append_once(&self.lake, &mut table.committer, transactions, file).await?;
-        table
-            .letters
-            .extend(of_others.iter().filter_map(|app_id| table.names.position(app_id)).chain(positions));
+        let (version, of_others) =
+            append_once(&self.lake, &mut table.committer, transactions, file).await?;
+        table.letters.extend(
+            of_others
+                .iter()
+                .filter_map(|app_id| table.names.position(app_id))
+                .chain(positions),
+        );
         self.checkpoints.committed(version);
         Ok(())
     }
@@ -193,10 +266,16 @@ impl Table {
     /// Encodes the data file for these dead letters.
     fn encode(&self, dead: &[Dead]) -> Result<Bytes, String> {
         let write = || {
-            let mut parts = dead.iter().flat_map(Dead::parts).map(|dead| self.rows(&dead)).peekable();
+            let mut parts = dead
+                .iter()
+                .flat_map(Dead::parts)
+                .map(|dead| self.rows(&dead))
+                .peekable();
             let first = parts.peek().and_then(|rows| rows.as_ref().ok());
             let schema = first.map_or_else(|| Arc::new(Schema::empty()), RecordBatch::schema);
-            let properties = WriterProperties::builder().set_created_by(CREATED_BY.to_owned()).build();
+            let properties = WriterProperties::builder()
+                .set_created_by(CREATED_BY.to_owned())
+                .build();
             let mut writer = ArrowWriter::try_new(Vec::new(), schema, Some(properties))?;
             parts.try_for_each(|rows| writer.write(&rows?))?;
             checksum::finish(writer)
@@ -226,14 +305,35 @@ impl Table {
             ("subscription", text(&self.subscription.to_string())),
             (
                 "origin_version",
-                Arc::new(places.iter().map(|place| place.version as i64).collect::<Int64Array>()),
+                Arc::new(
+                    places
+                        .iter()
+                        .map(|place| place.version as i64)
+                        .collect::<Int64Array>(),
+                ),
             ),
-            ("origin_file", Arc::new(places.iter().map(|place| place.file as i32).collect::<Int32Array>())),
+            (
+                "origin_file",
+                Arc::new(
+                    places
+                        .iter()
+                        .map(|place| place.file as i32)
+                        .collect::<Int32Array>(),
+                ),
+            ),
             (
                 "origin_message",
-                Arc::new(places.iter().map(|place| place.message as i64).collect::<Int64Array>()),
+                Arc::new(
+                    places
+                        .iter()
+                        .map(|place| place.message as i64)
+                        .collect::<Int64Array>(),
+                ),
             ),
-            ("deliveries", Arc::new(Int32Array::from_value(deliveries, count))),
+            (
+                "deliveries",
+                Arc::new(Int32Array::from_value(deliveries, count)),
+            ),
             ("reason", text(reason.as_deref().unwrap_or(&exhausted))),
         ];
         RecordBatch::try_from_iter_with_nullable(columns.map(|(name, column)| (name, column, true)))

@@ -1,8 +1,9 @@
-//! Finds the bad message among several that fail together, so that it becomes a dead letter alone (`max_redeliveries`).
+//! Finds the bad message among several that fail together, so that it becomes a dead letter alone
+//! (`max_redeliveries`).
 //!
-//! With each redelivery a batch is smaller, down to one message on the last attempt. A handler may gather
-//! deliveries, so redeliveries also wait until the handler has nothing else, unless it has refused that very
-//! message.
+//! With each redelivery a batch is smaller, down to one message on the last attempt. A handler may
+//! gather deliveries, so redeliveries also wait until the handler has nothing else, unless it has
+//! refused that very message.
 
 use std::time::Duration;
 
@@ -15,39 +16,54 @@ use crate::subscription::messages::Messages;
 /// How long handlers may keep other messages before an isolated one is delivered all the same.
 const LONGEST_ISOLATION: Duration = Duration::from_secs(300);
 
-/// Why a consumer of a subscription is closed. With `max_redeliveries`, that decides which deliveries count as attempts.
+/// Why a consumer of a subscription is closed. With `max_redeliveries`, that decides which
+/// deliveries count as attempts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CloseReason {
     /// The program is done. Deliveries of the messages that it still has don't count.
     #[default]
     Finished,
-    /// A signal, a cancellation or an outage stops the program. Deliveries of the messages that it still has,
-    /// or has just dropped, don't count.
+    /// A signal, a cancellation or an outage stops the program. Deliveries of the messages that it
+    /// still has, or has just dropped, don't count.
     Interrupted,
-    /// The program has failed, perhaps because of a message that it has. Deliveries of the messages that it
-    /// still has count, as after a crash.
+    /// The program has failed, perhaps because of a message that it has. Deliveries of the messages
+    /// that it still has count, as after a crash.
     Failed,
 }
 
 impl Messages {
-    /// How long these messages back off after a failure, for which a handler may have given a delay; `None`
-    /// if they don't.
-    pub(super) fn backoff(&self, delay: Option<Duration>, options: &SubscriptionOptions) -> Option<Duration> {
-        let doubled = || options.nack_delay.saturating_mul(2u32.saturating_pow(self.redeliveries));
-        let backoff = delay.or_else(|| options.max_backoff.map(|longest| doubled().min(longest)))?;
+    /// How long these messages back off after a failure, for which a handler may have given a
+    /// delay; `None` if they don't.
+    pub(super) fn backoff(
+        &self,
+        delay: Option<Duration>,
+        options: &SubscriptionOptions,
+    ) -> Option<Duration> {
+        let doubled = || {
+            options
+                .nack_delay
+                .saturating_mul(2u32.saturating_pow(self.redeliveries))
+        };
+        let backoff =
+            delay.or_else(|| options.max_backoff.map(|longest| doubled().min(longest)))?;
         // A dead letter has no further attempt to wait for.
         let is_dead = |limit| self.clone().redelivered().are_exhausted(limit);
-        Some(if options.max_redeliveries.is_some_and(is_dead) { Duration::ZERO } else { backoff })
+        Some(if options.max_redeliveries.is_some_and(is_dead) {
+            Duration::ZERO
+        } else {
+            backoff
+        })
     }
 
-    /// Whether these messages are dead letters. Only a message that has failed by itself is one, whatever the limit
-    /// was when it failed together with others.
+    /// Whether these messages are dead letters. Only a message that has failed by itself is one,
+    /// whatever the limit was when it failed together with others.
     pub(super) fn are_exhausted(&self, max_redeliveries: u32) -> bool {
         self.redeliveries > max_redeliveries && self.failure != Failure::Together
     }
 
-    /// How many of these messages are delivered at once: from `max_entries` down to one on the last attempt.
+    /// How many of these messages are delivered at once: from `max_entries` down to one on the last
+    /// attempt.
     pub(super) fn batch_limit(&self, max_redeliveries: u32, max_entries: usize) -> usize {
         let attempts_left = 1.0 - f64::from(self.redeliveries) / f64::from(max_redeliveries.max(1));
         ((max_entries as f64).powf(attempts_left) as usize).max(1)
@@ -71,8 +87,8 @@ impl Messages {
 /// Keeps messages that may be bad apart from others.
 #[derive(Debug, Default)]
 pub(super) struct Isolation {
-    /// Whether the last delivery was a message's last attempt. The next delivery must not share a handler
-    /// with that message.
+    /// Whether the last delivery was a message's last attempt. The next delivery must not share a
+    /// handler with that message.
     follows_last_attempt: bool,
     waits_since: Option<Instant>,
 }
@@ -83,11 +99,12 @@ impl Isolation {
         self.follows_last_attempt || next.are_isolated(max_redeliveries)
     }
 
-    /// Whether to keep waiting. The wait has a limit, since a handler may let go of a message only when it
-    /// gets the next.
+    /// Whether to keep waiting. The wait has a limit, since a handler may let go of a message only
+    /// when it gets the next.
     pub(super) fn waits(&mut self, are_handlers_busy: bool) -> bool {
         self.waits_since = are_handlers_busy.then(|| self.waits_since.unwrap_or_else(Instant::now));
-        self.waits_since.is_some_and(|since| since.elapsed() <= LONGEST_ISOLATION)
+        self.waits_since
+            .is_some_and(|since| since.elapsed() <= LONGEST_ISOLATION)
     }
 
     pub(super) fn delivered(&mut self, messages: &Messages, max_redeliveries: u32) {

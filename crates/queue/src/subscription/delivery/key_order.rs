@@ -1,6 +1,7 @@
-//! Keeps the order of a key while one of its messages backs off: later messages are parked until the refused
-//! message is acknowledged, and other keys go on. Nothing of this is saved, since the next consumer reads
-//! what is left in table order, and holds the keys of the messages that still back off.
+//! Keeps the order of a key while one of its messages backs off: later messages are parked until
+//! the refused message is acknowledged, and other keys go on. Nothing of this is saved, since the
+//! next consumer reads what is left in table order, and holds the keys of the messages that still
+//! back off.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -11,19 +12,21 @@ use crate::subscription::cursor::Offset;
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
 
-/// The first offset of some messages, and a serial number: after an ack timeout, a message may be here twice.
+/// The first offset of some messages, and a serial number: after an ack timeout, a message may be
+/// here twice.
 type Id = (Offset, u64);
 
 /// The keys that are held, and the messages that wait for them.
 #[derive(Debug, Default)]
 pub(super) struct KeyOrder {
-    /// The messages that back off, each with its slot and the hash of the key that it holds, if it has one.
+    /// The messages that back off, each with its slot and the hash of the key that it holds, if it
+    /// has one.
     refused: BTreeMap<Offset, (Slot, Option<u64>)>,
     keys: HashMap<u64, HeldKey>,
     parked: BTreeMap<Id, Messages>,
-    /// Parked messages whose turn may have come. No later message passes them. A key releases one entry at a
-    /// time, and the entry records that key. When the entry is taken, the key releases the next. Otherwise
-    /// each refusal would park all of the key's messages again.
+    /// Parked messages whose turn may have come. No later message passes them. A key releases one
+    /// entry at a time, and the entry records that key. When the entry is taken, the key releases
+    /// the next. Otherwise each refusal would park all of the key's messages again.
     released: BTreeMap<Id, (Messages, Option<u64>)>,
     /// How many messages are parked or released.
     waiting: u64,
@@ -46,7 +49,10 @@ pub(super) enum Turn {
 
 /// The offset of each message, and the hash of its key if it has one.
 fn keyed(messages: &Messages) -> impl Iterator<Item = (Offset, Option<u64>)> {
-    let hashes = messages.part().keys().map(|key| Some(XxHash64::oneshot(0, key?.as_bytes())));
+    let hashes = messages
+        .part()
+        .keys()
+        .map(|key| Some(XxHash64::oneshot(0, key?.as_bytes())));
     messages.positions().map(Position::offset).zip(hashes)
 }
 
@@ -72,7 +78,9 @@ impl KeyOrder {
 
     pub(super) fn acknowledged(&mut self, messages: &Messages) {
         if !self.refused.is_empty() {
-            messages.positions().for_each(|position| self.release(position.offset()));
+            messages
+                .positions()
+                .for_each(|position| self.release(position.offset()));
         }
     }
 
@@ -85,20 +93,33 @@ impl KeyOrder {
     /// Releases the keys of the slots that this consumer has lost, even if it has got them back.
     pub(super) fn retain(&mut self, has: impl Fn(Slot) -> bool) {
         let lost = self.refused.iter().filter(|(_, (slot, _))| !has(*slot));
-        Vec::from_iter(lost.map(|(offset, _)| *offset)).into_iter().for_each(|offset| self.release(offset));
+        Vec::from_iter(lost.map(|(offset, _)| *offset))
+            .into_iter()
+            .for_each(|offset| self.release(offset));
     }
 
     fn release(&mut self, offset: Offset) {
-        let Some((_, Some(key))) = self.refused.remove(&offset) else { return };
-        self.keys.entry(key).and_modify(|held| _ = held.refused.remove(&offset));
+        let Some((_, Some(key))) = self.refused.remove(&offset) else {
+            return;
+        };
+        self.keys
+            .entry(key)
+            .and_modify(|held| _ = held.refused.remove(&offset));
         self.release_next(key);
     }
 
     /// Releases the first parked entry of a key, unless it is behind a refused message.
     fn release_next(&mut self, key: u64) {
-        let Some(held) = self.keys.get_mut(&key) else { return };
+        let Some(held) = self.keys.get_mut(&key) else {
+            return;
+        };
         let until = held.refused.first().copied().unwrap_or(Offset::MAX);
-        while let Some(id) = held.parked.first().copied().filter(|(first, _)| *first <= until) {
+        while let Some(id) = held
+            .parked
+            .first()
+            .copied()
+            .filter(|(first, _)| *first <= until)
+        {
             held.parked.remove(&id);
             // An id is gone if another of its keys was released before.
             if let Some(messages) = self.parked.remove(&id) {
@@ -111,36 +132,55 @@ impl KeyOrder {
         }
     }
 
-    /// The turn of the first of these messages, and how many share it. `max` limits the count for messages
-    /// whose turn is now.
+    /// The turn of the first of these messages, and how many share it. `max` limits the count for
+    /// messages whose turn is now.
     pub(super) fn turn_of(&self, messages: &Messages, max: usize) -> (Turn, usize) {
-        let first_released = self.released.first_key_value().map_or(Offset::MAX, |((first, _), _)| *first);
+        let first_released = self
+            .released
+            .first_key_value()
+            .map_or(Offset::MAX, |((first, _), _)| *first);
         // A refused message that comes again takes later ones of its key along.
         let mut reopened = HashSet::new();
         let mut turns = keyed(messages).map(|(offset, key)| {
             match key.and_then(|key| Some((key, *self.keys.get(&key)?.refused.first()?))) {
                 _ if offset > first_released => Turn::AfterReleased,
-                Some((key, refused)) if refused < offset && !reopened.contains(&key) => Turn::AfterRefused,
+                Some((key, refused)) if refused < offset && !reopened.contains(&key) => {
+                    Turn::AfterRefused
+                }
                 held => {
-                    reopened.extend(held.filter(|(_, refused)| *refused == offset).map(|(key, _)| key));
+                    reopened.extend(
+                        held.filter(|(_, refused)| *refused == offset)
+                            .map(|(key, _)| key),
+                    );
                     Turn::Now
                 }
             }
         });
         let turn = turns.next().unwrap_or(Turn::Now);
-        let more = if turn == Turn::Now { max.saturating_sub(1) } else { usize::MAX };
-        (turn, 1 + turns.take(more).take_while(|next| *next == turn).count())
+        let more = if turn == Turn::Now {
+            max.saturating_sub(1)
+        } else {
+            usize::MAX
+        };
+        (
+            turn,
+            1 + turns.take(more).take_while(|next| *next == turn).count(),
+        )
     }
 
     /// Keeps messages until this turn.
     pub(super) fn park(&mut self, messages: Messages, turn: Turn) {
-        let Some(first) = messages.positions().next() else { return };
+        let Some(first) = messages.positions().next() else {
+            return;
+        };
         self.serial += 1;
         self.waiting += messages.len() as u64;
         let id = (first.offset(), self.serial);
         if turn == Turn::AfterRefused {
             for key in keyed(&messages).filter_map(|(_, key)| key) {
-                self.keys.entry(key).and_modify(|held| _ = held.parked.insert(id));
+                self.keys
+                    .entry(key)
+                    .and_modify(|held| _ = held.parked.insert(id));
             }
             self.parked.insert(id, messages);
         } else {
@@ -171,16 +211,28 @@ mod tests {
 
     #[test]
     fn a_refusal_does_not_park_all_of_its_key_again() {
-        let (data, key) = (BinaryArray::from_vec(vec![b""; 100]), StringArray::from(vec!["ann"; 100]));
+        let (data, key) = (
+            BinaryArray::from_vec(vec![b""; 100]),
+            StringArray::from(vec!["ann"; 100]),
+        );
         let chunk = Chunk::new(Data::Bytes(data), Some(key));
-        let all = Messages::of_slot(ReceivedBatch::of_chunks(Position::of_version(1), vec![chunk]), 0, 1);
+        let all = Messages::of_slot(
+            ReceivedBatch::of_chunks(Position::of_version(1), vec![chunk]),
+            0,
+            1,
+        );
         let (mut order, mut parked_again) = (KeyOrder::default(), 0);
         order.hold(&all.slice(0..1));
-        all.singles().skip(1).for_each(|later| order.park(later, Turn::AfterRefused));
+        all.singles()
+            .skip(1)
+            .for_each(|later| order.park(later, Turn::AfterRefused));
         for number in 1..100 {
             order.acknowledged(&all.slice(number - 1..number));
             let next = order.take_released(1).unwrap();
-            assert_eq!((next.range.start, order.turn_of(&next, 1).0), (number, Turn::Now));
+            assert_eq!(
+                (next.range.start, order.turn_of(&next, 1).0),
+                (number, Turn::Now)
+            );
             order.hold(&next);
             while let Some(later) = order.take_released(1) {
                 order.park(later, Turn::AfterRefused);

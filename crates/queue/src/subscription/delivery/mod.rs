@@ -1,5 +1,6 @@
-//! What is delivered next. [`Schedule`] is a state machine that sends no requests and never waits. It is told what was read,
-//! acknowledged or refused and which slots are assigned, and answers with the consumer's next [`Step`].
+//! What is delivered next. [`Schedule`] is a state machine that sends no requests and never waits.
+//! It is told what was read, acknowledged or refused and which slots are assigned, and answers with
+//! the consumer's next [`Step`].
 //!
 //! ```text
 //!           parked for its key
@@ -9,7 +10,8 @@
 //!                 waiting for redelivery
 //! ```
 //!
-//! Every move is made in `schedule`. The other files are the places where messages wait, and the rules for attempts.
+//! Every move is made in `schedule`. The other files are the places where messages wait, and the
+//! rules for attempts.
 
 mod ages;
 mod attempts;

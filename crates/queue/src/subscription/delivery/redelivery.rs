@@ -1,4 +1,5 @@
-//! Messages that are to be delivered again: refused ones, and those that a handler keeps beyond the ack timeout.
+//! Messages that are to be delivered again: refused ones, and those that a handler keeps beyond the
+//! ack timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -18,19 +19,21 @@ const BYTES_A_MESSAGE: usize = 24;
 /// The least room for copies, so that some messages fit, however low the in-flight limit is.
 const MIN_ROOM_BYTES: usize = 1 << 20;
 
-/// Room for copies of messages that wait to come again. Without copies, each such message would keep its
-/// whole data file within the in-flight limits, and a few would stop the subscription. The room is separate
-/// from those limits, since a large file needs all of them.
+/// Room for copies of messages that wait to come again. Without copies, each such message would
+/// keep its whole data file within the in-flight limits, and a few would stop the subscription. The
+/// room is separate from those limits, since a large file needs all of them.
 #[derive(Debug)]
 pub(super) struct Copies(Arc<Semaphore>);
 
 impl Copies {
     pub(super) fn new(bytes: usize) -> Self {
-        Self(Arc::new(Semaphore::new(bytes.clamp(MIN_ROOM_BYTES, Semaphore::MAX_PERMITS))))
+        Self(Arc::new(Semaphore::new(
+            bytes.clamp(MIN_ROOM_BYTES, Semaphore::MAX_PERMITS),
+        )))
     }
 
-    /// Returns a copy of the messages that holds only its own memory. If there is no room, the messages keep
-    /// their file, so that fetching stops.
+    /// Returns a copy of the messages that holds only its own memory. If there is no room, the
+    /// messages keep their file, so that fetching stops.
     pub(super) fn detach(&self, messages: Messages) -> Messages {
         if messages.is_empty() || (messages.is_copy && messages.len() == messages.batch.len()) {
             return messages;
@@ -39,13 +42,17 @@ impl Copies {
         let keys: usize = part.keys().flatten().map(str::len).sum();
         let arrays = part.rows().map_or(0, |(rows, _)| rows.overhead_bytes());
         let bytes = BYTES_A_COPY + arrays + messages.len() * BYTES_A_MESSAGE + part.size() + keys;
-        let permit =
-            u32::try_from(bytes).ok().and_then(|bytes| self.0.clone().try_acquire_many_owned(bytes).ok());
-        permit.and_then(|permit| messages.copy(permit).ok()).unwrap_or(messages)
+        let permit = u32::try_from(bytes)
+            .ok()
+            .and_then(|bytes| self.0.clone().try_acquire_many_owned(bytes).ok());
+        permit
+            .and_then(|permit| messages.copy(permit).ok())
+            .unwrap_or(messages)
     }
 }
 
-/// Converts between waits and the due times that are saved. These go by the store's clock, which all hosts share.
+/// Converts between waits and the due times that are saved. These go by the store's clock, which
+/// all hosts share.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DueTimes {
     store_ahead_ms: i64,
@@ -53,17 +60,24 @@ pub(super) struct DueTimes {
 
 impl DueTimes {
     pub(super) fn new(store_now_ms: i64) -> Self {
-        Self { store_ahead_ms: store_now_ms - s3mq_clock::wall_us() / 1_000 }
+        Self {
+            store_ahead_ms: store_now_ms - s3mq_clock::wall_us() / 1_000,
+        }
     }
 
     fn now(self) -> Duration {
         Duration::from_millis((s3mq_clock::wall_us() / 1_000 + self.store_ahead_ms).unsigned_abs())
     }
 
-    /// The end of this wait, rounded up to a Unix second, so that neighbouring messages share one saved
-    /// entry.
+    /// The end of this wait, rounded up to a Unix second, so that neighbouring messages share one
+    /// saved entry.
     pub(super) fn after(self, wait: Duration) -> u32 {
-        self.now().saturating_add(wait).as_millis().div_ceil(1_000).try_into().unwrap_or(u32::MAX)
+        self.now()
+            .saturating_add(wait)
+            .as_millis()
+            .div_ceil(1_000)
+            .try_into()
+            .unwrap_or(u32::MAX)
     }
 
     /// The wait until this Unix second; `None` if the time has passed.
@@ -76,7 +90,8 @@ impl DueTimes {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Due {
     pub at: Instant,
-    /// Whether the messages were given back. Otherwise a handler has them, and this is their ack timeout.
+    /// Whether the messages were given back. Otherwise a handler has them, and this is their ack
+    /// timeout.
     pub is_refused: bool,
 }
 
@@ -146,7 +161,9 @@ impl RedeliveryQueue {
         let earlier = self.runs.range((slot, 0)..(slot, offsets.end)).rev();
         let overlapping = earlier.take_while(|(_, (_, run))| run.offsets().end > offsets.start);
         for first in Vec::from_iter(overlapping.map(|((_, first), _)| *first)) {
-            let Some((due, run)) = self.take_run(slot, first) else { continue };
+            let Some((due, run)) = self.take_run(slot, first) else {
+                continue;
+            };
             for rest in [0..offsets.start, offsets.end..Offset::MAX] {
                 self.add(due, run.within(&rest));
             }
@@ -160,8 +177,13 @@ impl RedeliveryQueue {
         }
     }
 
-    /// The next messages that are due, at most `max`. Messages of a slot that is no longer dispatched wait for its next owner.
-    pub(super) fn take(&mut self, max: usize, is_dispatched: impl Fn(Slot) -> bool) -> Option<Messages> {
+    /// The next messages that are due, at most `max`. Messages of a slot that is no longer
+    /// dispatched wait for its next owner.
+    pub(super) fn take(
+        &mut self,
+        max: usize,
+        is_dispatched: impl Fn(Slot) -> bool,
+    ) -> Option<Messages> {
         while self.first()? <= Instant::now() {
             let (at, first, slot) = self.by_time.pop_first()?;
             if is_dispatched(slot) {
@@ -190,8 +212,9 @@ const MIN_TURN: Duration = Duration::from_secs(1);
 /// New messages then go first for as long as the redeliveries did, up to this limit.
 const MAX_TURN: Duration = Duration::from_secs(30);
 
-/// Shares the handlers' time between redeliveries and new messages. Redeliveries go first, but a few messages that take long
-/// to fail are due again before all have had their attempt, and new ones would never come.
+/// Shares the handlers' time between redeliveries and new messages. Redeliveries go first, but a
+/// few messages that take long to fail are due again before all have had their attempt, and new
+/// ones would never come.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     redeliveries_since: Option<Instant>,
@@ -201,14 +224,19 @@ pub(super) struct Turns {
 impl Turns {
     /// Notes whether a redelivery was due.
     pub(super) fn note(&mut self, was_due: bool) {
-        self.redeliveries_since = was_due.then(|| self.redeliveries_since.unwrap_or_else(Instant::now));
+        self.redeliveries_since =
+            was_due.then(|| self.redeliveries_since.unwrap_or_else(Instant::now));
     }
 
     pub(super) fn is_of_new_messages(&mut self) -> bool {
-        if let Some(since) = self.redeliveries_since.take_if(|since| since.elapsed() >= MIN_TURN) {
+        if let Some(since) = self
+            .redeliveries_since
+            .take_if(|since| since.elapsed() >= MIN_TURN)
+        {
             self.new_messages_until = Some(Instant::now() + since.elapsed().min(MAX_TURN));
         }
-        self.new_messages_until.take_if(|until| *until <= Instant::now());
+        self.new_messages_until
+            .take_if(|until| *until <= Instant::now());
         self.new_messages_until.is_some()
     }
 }

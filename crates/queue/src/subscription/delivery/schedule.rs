@@ -57,7 +57,8 @@ pub(crate) struct Counts {
     pub dead_lettered: u64,
 }
 
-/// Where each of a consumer's messages is. It dereferences to its [`Slots`], which others may read but not change.
+/// Where each of a consumer's messages is. It dereferences to its [`Slots`], which others may read
+/// but not change.
 #[derive(Debug)]
 pub(in crate::subscription) struct Schedule {
     options: SubscriptionOptions,
@@ -73,21 +74,23 @@ pub(in crate::subscription) struct Schedule {
     chosen: VecDeque<Messages>,
     isolation: Isolation,
     suspicion: Suspicion,
-    /// Refused messages wait here for their delay. Messages that a handler has wait here for the ack timeout.
+    /// Refused messages wait here for their delay. Messages that a handler has wait here for the
+    /// ack timeout.
     redelivery: RedeliveryQueue,
     due_times: DueTimes,
     has_warned_of_backoffs: bool,
     turns: Turns,
     key_order: KeyOrder,
-    /// Whether a handler has ever put a key on hold. Its queue may have had more messages with that key.
+    /// Whether a handler has ever put a key on hold. Its queue may have had more messages with that
+    /// key.
     has_held_keys: bool,
     copies: Copies,
     commit_times: CommitTimes,
     pub counts: Counts,
     /// See [`State::seeks`]. It doesn't change while a consumer has slots.
     pub seeks: u64,
-    /// Whether rows were read. A subscription that was opened before its table existed has no other way to
-    /// learn that.
+    /// Whether rows were read. A subscription that was opened before its table existed has no other
+    /// way to learn that.
     pub has_rows: bool,
     pub ended: Ended,
 }
@@ -131,10 +134,13 @@ impl Schedule {
     /// Becomes the owner of slots as their last owners left them.
     pub(crate) fn take<'a>(&mut self, slots: impl IntoIterator<Item = (&'a Slot, &'a SlotRecord)>) {
         for (slot, record) in slots {
-            self.slots.take(*slot, record, self.options.max_redeliveries);
+            self.slots
+                .take(*slot, record, self.options.max_redeliveries);
             if record.crashes() > 0 {
-                self.suspicion =
-                    Suspicion::after(record.crashes().max(self.suspicion.crashes()), self.options.lease);
+                self.suspicion = Suspicion::after(
+                    record.crashes().max(self.suspicion.crashes()),
+                    self.options.lease,
+                );
             }
         }
     }
@@ -144,18 +150,23 @@ impl Schedule {
         self.slots.records(owner, self.suspicion.crashes())
     }
 
-    /// Follows an assignment: revokes the slots that others own or are to get, and takes those that are newly
-    /// this consumer's. Returns whether it took any.
+    /// Follows an assignment: revokes the slots that others own or are to get, and takes those that
+    /// are newly this consumer's. Returns whether it took any.
     pub(crate) fn follow(&mut self, assignment: &State, id: Uuid) -> bool {
         self.seeks = assignment.seeks;
         if self.ended.version < assignment.ended.version {
             self.ended = assignment.ended.continued();
         }
-        self.slots.revoke(&assignment.slots, self.options.ack_timeout);
-        // A revoked slot keeps its keys, since messages that were counted in advance would still be delivered.
+        self.slots
+            .revoke(&assignment.slots, self.options.ack_timeout);
+        // A revoked slot keeps its keys, since messages that were counted in advance would still be
+        // delivered.
         self.key_order.retain(|slot| self.slots.owns(slot));
         self.redelivery.retain(|slot| self.slots.owns(slot));
-        let own = assignment.slots.iter().filter(|(_, record)| record.owner == Some(id));
+        let own = assignment
+            .slots
+            .iter()
+            .filter(|(_, record)| record.owner == Some(id));
         let new: Vec<_> = own.filter(|(slot, _)| !self.slots.owns(**slot)).collect();
         let has_new = !new.is_empty();
         self.take(new);
@@ -173,9 +184,14 @@ impl Schedule {
         batch: ReceivedBatch,
         committed: SystemTime,
     ) -> Result<(), CoreError> {
-        self.commit_times.insert(batch.position.offsets(batch.len() as u64), committed, &self.slots);
+        self.commit_times.insert(
+            batch.position.offsets(batch.len() as u64),
+            committed,
+            &self.slots,
+        );
         self.has_rows |= batch.part(0..0).rows().is_some();
-        self.unsent.push_batch(batch, &mut self.slots, self.options.subscription_type)
+        self.unsent
+            .push_batch(batch, &mut self.slots, self.options.subscription_type)
     }
 
     /// Queues a loss or the end of a stream that was read.
@@ -191,17 +207,23 @@ impl Schedule {
         self.unsent.push_end_of_version(version, false);
     }
 
-    /// Gives up all slots, whatever is pending. `queue` has the messages that were dispatched and that no handler got.
+    /// Gives up all slots, whatever is pending. `queue` has the messages that were dispatched and
+    /// that no handler got.
     pub(crate) fn close(&mut self, reason: CloseReason, queue: &VecDeque<Messages>) {
-        // Otherwise the next consumer would need the last version, and report it as lost once it has expired.
+        // Otherwise the next consumer would need the last version, and report it as lost once it
+        // has expired.
         if !self.has_new_slots {
             self.unsent.pass_ends_of_versions(&mut self.slots);
         }
         self.unsent = Unsent::default();
         let chosen = mem::take(&mut self.chosen);
-        // Deliveries that closing cuts off must not bring their messages closer to the dead letters.
+        // Deliveries that closing cuts off must not bring their messages closer to the dead
+        // letters.
         if self.options.max_redeliveries.is_some() {
-            let counted_ahead = chosen.iter().chain(queue).filter(|messages| messages.is_counted);
+            let counted_ahead = chosen
+                .iter()
+                .chain(queue)
+                .filter(|messages| messages.is_counted);
             counted_ahead.for_each(|messages| self.take_back(messages));
             if reason != CloseReason::Failed {
                 for (slot, offsets) in Vec::from_iter(self.slots.pending()) {
@@ -239,7 +261,8 @@ impl Schedule {
                 self.chosen.push_back(released);
                 continue;
             }
-            self.is_full = self.slots.holes() > self.options.max_ack_holes && self.slots.are_caught_up();
+            self.is_full =
+                self.slots.holes() > self.options.max_ack_holes && self.slots.are_caught_up();
             if let Some(due) = self.take_redeliveries(max, self.has_unsent()) {
                 self.chosen.push_back(due);
                 continue;
@@ -254,7 +277,10 @@ impl Schedule {
                 self.unsent = Unsent::default();
                 return Step::ReadFrom(first);
             }
-            match self.unsent.dispatch(max, &mut self.slots, &mut self.ended, &self.options) {
+            match self
+                .unsent
+                .dispatch(max, &mut self.slots, &mut self.ended, &self.options)
+            {
                 Some(Delivery::Messages(messages)) => self.choose_or_postpone(messages),
                 Some(other) => return Step::Deliver(other),
                 None => return Step::Wait,
@@ -262,8 +288,8 @@ impl Schedule {
         }
     }
 
-    /// Takes due redeliveries for the front of the only handler's queue. They bypass [`Self::next`], so [`Self::deliver`]
-    /// has to check their keys.
+    /// Takes due redeliveries for the front of the only handler's queue. They bypass
+    /// [`Self::next`], so [`Self::deliver`] has to check their keys.
     #[inline]
     pub(crate) fn take_redeliveries_ahead(&mut self, max: usize) -> Option<Messages> {
         let due = self.take_redeliveries(max, true)?;
@@ -271,8 +297,8 @@ impl Schedule {
         Some(due)
     }
 
-    /// Chooses messages that were read. Messages that backed off under an earlier owner wait for the rest of
-    /// their delay.
+    /// Chooses messages that were read. Messages that backed off under an earlier owner wait for
+    /// the rest of their delay.
     fn choose_or_postpone(&mut self, mut rest: Messages) {
         while !rest.is_empty() {
             let ((failure, due_seconds), count) = self.slots.history(&rest);
@@ -287,7 +313,11 @@ impl Schedule {
                     self.hold_keys(&first);
                     // Waiting messages carry the count of their last delivery.
                     self.postpone(
-                        Messages { redeliveries: first.redeliveries - 1, keeps_backoff: true, ..first },
+                        Messages {
+                            redeliveries: first.redeliveries - 1,
+                            keeps_backoff: true,
+                            ..first
+                        },
                         wait,
                     );
                 }
@@ -308,7 +338,9 @@ impl Schedule {
                 return Some(Step::Bury(self.take_exhausted(limit)));
             }
             if !next.is_counted {
-                if self.isolation.is_needed(next, limit) && self.isolation.waits(self.are_handlers_busy()) {
+                if self.isolation.is_needed(next, limit)
+                    && self.isolation.waits(self.are_handlers_busy())
+                {
                     return Some(Step::WaitForHandlers);
                 }
                 let count = next.batch_limit(limit, self.options.max_entries);
@@ -324,13 +356,18 @@ impl Schedule {
             }
             self.isolation.delivered(self.chosen.front()?, limit);
         }
-        self.chosen.pop_front().map(|next| Step::Deliver(Delivery::Messages(next)))
+        self.chosen
+            .pop_front()
+            .map(|next| Step::Deliver(Delivery::Messages(next)))
     }
 
     /// Notes that a message is being tried alone, in case the process doesn't live to see it fail.
     #[inline]
     fn note_last_attempt(&mut self, messages: &Messages) {
-        if self.options.max_redeliveries.is_some_and(|limit| messages.is_last_attempt(limit))
+        if self
+            .options
+            .max_redeliveries
+            .is_some_and(|limit| messages.is_last_attempt(limit))
             && messages.failure != Failure::Refused
         {
             self.slots.set_failure(messages, Failure::Dropped);
@@ -339,7 +376,8 @@ impl Schedule {
 
     fn are_handlers_busy(&self) -> bool {
         let (unacknowledged, waiting) = self.unacknowledged();
-        unacknowledged.saturating_sub(waiting) > self.chosen.iter().map(|next| next.len() as u64).sum()
+        unacknowledged.saturating_sub(waiting)
+            > self.chosen.iter().map(|next| next.len() as u64).sum()
     }
 
     /// The messages that are due again, unless there are new ones whose turn it is. Without a delay
@@ -374,11 +412,17 @@ impl Schedule {
             self.chosen.push_back(due);
         }
         let dead: VecDeque<_>;
-        (dead, self.chosen) = self.chosen.drain(..).partition(|messages| messages.are_exhausted(limit));
-        dead.iter().flat_map(|messages| self.give_up(messages)).collect()
+        (dead, self.chosen) = self
+            .chosen
+            .drain(..)
+            .partition(|messages| messages.are_exhausted(limit));
+        dead.iter()
+            .flat_map(|messages| self.give_up(messages))
+            .collect()
     }
 
-    /// Parks messages from the front of `queue` until it begins with some whose turn it is, `max` at most.
+    /// Parks messages from the front of `queue` until it begins with some whose turn it is, `max`
+    /// at most.
     fn park_held(&mut self, queue: &mut VecDeque<Messages>, max: usize) {
         while !self.key_order.is_idle()
             && let Some(next) = queue.pop_front()
@@ -394,13 +438,18 @@ impl Schedule {
             if mem::take(&mut first.is_counted) {
                 self.take_back(&first);
             }
-            let parked = if turn == Turn::AfterRefused { self.copies.detach(first) } else { first };
+            let parked = if turn == Turn::AfterRefused {
+                self.copies.detach(first)
+            } else {
+                first
+            };
             self.key_order.park(parked, turn);
         }
     }
 
-    /// Takes the next messages for a handler from its queue, at most `max`. Skips those that were acknowledged meanwhile, are
-    /// another consumer's or wait for their key. `left` grows by how many left the queue.
+    /// Takes the next messages for a handler from its queue, at most `max`. Skips those that were
+    /// acknowledged meanwhile, are another consumer's or wait for their key. `left` grows by how
+    /// many left the queue.
     pub(crate) fn deliver(
         &mut self,
         queue: &mut VecDeque<Messages>,
@@ -408,8 +457,9 @@ impl Schedule {
         left: &mut usize,
     ) -> Option<Messages> {
         let mut messages = loop {
-            // Keys that an earlier owner left on hold were checked before the dispatch. Parking their
-            // messages again would reorder the queues of several handlers, which never back off themselves.
+            // Keys that an earlier owner left on hold were checked before the dispatch. Parking
+            // their messages again would reorder the queues of several handlers, which never back
+            // off themselves.
             if self.has_held_keys {
                 self.park_held(queue, max);
             }
@@ -422,8 +472,12 @@ impl Schedule {
                 continue;
             }
             let delivers = self.slots.delivers(&next);
-            let mut parts =
-                if delivers { self.slots.unacknowledged_parts(&next) } else { Vec::new() }.into_iter();
+            let mut parts = if delivers {
+                self.slots.unacknowledged_parts(&next)
+            } else {
+                Vec::new()
+            }
+            .into_iter();
             *left += next.len() - parts.as_slice().iter().map(Messages::len).sum::<usize>();
             if let Some(first) = parts.next() {
                 parts.rev().for_each(|part| queue.push_front(part));
@@ -439,8 +493,17 @@ impl Schedule {
         if let Some(timeout) = self.options.ack_timeout {
             let (at, failure) = (Instant::now() + timeout, Failure::Dropped.of(&messages));
             messages.runs().for_each(|run| {
-                self.redelivery
-                    .insert(Due { at, is_refused: false }, Messages { failure, keeps_backoff: false, ..run })
+                self.redelivery.insert(
+                    Due {
+                        at,
+                        is_refused: false,
+                    },
+                    Messages {
+                        failure,
+                        keeps_backoff: false,
+                        ..run
+                    },
+                )
             });
         }
         *left += messages.len();
@@ -455,7 +518,9 @@ impl Schedule {
 /// The first messages of a queue, at most `max`.
 #[inline]
 fn take_front(queue: &mut VecDeque<Messages>, max: usize) -> Option<Messages> {
-    let Some(longer) = queue.front_mut().filter(|first| first.len() > max) else { return queue.pop_front() };
+    let Some(longer) = queue.front_mut().filter(|first| first.len() > max) else {
+        return queue.pop_front();
+    };
     let first = longer.slice(0..max);
     longer.range.start += max;
     Some(first)
@@ -493,9 +558,13 @@ impl Schedule {
         !self.key_order.is_idle()
     }
 
-    /// How many dispatched messages are unacknowledged, and how many of them wait for redelivery or for their key.
+    /// How many dispatched messages are unacknowledged, and how many of them wait for redelivery or
+    /// for their key.
     pub(crate) fn unacknowledged(&self) -> (u64, u64) {
-        (self.slots.dispatched(), self.redelivery.refused() + self.key_order.waiting())
+        (
+            self.slots.dispatched(),
+            self.redelivery.refused() + self.key_order.waiting(),
+        )
     }
 
     /// The commit time of the first dispatched message that isn't acknowledged.

@@ -1,5 +1,5 @@
-//! The slots that a consumer owns, each with its cursor and with how far its messages have got: dispatched, in a handler's
-//! hands, or acknowledged.
+//! The slots that a consumer owns, each with its cursor and with how far its messages have got:
+//! dispatched, in a handler's hands, or acknowledged.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,17 +17,22 @@ use crate::subscription::slot::{BySlot, Slot};
 use crate::subscription::state::SlotRecord;
 
 /// After a crash, all messages are suspected until it is known where the table ends.
-const UNTIL_OPENED: Position = Position { version: 1 << 48, file: 0, message: 0 };
+const UNTIL_OPENED: Position = Position {
+    version: 1 << 48,
+    file: 0,
+    message: 0,
+};
 
 /// A slot that this consumer owns.
 #[derive(Debug)]
 struct OwnedSlot {
     generation: u64,
     cursor: Cursor,
-    /// Messages before this offset were dispatched to a handler by this consumer, or need no delivery.
+    /// Messages before this offset were dispatched to a handler by this consumer, or need no
+    /// delivery.
     sent: Offset,
-    /// Messages that a handler has, or that are certain to reach one or the dead letters. A revoked slot is given back when
-    /// there are none.
+    /// Messages that a handler has, or that are certain to reach one or the dead letters. A revoked
+    /// slot is given back when there are none.
     pending: Ranges,
     /// Messages that were dispatched and aren't acknowledged.
     unacknowledged: u64,
@@ -42,13 +47,14 @@ impl OwnedSlot {
         self.revoked.is_some()
     }
 
-    /// Whether this owner has read these messages and may dispatch them. It may have lost the slot since, and got it back.
+    /// Whether this owner has read these messages and may dispatch them. It may have lost the slot
+    /// since, and got it back.
     fn has_read(&self, messages: &Messages) -> bool {
         !self.is_revoked() && messages.generation >= self.generation
     }
 
-    /// Whether a handler may get the messages at these offsets, which were read under this generation. A
-    /// revoked slot delivers only its pending messages.
+    /// Whether a handler may get the messages at these offsets, which were read under this
+    /// generation. A revoked slot delivers only its pending messages.
     fn delivers(&self, offsets: &Range<Offset>, generation: u64) -> bool {
         let is_pending = || self.pending.gaps(offsets.clone()).next().is_none();
         generation >= self.generation && (!self.is_revoked() || is_pending())
@@ -74,7 +80,11 @@ impl OwnedSlot {
 
     fn save(&self, owner: Uuid, is_closed: bool, crashes: u32) -> SlotRecord {
         let is_given_back = is_closed || self.is_given_back();
-        let mut cursor = if is_given_back { self.cursor.hand_over() } else { self.cursor.save() };
+        let mut cursor = if is_given_back {
+            self.cursor.hand_over()
+        } else {
+            self.cursor.save()
+        };
         cursor.crashes = self.suspected_until.map(|_| crashes);
         SlotRecord {
             generation: self.generation,
@@ -91,7 +101,8 @@ impl OwnedSlot {
 #[derive(Debug, Default)]
 pub(in crate::subscription) struct Slots {
     held: BySlot<OwnedSlot>,
-    /// The highest generation that this consumer ever had, so that the generations of a key never fall.
+    /// The highest generation that this consumer ever had, so that the generations of a key never
+    /// fall.
     generation: u64,
     /// Whether the consumer has closed, and others may take its slots.
     pub is_closed: bool,
@@ -104,8 +115,8 @@ impl Slots {
         if record.was_left {
             cursor.suspect_refused();
         }
-        // Several owners in a row crashed, and the first two may not have saved their deliveries. Those
-        // deliveries count too, as far as that leaves a message its last attempt.
+        // Several owners in a row crashed, and the first two may not have saved their deliveries.
+        // Those deliveries count too, as far as that leaves a message its last attempt.
         let limit = max_redeliveries.filter(|limit| record.was_left && *limit > 1);
         if let Some((until, limit)) = record.suspected_until.zip(limit) {
             cursor.count_again(until.offset(), record.crashes().clamp(2, 3).min(limit));
@@ -127,15 +138,25 @@ impl Slots {
     }
 
     /// Revokes the slots that others are to get, and forgets those that were assigned anew.
-    pub(super) fn revoke(&mut self, assignment: &BTreeMap<Slot, SlotRecord>, ack_timeout: Option<Duration>) {
+    pub(super) fn revoke(
+        &mut self,
+        assignment: &BTreeMap<Slot, SlotRecord>,
+        ack_timeout: Option<Duration>,
+    ) {
         let now = Instant::now();
         self.held.retain(|slot, held| {
-            let Some(record) = assignment.get(&slot) else { return true };
+            let Some(record) = assignment.get(&slot) else {
+                return true;
+            };
             if record.next_owner.is_some() {
                 held.revoked.get_or_insert(now);
             }
             // A handler that hangs must not keep the slot from its next owner.
-            if held.revoked.zip(ack_timeout).is_some_and(|(revoked, timeout)| now - revoked >= timeout) {
+            if held
+                .revoked
+                .zip(ack_timeout)
+                .is_some_and(|(revoked, timeout)| now - revoked >= timeout)
+            {
                 held.pending = Ranges::Empty;
             }
             held.generation >= record.generation
@@ -157,15 +178,22 @@ impl Slots {
         }
     }
 
-    /// Whether the last owner may have crashed while a handler had these messages. Deliveries are saved together with
-    /// acknowledgements, so the last ones before a crash may be missing.
+    /// Whether the last owner may have crashed while a handler had these messages. Deliveries are
+    /// saved together with acknowledgements, so the last ones before a crash may be missing.
     pub(super) fn is_suspected(&self, messages: &Messages) -> bool {
-        if self.held.values().all(|held| held.suspected_until.is_none()) {
+        if self
+            .held
+            .values()
+            .all(|held| held.suspected_until.is_none())
+        {
             return false;
         }
         let (first, mut is_suspected) = (messages.positions().next(), false);
         messages.by_slot(|slot, _, _| {
-            is_suspected |= self.held.get(slot).is_some_and(|held| first < held.suspected_until);
+            is_suspected |= self
+                .held
+                .get(slot)
+                .is_some_and(|held| first < held.suspected_until);
         });
         is_suspected
     }
@@ -180,9 +208,13 @@ impl Slots {
         self.held.get(slot).is_some_and(|held| !held.is_revoked())
     }
 
-    /// The position before which all messages of these slots are acknowledged; `None` without slots.
+    /// The position before which all messages of these slots are acknowledged; `None` without
+    /// slots.
     pub(crate) fn mark_delete(&self) -> Option<Position> {
-        self.held.values().map(|held| held.cursor.mark_delete()).min()
+        self.held
+            .values()
+            .map(|held| held.cursor.mark_delete())
+            .min()
     }
 
     /// The first position that may have messages to dispatch; `None` without slots.
@@ -196,44 +228,65 @@ impl Slots {
         self.held.values().all(|held| held.cursor.read() <= offset)
     }
 
-    /// The parts of these offsets that are still to be dispatched, each with how often it was delivered.
+    /// The parts of these offsets that are still to be dispatched, each with how often it was
+    /// delivered.
     pub(super) fn unsent(&self, slot: Slot, offsets: &Range<Offset>) -> Vec<(Range<Offset>, u32)> {
         let held = self.held.get(slot).filter(|held| !held.is_revoked());
-        let unsent =
-            |held: &OwnedSlot| held.cursor.gaps_by_deliveries(&(offsets.start.max(held.sent)..offsets.end));
+        let unsent = |held: &OwnedSlot| {
+            held.cursor
+                .gaps_by_deliveries(&(offsets.start.max(held.sent)..offsets.end))
+        };
         held.map(unsent).unwrap_or_default()
     }
 
-    /// Whether the data file at this position, which is in this slot or in all, may have messages that are still to be dispatched.
+    /// Whether the data file at this position, which is in this slot or in all, may have messages
+    /// that are still to be dispatched.
     pub(crate) fn needs_file(&self, slot: Option<Slot>, file: Position) -> bool {
         let offsets = file.rest_of_file();
-        let mut held =
-            self.held.iter().filter(|(of, held)| slot.is_none_or(|slot| slot == *of) && !held.is_revoked());
-        held.any(|(_, held)| held.cursor.gaps(&(offsets.start.max(held.sent)..offsets.end)).next().is_some())
+        let mut held = self
+            .held
+            .iter()
+            .filter(|(of, held)| slot.is_none_or(|slot| slot == *of) && !held.is_revoked());
+        held.any(|(_, held)| {
+            held.cursor
+                .gaps(&(offsets.start.max(held.sent)..offsets.end))
+                .next()
+                .is_some()
+        })
     }
 
-    /// Records that a file was read again, and that only `messages` are still to be dispatched from it. Its
-    /// other offsets hold no open message. They can be left over because a message's offsets reach up to the
-    /// next message of its slot, which another owner may have read in another batch.
+    /// Records that a file was read again, and that only `messages` are still to be dispatched from
+    /// it. Its other offsets hold no open message. They can be left over because a message's
+    /// offsets reach up to the next message of its slot, which another owner may have read in
+    /// another batch.
     pub(super) fn read_again(&mut self, offsets: &Range<Offset>, messages: &Messages) {
         let mut unsent = BTreeMap::new();
         messages.by_slot(|slot, offsets, _| {
             unsent.insert(slot, offsets);
         });
         for (slot, held) in self.held.iter_mut().filter(|(_, held)| !held.is_revoked()) {
-            let (from, until) = (offsets.start.max(held.sent), offsets.end.min(held.cursor.read()));
+            let (from, until) = (
+                offsets.start.max(held.sent),
+                offsets.end.min(held.cursor.read()),
+            );
             let unsent = unsent.get(&slot).cloned().unwrap_or(until..until);
-            for nothing in [from..unsent.start, unsent.end..until].into_iter().filter(|some| !some.is_empty())
+            for nothing in [from..unsent.start, unsent.end..until]
+                .into_iter()
+                .filter(|some| !some.is_empty())
             {
                 held.cursor.ack(nothing);
             }
         }
     }
 
-    /// Notes that messages are dispatched to a handler, in table order. Returns `false` and notes nothing if
-    /// one of their slots is revoked.
+    /// Notes that messages are dispatched to a handler, in table order. Returns `false` and notes
+    /// nothing if one of their slots is revoked.
     pub(super) fn mark_sent(&mut self, messages: &Messages) -> bool {
-        let has = |slot| self.held.get(slot).is_some_and(|held| held.has_read(messages));
+        let has = |slot| {
+            self.held
+                .get(slot)
+                .is_some_and(|held| held.has_read(messages))
+        };
         let has_all = !self.is_closed && messages.all_slots(has);
         if has_all {
             messages.by_slot(|slot, offsets, count| {
@@ -258,14 +311,23 @@ impl Slots {
 
     /// How many of a slot's messages at these offsets are neither dispatched nor acknowledged.
     pub(super) fn count_unsent(&self, slot: Slot, offsets: Range<Offset>) -> u64 {
-        let held = self.held.get(slot).filter(|held| offsets.start.max(held.sent) < offsets.end);
-        held.map_or(0, |held| held.cursor.count_open(&(offsets.start.max(held.sent)..offsets.end)))
+        let held = self
+            .held
+            .get(slot)
+            .filter(|held| offsets.start.max(held.sent) < offsets.end);
+        held.map_or(0, |held| {
+            held.cursor
+                .count_open(&(offsets.start.max(held.sent)..offsets.end))
+        })
     }
 
-    /// Records that messages of this slot, or of all slots, can't be read. Returns whether any of them was
-    /// still to be dispatched.
+    /// Records that messages of this slot, or of all slots, can't be read. Returns whether any of
+    /// them was still to be dispatched.
     pub(super) fn lost(&mut self, slot: Option<Slot>, offsets: &Range<Offset>) -> bool {
-        let held = self.held.iter_mut().filter(|(of, _)| slot.is_none_or(|slot| slot == *of));
+        let held = self
+            .held
+            .iter_mut()
+            .filter(|(of, _)| slot.is_none_or(|slot| slot == *of));
         let mut is_news = false;
         for (_, held) in held.filter(|(_, held)| !held.is_revoked() && held.sent < offsets.end) {
             let unsent = offsets.start.max(held.sent)..offsets.end;
@@ -286,15 +348,18 @@ impl Slots {
         delivers
     }
 
-    /// Counts the delivery of these messages, unless a handler may not get all of them. Returns whether the
-    /// handler may get them.
+    /// Counts the delivery of these messages, unless a handler may not get all of them. Returns
+    /// whether the handler may get them.
     #[inline]
     pub(super) fn hand_out(&mut self, messages: &Messages) -> bool {
         // The usual case, with one look at the slot.
         if messages.len() == 1
             && !messages.is_counted
             && !self.is_closed
-            && let Some(held) = self.held.get_mut(messages.slot()).filter(|held| held.has_read(messages))
+            && let Some(held) = self
+                .held
+                .get_mut(messages.slot())
+                .filter(|held| held.has_read(messages))
         {
             let offsets = messages.offsets();
             let is_open = held.cursor.is_open(&offsets);
@@ -314,7 +379,10 @@ impl Slots {
     fn delivers_all(&self, messages: &Messages) -> bool {
         let mut delivers = !self.is_closed && !messages.is_empty();
         messages.by_slot(|slot, offsets, _| {
-            let held = self.held.get(slot).filter(|held| held.cursor.is_open(&offsets));
+            let held = self
+                .held
+                .get(slot)
+                .filter(|held| held.cursor.is_open(&offsets));
             delivers &= held.is_some_and(|held| held.delivers(&offsets, messages.generation));
         });
         delivers
@@ -330,29 +398,42 @@ impl Slots {
         are_open
     }
 
-    /// Counts a delivery in advance. The handler gets the messages even if their slots are revoked meanwhile.
+    /// Counts a delivery in advance. The handler gets the messages even if their slots are revoked
+    /// meanwhile.
     pub(super) fn count(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
-            if let Some(held) = self.held.get_mut(slot).filter(|held| held.has_read(messages)) {
+            if let Some(held) = self
+                .held
+                .get_mut(slot)
+                .filter(|held| held.has_read(messages))
+            {
                 held.count(offsets, messages.redeliveries + 1);
             }
         });
     }
 
-    /// Keeps these messages' slots from being given back until they are acknowledged or refused, or the ack timeout is over.
-    /// A slot that is revoked may be given back already.
+    /// Keeps these messages' slots from being given back until they are acknowledged or refused, or
+    /// the ack timeout is over. A slot that is revoked may be given back already.
     pub(super) fn hold(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
-            if let Some(held) = self.held.get_mut(slot).filter(|held| held.has_read(messages)) {
+            if let Some(held) = self
+                .held
+                .get_mut(slot)
+                .filter(|held| held.has_read(messages))
+            {
                 held.pending.insert(offsets, ());
             }
         });
     }
 
-    /// Notes that no handler has these messages any more. Ignored for a slot that this consumer has lost since, and got back.
+    /// Notes that no handler has these messages any more. Ignored for a slot that this consumer has
+    /// lost since, and got back.
     pub(super) fn release(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
-            if let Some(held) = self.held.get_mut(slot).filter(|held| messages.generation >= held.generation)
+            if let Some(held) = self
+                .held
+                .get_mut(slot)
+                .filter(|held| messages.generation >= held.generation)
             {
                 held.pending.remove(offsets);
             }
@@ -375,8 +456,8 @@ impl Slots {
         });
     }
 
-    /// What earlier owners knew of the first of these messages: how it failed, and until which Unix second it backs off.
-    /// Also returns how many of the messages come again together.
+    /// What earlier owners knew of the first of these messages: how it failed, and until which Unix
+    /// second it backs off. Also returns how many of the messages come again together.
     pub(super) fn history(&self, messages: &Messages) -> ((Failure, Option<u32>), usize) {
         if messages.redeliveries == 0 {
             return (Default::default(), messages.len());
@@ -387,7 +468,12 @@ impl Slots {
                 .unwrap_or_default()
         });
         let first = each.next().unwrap_or_default();
-        (first, 1 + each.take_while(|next| *next == first && first.0 == Failure::Together).count())
+        (
+            first,
+            1 + each
+                .take_while(|next| *next == first && first.0 == Failure::Together)
+                .count(),
+        )
     }
 
     /// Says how many messages back off, since a consumer that waits for them looks stuck.
@@ -412,14 +498,18 @@ impl Slots {
 
     /// Whether a handler has any of the messages at these offsets.
     pub(super) fn is_pending(&self, slot: Slot, offsets: &Range<Offset>) -> bool {
-        self.held.get(slot).is_some_and(|held| held.pending.overlaps(offsets))
+        self.held
+            .get(slot)
+            .is_some_and(|held| held.pending.overlaps(offsets))
     }
 
     /// The offsets of all messages that handlers have.
     pub(super) fn pending(&self) -> impl Iterator<Item = (Slot, Range<Offset>)> {
-        self.held
-            .iter()
-            .flat_map(|(slot, held)| held.pending.iter().map(move |(offsets, _)| (slot, offsets.clone())))
+        self.held.iter().flat_map(|(slot, held)| {
+            held.pending
+                .iter()
+                .map(move |(offsets, _)| (slot, offsets.clone()))
+        })
     }
 
     /// Undoes the count of the last delivery of the messages at these offsets.
@@ -432,9 +522,15 @@ impl Slots {
 
     /// The parts of a run that aren't acknowledged; none if this consumer has lost its slot since.
     pub(crate) fn unacknowledged_parts(&self, run: &Messages) -> Vec<Messages> {
-        let held = self.held.get(run.slot()).filter(|held| run.generation >= held.generation);
+        let held = self
+            .held
+            .get(run.slot())
+            .filter(|held| run.generation >= held.generation);
         let offsets = run.offsets();
-        let parts = held.into_iter().flat_map(|held| held.cursor.gaps(&offsets)).map(|gap| run.within(&gap));
+        let parts = held
+            .into_iter()
+            .flat_map(|held| held.cursor.gaps(&offsets))
+            .map(|gap| run.within(&gap));
         parts.filter(|part| !part.is_empty()).collect()
     }
 
@@ -452,7 +548,8 @@ impl Slots {
         new
     }
 
-    /// Acknowledges all messages of a slot up to the last of these. Returns how many were not acknowledged before.
+    /// Acknowledges all messages of a slot up to the last of these. Returns how many were not
+    /// acknowledged before.
     pub(super) fn ack_cumulative(&mut self, messages: &Messages) -> u64 {
         let held = self.held.get_mut(messages.slot());
         held.map_or(0, |held| held.ack(0..messages.offsets().end, u64::MAX))
@@ -465,17 +562,23 @@ impl Slots {
 
     /// Whether all messages that earlier owners dispatched have been dispatched again.
     pub(super) fn are_caught_up(&self) -> bool {
-        self.held.values().all(|held| held.is_revoked() || held.sent >= held.cursor.read())
+        self.held
+            .values()
+            .all(|held| held.is_revoked() || held.sent >= held.cursor.read())
     }
 
     /// Whether a slot waits for a handler before it goes to its next owner.
     pub(crate) fn is_handing_over(&self) -> bool {
-        self.held.values().any(|held| held.is_revoked() && !held.pending.is_empty())
+        self.held
+            .values()
+            .any(|held| held.is_revoked() && !held.pending.is_empty())
     }
 
     /// Whether any dispatched message is unacknowledged.
     pub(crate) fn has_unacknowledged(&self) -> bool {
-        self.held.values().any(|held| !held.is_revoked() && held.unacknowledged > 0)
+        self.held
+            .values()
+            .any(|held| !held.is_revoked() && held.unacknowledged > 0)
     }
 
     /// How many dispatched messages are unacknowledged.
@@ -485,23 +588,33 @@ impl Slots {
 
     /// The first message that was dispatched and isn't acknowledged.
     pub(super) fn first_unacknowledged(&self) -> Option<Offset> {
-        let open = self.held.values().filter(|held| held.unacknowledged > 0 && !held.is_given_back());
+        let open = self
+            .held
+            .values()
+            .filter(|held| held.unacknowledged > 0 && !held.is_given_back());
         open.map(|held| held.cursor.mark_delete().offset()).min()
     }
 
     /// Whether no slot has an unacknowledged message at these offsets.
     pub(super) fn are_acknowledged(&self, offsets: &Range<Offset>) -> bool {
-        self.held.values().all(|held| held.cursor.gaps(offsets).next().is_none())
+        self.held
+            .values()
+            .all(|held| held.cursor.gaps(offsets).next().is_none())
     }
 
     /// The slots that are given back and have no other owner yet, each with its generation.
     pub(crate) fn given_back(&self) -> Vec<(Slot, u64)> {
         let given_back = self.held.iter().filter(|(_, held)| held.is_given_back());
-        given_back.map(|(slot, held)| (slot, held.generation)).collect()
+        given_back
+            .map(|(slot, held)| (slot, held.generation))
+            .collect()
     }
 
     /// The slot records to save. A revoked slot is given back once none of its messages is pending.
     pub(super) fn records(&self, owner: Uuid, crashes: u32) -> BTreeMap<Slot, SlotRecord> {
-        self.held.iter().map(|(slot, held)| (slot, held.save(owner, self.is_closed, crashes))).collect()
+        self.held
+            .iter()
+            .map(|(slot, held)| (slot, held.save(owner, self.is_closed, crashes)))
+            .collect()
     }
 }

@@ -1,12 +1,13 @@
 //! Finds a message that crashes its consumer, without a PUT for each message (`max_redeliveries`).
 //!
-//! Deliveries are saved together with acknowledgements, so the last ones before a crash are missing. Only a delivery that is
-//! saved before it is made counts for certain. The consumer after a crash does that for redeliveries, and for one delivery in
-//! each stretch of new messages. If it crashes too, the bad message is within one stretch of its cursor, and the third consumer
-//! saves every delivery of that stretch.
+//! Deliveries are saved together with acknowledgements, so the last ones before a crash are
+//! missing. Only a delivery that is saved before it is made counts for certain. The consumer after
+//! a crash does that for redeliveries, and for one delivery in each stretch of new messages. If it
+//! crashes too, the bad message is within one stretch of its cursor, and the third consumer saves
+//! every delivery of that stretch.
 //!
-//! A crashed consumer has delivered for less than a lease since its last save. So once its successor has delivered for that
-//! long, new messages cost nothing more.
+//! A crashed consumer has delivered for less than a lease since its last save. So once its
+//! successor has delivered for that long, new messages cost nothing more.
 
 use std::time::Duration;
 
@@ -17,7 +18,8 @@ use crate::subscription::messages::Messages;
 /// The length of a stretch, in messages.
 const STRETCH: usize = 1_000;
 
-/// Decides which deliveries are saved in advance, for the messages that were in the table at a crash.
+/// Decides which deliveries are saved in advance, for the messages that were in the table at a
+/// crash.
 #[derive(Debug, Default)]
 pub(super) struct Suspicion {
     /// How many consumers in a row may have crashed over the next messages.
@@ -27,19 +29,26 @@ pub(super) struct Suspicion {
     /// How many more new messages are delivered without a save.
     unsaved: usize,
     lease: Duration,
-    /// When the suspicion ends: one lease duration after the first delivery, not counting the waits for
-    /// saves.
+    /// When the suspicion ends: one lease duration after the first delivery, not counting the waits
+    /// for saves.
     ends_at: Option<Instant>,
     saves_since: Option<Instant>,
 }
 
 impl Suspicion {
     pub(super) fn after(crashes: u32, lease: Duration) -> Self {
-        Self { crashes, saved_each: if crashes > 1 { STRETCH } else { 0 }, lease, ..Self::default() }
+        Self {
+            crashes,
+            saved_each: if crashes > 1 { STRETCH } else { 0 },
+            lease,
+            ..Self::default()
+        }
     }
 
     pub(super) fn crashes(&self) -> u32 {
-        let is_over = self.ends_at.is_some_and(|end| end <= self.saves_since.unwrap_or_else(Instant::now));
+        let is_over = self
+            .ends_at
+            .is_some_and(|end| end <= self.saves_since.unwrap_or_else(Instant::now));
         if is_over { 0 } else { self.crashes }
     }
 
@@ -47,7 +56,8 @@ impl Suspicion {
     pub(super) fn saves(&mut self, next: &Messages) -> bool {
         let (count, is_over) = (next.len(), self.crashes() == 0);
         if next.redeliveries > 0 {
-            // The save after this one has their acknowledgement, so that a later crash doesn't blame them again.
+            // The save after this one has their acknowledgement, so that a later crash doesn't
+            // blame them again.
             self.unsaved = 0;
         } else if count <= self.unsaved {
             self.unsaved -= count;

@@ -25,7 +25,11 @@ const OTHER: Uuid = Uuid::from_u128(2);
 fn messages(version: u64, slots: &[Slot]) -> Messages {
     let data = BinaryArray::from_iter(slots.iter().map(|slot| Some([*slot])));
     let chunk = Chunk::new(Data::Bytes(data), None);
-    Messages::of_slots(ReceivedBatch::of_chunks(Position::of_version(version), vec![chunk]), slots, 1)
+    Messages::of_slots(
+        ReceivedBatch::of_chunks(Position::of_version(version), vec![chunk]),
+        slots,
+        1,
+    )
 }
 
 fn assignment(owner: Uuid, generation: u64, next_owner: Option<Uuid>) -> State {
@@ -41,13 +45,24 @@ fn held() -> Schedule {
 }
 
 fn with_ack_timeout(ack_timeout: Option<Duration>) -> Schedule {
-    let options = SubscriptionOptions { ack_timeout, nack_delay: Duration::ZERO, ..Default::default() };
+    let options = SubscriptionOptions {
+        ack_timeout,
+        nack_delay: Duration::ZERO,
+        ..Default::default()
+    };
     let mut schedule = Schedule::new(&options, 0);
-    assert!(schedule.follow(&assignment(ME, 1, None), ME) && !schedule.follow(&assignment(ME, 1, None), ME));
+    assert!(
+        schedule.follow(&assignment(ME, 1, None), ME)
+            && !schedule.follow(&assignment(ME, 1, None), ME)
+    );
     schedule
 }
 
-fn deliver(schedule: &mut Schedule, queue: &mut VecDeque<Messages>, max: usize) -> Option<Messages> {
+fn deliver(
+    schedule: &mut Schedule,
+    queue: &mut VecDeque<Messages>,
+    max: usize,
+) -> Option<Messages> {
     schedule.deliver(queue, max, &mut 0)
 }
 
@@ -76,7 +91,10 @@ fn messages_that_are_acknowledged_one_by_one_leave_no_gap() {
         }
         schedule.slots.sent_until(Position::of_version(version + 1));
         assert_eq!((schedule.holes(), schedule.unacknowledged()), (0, (0, 0)));
-        assert_eq!(schedule.mark_delete(), Some(Position::of_version(version + 1)));
+        assert_eq!(
+            schedule.mark_delete(),
+            Some(Position::of_version(version + 1))
+        );
     }
 }
 
@@ -88,14 +106,26 @@ fn a_slot_is_given_back_once_no_handler_has_anything_of_it() {
     let mut queue = VecDeque::from([sent]);
     let pending = deliver(&mut schedule, &mut queue, 2).unwrap();
     schedule.follow(&assignment(ME, 1, Some(OTHER)), ME);
-    assert!(!schedule.slots.mark_sent(&late), "what wasn't sent is for the next owner");
-    assert!(deliver(&mut schedule, &mut queue, 2).is_none(), "what waits for a handler too");
+    assert!(
+        !schedule.slots.mark_sent(&late),
+        "what wasn't sent is for the next owner"
+    );
+    assert!(
+        deliver(&mut schedule, &mut queue, 2).is_none(),
+        "what waits for a handler too"
+    );
     assert_eq!(owners(&schedule, &[3, 5, 4]), [Some(ME), Some(ME), None]);
     assert_eq!(schedule.ack(&pending.runs().next().unwrap()), 1);
     assert_eq!(owners(&schedule, &[3, 5, 4]), [None, Some(ME), None]);
     // The next owner begins after the acknowledged messages.
     let mark = schedule.save(ME)[&3].cursor.mark_delete;
-    assert_eq!(mark, Position { message: 2, ..Position::of_version(1) });
+    assert_eq!(
+        mark,
+        Position {
+            message: 2,
+            ..Position::of_version(1)
+        }
+    );
 }
 
 #[test]
@@ -107,7 +137,13 @@ fn a_delivery_that_was_counted_is_made_before_the_slot_is_given_back() {
     schedule.slots.count(&counted);
     schedule.follow(&assignment(ME, 1, Some(OTHER)), ME);
     assert_eq!(owners(&schedule, &[3, 5]), [Some(ME), None]);
-    let mut queue = VecDeque::from([Messages { is_counted: true, ..counted }, other]);
+    let mut queue = VecDeque::from([
+        Messages {
+            is_counted: true,
+            ..counted
+        },
+        other,
+    ]);
     let pending = deliver(&mut schedule, &mut queue, 2).unwrap();
     assert!(said(&pending) == [3] && deliver(&mut schedule, &mut queue, 2).is_none());
     schedule.ack(&pending);
@@ -129,10 +165,18 @@ fn what_was_read_before_a_slot_came_back_keeps_it_from_nobody() {
 #[test]
 fn a_crash_makes_only_messages_of_its_slots_suspected() {
     let mut schedule = held();
-    let crashed = SlotRecord { generation: 2, was_left: true, ..SlotRecord::default() };
+    let crashed = SlotRecord {
+        generation: 2,
+        was_left: true,
+        ..SlotRecord::default()
+    };
     schedule.take([(&3, &crashed)]);
     schedule.opened(Some(1));
-    let [of_crashed, of_others, later] = [messages(1, &[5, 3]), messages(1, &[5, 4]), messages(2, &[3])];
+    let [of_crashed, of_others, later] = [
+        messages(1, &[5, 3]),
+        messages(1, &[5, 4]),
+        messages(2, &[3]),
+    ];
     assert!(schedule.is_suspected(&of_crashed));
     assert!(!schedule.is_suspected(&of_others) && !schedule.is_suspected(&later));
 }
@@ -174,7 +218,10 @@ fn a_slot_that_comes_back_has_nothing_of_before_delivered_twice() {
     let mut queue = VecDeque::from([before]);
     assert!(deliver(&mut schedule, &mut queue, 2).is_none());
     let offset = Position::of_version(1).offset();
-    assert_eq!(schedule.unsent(3, &(offset..offset + 1)), [(offset..offset + 1, 0)]);
+    assert_eq!(
+        schedule.unsent(3, &(offset..offset + 1)),
+        [(offset..offset + 1, 0)]
+    );
 }
 
 #[test]
@@ -199,7 +246,10 @@ fn what_is_refused_comes_again_without_what_was_acknowledged() {
         schedule.ack(&messages);
     }
     again.sort_unstable();
-    assert_eq!((again, schedule.unacknowledged(), schedule.holes()), (vec![3, 3, 4], (0, 0), 0));
+    assert_eq!(
+        (again, schedule.unacknowledged(), schedule.holes()),
+        (vec![3, 3, 4], (0, 0), 0)
+    );
 }
 
 #[test]
@@ -230,18 +280,29 @@ async fn what_was_not_handled_in_time_comes_again() {
     assert_eq!(schedule.unacknowledged(), (2, 0));
     schedule.ack(&pending.runs().next().unwrap());
     tokio::time::advance(Duration::from_millis(10)).await;
-    assert_eq!(schedule.take_due(10).map(|again| said(&again)), Some(vec![5]));
+    assert_eq!(
+        schedule.take_due(10).map(|again| said(&again)),
+        Some(vec![5])
+    );
     assert!(schedule.take_due(10).is_none());
 }
 
 #[test]
 fn a_copy_of_a_member_s_messages_has_their_positions_and_offsets() {
     let file = Arc::into_inner(messages(1, &[9, 3, 9, 5, 3, 9, 3, 5]).batch).unwrap();
-    let own = Messages::of_slots(file.select(vec![1, 3, 4, 6, 7]).unwrap(), &[3, 5, 3, 3, 5], 1);
+    let own = Messages::of_slots(
+        file.select(vec![1, 3, 4, 6, 7]).unwrap(),
+        &[3, 5, 3, 3, 5],
+        1,
+    );
     let copy = Copies::new(0).detach(own.slice(1..4));
     assert!(copy.is_copy && said(&copy) == [5, 3, 3]);
-    let numbers = |run: Messages| [run.offsets().start, run.offsets().end].map(|at| Position::of(at).message);
-    assert_eq!(Vec::from_iter(copy.runs().map(numbers)), [[3, 7], [4, 6], [6, 7]]);
+    let numbers =
+        |run: Messages| [run.offsets().start, run.offsets().end].map(|at| Position::of(at).message);
+    assert_eq!(
+        Vec::from_iter(copy.runs().map(numbers)),
+        [[3, 7], [4, 6], [6, 7]]
+    );
 }
 
 /// What a plain model knows of a message.
@@ -255,16 +316,19 @@ struct Modelled {
 
 #[test]
 fn seeds_the_schedule_agrees_with_a_plain_model() {
-    // A case is far cheaper than those of the other simulations, so seed 5 stands for cases 50 to 59.
+    // A case is far cheaper than those of the other simulations, so seed 5 stands for cases 50
+    // to 59.
     for case in s3mq_testkit::seeds(0..20).flat_map(|seed| 10 * seed..10 * (seed + 1)) {
         s3mq_testkit::run(async { follow_the_model(case) });
     }
 }
 
-/// Delivers, acknowledges and refuses at random, through owners with other limits, until every message is done.
+/// Delivers, acknowledges and refuses at random, through owners with other limits, until every
+/// message is done.
 fn follow_the_model(case: u64) {
     let (mut random, mut model) = (SmallRng::seed_from_u64(case), [Modelled::default(); 12]);
-    let subscription_type = [SubscriptionType::Exclusive, SubscriptionType::KeyShared][case as usize % 2];
+    let subscription_type =
+        [SubscriptionType::Exclusive, SubscriptionType::KeyShared][case as usize % 2];
     let mut saved = State::beginning_at(subscription_type, Position::of_version(1)).slots;
     let indexes = |messages: &Messages| said(messages).into_iter().map(usize::from);
     while model.iter().any(|one| !one.is_done) {
@@ -281,8 +345,10 @@ fn follow_the_model(case: u64) {
         schedule.read_batch(batch, std::time::UNIX_EPOCH).unwrap();
         for _ in 0..random.random_range(1..40) {
             if !held.is_empty() && random.random() {
-                let (ended, fails) =
-                    (held.swap_remove(random.random_range(0..held.len())), random.random_bool(0.7));
+                let (ended, fails) = (
+                    held.swap_remove(random.random_range(0..held.len())),
+                    random.random_bool(0.7),
+                );
                 for index in indexes(&ended) {
                     let failures = model[index].failures + 1;
                     model[index] = Modelled {
@@ -316,13 +382,22 @@ fn follow_the_model(case: u64) {
                 }
                 Step::Bury(runs) => {
                     for index in runs.iter().flat_map(indexes) {
-                        assert!(is_dead(model[index]), "case {case}: {:?} is buried", model[index]);
+                        assert!(
+                            is_dead(model[index]),
+                            "case {case}: {:?} is buried",
+                            model[index]
+                        );
                         model[index].is_done = true;
                     }
                     runs.iter().for_each(|run| schedule.buried(run));
                 }
-                Step::WaitForHandlers => assert!(!held.is_empty(), "case {case}: it waits for nobody"),
-                step => assert!(model.iter().all(|one| one.is_done || one.is_held), "case {case}: {step:?}"),
+                Step::WaitForHandlers => {
+                    assert!(!held.is_empty(), "case {case}: it waits for nobody")
+                }
+                step => assert!(
+                    model.iter().all(|one| one.is_done || one.is_held),
+                    "case {case}: {step:?}"
+                ),
             }
         }
         schedule.close(CloseReason::Finished, &VecDeque::new());

@@ -20,7 +20,8 @@ pub enum Delivery {
     Messages(Messages),
     /// A committed data file that can't be read. It is skipped.
     Lost(LostFile),
-    /// Versions that were removed from the table before they were acknowledged. How many messages they had isn't known.
+    /// Versions that were removed from the table before they were acknowledged. How many messages
+    /// they had isn't known.
     Removed(RangeInclusive<u64>),
     /// A producer ended its stream.
     End(EndOfStream),
@@ -42,7 +43,9 @@ impl Unsent {
     }
 
     pub(super) fn has_messages(&self) -> bool {
-        self.0.iter().any(|item| matches!(item, Item::Delivery(Delivery::Messages(_))))
+        self.0
+            .iter()
+            .any(|item| matches!(item, Item::Delivery(Delivery::Messages(_))))
     }
 
     pub(super) fn push(&mut self, delivery: Delivery) {
@@ -50,7 +53,10 @@ impl Unsent {
     }
 
     pub(super) fn push_end_of_version(&mut self, version: u64, is_skipped: bool) {
-        self.0.push_back(Item::EndOfVersion { version, is_skipped });
+        self.0.push_back(Item::EndOfVersion {
+            version,
+            is_skipped,
+        });
     }
 
     /// Queues the messages of a batch that are for this consumer and still to be dispatched.
@@ -65,15 +71,20 @@ impl Unsent {
         if let Some(slot) = subscription_type.slot_of_file(batch.position) {
             let all = Messages::of_slot(batch, slot, generation);
             for (offsets, redeliveries) in slots.unsent(slot, &all.offsets()) {
-                let messages = Messages { redeliveries, ..all.within(&offsets) };
+                let messages = Messages {
+                    redeliveries,
+                    ..all.within(&offsets)
+                };
                 self.push(Delivery::Messages(messages));
             }
             return Ok(());
         }
         let by_key = slots_by_key(batch.part(0..batch.len()));
         let are_new = slots.are_new_at(batch.position.offset());
-        let (mut numbers, mut redeliveries) =
-            (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
+        let (mut numbers, mut redeliveries) = (
+            Vec::with_capacity(batch.len()),
+            Vec::with_capacity(batch.len()),
+        );
         for (number, slot) in by_key.iter().enumerate() {
             let times = match are_new {
                 true => slots.has(*slot).then_some(0),
@@ -87,7 +98,10 @@ impl Unsent {
                 redeliveries.push(times);
             }
         }
-        let of_own: Vec<_> = numbers.iter().map(|number| by_key[*number as usize]).collect();
+        let of_own: Vec<_> = numbers
+            .iter()
+            .map(|number| by_key[*number as usize])
+            .collect();
         let own = batch.select(numbers).map_err(CoreError::Batch)?;
         let mut rest = Messages::of_slots(own, &of_own, generation);
         if !are_new {
@@ -95,14 +109,17 @@ impl Unsent {
         }
         for same in redeliveries.chunk_by(|a, b| a == b) {
             let (messages, others) = rest.split_at(same.len());
-            self.push(Delivery::Messages(Messages { redeliveries: same[0], ..messages }));
+            self.push(Delivery::Messages(Messages {
+                redeliveries: same[0],
+                ..messages
+            }));
             rest = others;
         }
         Ok(())
     }
 
-    /// Takes the next item that has to be delivered, at most `max` messages, and moves the cursors past what
-    /// precedes it.
+    /// Takes the next item that has to be delivered, at most `max` messages, and moves the cursors
+    /// past what precedes it.
     pub(super) fn dispatch(
         &mut self,
         max: usize,
@@ -112,11 +129,14 @@ impl Unsent {
     ) -> Option<Delivery> {
         loop {
             self.pass_ends_of_versions(slots);
-            let Item::Delivery(next) = self.0.pop_front()? else { continue };
+            let Item::Delivery(next) = self.0.pop_front()? else {
+                continue;
+            };
             match next {
                 Delivery::Messages(messages) => {
-                    let count =
-                        messages.slice(0..max.min(messages.len())).within_bytes(options.max_read_bytes);
+                    let count = messages
+                        .slice(0..max.min(messages.len()))
+                        .within_bytes(options.max_read_bytes);
                     let (some, rest) = messages.split_at(count);
                     self.put_back(rest);
                     if slots.mark_sent(&some) {
@@ -129,11 +149,11 @@ impl Unsent {
                 Delivery::Lost(file) => {
                     let slot = options.subscription_type.slot_of_file(file.position);
                     let first = file.position.offset();
-                    // With `key_shared`, it isn't known how many of the file's messages were for this
-                    // consumer.
-                    let rows = slot
-                        .zip(file.rows)
-                        .map(|(slot, rows)| slots.count_unsent(slot, first..first + u128::from(rows)));
+                    // With `key_shared`, it isn't known how many of the file's messages were for
+                    // this consumer.
+                    let rows = slot.zip(file.rows).map(|(slot, rows)| {
+                        slots.count_unsent(slot, first..first + u128::from(rows))
+                    });
                     // Nothing is lost with a file whose messages are all acknowledged.
                     let is_done = rows == Some(0) && file.rows != Some(0);
                     if slots.lost(slot, &file.position.rest_of_file()) && !is_done {
@@ -141,7 +161,8 @@ impl Unsent {
                     }
                 }
                 Delivery::Removed(versions) => {
-                    let [first, end] = [*versions.start(), versions.end() + 1].map(Position::of_version);
+                    let [first, end] =
+                        [*versions.start(), versions.end() + 1].map(Position::of_version);
                     if slots.lost(None, &(first.offset()..end.offset())) {
                         return Some(Delivery::Removed(versions));
                     }
@@ -150,8 +171,11 @@ impl Unsent {
                     // An end of stream is alone in its version.
                     slots.sent_until(Position::of_version(end.version + 1));
                     if end.version > ended.version {
-                        *ended =
-                            Ended { version: end.version, streams: ended.streams + 1, is_counted: false };
+                        *ended = Ended {
+                            version: end.version,
+                            streams: ended.streams + 1,
+                            is_counted: false,
+                        };
                         return Some(Delivery::End(end));
                     }
                 }
@@ -161,11 +185,19 @@ impl Unsent {
 
     /// Moves the cursors beyond the versions whose messages were all dispatched.
     pub(super) fn pass_ends_of_versions(&mut self, slots: &mut Slots) {
-        while let Some(&Item::EndOfVersion { version, is_skipped }) = self.0.front() {
+        while let Some(&Item::EndOfVersion {
+            version,
+            is_skipped,
+        }) = self.0.front()
+        {
             let next = Position::of_version(version + 1);
             if is_skipped {
-                // An earlier consumer that didn't skip the version may have left messages of it unacknowledged.
-                slots.lost(None, &(Position::of_version(version).offset()..next.offset()));
+                // An earlier consumer that didn't skip the version may have left messages of it
+                // unacknowledged.
+                slots.lost(
+                    None,
+                    &(Position::of_version(version).offset()..next.offset()),
+                );
             }
             slots.sent_until(next);
             self.0.pop_front();
@@ -174,7 +206,8 @@ impl Unsent {
 
     fn put_back(&mut self, messages: Messages) {
         if !messages.is_empty() {
-            self.0.push_front(Item::Delivery(Delivery::Messages(messages)));
+            self.0
+                .push_front(Item::Delivery(Delivery::Messages(messages)));
         }
     }
 }

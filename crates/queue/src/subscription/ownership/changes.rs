@@ -1,9 +1,10 @@
-//! How members learn soon of a change, however long their lease is. Whoever joins, closes or gives slots back overwrites the
-//! subscription's change marker, which every member reads once a second: a GET costs a twelfth of a LIST. After a change,
-//! members look at the assignment often, and then ever more rarely.
+//! How members learn soon of a change, however long their lease is. Whoever joins, closes or gives
+//! slots back overwrites the subscription's change marker, which every member reads once a second:
+//! a GET costs a twelfth of a LIST. After a change, members look at the assignment often, and then
+//! ever more rarely.
 //!
-//! The marker is a hint. Without it, as with consumers of earlier releases, members still look six times in a lease, and
-//! the coordinator lists them once.
+//! The marker is a hint. Without it, as with consumers of earlier releases, members still look six
+//! times in a lease, and the coordinator lists them once.
 
 use std::time::Duration;
 
@@ -17,10 +18,12 @@ use crate::subscription::state::State;
 
 /// How often a member looks at the assignment during a lease, at least.
 pub(super) const POLLS_PER_LEASE: u32 = 6;
-/// The pause between two looks is the time since the last change divided by this, and at least [`MIN_PAUSE`].
+/// The pause between two looks is the time since the last change divided by this, and at least
+/// [`MIN_PAUSE`].
 const BACKOFF: u32 = 4;
 const MIN_PAUSE: Duration = Duration::from_millis(100);
-/// How often members are listed after the marker has changed. One listing may lack a member that has just written its object.
+/// How often members are listed after the marker has changed. One listing may lack a member that
+/// has just written its object.
 const LISTINGS: u32 = 3;
 
 /// When a member looks at the assignment, and when it lists the members if it is the coordinator.
@@ -38,7 +41,14 @@ pub(in crate::subscription) struct Changes {
 }
 
 impl Changes {
-    pub(crate) fn new(Owner { lake, name, options, .. }: &Owner) -> Self {
+    pub(crate) fn new(
+        Owner {
+            lake,
+            name,
+            options,
+            ..
+        }: &Owner,
+    ) -> Self {
         let now = Instant::now();
         Self {
             marker: change_marker(lake, name),
@@ -52,8 +62,8 @@ impl Changes {
         }
     }
 
-    /// Tells the other members that this member's object has changed. A hint isn't worth waiting for a store
-    /// that fails, so after a failure the marker is written again before a later look.
+    /// Tells the other members that this member's object has changed. A hint isn't worth waiting
+    /// for a store that fails, so after a failure the marker is written again before a later look.
     pub(crate) async fn announce(&mut self) {
         self.touch().await;
         // This write may have hidden another member's write.
@@ -61,7 +71,10 @@ impl Changes {
     }
 
     async fn touch(&mut self) {
-        let written = timeout(POLL, self.marker.touch()).await.ok().and_then(Result::ok);
+        let written = timeout(POLL, self.marker.touch())
+            .await
+            .ok()
+            .and_then(Result::ok);
         self.is_unannounced = written.is_none();
         self.version = written.or(self.version.take());
     }
@@ -84,16 +97,25 @@ impl Changes {
                 self.members_changed();
             }
         }
-        let longest =
-            if is_urgent { POLL.min(self.lease / POLLS_PER_LEASE) } else { self.lease / POLLS_PER_LEASE };
-        let pause = (self.changed_at.elapsed() / BACKOFF).max(MIN_PAUSE).min(longest);
+        let longest = if is_urgent {
+            POLL.min(self.lease / POLLS_PER_LEASE)
+        } else {
+            self.lease / POLLS_PER_LEASE
+        };
+        let pause = (self.changed_at.elapsed() / BACKOFF)
+            .max(MIN_PAUSE)
+            .min(longest);
         let due = Instant::now() + pause;
         while self.read_at + POLL < due {
             sleep_until(self.read_at + POLL).await;
             self.read_at = Instant::now();
             // If the store fails, the next read of the assignment reports that.
-            if let Ok(Ok(Some((_, Version { tag, .. })))) = timeout(POLL, self.marker.read_once()).await
-                && self.version.replace(tag.clone()).is_none_or(|before| before.e_tag != tag.e_tag)
+            if let Ok(Ok(Some((_, Version { tag, .. })))) =
+                timeout(POLL, self.marker.read_once()).await
+                && self
+                    .version
+                    .replace(tag.clone())
+                    .is_none_or(|before| before.e_tag != tag.e_tag)
             {
                 return self.members_changed();
             }

@@ -1,5 +1,5 @@
-//! The member that holds the lease of the subscription's cursor. It reads all members, expels those that don't renew their
-//! leases, and saves the [assignment](super::assignment).
+//! The member that holds the lease of the subscription's cursor. It reads all members, expels those
+//! that don't renew their leases, and saves the [assignment](super::assignment).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -50,7 +50,15 @@ const LEAST_WEIGHT: f64 = 1.0 / 64.0;
 
 impl Coordinator {
     /// Renews the cursor's lease from now on.
-    pub(super) fn new(taken: Taken<State>, Owner { lake, options, schedule, .. }: &Owner) -> Self {
+    pub(super) fn new(
+        taken: Taken<State>,
+        Owner {
+            lake,
+            options,
+            schedule,
+            ..
+        }: &Owner,
+    ) -> Self {
         let assignment = Arc::new(Mutex::new(taken.state().clone()));
         let (kept, schedule, lake) = (assignment.clone(), schedule.clone(), lake.clone());
         let reading = options.consumer.reading.clone();
@@ -58,9 +66,18 @@ impl Coordinator {
             let (own, mut assignment) = (schedule.lock().ended, kept.lock().clone());
             assignment.has_rows |= schedule.lock().has_rows;
             // A member that is joining hasn't counted any ends yet.
-            State { ended: own.max(assignment.ended), ..assignment }.in_table(&lake, &reading)
+            State {
+                ended: own.max(assignment.ended),
+                ..assignment
+            }
+            .in_table(&lake, &reading)
         });
-        Self { lease: lease.released_on_drop(), assignment, is_written: true, members: BTreeMap::new() }
+        Self {
+            lease: lease.released_on_drop(),
+            assignment,
+            is_written: true,
+            members: BTreeMap::new(),
+        }
     }
 
     /// Gives the cursor's lease back.
@@ -68,14 +85,20 @@ impl Coordinator {
         self.lease.release().await;
     }
 
-    /// Updates the assignment, and returns it only after it is saved: a member must not follow one that others never see.
+    /// Updates the assignment, and returns it only after it is saved: a member must not follow one
+    /// that others never see.
     pub(super) async fn update_assignment(
         &mut self,
         shared: &Owner,
         changes: &mut Changes,
         watches: &mut BTreeMap<Uuid, Watch>,
     ) -> Result<State, CoreError> {
-        let Owner { lake, name, options, .. } = shared;
+        let Owner {
+            lake,
+            name,
+            options,
+            ..
+        } = shared;
         if let Some(over) = self.lease.is_over() {
             return Err(over);
         }
@@ -91,9 +114,11 @@ impl Coordinator {
         let mut assignment = before.clone();
         if assignment.slots.is_empty() {
             let opened = Consumer::open(lake, options.consumer.clone()).await?;
-            assignment.slots = State::beginning_at(options.subscription_type, opened.first_position()).slots;
+            assignment.slots =
+                State::beginning_at(options.subscription_type, opened.first_position()).slots;
         }
-        if lake.table_id().is_none() && members.values().any(|member| member.state.table.is_some()) {
+        if lake.table_id().is_none() && members.values().any(|member| member.state.table.is_some())
+        {
             // The members' positions must not be saved without the table's id.
             open_if_there(lake).await?;
         }
@@ -105,13 +130,22 @@ impl Coordinator {
             self.lease.flush().await?;
             self.is_written = true;
             // A member that was killed couldn't say that it is gone.
-            if before.members().any(|id| members.get(&id).is_some_and(|member| member.is_gone)) {
+            if before
+                .members()
+                .any(|id| members.get(&id).is_some_and(|member| member.is_gone))
+            {
                 changes.announce().await;
             }
         }
         for (id, _) in members.iter().filter(|(_, member)| member.is_gone) {
-            // Delete nothing after the lease has run out: the next coordinator may need these objects.
-            if self.lease.is_held() && assignment.slots.values().all(|slot| slot.owner != Some(*id)) {
+            // Delete nothing after the lease has run out: the next coordinator may need these
+            // objects.
+            if self.lease.is_held()
+                && assignment
+                    .slots
+                    .values()
+                    .all(|slot| slot.owner != Some(*id))
+            {
                 let key = name.member_key(lake, *id);
                 if let Err(error) = lake.store().objects().delete(&key).await {
                     tracing::debug!("{key} could not be deleted: {error}");
@@ -131,7 +165,13 @@ impl Coordinator {
         watches: &mut BTreeMap<Uuid, Watch>,
     ) -> Result<BTreeMap<Uuid, MemberState>, CoreError> {
         let mut members = BTreeMap::new();
-        for id in self.members.keys().copied().chain(assignment.members()).collect::<BTreeSet<_>>() {
+        for id in self
+            .members
+            .keys()
+            .copied()
+            .chain(assignment.members())
+            .collect::<BTreeSet<_>>()
+        {
             let object = member_object(lake, name, id);
             let found = match assignment.slots.values().any(|slot| slot.owner == Some(id)) {
                 true => Some(object.read_or_fence(State::default()).await?),
@@ -142,10 +182,15 @@ impl Coordinator {
                 self.members.remove(&id);
                 continue;
             };
-            let (known, watch) = (self.members.entry(id).or_default(), watches.entry(id).or_default());
+            let (known, watch) = (
+                self.members.entry(id).or_default(),
+                watches.entry(id).or_default(),
+            );
             let mut is_gone = record.holder.is_none();
             let state = record.state.clone();
-            if !is_gone && watch.time_left(&object, &record, &version).await? == Some(Duration::ZERO) {
+            if !is_gone
+                && watch.time_left(&object, &record, &version).await? == Some(Duration::ZERO)
+            {
                 tracing::warn!(
                     "subscription {name}: {} doesn't renew its lease, so its messages go to other members",
                     record.holder()
@@ -153,19 +198,28 @@ impl Coordinator {
                 // If the member renews the lease just now, the conditional PUT fails and it stays.
                 is_gone = object.fence_holder(record, version).await?;
             }
-            members.insert(id, MemberState { state, is_gone, weight: known.weight.unwrap_or(1.0) });
+            members.insert(
+                id,
+                MemberState {
+                    state,
+                    is_gone,
+                    weight: known.weight.unwrap_or(1.0),
+                },
+            );
         }
         self.weigh(&mut members);
         Ok(members)
     }
 
-    /// Weighs members of a `shared` subscription: if one has no time left, others get more slots, in proportion to their
-    /// idle time.
+    /// Weighs members of a `shared` subscription: if one has no time left, others get more slots,
+    /// in proportion to their idle time.
     fn weigh(&mut self, members: &mut BTreeMap<Uuid, MemberState>) {
         let mut busy = BTreeMap::new();
         for (id, member) in members.iter().filter(|(_, member)| !member.is_gone) {
             let AgeAndIdle(age_ms, idle_ms) = member.state.age_and_idle_ms.unwrap_or_default();
-            let Some(known) = self.members.get(id) else { continue };
+            let Some(known) = self.members.get(id) else {
+                continue;
+            };
             let passed_ms = age_ms.saturating_sub(known.age_and_idle_ms.0);
             if passed_ms < JUDGED_MS || member.state.subscription_type != SubscriptionType::Shared {
                 return;
@@ -173,12 +227,24 @@ impl Coordinator {
             let idle = idle_ms.saturating_sub(known.age_and_idle_ms.1) as f64 / passed_ms as f64;
             busy.insert(*id, 1.0 - idle);
         }
-        let is_uneven =
-            busy.values().any(|share| *share > BUSY) && busy.values().any(|share| *share < HAS_TIME);
-        let more = |share: f64| if is_uneven { (1.0 / share).clamp(1.0, MOST_MORE) } else { 1.0 };
-        let weights = busy.iter().map(|(id, share)| members[id].weight * more(*share));
+        let is_uneven = busy.values().any(|share| *share > BUSY)
+            && busy.values().any(|share| *share < HAS_TIME);
+        let more = |share: f64| {
+            if is_uneven {
+                (1.0 / share).clamp(1.0, MOST_MORE)
+            } else {
+                1.0
+            }
+        };
+        let weights = busy
+            .iter()
+            .map(|(id, share)| members[id].weight * more(*share));
         let mean = weights.clone().sum::<f64>() / busy.len().max(1) as f64;
-        let weights: Vec<_> = busy.keys().copied().zip(weights.map(|weight| weight / mean)).collect();
+        let weights: Vec<_> = busy
+            .keys()
+            .copied()
+            .zip(weights.map(|weight| weight / mean))
+            .collect();
         for (id, weight) in weights {
             if let (Some(known), Some(member)) = (self.members.get_mut(&id), members.get_mut(&id)) {
                 member.weight = weight.max(LEAST_WEIGHT);

@@ -1,13 +1,15 @@
 //! Consumers that share a subscription, its members.
 //!
-//! Each member has an object of its own: a lease with the cursors of the slots that it owns. One member is the coordinator.
-//! It holds the lease of the subscription's `cursor.json` and writes the assignment there, which says who owns which slot.
-//! To move a slot, it names the next owner. The old owner stops dispatching the slot's messages and gives it back when none
-//! is pending; then the next owner gets it. A member that doesn't renew its lease loses its slots, but only after a write
-//! of its object has made sure that it saves nothing more.
+//! Each member has an object of its own: a lease with the cursors of the slots that it owns. One
+//! member is the coordinator. It holds the lease of the subscription's `cursor.json` and writes the
+//! assignment there, which says who owns which slot. To move a slot, it names the next owner. The
+//! old owner stops dispatching the slot's messages and gives it back when none is pending; then the
+//! next owner gets it. A member that doesn't renew its lease loses its slots, but only after a
+//! write of its object has made sure that it saves nothing more.
 //!
-//! A member that joins and finds expired leases waits until they are renewed or their slots have moved. Otherwise a worker
-//! that ends when no message comes would leave before that, and so would each worker after it.
+//! A member that joins and finds expired leases waits until they are renewed or their slots have
+//! moved. Otherwise a worker that ends when no message comes would leave before that, and so would
+//! each worker after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,19 +35,25 @@ use crate::subscription::state::State;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
 impl SubscriptionOptions {
-    /// PUTs, GETs and LISTs a second for the state of a subscription with this many consumers, while messages
-    /// come. They don't depend on the number of messages.
+    /// PUTs, GETs and LISTs a second for the state of a subscription with this many consumers,
+    /// while messages come. They don't depend on the number of messages.
     pub fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
         let consumers = f64::from(consumers);
-        let [lease, ack, poll] = [self.lease, self.ack_interval, POLL].map(|time| time.as_secs_f64());
-        let (renewals, looks) = (f64::from(RENEWALS) / lease, f64::from(POLLS_PER_LEASE) / lease);
+        let [lease, ack, poll] =
+            [self.lease, self.ack_interval, POLL].map(|time| time.as_secs_f64());
+        let (renewals, looks) = (
+            f64::from(RENEWALS) / lease,
+            f64::from(POLLS_PER_LEASE) / lease,
+        );
         let saves = renewals.max(1.0 / ack);
         match self.subscription_type {
             SubscriptionType::Exclusive => [saves, 0.0, 0.0],
             // Standbys read the lease.
-            SubscriptionType::Failover => [saves, renewals.max(1.0 / poll) * (consumers - 1.0), 0.0],
-            // The coordinator reads the objects of all members. The other members read the assignment, and
-            // everyone reads the change marker.
+            SubscriptionType::Failover => {
+                [saves, renewals.max(1.0 / poll) * (consumers - 1.0), 0.0]
+            }
+            // The coordinator reads the objects of all members. The other members read the
+            // assignment, and everyone reads the change marker.
             SubscriptionType::Shared | SubscriptionType::KeyShared => {
                 let gets = looks * (2.0 * consumers - 1.0) + consumers / poll;
                 [saves * consumers + renewals, gets, 1.0 / lease]
@@ -64,8 +72,8 @@ pub(in crate::subscription) struct Membership {
 }
 
 impl Membership {
-    /// Joins with a consumer's own object, which must exist. When this returns, the subscription's start
-    /// position is saved.
+    /// Joins with a consumer's own object, which must exist. When this returns, the subscription's
+    /// start position is saved.
     pub(crate) async fn join(shared: &Arc<Owner>, id: Uuid) -> Result<Self, CoreError> {
         let ((stop, stopped), (settling, settled)) = (oneshot::channel(), oneshot::channel());
         let mut member = MemberTask {
@@ -95,10 +103,15 @@ impl Membership {
         member.changes.announce().await;
         shared.schedule.lock().ended = assignment.ended.for_new_consumer();
         member.has_joined = true;
-        Ok(Self { stop, task: tokio::spawn(member.run(stopped)), settled })
+        Ok(Self {
+            stop,
+            task: tokio::spawn(member.run(stopped)),
+            settled,
+        })
     }
 
-    /// Waits until the leases that had expired before this member joined are renewed or taken over. Call it once.
+    /// Waits until the leases that had expired before this member joined are renewed or taken over.
+    /// Call it once.
     pub(crate) async fn settle(&mut self) {
         let _ = (&mut self.settled).await;
     }
@@ -115,7 +128,8 @@ struct MemberTask {
     shared: Arc<Owner>,
     /// How long the coordinator's lease hasn't changed.
     watch: Watch,
-    /// How long each member's lease hasn't changed. It is tracked while this member settles or coordinates.
+    /// How long each member's lease hasn't changed. It is tracked while this member settles or
+    /// coordinates.
     member_watches: BTreeMap<Uuid, Watch>,
     /// Dropping it ends [`Membership::settle`].
     settling: Option<oneshot::Sender<()>>,
@@ -134,7 +148,8 @@ impl MemberTask {
     async fn run(mut self, mut stopped: oneshot::Receiver<()>) {
         let mut failing_since = None;
         loop {
-            let is_urgent = self.settling.is_some() || self.shared.schedule.lock().is_handing_over();
+            let is_urgent =
+                self.settling.is_some() || self.shared.schedule.lock().is_handing_over();
             tokio::select! {
                 biased;
                 _ = &mut stopped => break,
@@ -149,10 +164,12 @@ impl MemberTask {
                     self.shared.lease.deleted();
                     break;
                 }
-                // Requests were retried already. A coordinator that went on would keep others from taking over.
+                // Requests were retried already. A coordinator that went on would keep others from
+                // taking over.
                 Err(error)
-                    if failed_since
-                        .is_some_and(|since: Instant| since.elapsed() >= self.shared.options.lease) =>
+                    if failed_since.is_some_and(|since: Instant| {
+                        since.elapsed() >= self.shared.options.lease
+                    }) =>
                 {
                     let key = self.shared.name.object_key(&self.shared.lake, CURSOR);
                     let _ = self.shared.failure.set(match error {
@@ -180,8 +197,8 @@ impl MemberTask {
         }
     }
 
-    /// Follows the current assignment. This member updates the assignment first if it is the coordinator, or
-    /// if there is no coordinator.
+    /// Follows the current assignment. This member updates the assignment first if it is the
+    /// coordinator, or if there is no coordinator.
     async fn follow(&mut self) -> Result<State, CoreError> {
         let of_another = match &self.coordinator {
             Some(_) => None,
@@ -219,16 +236,31 @@ impl MemberTask {
         Ok(assignment)
     }
 
-    /// Whether the lease of the coordinator, or of a member that the assignment names, seems to have expired.
+    /// Whether the lease of the coordinator, or of a member that the assignment names, seems to
+    /// have expired.
     async fn finds_expired_leases(&mut self) -> Result<bool, CoreError> {
-        let (lake, name, watches) = (&self.shared.lake, &self.shared.name, &mut self.member_watches);
-        let others: BTreeSet<_> = self.named.iter().copied().filter(|id| *id != self.id).collect();
+        let (lake, name, watches) = (
+            &self.shared.lake,
+            &self.shared.name,
+            &mut self.member_watches,
+        );
+        let others: BTreeSet<_> = self
+            .named
+            .iter()
+            .copied()
+            .filter(|id| *id != self.id)
+            .collect();
         // A coordinator has just read all members.
         if self.coordinator.is_none() {
             let mut looks = Vec::new();
             for &id in &others {
                 if watches.get(&id).is_none_or(Watch::seems_expired) {
-                    looks.push(look_at_member(lake, name, id, watches.get(&id).cloned().unwrap_or_default()));
+                    looks.push(look_at_member(
+                        lake,
+                        name,
+                        id,
+                        watches.get(&id).cloned().unwrap_or_default(),
+                    ));
                 }
             }
             watches.extend(try_join_all(looks).await?);
@@ -236,14 +268,19 @@ impl MemberTask {
                 return Ok(true);
             }
         }
-        Ok(others.iter().filter_map(|id| watches.get(id)).any(Watch::seems_expired))
+        Ok(others
+            .iter()
+            .filter_map(|id| watches.get(id))
+            .any(Watch::seems_expired))
     }
 
     /// Saves slots as given back at once, since nobody delivers their messages until then.
     async fn give_back(&mut self) {
         let given_back = self.shared.schedule.lock().given_back();
         // The lease reports a write that fails, and repeats it.
-        if given_back.iter().any(|slot| !self.given_back.contains(slot))
+        if given_back
+            .iter()
+            .any(|slot| !self.given_back.contains(slot))
             && self.shared.lease.flush().await.is_ok()
         {
             self.given_back = given_back;
@@ -253,20 +290,36 @@ impl MemberTask {
 
     /// The assignment, if another member holds the coordinator's lease.
     async fn read_assignment(&mut self) -> Result<Option<State>, CoreError> {
-        let Owner { lake, name, options, .. } = &*self.shared;
+        let Owner {
+            lake,
+            name,
+            options,
+            ..
+        } = &*self.shared;
         let object = cursor_object(lake, name);
-        let Some((record, version)) = object.read().await?.filter(|(record, _)| record.holder.is_some())
+        let Some((record, version)) = object
+            .read()
+            .await?
+            .filter(|(record, _)| record.holder.is_some())
         else {
             self.watch = Watch::from_free_lease();
             return Ok(None);
         };
-        let is_held = self.watch.time_left(&object, &record, &version).await? != Some(Duration::ZERO);
-        is_held.then(|| State::of_type(Some(&record), lake, name, options)).transpose()
+        let is_held =
+            self.watch.time_left(&object, &record, &version).await? != Some(Duration::ZERO);
+        is_held
+            .then(|| State::of_type(Some(&record), lake, name, options))
+            .transpose()
     }
 
     /// Becomes the coordinator.
     async fn take_over(&mut self) -> Result<Coordinator, CoreError> {
-        let Owner { lake, name, options, .. } = &*self.shared;
+        let Owner {
+            lake,
+            name,
+            options,
+            ..
+        } = &*self.shared;
         let next = |before: Option<&_>| {
             if self.has_joined {
                 State::refuse_deleted(before, lake, name)?;
@@ -274,7 +327,9 @@ impl MemberTask {
             State::of_type(before, lake, name, options)
         };
         let object = cursor_object(lake, name);
-        let taken = object.take(&mut self.watch, &holder(self.id), options.lease, next).await?;
+        let taken = object
+            .take(&mut self.watch, &holder(self.id), options.lease, next)
+            .await?;
         if self.has_joined {
             // The previous coordinator may have run an earlier release, which doesn't register.
             register(lake, name).await?;
@@ -292,7 +347,11 @@ async fn look_at_member(
     mut watch: Watch,
 ) -> Result<(Uuid, Watch), CoreError> {
     let object = member_object(lake, name, id);
-    if let Some((record, version)) = object.read().await?.filter(|(record, _)| record.holder.is_some()) {
+    if let Some((record, version)) = object
+        .read()
+        .await?
+        .filter(|(record, _)| record.holder.is_some())
+    {
         watch.time_left(&object, &record, &version).await?;
     }
     Ok((id, watch))

@@ -45,7 +45,9 @@ impl Owner {
         if self.lease.is_held() {
             return Ok(true);
         }
-        let Some(over) = self.lease.is_over().or_else(|| self.lease.failure()) else { return Ok(false) };
+        let Some(over) = self.lease.is_over().or_else(|| self.lease.failure()) else {
+            return Ok(false);
+        };
         let store = self.lake.store();
         Err(match over {
             CoreError::LeaseStore { key, error } if error.cause == Cause::Stalled => {

@@ -1,6 +1,7 @@
-//! Counts the data files that a checkpoint must have, independently of the kernel that writes it: those of the checkpoint
-//! before it, and what later entries add and remove. If a checkpoint lacks a data file, no reader sees that file any more.
-//! So the two counts are compared before the checkpoint appears.
+//! Counts the data files that a checkpoint must have, independently of the kernel that writes it:
+//! those of the checkpoint before it, and what later entries add and remove. If a checkpoint lacks
+//! a data file, no reader sees that file any more. So the two counts are compared before the
+//! checkpoint appears.
 
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
@@ -31,8 +32,8 @@ enum Change {
 
 #[derive(Debug, Default)]
 pub(super) struct EntriesRead {
-    /// The last version and the changes of each file of the log, by its first version. The two versions differ if the file
-    /// is a log compaction, which combines several entries.
+    /// The last version and the changes of each file of the log, by its first version. The two
+    /// versions differ if the file is a log compaction, which combines several entries.
     changes: Mutex<BTreeMap<u64, (u64, Vec<Change>)>>,
     hashes: RandomState,
 }
@@ -49,14 +50,16 @@ struct FileAction {
 }
 
 impl EntriesRead {
-    /// The number of data files of the table at `version`: those of the checkpoint `before`, changed by all entries after
-    /// it. Fails if one of these entries wasn't read.
+    /// The number of data files of the table at `version`: those of the checkpoint `before`,
+    /// changed by all entries after it. Fails if one of these entries wasn't read.
     pub(super) fn data_files(&self, before: &Base, version: u64) -> Result<usize, String> {
         let changes = self.changes.lock();
         let mut files = before.files.clone();
         let mut next = before.version.map_or(0, |version| version + 1);
         while next <= version {
-            let (last, entry) = changes.get(&next).ok_or_else(|| format!("version {next} was not read"))?;
+            let (last, entry) = changes
+                .get(&next)
+                .ok_or_else(|| format!("version {next} was not read"))?;
             for change in entry {
                 match change {
                     Change::Add(file) => files.insert(*file),
@@ -69,10 +72,15 @@ impl EntriesRead {
     }
 
     fn note(&self, (first, last): (u64, u64), entry: &[u8]) {
-        let lines = entry.split(|&byte| byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
+        let lines = entry
+            .split(|&byte| byte == b'\n')
+            .filter(|line| !line.trim_ascii().is_empty());
         let mut changes = Vec::new();
         for line in lines.filter_map(|line| serde_json::from_slice::<Line>(line).ok()) {
-            changes.extend(line.remove.map(|file| Change::Remove(self.hash(&file.path))));
+            changes.extend(
+                line.remove
+                    .map(|file| Change::Remove(self.hash(&file.path))),
+            );
             changes.extend(line.add.map(|file| Change::Add(self.hash(&file.path))));
         }
         let mut noted = self.changes.lock();
@@ -88,21 +96,26 @@ impl EntriesRead {
 
 #[derive(Debug, Default)]
 pub(super) struct Base {
-    /// The checkpoint's version; `None` if there is no checkpoint and the log is read from its beginning.
+    /// The checkpoint's version; `None` if there is no checkpoint and the log is read from its
+    /// beginning.
     version: Option<u64>,
     files: HashSet<u64>,
 }
 
 impl Base {
-    /// Reads the paths of the data files of the checkpoint that the kernel starts from, from its parts and the sidecars
-    /// that they name.
+    /// Reads the paths of the data files of the checkpoint that the kernel starts from, from its
+    /// parts and the sidecars that they name.
     pub(super) async fn read(
         entries: &EntriesRead,
         lake: &Lake,
         segment: &LogSegment,
     ) -> Result<Self, CoreError> {
         let log = lake.prefix().child("_delta_log");
-        let parts = segment.listed.checkpoint_parts.iter().filter(|_| segment.checkpoint_version.is_some());
+        let parts = segment
+            .listed
+            .checkpoint_parts
+            .iter()
+            .filter(|_| segment.checkpoint_version.is_some());
         let mut left: Vec<_> = parts.map(|part| log.join(&part.filename)).collect();
         let mut files = HashSet::new();
         let failed = |part: &Path, detail: String| CoreError::Request {
@@ -114,9 +127,16 @@ impl Base {
             let Some(bytes) = lake.read_file(&part).await? else {
                 return Err(failed(&part, "it isn't there".to_owned()));
             };
-            for batch in actions_with_paths(bytes).map_err(|error| failed(&part, error.to_string()))? {
+            for batch in
+                actions_with_paths(bytes).map_err(|error| failed(&part, error.to_string()))?
+            {
                 let batch = batch.map_err(|error| failed(&part, error.to_string()))?;
-                files.extend(paths(&batch, "add").into_iter().flatten().map(|path| entries.hash(path)));
+                files.extend(
+                    paths(&batch, "add")
+                        .into_iter()
+                        .flatten()
+                        .map(|path| entries.hash(path)),
+                );
                 left.extend(
                     paths(&batch, "sidecar")
                         .into_iter()
@@ -125,13 +145,17 @@ impl Base {
                 );
             }
         }
-        Ok(Self { version: segment.checkpoint_version, files })
+        Ok(Self {
+            version: segment.checkpoint_version,
+            files,
+        })
     }
 }
 
 /// Reads only the columns of a checkpoint part that name files.
 fn actions_with_paths(part: Bytes) -> parquet::errors::Result<ParquetRecordBatchReader> {
-    // The Arrow types that the writer noted are ignored, so that each path is read as a plain string.
+    // The Arrow types that the writer noted are ignored, so that each path is read as a plain
+    // string.
     let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
     let builder = ParquetRecordBatchReaderBuilder::try_new_with_options(part, options)?;
     let columns = ProjectionMask::columns(builder.parquet_schema(), ["add.path", "sidecar.path"]);
@@ -141,8 +165,16 @@ fn actions_with_paths(part: Bytes) -> parquet::errors::Result<ParquetRecordBatch
 /// The values of the column `{action}.path` that aren't null; `None` if there is no such column.
 fn paths<'a>(batch: &'a RecordBatch, action: &str) -> Option<impl Iterator<Item = &'a str>> {
     let column = batch.column_by_name(action)?.as_struct_opt()?;
-    let paths = column.column_by_name("path")?.as_string_opt::<i32>()?.iter().enumerate();
-    Some(paths.filter(|(row, _)| column.is_valid(*row)).filter_map(|(_, path)| path))
+    let paths = column
+        .column_by_name("path")?
+        .as_string_opt::<i32>()?
+        .iter()
+        .enumerate();
+    Some(
+        paths
+            .filter(|(row, _)| column.is_valid(*row))
+            .filter_map(|(_, path)| path),
+    )
 }
 
 impl ReadObserver for EntriesRead {
@@ -171,14 +203,23 @@ mod tests {
         entries.note((0, 0), b"{\"metaData\":{\"id\":\"x\"}}\n{\"protocol\":{}}");
         entries.note((1, 1), (add("a") + &add("b")).as_bytes());
         // Removes a file that was never there, and adds a removed file again.
-        entries.note((2, 2), (remove("a") + &remove("never") + &add("c")).as_bytes());
+        entries.note(
+            (2, 2),
+            (remove("a") + &remove("never") + &add("c")).as_bytes(),
+        );
         entries.note((3, 3), add("a").as_bytes());
         let count = |base: &Base, version| entries.data_files(base, version);
         let counts = [0, 1, 2, 3].map(|version| count(&Base::default(), version).unwrap());
         assert_eq!(counts, [0, 2, 2, 3]);
         let files = ["b", "old"].map(|path| entries.hash(path)).into();
-        let base = Base { version: Some(1), files };
-        assert_eq!([1, 2, 3].map(|version| count(&base, version).unwrap()), [2, 3, 4]);
+        let base = Base {
+            version: Some(1),
+            files,
+        };
+        assert_eq!(
+            [1, 2, 3].map(|version| count(&base, version).unwrap()),
+            [2, 3, 4]
+        );
         assert!(count(&base, 4).unwrap_err().contains("version 4"));
         // Entries 2 to 6, put together.
         entries.note((2, 6), add("d").as_bytes());

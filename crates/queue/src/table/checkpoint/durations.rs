@@ -1,12 +1,16 @@
-//! Durations in table properties. The kernel reads only `interval 30 days`. It ignores Spark's other spellings, or all but
-//! their first unit, and would drop the `remove` actions that keep VACUUM from deleting files early.
+//! Durations in table properties. The kernel reads only `interval 30 days`. It ignores Spark's
+//! other spellings, or all but their first unit, and would drop the `remove` actions that keep
+//! VACUUM from deleting files early.
 
 use std::error::Error;
 
 use delta_kernel::table_configuration::TableConfiguration;
 use delta_kernel::{Snapshot, SnapshotRef};
 
-const PROPERTIES: [&str; 2] = ["delta.deletedFileRetentionDuration", "delta.setTransactionRetentionDuration"];
+const PROPERTIES: [&str; 2] = [
+    "delta.deletedFileRetentionDuration",
+    "delta.setTransactionRetentionDuration",
+];
 const UNITS: [(&str, f64); 8] = [
     ("nanosecond", 1e-9),
     ("microsecond", 1e-6),
@@ -19,12 +23,17 @@ const UNITS: [(&str, f64); 8] = [
 ];
 const CENTURY_SECONDS: f64 = 3.2e9;
 
-/// The same table, with its durations as the kernel reads them. A checkpoint copies the properties from the log, unchanged.
-pub(super) fn respelled(snapshot: SnapshotRef) -> Result<SnapshotRef, Box<dyn Error + Send + Sync>> {
+/// The same table, with its durations as the kernel reads them. A checkpoint copies the properties
+/// from the log, unchanged.
+pub(super) fn respelled(
+    snapshot: SnapshotRef,
+) -> Result<SnapshotRef, Box<dyn Error + Send + Sync>> {
     let table = snapshot.table_configuration();
     let mut metadata = serde_json::to_value(table.metadata())?;
     for name in PROPERTIES {
-        let Some(text) = metadata["configuration"][name].as_str() else { continue };
+        let Some(text) = metadata["configuration"][name].as_str() else {
+            continue;
+        };
         let seconds = seconds(text).unwrap_or_else(|| {
             tracing::warn!("the table's {name} is `{text}`, which s3mq takes as unlimited; write it like `interval 30 days`");
             CENTURY_SECONDS
@@ -33,29 +42,51 @@ pub(super) fn respelled(snapshot: SnapshotRef) -> Result<SnapshotRef, Box<dyn Er
             format!("interval {} seconds", seconds.min(CENTURY_SECONDS).ceil()).into();
     }
     let (protocol, root) = (table.protocol().clone(), snapshot.table_root().clone());
-    let table =
-        TableConfiguration::try_new(serde_json::from_value(metadata)?, protocol, root, snapshot.version())?;
+    let table = TableConfiguration::try_new(
+        serde_json::from_value(metadata)?,
+        protocol,
+        root,
+        snapshot.version(),
+    )?;
     Ok(Snapshot::try_new(snapshot.log_segment().clone(), table)?.into())
 }
 
 fn seconds(text: &str) -> Option<f64> {
     let text = text.to_lowercase();
-    let words = Vec::from_iter(text.trim().trim_start_matches("interval").split_whitespace());
+    let words = Vec::from_iter(
+        text.trim()
+            .trim_start_matches("interval")
+            .split_whitespace(),
+    );
     let of_pair = |pair: &[&str]| {
         let [number, unit] = pair else { return None };
-        let (_, seconds) = UNITS.iter().find(|(name, _)| *name == unit.trim_end_matches('s'))?;
+        let (_, seconds) = UNITS
+            .iter()
+            .find(|(name, _)| *name == unit.trim_end_matches('s'))?;
         Some(number.parse::<f64>().ok()? * seconds)
     };
-    words.chunks(2).map(of_pair).sum::<Option<f64>>().filter(|sum| *sum >= 0.0 && !words.is_empty())
+    words
+        .chunks(2)
+        .map(of_pair)
+        .sum::<Option<f64>>()
+        .filter(|sum| *sum >= 0.0 && !words.is_empty())
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
     fn sparks_spellings_are_read() {
-        for text in ["interval 30 days", "30 days", " INTERVAL 30 DAYS", "interval 4 weeks 1 day 24 hours"] {
+        for text in [
+            "interval 30 days",
+            "30 days",
+            " INTERVAL 30 DAYS",
+            "interval 4 weeks 1 day 24 hours",
+        ] {
             assert_eq!(super::seconds(text), Some(30.0 * 86_400.0), "{text}");
         }
-        assert_eq!(["", "30", "1 month", "-1 day", "nan days"].map(super::seconds), [None; 5]);
+        assert_eq!(
+            ["", "30", "1 month", "-1 day", "nan days"].map(super::seconds),
+            [None; 5]
+        );
     }
 }

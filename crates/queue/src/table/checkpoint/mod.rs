@@ -1,8 +1,9 @@
-//! Checkpoints: the state of the table as of one version in one file, so that opening the table needs no older entry. They
-//! are made beside the commits (`docs/decisions/0005`), at most one at a time by each producer.
+//! Checkpoints: the state of the table as of one version in one file, so that opening the table
+//! needs no older entry. They are made beside the commits (`docs/decisions/0005`), at most one at a
+//! time by each producer.
 //!
-//! `_last_checkpoint` is written after the checkpoint file, and that file appears whole or not at all, so a checkpoint that
-//! is interrupted at any moment is harmless.
+//! `_last_checkpoint` is written after the checkpoint file, and that file appears whole or not at
+//! all, so a checkpoint that is interrupted at any moment is harmless.
 
 mod data_files;
 mod deleted_files;
@@ -28,37 +29,47 @@ pub(crate) type CheckpointAnswer = (Requests, Result<(), CoreError>);
 /// How a checkpoint is made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointOptions {
-    /// The most GETs in flight. With 1, the default, the checkpoint also has a lower priority and one thread for requests,
-    /// so as not to delay commits.
+    /// The most GETs in flight. With 1, the default, the checkpoint also has a lower priority and
+    /// one thread for requests, so as not to delay commits.
     pub requests_at_once: usize,
     /// Whether a table that s3mq didn't create may get a checkpoint.
     pub append_to_existing: bool,
-    /// Log entries that are already known, by version. They aren't fetched, except for the first, which is compared with
-    /// the store's.
+    /// Log entries that are already known, by version. They aren't fetched, except for the first,
+    /// which is compared with the store's.
     pub entries: BTreeMap<u64, Bytes>,
 }
 
 impl Default for CheckpointOptions {
     fn default() -> Self {
-        Self { requests_at_once: 1, append_to_existing: false, entries: BTreeMap::new() }
+        Self {
+            requests_at_once: 1,
+            append_to_existing: false,
+            entries: BTreeMap::new(),
+        }
     }
 }
 
-/// How many GETs a checkpoint sends at once to fetch this many entries. A small one then doesn't slow down commits.
+/// How many GETs a checkpoint sends at once to fetch this many entries. A small one then doesn't
+/// slow down commits.
 pub(crate) fn requests_for(entries: u64) -> usize {
     (entries / 64).clamp(1, 128) as usize
 }
 
 /// The version that `_last_checkpoint` names.
 pub(crate) async fn last_checkpoint(lake: &Lake) -> Result<Option<u64>, CoreError> {
-    let last = lake.read_file_twice(&lake.prefix().child("_delta_log").join(LAST_CHECKPOINT)).await?;
-    Ok(last.and_then(|last| serde_json::from_slice::<serde_json::Value>(&last).ok()?["version"].as_u64()))
+    let last = lake
+        .read_file_twice(&lake.prefix().child("_delta_log").join(LAST_CHECKPOINT))
+        .await?;
+    Ok(last.and_then(|last| {
+        serde_json::from_slice::<serde_json::Value>(&last).ok()?["version"].as_u64()
+    }))
 }
 
-/// The first version after `version` that gets a checkpoint; `None` if `interval` is 0. It is at least `interval` versions
-/// after the checkpoint before it, and at least a twentieth of that checkpoint's version. Each checkpoint lists every live
-/// file, so at a fixed distance the work for all checkpoints would grow with the square of the number of versions. All
-/// producers of a table come to the same versions.
+/// The first version after `version` that gets a checkpoint; `None` if `interval` is 0. It is at
+/// least `interval` versions after the checkpoint before it, and at least a twentieth of that
+/// checkpoint's version. Each checkpoint lists every live file, so at a fixed distance the work for
+/// all checkpoints would grow with the square of the number of versions. All producers of a table
+/// come to the same versions.
 pub(crate) fn next_due(version: u64, interval: u64) -> Option<u64> {
     let mut due: u64 = 0;
     while interval > 0 && due <= version {
@@ -74,14 +85,22 @@ mod tests {
 
     fn all_due(last: u64, interval: u64) -> Vec<u64> {
         let first = next_due(0, interval);
-        std::iter::successors(first, |&due| next_due(due, interval)).take_while(|&due| due <= last).collect()
+        std::iter::successors(first, |&due| next_due(due, interval))
+            .take_while(|&due| due <= last)
+            .collect()
     }
 
     #[test]
     fn a_young_table_gets_a_checkpoint_at_each_multiple_of_the_interval() {
         assert_eq!(all_due(30, 10), [10, 20, 30]);
-        assert_eq!(all_due(20_000, 1_000), (1..=20).map(|number| number * 1_000).collect::<Vec<_>>());
-        assert_eq!((next_due(0, 1), next_due(9, 10), next_due(10, 10)), (Some(1), Some(10), Some(20)));
+        assert_eq!(
+            all_due(20_000, 1_000),
+            (1..=20).map(|number| number * 1_000).collect::<Vec<_>>()
+        );
+        assert_eq!(
+            (next_due(0, 1), next_due(9, 10), next_due(10, 10)),
+            (Some(1), Some(10), Some(20))
+        );
         assert_eq!(next_due(3_000, 0), None);
         assert_eq!(next_due(u64::MAX - 1, u64::MAX), Some(u64::MAX));
     }
@@ -90,7 +109,10 @@ mod tests {
     fn the_work_of_an_old_tables_checkpoints_does_not_grow_with_the_square() {
         let due = all_due(10_000_000, 1_000);
         assert!(due.iter().all(|version| version % 1_000 == 0));
-        assert!(due.windows(2).all(|pair| pair[1] - pair[0] >= (pair[0] / 20).max(1_000)));
+        assert!(
+            due.windows(2)
+                .all(|pair| pair[1] - pair[0] >= (pair[0] / 20).max(1_000))
+        );
         // All checkpoints together hold fewer than 25 adds for each add of the table.
         assert!(due.iter().sum::<u64>() < 25 * 10_000_000);
     }

@@ -1,4 +1,5 @@
-//! The log entries since the last checkpoint that a producer has written or read. The next checkpoint needn't fetch them.
+//! The log entries since the last checkpoint that a producer has written or read. The next
+//! checkpoint needn't fetch them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,8 +9,8 @@ use parking_lot::Mutex;
 
 use super::next_due;
 
-/// The most bytes that are kept; the checkpoint fetches entries beyond that. A thousand entries of one producer are about a
-/// megabyte.
+/// The most bytes that are kept; the checkpoint fetches entries beyond that. A thousand entries of
+/// one producer are about a megabyte.
 const MAX_BYTES: usize = 16 << 20;
 
 /// Shared by the committer, which notes the entries, and the checkpointer, which takes them.
@@ -23,13 +24,17 @@ pub(crate) struct RecentEntries {
 struct EntryBuffer {
     entries: BTreeMap<u64, Bytes>,
     bytes: usize,
-    /// Whether a checkpoint is due at the last noted version. The entries after it are for the next one.
+    /// Whether a checkpoint is due at the last noted version. The entries after it are for the next
+    /// one.
     is_over: bool,
 }
 
 impl RecentEntries {
     pub(crate) fn new(checkpoint_interval: u64) -> Self {
-        Self { checkpoint_interval, noted: Arc::default() }
+        Self {
+            checkpoint_interval,
+            noted: Arc::default(),
+        }
     }
 
     /// Notes an entry. Versions must be noted in ascending order.
@@ -43,10 +48,13 @@ impl RecentEntries {
         }
         if noted.bytes + entry.len() <= MAX_BYTES {
             noted.bytes += entry.len();
-            // A copy, since the entry may be a slice of a larger buffer and would keep all of it in memory.
+            // A copy, since the entry may be a slice of a larger buffer and would keep all of it in
+            // memory.
             noted.entries.insert(version, Bytes::copy_from_slice(entry));
         }
-        noted.is_over = version.checked_sub(1).and_then(|before| next_due(before, self.checkpoint_interval))
+        noted.is_over = version
+            .checked_sub(1)
+            .and_then(|before| next_due(before, self.checkpoint_interval))
             == Some(version);
     }
 
@@ -73,7 +81,10 @@ mod tests {
         // Another producer made the checkpoint of 10.
         note(7..=13, 1);
         note(14..=20, MAX_BYTES / 4);
-        assert_eq!(recent.take().into_keys().collect::<Vec<_>>(), [11, 12, 13, 14, 15, 16]);
+        assert_eq!(
+            recent.take().into_keys().collect::<Vec<_>>(),
+            [11, 12, 13, 14, 15, 16]
+        );
         assert!(recent.take().is_empty());
         note(21..=30, 1);
         recent.keep();

@@ -1,6 +1,6 @@
-//! Late entries. A writer that was frozen for longer than the log is kept may PUT a version that retention has deleted, and
-//! the store accepts it. Such an entry is no part of the table: its writer takes it back, and until then, no other writer
-//! may take it for the end of the log.
+//! Late entries. A writer that was frozen for longer than the log is kept may PUT a version that
+//! retention has deleted, and the store accepts it. Such an entry is no part of the table: its
+//! writer takes it back, and until then, no other writer may take it for the end of the log.
 
 use std::time::Duration;
 
@@ -12,17 +12,22 @@ use crate::log::lake::Lake;
 use crate::table::checkpoint::last_checkpoint;
 use crate::table::ownership::delete;
 
-/// After a shorter pause, what follows the end of the log can't have been cleaned away. Half of the shortest retention
-/// leaves room for the clocks of the store's nodes.
+/// After a shorter pause, what follows the end of the log can't have been cleaned away. Half of the
+/// shortest retention leaves room for the clocks of the store's nodes.
 pub(super) const LONG_PAUSE: Duration = Duration::from_secs(MIN_RETENTION.as_secs() / 2);
 
-/// Whether a version lies before the checkpoint that a cleaned log begins with, whether it has an entry or not.
+/// Whether a version lies before the checkpoint that a cleaned log begins with, whether it has an
+/// entry or not.
 pub(crate) async fn is_cleaned(lake: &Lake, version: u64) -> Result<bool, CoreError> {
     // This GET usually saves the LIST.
     if last_checkpoint(lake).await? <= Some(version) {
         return Ok(false);
     }
-    match lake.oldest_checkpoint().await?.filter(|oldest| *oldest > version) {
+    match lake
+        .oldest_checkpoint()
+        .await?
+        .filter(|oldest| *oldest > version)
+    {
         Some(oldest) => Ok(lake.read_entry(0).await?.is_none() || is_later(lake, 0, oldest).await?),
         None => Ok(false),
     }
@@ -30,7 +35,10 @@ pub(crate) async fn is_cleaned(lake: &Lake, version: u64) -> Result<bool, CoreEr
 
 /// Deletes an entry of ours if it is late. Consumers would begin with it and meet a gap.
 pub(crate) async fn take_back_if_late(lake: &Lake, version: u64) -> Result<(), CoreError> {
-    if let Some(oldest) = lake.oldest_checkpoint().await?.filter(|oldest| *oldest > version)
+    if let Some(oldest) = lake
+        .oldest_checkpoint()
+        .await?
+        .filter(|oldest| *oldest > version)
         && is_later(lake, version, oldest).await?
     {
         delete(lake, stream::iter([Ok(lake.entry_key(version))]).boxed()).await?;
@@ -40,7 +48,9 @@ pub(crate) async fn take_back_if_late(lake: &Lake, version: u64) -> Result<(), C
 
 /// Whether the entry of `version` was written well after that of `other`.
 async fn is_later(lake: &Lake, version: u64, other: u64) -> Result<bool, CoreError> {
-    let times =
-        lake.written_ms(&lake.entry_key(version)).await?.zip(lake.written_ms(&lake.entry_key(other)).await?);
+    let times = lake
+        .written_ms(&lake.entry_key(version))
+        .await?
+        .zip(lake.written_ms(&lake.entry_key(other)).await?);
     Ok(times.is_some_and(|(ms, other_ms)| ms > other_ms + LONG_PAUSE.as_millis() as i64))
 }

@@ -12,21 +12,44 @@ async fn table() -> (Server, Lake) {
 async fn table_on(config: s3mq_server::Config) -> (Server, Lake) {
     let server = Server::start(config).await.unwrap();
     let keys = server.credentials();
-    let config = Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
-    let lake = Lake::new(&Store::connect(config).await.unwrap(), "queue".parse().unwrap()).unwrap();
+    let config = Config::of_server(
+        &server.endpoint(),
+        "s3mq",
+        &keys.access_key,
+        &keys.secret_key,
+    )
+    .unwrap();
+    let lake = Lake::new(
+        &Store::connect(config).await.unwrap(),
+        "queue".parse().unwrap(),
+    )
+    .unwrap();
     // Versions 0 (the table) and 1 (an end of stream).
-    Producer::open(&lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
+    Producer::open(&lake, ProducerOptions::default())
+        .await
+        .unwrap()
+        .finish()
+        .await
+        .unwrap();
     (server, lake)
 }
 
 fn entry() -> (Uuid, Bytes) {
     let commit_id = Uuid::new_v4();
-    let by = ProducerEpoch { producer: 0, epoch: Uuid::new_v4() };
+    let by = ProducerEpoch {
+        producer: 0,
+        epoch: Uuid::new_v4(),
+    };
     (
         commit_id,
         Bytes::from(commit_of_end(
             commit_id,
-            EndOfStream { by, count: 0, committed_us: None, version: 0 },
+            EndOfStream {
+                by,
+                count: 0,
+                committed_us: None,
+                version: 0,
+            },
             0,
         )),
     )
@@ -45,9 +68,14 @@ async fn a_committer_far_behind_catches_up_at_once() {
         other.commit(bytes, commit_id).await.unwrap();
     }
     let (commit_id, bytes) = entry();
-    let committed =
-        Committer::after(lake.clone(), 1, BootInstant::now()).commit(bytes, commit_id).await.unwrap();
-    assert_eq!((committed.version, committed.retries, committed.conflicts), (62, 1, 1));
+    let committed = Committer::after(lake.clone(), 1, BootInstant::now())
+        .commit(bytes, commit_id)
+        .await
+        .unwrap();
+    assert_eq!(
+        (committed.version, committed.retries, committed.conflicts),
+        (62, 1, 1)
+    );
 }
 
 #[s3mq_testkit::test]
@@ -55,10 +83,18 @@ async fn a_commit_whose_answer_was_lost_is_recognised_as_ours() {
     let (_server, lake) = table().await;
     let (commit_id, bytes) = entry();
     // The PUT was applied; only the answer got lost, so the committer PUTs the same bytes again.
-    assert!(matches!(lake.write_entry(2, bytes.clone(), commit_id).await.unwrap(), (Written::Yes, 1)));
-    let committed =
-        Committer::after(lake.clone(), 1, BootInstant::now()).commit(bytes, commit_id).await.unwrap();
-    assert_eq!((committed.version, committed.retries, committed.conflicts), (2, 0, 0));
+    assert!(matches!(
+        lake.write_entry(2, bytes.clone(), commit_id).await.unwrap(),
+        (Written::Yes, 1)
+    ));
+    let committed = Committer::after(lake.clone(), 1, BootInstant::now())
+        .commit(bytes, commit_id)
+        .await
+        .unwrap();
+    assert_eq!(
+        (committed.version, committed.retries, committed.conflicts),
+        (2, 0, 0)
+    );
     assert_eq!(versions(&lake).await, [0, 1, 2]);
 }
 
@@ -67,23 +103,30 @@ async fn versions_of_others_are_passed_without_a_gap() {
     let (_server, lake) = table().await;
     for version in 2..5 {
         let (commit_id, bytes) = entry();
-        assert!(matches!(lake.write_entry(version, bytes, commit_id).await.unwrap(), (Written::Yes, 1)));
+        assert!(matches!(
+            lake.write_entry(version, bytes, commit_id).await.unwrap(),
+            (Written::Yes, 1)
+        ));
     }
     let (commit_id, bytes) = entry();
     let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     let committed = committer.commit(bytes, commit_id).await.unwrap();
-    assert_eq!((committed.version, committed.retries, committed.conflicts), (5, 1, 1));
+    assert_eq!(
+        (committed.version, committed.retries, committed.conflicts),
+        (5, 1, 1)
+    );
     let (commit_id, bytes) = entry();
     assert_eq!(committer.commit(bytes, commit_id).await.unwrap().version, 6);
     assert_eq!(versions(&lake).await, [0, 1, 2, 3, 4, 5, 6]);
 }
 
-/// The PUT is applied but answered "exists", and the entry can't be read at first. The version may be ours, whatever a
-/// listing shows.
+/// The PUT is applied but answered "exists", and the entry can't be read at first. The version may
+/// be ours, whatever a listing shows.
 #[s3mq_testkit::test]
 async fn a_version_that_cannot_be_read_is_not_passed_over() {
     let mut config = s3mq_server::Config::in_memory("s3mq");
-    // The fourth GET of version 1 fails. Its producer reads it once before, and the first look at the tip reads it twice.
+    // The fourth GET of version 1 fails. Its producer reads it once before, and the first look at
+    // the tip reads it twice.
     let rules = r#"
         [[rule]]
         method = "PUT"
@@ -106,18 +149,25 @@ async fn a_version_that_cannot_be_read_is_not_passed_over() {
     config.faults = Some(s3mq_server::Faults::parse(rules).unwrap());
     let (server, lake) = table_on(config).await;
     let (commit_id, bytes) = entry();
-    let mut committer =
-        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, BootInstant::now()) };
+    let mut committer = Committer {
+        stale_after: Duration::ZERO,
+        ..Committer::after(lake.clone(), 1, BootInstant::now())
+    };
     assert_eq!(committer.commit(bytes, commit_id).await.unwrap().version, 2);
     assert_eq!(versions(&lake).await, [0, 1, 2]);
-    assert!(server.fault_counts().iter().all(|count| count.fired > 0), "{:?}", server.fault_counts());
+    assert!(
+        server.fault_counts().iter().all(|count| count.fired > 0),
+        "{:?}",
+        server.fault_counts()
+    );
 }
 
 /// What others commit is known before the PUT, so that no PUT of ours loses its version.
 #[s3mq_testkit::test]
 async fn with_company_the_tip_is_known_before_the_put() {
     let (_server, lake) = table().await;
-    let [mut ours, mut other] = [(); 2].map(|()| Committer::after(lake.clone(), 1, BootInstant::now()));
+    let [mut ours, mut other] =
+        [(); 2].map(|()| Committer::after(lake.clone(), 1, BootInstant::now()));
     assert!(!ours.is_contended());
     let mut conflicts = Vec::new();
     for _ in 0..10 {
@@ -138,7 +188,8 @@ async fn with_company_the_tip_is_known_before_the_put() {
 #[s3mq_testkit::test]
 async fn whoever_is_alone_again_looks_no_further() {
     let (_server, lake) = table().await;
-    let [mut ours, mut other] = [(); 2].map(|()| Committer::after(lake.clone(), 1, BootInstant::now()));
+    let [mut ours, mut other] =
+        [(); 2].map(|()| Committer::after(lake.clone(), 1, BootInstant::now()));
     for _ in 0..200 {
         let (commit_id, bytes) = entry();
         other.commit(bytes, commit_id).await.unwrap();
@@ -155,11 +206,19 @@ async fn after_a_long_pause_the_tip_is_looked_up_before_writing() {
     let (_server, lake) = table().await;
     let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     for _ in 0..3 {
-        Producer::open(&lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
+        Producer::open(&lake, ProducerOptions::default())
+            .await
+            .unwrap()
+            .finish()
+            .await
+            .unwrap();
     }
     // The log is checkpointed and cleaned up to version 3 while this machine sleeps: a PUT of
     // version 2 would succeed, and no reader would ever look there.
-    crate::table::checkpoint::make_checkpoint(&lake, 4, Default::default()).await.1.unwrap();
+    crate::table::checkpoint::make_checkpoint(&lake, 4, Default::default())
+        .await
+        .1
+        .unwrap();
     for version in 0..4 {
         use object_store::ObjectStoreExt;
         let path = object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
@@ -179,10 +238,27 @@ async fn a_refusal_is_final_and_names_the_version() {
         panic!("static keys")
     };
     *secret_key = "wrong".to_owned();
-    let lake = Lake::new(&Store::connect(config).await.unwrap(), "queue".parse().unwrap()).unwrap();
+    let lake = Lake::new(
+        &Store::connect(config).await.unwrap(),
+        "queue".parse().unwrap(),
+    )
+    .unwrap();
     let (commit_id, bytes) = entry();
-    let error = Committer::after(lake, 1, BootInstant::now()).commit(bytes, commit_id).await.unwrap_err();
-    assert!(matches!(error, CoreError::Commit { version: 2, attempts: 1, .. }), "{error}");
+    let error = Committer::after(lake, 1, BootInstant::now())
+        .commit(bytes, commit_id)
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(
+            error,
+            CoreError::Commit {
+                version: 2,
+                attempts: 1,
+                ..
+            }
+        ),
+        "{error}"
+    );
     server.shutdown().await;
 }
 
@@ -190,9 +266,17 @@ async fn a_refusal_is_final_and_names_the_version() {
 async fn cleaned_meanwhile(lake: &Lake) {
     use object_store::ObjectStoreExt;
     for _ in 0..3 {
-        Producer::open(lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
+        Producer::open(lake, ProducerOptions::default())
+            .await
+            .unwrap()
+            .finish()
+            .await
+            .unwrap();
     }
-    make_checkpoint(lake, 4, Default::default()).await.1.unwrap();
+    make_checkpoint(lake, 4, Default::default())
+        .await
+        .1
+        .unwrap();
     for version in 0..4 {
         let path = object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
         lake.store().objects().delete(&path).await.unwrap();
@@ -202,8 +286,10 @@ async fn cleaned_meanwhile(lake: &Lake) {
 #[s3mq_testkit::test]
 async fn a_commit_that_may_have_been_cleaned_away_is_not_sent_again() {
     let (_server, lake) = table().await;
-    let mut committer =
-        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, BootInstant::now()) };
+    let mut committer = Committer {
+        stale_after: Duration::ZERO,
+        ..Committer::after(lake.clone(), 1, BootInstant::now())
+    };
     cleaned_meanwhile(&lake).await;
     // A PUT of version 2 got no answer, so our entry may be among those that were cleaned away.
     let unknown = committer.look_up_tip(true).await.unwrap().unwrap_err();
@@ -232,12 +318,21 @@ async fn versions_that_a_cleanup_left_are_read_before_a_commit() {
         }
     }
     let (_server, lake) = table().await;
-    let mut committer =
-        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, BootInstant::now()) };
+    let mut committer = Committer {
+        stale_after: Duration::ZERO,
+        ..Committer::after(lake.clone(), 1, BootInstant::now())
+    };
     cleaned_meanwhile(&lake).await;
     let (commit_id, entry) = entry();
     let mut noting = Noting(Fixed { commit_id, entry }, Vec::new());
-    assert_eq!(committer.commit_proposal(&mut noting).await.unwrap().version, 5);
+    assert_eq!(
+        committer
+            .commit_proposal(&mut noting)
+            .await
+            .unwrap()
+            .version,
+        5
+    );
     assert_eq!(noting.1, [4]);
 }
 
@@ -246,12 +341,29 @@ async fn a_commit_below_a_cleaned_log_is_never_acknowledged() {
     let (_server, lake) = table().await;
     let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     cleaned_meanwhile(&lake).await;
-    // The producer was stopped between its look at the log's end and the PUT, which the store has accepted.
+    // The producer was stopped between its look at the log's end and the PUT, which the store has
+    // accepted.
     let (commit_id, bytes) = entry();
-    assert!(matches!(lake.write_entry(2, bytes, commit_id).await.unwrap(), (Written::Yes, 1)));
+    assert!(matches!(
+        lake.write_entry(2, bytes, commit_id).await.unwrap(),
+        (Written::Yes, 1)
+    ));
     committer.stale_after = Duration::ZERO;
-    let error = committer.confirm_commit(BootInstant::now(), 0).await.unwrap_err();
-    assert!(matches!(error, CoreError::Commit { version: 2, attempts: 1, .. }), "{error}");
+    let error = committer
+        .confirm_commit(BootInstant::now(), 0)
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(
+            error,
+            CoreError::Commit {
+                version: 2,
+                attempts: 1,
+                ..
+            }
+        ),
+        "{error}"
+    );
     assert!(error.to_string().contains("cleaned"), "{error}");
 }
 
@@ -263,17 +375,32 @@ async fn a_commit_below_a_checkpoint_is_never_acknowledged() {
         let (_server, lake) = table().await;
         let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
         for _ in 0..others {
-            Producer::open(&lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
+            Producer::open(&lake, ProducerOptions::default())
+                .await
+                .unwrap()
+                .finish()
+                .await
+                .unwrap();
         }
-        make_checkpoint(&lake, 1 + others, Default::default()).await.1.unwrap();
+        make_checkpoint(&lake, 1 + others, Default::default())
+            .await
+            .1
+            .unwrap();
         for version in 0..=1 + others {
-            let path = object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
+            let path =
+                object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
             lake.store().objects().delete(&path).await.unwrap();
         }
         let (commit_id, bytes) = entry();
-        assert!(matches!(lake.write_entry(2, bytes, commit_id).await.unwrap(), (Written::Yes, 1)));
+        assert!(matches!(
+            lake.write_entry(2, bytes, commit_id).await.unwrap(),
+            (Written::Yes, 1)
+        ));
         committer.stale_after = Duration::ZERO;
-        let error = committer.confirm_commit(BootInstant::now(), 0).await.unwrap_err();
+        let error = committer
+            .confirm_commit(BootInstant::now(), 0)
+            .await
+            .unwrap_err();
         assert!(error.to_string().contains("cleaned"), "{others}: {error}");
     }
 }
@@ -283,16 +410,24 @@ async fn a_commit_below_a_checkpoint_is_never_acknowledged() {
 async fn the_first_commit_after_a_checkpoint_stands() {
     use object_store::ObjectStoreExt;
     let (_server, lake) = table().await;
-    make_checkpoint(&lake, 1, Default::default()).await.1.unwrap();
+    make_checkpoint(&lake, 1, Default::default())
+        .await
+        .1
+        .unwrap();
     for version in 0..=1 {
         let path = object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
         lake.store().objects().delete(&path).await.unwrap();
     }
-    let mut committer =
-        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, BootInstant::now()) };
+    let mut committer = Committer {
+        stale_after: Duration::ZERO,
+        ..Committer::after(lake.clone(), 1, BootInstant::now())
+    };
     for version in 2..4 {
         let (commit_id, bytes) = entry();
-        assert_eq!(committer.commit(bytes, commit_id).await.unwrap().version, version);
+        assert_eq!(
+            committer.commit(bytes, commit_id).await.unwrap().version,
+            version
+        );
     }
 }
 
@@ -301,11 +436,17 @@ async fn the_first_commit_after_a_checkpoint_stands() {
 async fn what_a_late_answer_shows_is_as_old_as_the_question() {
     let mut config = s3mq_server::Config::in_memory("s3mq");
     let late = Duration::from_millis(300);
-    let rule = "[[rule]]\nmethod = 'GET'\nkey = '*/_delta_log/*.json'\naction = 'delay'\ndelay_ms = 300";
+    let rule =
+        "[[rule]]\nmethod = 'GET'\nkey = '*/_delta_log/*.json'\naction = 'delay'\ndelay_ms = 300";
     config.faults = Some(s3mq_server::Faults::parse(rule).unwrap());
     let (_server, lake) = table_on(config).await;
     // Reading another writer's version 2 is slow.
-    Producer::open(&lake, ProducerOptions::default()).await.unwrap().finish().await.unwrap();
+    Producer::open(&lake, ProducerOptions::default())
+        .await
+        .unwrap()
+        .finish()
+        .await
+        .unwrap();
     let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     committer.catch_up().await.unwrap();
     assert!(committer.tip_seen.elapsed() >= late);
@@ -318,11 +459,16 @@ async fn what_a_late_answer_shows_is_as_old_as_the_question() {
 #[s3mq_testkit::test]
 async fn a_commit_to_a_slow_store_is_looked_into_and_stands() {
     let (_server, lake) = table().await;
-    let mut committer =
-        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, BootInstant::now()) };
+    let mut committer = Committer {
+        stale_after: Duration::ZERO,
+        ..Committer::after(lake.clone(), 1, BootInstant::now())
+    };
     for version in 2..5 {
         let (commit_id, bytes) = entry();
-        assert_eq!(committer.commit(bytes, commit_id).await.unwrap().version, version);
+        assert_eq!(
+            committer.commit(bytes, commit_id).await.unwrap().version,
+            version
+        );
     }
     assert_eq!(versions(&lake).await, [0, 1, 2, 3, 4]);
 }
@@ -331,14 +477,19 @@ async fn a_commit_to_a_slow_store_is_looked_into_and_stands() {
 async fn a_table_that_is_gone_gets_no_stray_version() {
     use object_store::ObjectStoreExt;
     let (_server, lake) = table().await;
-    let mut committer =
-        Committer { stale_after: Duration::ZERO, ..Committer::after(lake.clone(), 1, BootInstant::now()) };
+    let mut committer = Committer {
+        stale_after: Duration::ZERO,
+        ..Committer::after(lake.clone(), 1, BootInstant::now())
+    };
     for version in 0..2 {
         let path = object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
         lake.store().objects().delete(&path).await.unwrap();
     }
     let (commit_id, bytes) = entry();
     let error = committer.commit(bytes, commit_id).await.unwrap_err();
-    assert!(matches!(error, CoreError::MadeAnew { known: 1, .. }), "{error}");
+    assert!(
+        matches!(error, CoreError::MadeAnew { known: 1, .. }),
+        "{error}"
+    );
     assert!(versions(&lake).await.is_empty());
 }

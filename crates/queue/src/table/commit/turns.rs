@@ -1,5 +1,6 @@
-//! Keeps a producer from winning every version. The winner of a version can PUT the next one at once, while a loser has to
-//! read the winner's entry first. So no way of retrying beats a producer that commits without a break: it has to pause.
+//! Keeps a producer from winning every version. The winner of a version can PUT the next one at
+//! once, while a loser has to read the winner's entry first. So no way of retrying beats a producer
+//! that commits without a break: it has to pause.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -21,8 +22,8 @@ const MAX_PAUSE_ON_REQUEST: Duration = Duration::from_secs(4);
 
 #[derive(Debug)]
 pub(super) struct Turns {
-    /// Other producers that were seen to commit and haven't ended. A producer without rivals pauses only
-    /// when it is asked to.
+    /// Other producers that were seen to commit and haven't ended. A producer without rivals pauses
+    /// only when it is asked to.
     rivals: HashSet<ProducerEpoch>,
     /// When a rival's commit was last seen, and how long after that the next pause is due.
     began: Instant,
@@ -57,7 +58,11 @@ impl Turns {
         } else if let Some(origin) = entry.adds.first().and_then(|add| add.origin) {
             self.rivals.insert(origin.by);
             // A rival that got through without a pause needs none soon.
-            self.length = if self.has_paused { MIN_TURN } else { self.length.min(3 * MIN_TURN) };
+            self.length = if self.has_paused {
+                MIN_TURN
+            } else {
+                self.length.min(3 * MIN_TURN)
+            };
             (self.began, self.streak) = (Instant::now(), 0);
         }
     }
@@ -65,9 +70,16 @@ impl Turns {
     /// Notes that our commit has just succeeded, and how long it `took`.
     pub(super) fn committed(&mut self, took: Duration) {
         let gap = self.last.0.elapsed().saturating_sub(took);
-        self.streak = self.streak.saturating_add_signed(if gap < 2 * took { 1 } else { -1 }).min(MIN_STREAK);
+        self.streak = self
+            .streak
+            .saturating_add_signed(if gap < 2 * took { 1 } else { -1 })
+            .min(MIN_STREAK);
         // One slow commit says little about a round trip.
-        let usual = if self.last.1.is_zero() { took } else { took.min(self.last.1 * 5 / 4) };
+        let usual = if self.last.1.is_zero() {
+            took
+        } else {
+            took.min(self.last.1 * 5 / 4)
+        };
         (self.last, self.has_paused) = ((Instant::now(), usual), false);
     }
 
@@ -81,7 +93,8 @@ impl Turns {
 
     /// Pauses if our turn is over.
     pub(super) async fn give_way(&mut self) {
-        if self.rivals.is_empty() || self.streak < MIN_STREAK || self.began.elapsed() < self.length {
+        if self.rivals.is_empty() || self.streak < MIN_STREAK || self.began.elapsed() < self.length
+        {
             return;
         }
         let (ended, took) = self.last;
@@ -102,10 +115,27 @@ mod tests {
 
     /// The pauses among a thousand commits of 10 ms, after a rival's last commit.
     async fn pauses(gap_ms: u64, has_rival_ended: bool) -> usize {
-        let by = ProducerEpoch { producer: 1, epoch: uuid::Uuid::nil() };
-        let (mut turns, mut pauses) = (Turns { rivals: [by].into(), ..Turns::new() }, 0);
-        let end = has_rival_ended.then_some(EndOfStream { by, count: 0, committed_us: None, version: 0 });
-        turns.passed(&Entry { end, ..Entry::default() });
+        let by = ProducerEpoch {
+            producer: 1,
+            epoch: uuid::Uuid::nil(),
+        };
+        let (mut turns, mut pauses) = (
+            Turns {
+                rivals: [by].into(),
+                ..Turns::new()
+            },
+            0,
+        );
+        let end = has_rival_ended.then_some(EndOfStream {
+            by,
+            count: 0,
+            committed_us: None,
+            version: 0,
+        });
+        turns.passed(&Entry {
+            end,
+            ..Entry::default()
+        });
         for _ in 0..1_000 {
             let ready = Instant::now();
             turns.give_way().await;
@@ -120,8 +150,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn one_slow_commit_hardly_lengthens_the_pause() {
-        let by = ProducerEpoch { producer: 1, epoch: uuid::Uuid::nil() };
-        let mut turns = Turns { rivals: [by].into(), ..Turns::new() };
+        let by = ProducerEpoch {
+            producer: 1,
+            epoch: uuid::Uuid::nil(),
+        };
+        let mut turns = Turns {
+            rivals: [by].into(),
+            ..Turns::new()
+        };
         for took_ms in [8, 8, 8, 600] {
             let start = Instant::now();
             sleep(Duration::from_millis(took_ms)).await;
@@ -129,11 +165,21 @@ mod tests {
         }
         let ready = Instant::now();
         turns.give_way().await;
-        assert_eq!(ready.elapsed(), MAX_PAUSE_AFTER_A_CONFLICT + Duration::from_millis(40));
+        assert_eq!(
+            ready.elapsed(),
+            MAX_PAUSE_AFTER_A_CONFLICT + Duration::from_millis(40)
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn only_a_busy_producer_with_a_rival_pauses_and_ever_more_rarely() {
-        assert_eq!([pauses(0, false).await, pauses(0, true).await, pauses(40, false).await], [4, 0, 0]);
+        assert_eq!(
+            [
+                pauses(0, false).await,
+                pauses(0, true).await,
+                pauses(40, false).await
+            ],
+            [4, 0, 0]
+        );
     }
 }

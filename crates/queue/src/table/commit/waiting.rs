@@ -1,7 +1,9 @@
-//! How a writer that loses version after version asks a busy producer for a pause. The log shows nothing of such a writer.
+//! How a writer that loses version after version asks a busy producer for a pause. The log shows
+//! nothing of such a writer.
 //!
-//! The request is a hint, so errors are ignored. Its key has the form of a preflight's object, which all releases know as
-//! temporary. If its writer is killed, it stays and does no harm, since only a recent request counts.
+//! The request is a hint, so errors are ignored. Its key has the form of a preflight's object,
+//! which all releases know as temporary. If its writer is killed, it stays and does no harm, since
+//! only a recent request counts.
 
 use std::time::Duration;
 
@@ -21,7 +23,9 @@ const WARN_AFTER: Duration = Duration::from_secs(20);
 const BAD_LUCK: u32 = 3;
 
 fn key(lake: &Lake) -> Path {
-    lake.prefix().child(PREFLIGHT).join(&Uuid::nil().to_string())
+    lake.prefix()
+        .child(PREFLIGHT)
+        .join(&Uuid::nil().to_string())
 }
 
 /// The side of the writer that waits, for one commit.
@@ -46,7 +50,11 @@ impl Asking {
                 "a commit to {place} has lost to other writers for {seconds} s; give them a longer commit interval"
             );
         }
-        let _ = lake.store().objects().put(&key(lake), s3mq_seam::random::id().to_string().into()).await;
+        let _ = lake
+            .store()
+            .objects()
+            .put(&key(lake), s3mq_seam::random::id().to_string().into())
+            .await;
         self.asked = Some(BootInstant::now());
     }
 
@@ -69,7 +77,9 @@ pub(super) struct Listening {
 impl Listening {
     /// Whether a writer has asked for a pause. It never waits for the store.
     pub(super) fn is_asked(&mut self, lake: &Lake) -> bool {
-        if self.looked.get_or_insert_with(BootInstant::now).elapsed() >= INTERVAL && self.look.is_empty() {
+        if self.looked.get_or_insert_with(BootInstant::now).elapsed() >= INTERVAL
+            && self.look.is_empty()
+        {
             self.looked = Some(BootInstant::now());
             let (store, key) = (lake.store().clone(), key(lake));
             self.look.spawn(async move {
@@ -78,7 +88,9 @@ impl Listening {
                 request.e_tag.filter(|_| is_recent)
             });
         }
-        let Some(Ok(Some(tag))) = self.look.try_join_next() else { return false };
+        let Some(Ok(Some(tag))) = self.look.try_join_next() else {
+            return false;
+        };
         self.seen.replace(tag.clone()) != Some(tag)
     }
 }

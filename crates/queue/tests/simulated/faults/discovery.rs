@@ -1,5 +1,5 @@
-//! Notifications, prefetches and hedges save time and requests, and their failures lose nothing. The store is the embedded
-//! server with MinIO's key lock and notifications.
+//! Notifications, prefetches and hedges save time and requests, and their failures lose nothing.
+//! The store is the embedded server with MinIO's key lock and notifications.
 
 use std::num::NonZeroU16;
 
@@ -29,17 +29,32 @@ fn minio() -> Model {
 
 /// The table, over a connection with counts of its own.
 async fn connect(store: &TestStore) -> Lake {
-    Lake::new(&Store::connect(store.store.config().clone()).await.unwrap(), "queue".parse().unwrap()).unwrap()
+    Lake::new(
+        &Store::connect(store.store.config().clone()).await.unwrap(),
+        "queue".parse().unwrap(),
+    )
+    .unwrap()
 }
 
 fn producing(group_commit: Option<Duration>) -> ProducerOptions {
-    ProducerOptions { append_to_existing: true, group_commit, ..ProducerOptions::default() }
+    ProducerOptions {
+        append_to_existing: true,
+        group_commit,
+        ..ProducerOptions::default()
+    }
 }
 
 async fn consumer(lake: &Lake, start: Start) -> Consumer {
-    Consumer::open(lake, ConsumerOptions { start, poll: Poll::Adaptive { expected: INTERVAL }, ..options() })
-        .await
-        .unwrap()
+    Consumer::open(
+        lake,
+        ConsumerOptions {
+            start,
+            poll: Poll::Adaptive { expected: INTERVAL },
+            ..options()
+        },
+    )
+    .await
+    .unwrap()
 }
 
 /// Sends a batch in each interval.
@@ -47,24 +62,38 @@ async fn paced(mut producer: Producer, batches: usize) -> Appended {
     let mut ticks = tokio::time::interval(INTERVAL);
     for batch in 0..batches {
         ticks.tick().await;
-        producer.append(Batch::from_iter((0..10).map(|n| format!("{batch}.{n}")))).await.unwrap();
+        producer
+            .append(Batch::from_iter((0..10).map(|n| format!("{batch}.{n}"))))
+            .await
+            .unwrap();
     }
     producer.finish().await.unwrap()
 }
 
-/// Streams batches from each of `writers` to `reader`, and checks that each message comes once and in order.
+/// Streams batches from each of `writers` to `reader`, and checks that each message comes once and
+/// in order.
 async fn through(writers: &[Lake], reader: &Lake, batches: usize) -> Vec<Appended> {
     let mut sending = Vec::new();
     for writer in writers {
         let options = producing((writers.len() > 1).then_some(INTERVAL));
-        sending.push(paced(Producer::open(writer, options).await.unwrap(), batches));
+        sending.push(paced(
+            Producer::open(writer, options).await.unwrap(),
+            batches,
+        ));
     }
     let mut consumer = consumer(reader, Start::Latest).await;
-    let (sent, (received, others)) =
-        tokio::join!(futures::future::join_all(sending), receive(&mut consumer, writers.len()));
+    let (sent, (received, others)) = tokio::join!(
+        futures::future::join_all(sending),
+        receive(&mut consumer, writers.len())
+    );
     assert!(others.is_empty(), "{others:?}");
-    assert_eq!(received.values().map(Vec::len).collect::<Vec<_>>(), vec![10 * batches; writers.len()]);
-    received.values().for_each(|messages| assert_in_order(messages));
+    assert_eq!(
+        received.values().map(Vec::len).collect::<Vec<_>>(),
+        vec![10 * batches; writers.len()]
+    );
+    received
+        .values()
+        .for_each(|messages| assert_in_order(messages));
     sent
 }
 
@@ -90,7 +119,11 @@ async fn is_notified(store: TestStore) {
     through(&[writer], &reader, 30).await;
     let found = reader.discovery();
     assert!(found.notified > 2 * found.polled, "{found:?}");
-    assert!(sent(&reader, Purpose::CommitGetMiss) < 30, "{:?}", reader.store().requests());
+    assert!(
+        sent(&reader, Purpose::CommitGetMiss) < 30,
+        "{:?}",
+        reader.store().requests()
+    );
 }
 
 #[s3mq_testkit::test]
@@ -108,8 +141,17 @@ async fn a_stream_that_fails_loses_nothing() {
         reader_after("action = 'stall'"),
     );
     assert_eq!((denied.0.notified, denied.1), (0, 1));
-    assert!(denied.0.why_no_notifications.unwrap().contains("s3:ListenBucketNotification"));
-    assert!(dying.0.notified > 5 && dying.1 > 1, "it connects again: {dying:?}");
+    assert!(
+        denied
+            .0
+            .why_no_notifications
+            .unwrap()
+            .contains("s3:ListenBucketNotification")
+    );
+    assert!(
+        dying.0.notified > 5 && dying.1 > 1,
+        "it connects again: {dying:?}"
+    );
     assert!(late.0.polled > 5 * late.0.notified, "{late:?}");
     assert_eq!(held_back.0.notified, 0);
 }
@@ -127,7 +169,8 @@ async fn polls_stay_out_of_the_way_of_commits_where_keys_are_locked() {
 
 #[s3mq_testkit::test]
 async fn a_put_that_lost_to_its_hedge_writes_no_file_of_the_table() {
-    let slow = "[[rule]]\nmethod = 'PUT'\nkey = '*.parquet'\nnth = 12\naction = 'delay'\ndelay_ms = 4000";
+    let slow =
+        "[[rule]]\nmethod = 'PUT'\nkey = '*.parquet'\nnth = 12\naction = 'delay'\ndelay_ms = 4000";
     let store = store(minio(), Some(slow)).await;
     let writer = connect(&store).await;
     through(std::slice::from_ref(&writer), &connect(&store).await, 15).await;
@@ -150,27 +193,54 @@ async fn an_old_table_has_small_directories_and_its_idle_log_is_not_listed() {
         append_to_existing: false,
         anchor: s3mq_clock::Anchor::now(),
     };
-    let writers = Writers { producers: NonZeroU16::new(2).unwrap(), group_commit: true };
-    preload_as(&writer, options, writers, || Some(vec![1]), drop).await.unwrap();
+    let writers = Writers {
+        producers: NonZeroU16::new(2).unwrap(),
+        group_commit: true,
+    };
+    preload_as(&writer, options, writers, || Some(vec![1]), drop)
+        .await
+        .unwrap();
     let mut directories = BTreeMap::<_, u32>::new();
-    for file in data_files(&store, &writer).await.iter().filter(|file| file.as_ref().contains("/batches/")) {
-        *directories.entry(file.as_ref().rsplit_once('/').unwrap().0.to_owned()).or_default() += 1;
+    for file in data_files(&store, &writer)
+        .await
+        .iter()
+        .filter(|file| file.as_ref().contains("/batches/"))
+    {
+        *directories
+            .entry(file.as_ref().rsplit_once('/').unwrap().0.to_owned())
+            .or_default() += 1;
     }
-    assert_eq!((directories.values().sum::<u32>(), directories.values().max()), (2_200, Some(&256)));
+    assert_eq!(
+        (
+            directories.values().sum::<u32>(),
+            directories.values().max()
+        ),
+        (2_200, Some(&256))
+    );
 
     let mut idle = consumer(&reader, Start::Latest).await;
     let lists = sent(&reader, Purpose::List);
-    assert!(tokio::time::timeout(20 * INTERVAL, idle.next()).await.is_err());
+    assert!(
+        tokio::time::timeout(20 * INTERVAL, idle.next())
+            .await
+            .is_err()
+    );
     assert_eq!(sent(&reader, Purpose::List), lists);
     // A consumer notices a gap all the same, and that the table is gone.
     let mut before_a_gap = consumer(&reader, Start::Latest).await;
     put(&store, &entry(&writer, 1_103), "{}").await;
-    assert!(matches!(error_of(&mut before_a_gap).await, QueueError::Gap { next: 1_103, .. }));
+    assert!(matches!(
+        error_of(&mut before_a_gap).await,
+        QueueError::Gap { next: 1_103, .. }
+    ));
     clean(&store, &writer, 1_103..1_104).await;
     let mut of_a_deleted_table = consumer(&reader, Start::Version(1_100)).await;
     for _ in 0..2 {
         next(&mut of_a_deleted_table).await.unwrap();
     }
     assert_eq!(s3mq_queue::empty_directory(&writer).await.unwrap(), None);
-    assert!(matches!(error_of(&mut of_a_deleted_table).await, QueueError::MadeAnew { .. }));
+    assert!(matches!(
+        error_of(&mut of_a_deleted_table).await,
+        QueueError::MadeAnew { .. }
+    ));
 }

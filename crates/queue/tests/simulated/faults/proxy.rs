@@ -14,11 +14,23 @@ use crate::common::streams::{DEADLINE, prefix};
 
 /// The same table through a proxy with these rules. The new client has the timeouts of `config`.
 pub(super) async fn through(lake: &Lake, config: Config, rules: &str) -> (Server, Lake) {
-    let proxy = rules.split("[[rule]]").skip(1).fold(S3::default(), S3::rule);
-    let proxy = proxy.start_in_front_of(Arc::new(Upstream(config.clone()))).await;
-    let store =
-        Store::connect(Config { endpoint: Some(proxy.endpoint().parse().unwrap()), ..config }).await.unwrap();
-    (proxy, Lake::new(&store, prefix(lake).parse().unwrap()).unwrap())
+    let proxy = rules
+        .split("[[rule]]")
+        .skip(1)
+        .fold(S3::default(), S3::rule);
+    let proxy = proxy
+        .start_in_front_of(Arc::new(Upstream(config.clone())))
+        .await;
+    let store = Store::connect(Config {
+        endpoint: Some(proxy.endpoint().parse().unwrap()),
+        ..config
+    })
+    .await
+    .unwrap();
+    (
+        proxy,
+        Lake::new(&store, prefix(lake).parse().unwrap()).unwrap(),
+    )
 }
 
 #[derive(Debug)]
@@ -29,15 +41,25 @@ impl HttpService for Upstream {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let Config {
             endpoint: Some(endpoint),
-            credentials: Credentials::Static { access_key, secret_key },
+            credentials:
+                Credentials::Static {
+                    access_key,
+                    secret_key,
+                },
             ..
         } = self.0.clone()
         else {
             panic!("test stores have an endpoint and static keys")
         };
-        *request.uri_mut() = format!("http://{}{}", endpoint.authority(), request.uri()).parse().unwrap();
+        *request.uri_mut() = format!("http://{}{}", endpoint.authority(), request.uri())
+            .parse()
+            .unwrap();
         // The client has signed the address of the proxy.
-        let keys = AwsCredential { key_id: access_key, secret_key, token: None };
+        let keys = AwsCredential {
+            key_id: access_key,
+            secret_key,
+            token: None,
+        };
         AwsAuthorizer::new(&keys, "s3", "us-east-1").authorize(&mut request, None);
         s3mq_testkit::client(DEADLINE).execute(request).await
     }

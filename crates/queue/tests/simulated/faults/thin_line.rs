@@ -15,27 +15,52 @@ async fn connect(store: S3) -> TestStore {
 }
 
 async fn put(store: &TestStore, key: &str) -> object_store::Result<()> {
-    store.store.objects().put(&key.into(), vec![0; FILE].into()).await.map(drop)
+    store
+        .store
+        .objects()
+        .put(&key.into(), vec![0; FILE].into())
+        .await
+        .map(drop)
 }
 
 async fn get(store: &TestStore, key: &str) -> object_store::Result<usize> {
-    Ok(store.store.objects().get(&key.into()).await?.bytes().await?.len())
+    Ok(store
+        .store
+        .objects()
+        .get(&key.into())
+        .await?
+        .bytes()
+        .await?
+        .len())
 }
 
 #[s3mq_testkit::test]
 async fn transfers_that_share_a_thin_line_are_sent_once_and_are_no_outage() {
-    let (store, keys) = (connect(S3::default().line(50_000)).await, ["a", "b", "c", "d"]);
-    try_join_all(keys.map(|key| put(&store, key))).await.unwrap();
-    assert_eq!(try_join_all(keys.map(|key| get(&store, key))).await.unwrap(), [FILE; 4]);
+    let (store, keys) = (
+        connect(S3::default().line(50_000)).await,
+        ["a", "b", "c", "d"],
+    );
+    try_join_all(keys.map(|key| put(&store, key)))
+        .await
+        .unwrap();
+    assert_eq!(
+        try_join_all(keys.map(|key| get(&store, key)))
+            .await
+            .unwrap(),
+        [FILE; 4]
+    );
     assert_eq!(elapsed().as_secs(), 2 * 160);
     assert_eq!(store.store.availability().unanswered(), Duration::ZERO);
 }
 
 #[s3mq_testkit::test]
 async fn a_long_transfer_that_breaks_off_is_retried() {
-    let store =
-        connect(S3::default().line(20_000).rule("method = 'PUT'\nnth = [1]\naction = 'apply-then-reset'"))
-            .await;
+    let store = connect(
+        S3::default()
+            .line(20_000)
+            .rule("method = 'PUT'\nnth = [1]\naction = 'apply-then-reset'"),
+    )
+    .await;
     put(&store, "a").await.unwrap();
     assert!(elapsed().as_secs() >= 200);
 }
@@ -47,28 +72,43 @@ async fn a_dead_upload_is_given_up_sooner_once_the_line_is_known_to_be_fast() {
         put(&store, "a").await.unwrap();
         assert_eq!(elapsed().as_secs(), seconds);
     }
-    assert_eq!(store.store.availability().stalls(Duration::from_secs(29)).count, 2);
+    assert_eq!(
+        store
+            .store
+            .availability()
+            .stalls(Duration::from_secs(29))
+            .count,
+        2
+    );
 }
 
 #[s3mq_testkit::test]
 async fn a_trickling_download_is_given_up() {
     let store = connect(
-        S3::default().rule("method = 'GET'\nnth = [1]\naction = 'slow-body'\nbytes_per_second = 500"),
+        S3::default()
+            .rule("method = 'GET'\nnth = [1]\naction = 'slow-body'\nbytes_per_second = 500"),
     )
     .await;
     put(&store, "a").await.unwrap();
-    assert_eq!((get(&store, "a").await.unwrap(), elapsed().as_secs()), (FILE, 34));
+    assert_eq!(
+        (get(&store, "a").await.unwrap(), elapsed().as_secs()),
+        (FILE, 34)
+    );
 }
 
 #[s3mq_testkit::test]
 async fn uploads_to_a_frozen_store_end() {
     let store = connect(S3::default().rule("action = 'stall'")).await;
-    try_join_all(["a", "b", "c", "d"].map(|key| put(&store, key))).await.unwrap_err();
+    try_join_all(["a", "b", "c", "d"].map(|key| put(&store, key)))
+        .await
+        .unwrap_err();
     assert_eq!(elapsed().as_secs(), 120 + 60);
 }
 
 #[s3mq_testkit::test]
 async fn an_upload_has_time_to_leave_the_buffers() {
-    put(&connect(S3::default().line(5_000)).await, "a").await.unwrap();
+    put(&connect(S3::default().line(5_000)).await, "a")
+        .await
+        .unwrap();
     assert_eq!(elapsed().as_secs(), 400);
 }

@@ -30,21 +30,26 @@ on_every_store!(
 
 fn parquet(data: ArrayRef, properties: WriterProperties) -> Vec<u8> {
     let n: ArrayRef = Arc::new(Int64Array::from_iter_values(0..data.len() as i64));
-    let rows = RecordBatch::try_from_iter_with_nullable([("n", n, true), ("data", data, true)]).unwrap();
+    let rows =
+        RecordBatch::try_from_iter_with_nullable([("n", n, true), ("data", data, true)]).unwrap();
     let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), Some(properties)).unwrap();
     writer.write(&rows).unwrap();
     writer.into_inner().unwrap()
 }
 
 fn plain(texts: &[String]) -> Vec<u8> {
-    parquet(Arc::new(StringArray::from_iter_values(texts)), WriterProperties::builder().build())
+    parquet(
+        Arc::new(StringArray::from_iter_values(texts)),
+        WriterProperties::builder().build(),
+    )
 }
 
 async fn texts(consumer: &mut Consumer) -> Vec<String> {
     match next(consumer).await.unwrap() {
-        Received::Batch(batch) => {
-            batch.messages().map(|message| String::from_utf8(message.to_vec()).unwrap()).collect()
-        }
+        Received::Batch(batch) => batch
+            .messages()
+            .map(|message| String::from_utf8(message.to_vec()).unwrap())
+            .collect(),
         other => panic!("{other:?}"),
     }
 }
@@ -65,10 +70,17 @@ async fn every_compression_and_encoding_is_read(store: &TestStore) {
         Compression::ZSTD(ZstdLevel::default()),
     ] {
         for version in [WriterVersion::PARQUET_1_0, WriterVersion::PARQUET_2_0] {
-            let builder =
-                || WriterProperties::builder().set_compression(compression).set_writer_version(version);
+            let builder = || {
+                WriterProperties::builder()
+                    .set_compression(compression)
+                    .set_writer_version(version)
+            };
             kinds.push(builder().build());
-            for encoding in [Encoding::PLAIN, Encoding::DELTA_BYTE_ARRAY, Encoding::DELTA_LENGTH_BYTE_ARRAY] {
+            for encoding in [
+                Encoding::PLAIN,
+                Encoding::DELTA_BYTE_ARRAY,
+                Encoding::DELTA_LENGTH_BYTE_ARRAY,
+            ] {
                 kinds.push(
                     builder()
                         .set_dictionary_enabled(false)
@@ -79,8 +91,19 @@ async fn every_compression_and_encoding_is_read(store: &TestStore) {
         }
     }
     for (kind, properties) in kinds.iter().enumerate() {
-        put_file(store, &lake, &format!("{kind}.parquet"), parquet(data.clone(), properties.clone())).await;
-        put(store, &entry(&lake, kind as u64 + 1), &add(&format!("{kind}.parquet"), 3_000)).await;
+        put_file(
+            store,
+            &lake,
+            &format!("{kind}.parquet"),
+            parquet(data.clone(), properties.clone()),
+        )
+        .await;
+        put(
+            store,
+            &entry(&lake, kind as u64 + 1),
+            &add(&format!("{kind}.parquet"), 3_000),
+        )
+        .await;
     }
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
     for properties in &kinds {
@@ -101,10 +124,22 @@ async fn every_type_that_delta_calls_binary_or_string_is_read(store: &TestStore)
     ];
     let build = || WriterProperties::builder().build();
     for (kind, array) in arrays.iter().enumerate() {
-        put_file(store, &lake, &format!("{kind}.parquet"), parquet(array.clone(), build())).await;
-        put(store, &entry(&lake, kind as u64 + 1), &add(&format!("{kind}.parquet"), 500)).await;
+        put_file(
+            store,
+            &lake,
+            &format!("{kind}.parquet"),
+            parquet(array.clone(), build()),
+        )
+        .await;
+        put(
+            store,
+            &entry(&lake, kind as u64 + 1),
+            &add(&format!("{kind}.parquet"), 500),
+        )
+        .await;
     }
-    let fixed: ArrayRef = Arc::new(FixedSizeBinaryArray::try_from_iter(["abc", "def"].iter()).unwrap());
+    let fixed: ArrayRef =
+        Arc::new(FixedSizeBinaryArray::try_from_iter(["abc", "def"].iter()).unwrap());
     put_file(store, &lake, "fixed.parquet", parquet(fixed, build())).await;
     put(store, &entry(&lake, 7), &add("fixed.parquet", 2)).await;
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
@@ -117,12 +152,17 @@ async fn every_type_that_delta_calls_binary_or_string_is_read(store: &TestStore)
 async fn many_row_groups_and_many_files_a_commit_come_in_order(store: &TestStore) {
     let lake = foreign(store, "groups", &FIELDS).await;
     let sent = messages(2_000);
-    let groups = WriterProperties::builder().set_max_row_group_row_count(Some(7)).build();
+    let groups = WriterProperties::builder()
+        .set_max_row_group_row_count(Some(7))
+        .build();
     put_file(
         store,
         &lake,
         "0.parquet",
-        parquet(Arc::new(StringArray::from_iter_values(&sent[..1_000])), groups),
+        parquet(
+            Arc::new(StringArray::from_iter_values(&sent[..1_000])),
+            groups,
+        ),
     )
     .await;
     let mut commit = vec![add("0.parquet", 1_000)];
@@ -153,15 +193,27 @@ async fn paths_are_decoded_once_and_may_be_absolute(store: &TestStore) {
         ("plain name.parquet", "plain%20name.parquet".to_owned()),
         ("a%20b.parquet", "a%2520b.parquet".to_owned()),
         ("100%.parquet", "100%25.parquet".to_owned()),
-        ("day=2024-01-01 00%3A00/x.parquet", "day=2024-01-01%2000%253A00/x.parquet".to_owned()),
+        (
+            "day=2024-01-01 00%3A00/x.parquet",
+            "day=2024-01-01%2000%253A00/x.parquet".to_owned(),
+        ),
         ("day=00:30/x.parquet", "day=00:30/x.parquet".to_owned()),
         ("file:/x.parquet", "file%3A/x.parquet".to_owned()),
-        ("grüße-日本.parquet", "gr%C3%BC%C3%9Fe-%E6%97%A5%E6%9C%AC.parquet".to_owned()),
+        (
+            "grüße-日本.parquet",
+            "gr%C3%BC%C3%9Fe-%E6%97%A5%E6%9C%AC.parquet".to_owned(),
+        ),
         ("naïve.parquet", "naïve.parquet".to_owned()),
         ("a+b&c=d.parquet", "a+b&c=d.parquet".to_owned()),
         ("absolute.parquet", format!("{here}/absolute.parquet")),
-        ("absolute two.parquet", format!("{here}/absolute%20two.parquet")),
-        ("hadoop.parquet", format!("{}/hadoop.parquet", here.replacen("s3:", "s3a:", 1))),
+        (
+            "absolute two.parquet",
+            format!("{here}/absolute%20two.parquet"),
+        ),
+        (
+            "hadoop.parquet",
+            format!("{}/hadoop.parquet", here.replacen("s3:", "s3a:", 1)),
+        ),
     ] {
         version += 1;
         put_file(store, &lake, key, plain(&sent)).await;
@@ -183,8 +235,15 @@ async fn files_that_are_not_there_are_lost_by_name(store: &TestStore) {
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
     for path in paths {
         let lost = lost(&mut consumer).await;
-        assert_eq!((lost.path.as_str(), lost.rows, lost.version), (path, Some(7), 1));
-        assert!(lost.reason.contains("no longer there"), "{path}: {}", lost.reason);
+        assert_eq!(
+            (lost.path.as_str(), lost.rows, lost.version),
+            (path, Some(7), 1)
+        );
+        assert!(
+            lost.reason.contains("no longer there"),
+            "{path}: {}",
+            lost.reason
+        );
     }
     assert_eq!(texts(&mut consumer).await, messages(3));
 }
@@ -192,11 +251,20 @@ async fn files_that_are_not_there_are_lost_by_name(store: &TestStore) {
 async fn a_file_with_other_rows_than_the_log_says_is_lost(store: &TestStore) {
     let lake = foreign(store, "other-rows", &FIELDS).await;
     put_file(store, &lake, "less.parquet", plain(&messages(5))).await;
-    put(store, &entry(&lake, 1), &[add("less.parquet", 8), add("less.parquet", 5)].join("\n")).await;
+    put(
+        store,
+        &entry(&lake, 1),
+        &[add("less.parquet", 8), add("less.parquet", 5)].join("\n"),
+    )
+    .await;
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
     let lost = lost(&mut consumer).await;
     assert_eq!(lost.rows, Some(8));
-    assert!(lost.reason.contains("5 rows instead of 8"), "{}", lost.reason);
+    assert!(
+        lost.reason.contains("5 rows instead of 8"),
+        "{}",
+        lost.reason
+    );
     assert_eq!(texts(&mut consumer).await, messages(5));
 }
 
@@ -211,7 +279,13 @@ async fn files_of_random_bytes_are_lost_and_the_rest_comes(store: &TestStore) {
             // The frame of a Parquet file with nothing sensible in it.
             _ => {
                 let inner: Vec<u8> = (0..200).map(|_| rand::random()).collect();
-                [b"PAR1", inner.as_slice(), &(180 + file as u32).to_le_bytes(), b"PAR1"].concat()
+                [
+                    b"PAR1",
+                    inner.as_slice(),
+                    &(180 + file as u32).to_le_bytes(),
+                    b"PAR1",
+                ]
+                .concat()
             }
         };
         put_file(store, &lake, &format!("{file}.parquet"), bytes).await;
@@ -229,14 +303,26 @@ async fn files_of_random_bytes_are_lost_and_the_rest_comes(store: &TestStore) {
 
 /// A file of this many messages of 16 KiB, 20 in each row group.
 fn large(count: usize) -> Vec<u8> {
-    let texts = messages(count).into_iter().map(|text| format!("{text:16384}"));
-    let properties = WriterProperties::builder().set_max_row_group_row_count(Some(20)).build();
+    let texts = messages(count)
+        .into_iter()
+        .map(|text| format!("{text:16384}"));
+    let properties = WriterProperties::builder()
+        .set_max_row_group_row_count(Some(20))
+        .build();
     parquet(Arc::new(StringArray::from_iter_values(texts)), properties)
 }
 
 /// Room for 1 MiB, half of which is a part.
 async fn with_little_room(lake: &Lake) -> Consumer {
-    Consumer::open(lake, ConsumerOptions { max_inflight_bytes: 1 << 20, ..options() }).await.unwrap()
+    Consumer::open(
+        lake,
+        ConsumerOptions {
+            max_inflight_bytes: 1 << 20,
+            ..options()
+        },
+    )
+    .await
+    .unwrap()
 }
 
 fn trimmed(texts: Vec<String>) -> impl Iterator<Item = String> {
@@ -247,7 +333,12 @@ async fn a_large_file_comes_in_parts(store: &TestStore) {
     let lake = foreign(store, "large", &FIELDS).await;
     put_file(store, &lake, "large.parquet", large(200)).await;
     put_file(store, &lake, "small.parquet", plain(&messages(3))).await;
-    put(store, &entry(&lake, 1), &[add("large.parquet", 200), add("small.parquet", 3)].join("\n")).await;
+    put(
+        store,
+        &entry(&lake, 1),
+        &[add("large.parquet", 200), add("small.parquet", 3)].join("\n"),
+    )
+    .await;
     let mut consumer = with_little_room(&lake).await;
     let (mut received, mut parts) = (Vec::new(), 0);
     while received.len() < 200 {
@@ -263,18 +354,28 @@ async fn of_a_large_file_that_breaks_off_the_rest_is_lost(store: &TestStore) {
     let lake = foreign(store, "large-broken", &FIELDS).await;
     let mut file = large(200);
     // The messages of the last row groups: nothing but blanks, most of them.
-    let blanks = file.windows(1_000).rposition(|bytes| bytes.iter().all(|byte| *byte == b' ')).unwrap();
+    let blanks = file
+        .windows(1_000)
+        .rposition(|bytes| bytes.iter().all(|byte| *byte == b' '))
+        .unwrap();
     // This byte makes the text invalid UTF-8.
     file[blanks] = 0xff;
     put_file(store, &lake, "large.parquet", file).await;
     put_file(store, &lake, "small.parquet", plain(&messages(3))).await;
-    put(store, &entry(&lake, 1), &[add("large.parquet", 200), add("small.parquet", 3)].join("\n")).await;
+    put(
+        store,
+        &entry(&lake, 1),
+        &[add("large.parquet", 200), add("small.parquet", 3)].join("\n"),
+    )
+    .await;
     let mut consumer = with_little_room(&lake).await;
     let mut received = Vec::new();
     let lost = loop {
         match next(&mut consumer).await.unwrap() {
             Received::Batch(batch) => {
-                let batch = batch.messages().map(|message| String::from_utf8(message.to_vec()).unwrap());
+                let batch = batch
+                    .messages()
+                    .map(|message| String::from_utf8(message.to_vec()).unwrap());
                 received.extend(trimmed(batch.collect()));
             }
             Received::Lost(lost) => break lost,

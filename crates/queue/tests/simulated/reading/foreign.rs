@@ -1,5 +1,5 @@
-//! Tables of other writers as they are found: schemas that come later, odd paths, incomplete checkpoints and
-//! features that concern only writers.
+//! Tables of other writers as they are found: schemas that come later, odd paths, incomplete
+//! checkpoints and features that concern only writers.
 
 use object_store::path::Path;
 use s3mq_queue::{
@@ -25,7 +25,10 @@ fn without_schema() -> String {
     let whole = table(PLAIN_PROTOCOL, &FIELDS, "[]", "{}");
     let (protocol, metadata) = whole.split_once('\n').unwrap();
     let mut metadata: Value = serde_json::from_str(metadata).unwrap();
-    metadata["metaData"].as_object_mut().unwrap().remove("schemaString");
+    metadata["metaData"]
+        .as_object_mut()
+        .unwrap()
+        .remove("schemaString");
     format!("{protocol}\n{metadata}")
 }
 
@@ -69,27 +72,40 @@ async fn odd_paths_that_are_there_are_read(store: &TestStore) {
     }
 }
 
-/// The protocol lets a reader take the latest checkpoint that is whole; the hint may name one that isn't.
+/// The protocol lets a reader take the latest checkpoint that is whole; the hint may name one that
+/// isn't.
 async fn an_incomplete_checkpoint_beside_an_older_whole_one_is_passed_over(store: &TestStore) {
     let lake = lake(store, "incomplete-checkpoint");
     let by = send_each(&lake, 8).await;
-    make_checkpoint(&lake, 4, CheckpointOptions::default()).await.1.unwrap();
+    make_checkpoint(&lake, 4, CheckpointOptions::default())
+        .await
+        .1
+        .unwrap();
     let log = format!("{}/_delta_log", prefix(&lake));
     put(
         store,
-        &Path::from(format!("{log}/{:020}.checkpoint.{:010}.{:010}.parquet", 7, 1, 2)),
+        &Path::from(format!(
+            "{log}/{:020}.checkpoint.{:010}.{:010}.parquet",
+            7, 1, 2
+        )),
         "the first of two parts",
     )
     .await;
     let hint = r#"{"version":7,"size":10,"parts":2}"#;
     put(store, &Path::from(format!("{log}/_last_checkpoint")), hint).await;
     clean(store, &lake, 0..4).await;
-    // The table still has the rows of the cleaned versions, so the earliest are those of a snapshot.
+    // The table still has the rows of the cleaned versions, so the earliest are those of a
+    // snapshot.
     for (start, writer) in [(Start::Version(5), Some(by)), (Start::Earliest, None)] {
-        let mut reader = Consumer::open(&lake, ConsumerOptions { start, ..options() }).await.unwrap();
+        let mut reader = Consumer::open(&lake, ConsumerOptions { start, ..options() })
+            .await
+            .unwrap();
         match next(&mut reader).await.unwrap() {
             Received::Batch(batch) => {
-                assert_eq!((batch.len(), batch.origin.map(|origin| origin.by)), (10, writer))
+                assert_eq!(
+                    (batch.len(), batch.origin.map(|origin| origin.by)),
+                    (10, writer)
+                )
             }
             other => panic!("{other:?}"),
         }
@@ -110,7 +126,8 @@ async fn one_version_may_add_ten_thousand_files() {
     }
 }
 
-/// Generated and identity columns, change data feed, row tracking, liquid clustering: all of them writers' affairs.
+/// Generated and identity columns, change data feed, row tracking, liquid clustering: all of them
+/// writers' affairs.
 async fn features_that_change_nothing_for_a_reader_are_no_hindrance(store: &TestStore) {
     let features = [
         "generatedColumns",
@@ -129,7 +146,12 @@ async fn features_that_change_nothing_for_a_reader_are_no_hindrance(store: &Test
             r#"{{"minReaderVersion":1,"minWriterVersion":7,"writerFeatures":["{feature}","appendOnly","invariants"]}}"#
         );
         let lake = lake(store, "writer-feature");
-        put(store, &entry(&lake, 0), &table(&protocol, &FIELDS, "[]", "{}")).await;
+        put(
+            store,
+            &entry(&lake, 0),
+            &table(&protocol, &FIELDS, "[]", "{}"),
+        )
+        .await;
         put_file(store, &lake, "there.parquet", plain(&messages(3))).await;
         // Change data beside the data, an action nobody knows, and a tag.
         let version_1 = [

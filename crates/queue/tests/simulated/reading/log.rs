@@ -1,12 +1,13 @@
-//! Entries that can't be read, checkpoints that are stale or half-written, and what doesn't belong into a log.
+//! Entries that can't be read, checkpoints that are stale or half-written, and what doesn't belong
+//! into a log.
 
 use std::time::Duration;
 
 use object_store::path::Path;
 use s3mq_queue::storage::{Purpose, Store};
 use s3mq_queue::{
-    Batch, Consumer, ConsumerOptions, Lake, Poll, PreloadOptions, Producer, ProducerOptions, QueueError,
-    Received, Start, make_checkpoint, preload,
+    Batch, Consumer, ConsumerOptions, Lake, Poll, PreloadOptions, Producer, ProducerOptions,
+    QueueError, Received, Start, make_checkpoint, preload,
 };
 
 use crate::common::TestStore;
@@ -53,21 +54,30 @@ async fn entries_that_cannot_be_parsed_are_named(store: &TestStore) {
         let mut early = Consumer::open(&lake, options()).await.unwrap();
         put_bytes(store, &entry(&lake, 3), bytes.to_vec()).await;
         let error = error_of(&mut early).await;
-        assert!(matches!(error, QueueError::BadEntry { version: 3, .. }), "{text}: {error}");
-        // A consumer that opens the table later gets an error with the version's number, at once or when it reaches
-        // that version.
+        assert!(
+            matches!(error, QueueError::BadEntry { version: 3, .. }),
+            "{text}: {error}"
+        );
+        // A consumer that opens the table later gets an error with the version's number, at once or
+        // when it reaches that version.
         let error = match Consumer::open(&lake, options()).await {
             Ok(mut late) => error_of(&mut late).await,
             Err(error) => error,
         };
-        assert!(matches!(error, QueueError::BadEntry { version: 3, .. }), "{text}: {error}");
+        assert!(
+            matches!(error, QueueError::BadEntry { version: 3, .. }),
+            "{text}: {error}"
+        );
     }
 }
 
 async fn an_entry_of_many_megabytes_is_read(store: &TestStore) {
     let lake = lake(store, "huge-entry");
     send(&lake, 0, 1).await;
-    let huge = format!(r#"{{"commitInfo":{{"userMetadata":"{}"}}}}"#, "x".repeat(12 << 20));
+    let huge = format!(
+        r#"{{"commitInfo":{{"userMetadata":"{}"}}}}"#,
+        "x".repeat(12 << 20)
+    );
     put(store, &entry(&lake, 3), &huge).await;
     let by = send(&lake, 1, 2).await;
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
@@ -97,24 +107,30 @@ async fn a_gap_is_named_at_open_too(store: &TestStore) {
     send(&lake, 0, 1).await;
     send(&lake, 0, 1).await;
     clean(store, &lake, 3..4).await;
-    let names_it =
-        |error: &QueueError| matches!(error, QueueError::Gap { missing, next: 4 } if *missing == (3..=3));
+    let names_it = |error: &QueueError| matches!(error, QueueError::Gap { missing, next: 4 } if *missing == (3..=3));
     let error = match Consumer::open(&lake, options()).await {
         Ok(mut consumer) => error_of(&mut consumer).await,
         Err(error) => error,
     };
     assert!(names_it(&error), "{error}");
-    let error = Producer::open(&lake, ProducerOptions::default()).await.unwrap_err();
+    let error = Producer::open(&lake, ProducerOptions::default())
+        .await
+        .unwrap_err();
     assert!(names_it(&error), "{error}");
 }
 
 async fn a_beginning_that_is_missing_is_named(store: &TestStore) {
-    for (gone, said) in [(0..1, "version 0 is missing, while 1 exists"), (0..3, "versions 0-2 are missing")] {
+    for (gone, said) in [
+        (0..1, "version 0 is missing, while 1 exists"),
+        (0..3, "versions 0-2 are missing"),
+    ] {
         let lake = lake(store, "no-beginning");
         send_each(&lake, 3).await;
         clean(store, &lake, gone.clone()).await;
         for start in [Start::Earliest, Start::Latest, Start::Version(4)] {
-            let error = Consumer::open(&lake, ConsumerOptions { start, ..options() }).await.unwrap_err();
+            let error = Consumer::open(&lake, ConsumerOptions { start, ..options() })
+                .await
+                .unwrap_err();
             let names_it = matches!(&error, QueueError::Gap { missing, next }
                 if *missing == (0..=gone.end - 1) && *next == gone.end);
             assert!(names_it && error.is_loss(), "{error}");
@@ -127,7 +143,10 @@ async fn a_beginning_that_is_missing_is_named(store: &TestStore) {
 async fn checkpointed(store: &TestStore, name: &str) -> Lake {
     let lake = lake(store, name);
     send(&lake, 0, 1).await;
-    make_checkpoint(&lake, 2, Default::default()).await.1.unwrap();
+    make_checkpoint(&lake, 2, Default::default())
+        .await
+        .1
+        .unwrap();
     send(&lake, 0, 1).await;
     lake
 }
@@ -167,12 +186,18 @@ async fn a_broken_checkpoint_of_a_whole_log_is_no_hindrance(store: &TestStore) {
     let part = |part: u32| format!("{:020}.checkpoint.{part:010}.0000000002.parquet", 4);
     let whole = checkpointed(store, "whole-checkpoint").await;
     let file = store.store.objects();
-    let file = object_store::ObjectStoreExt::get(file, &log_file(&whole, &name)).await.unwrap();
+    let file = object_store::ObjectStoreExt::get(file, &log_file(&whole, &name))
+        .await
+        .unwrap();
     let file = file.bytes().await.unwrap();
     for (about, name, bytes) in [
         ("cut off", name.clone(), file[..file.len() / 2].to_vec()),
         ("empty", name.clone(), vec![]),
-        ("no Parquet", name.clone(), b"no Parquet bytes at all, but some of them".to_vec()),
+        (
+            "no Parquet",
+            name.clone(),
+            b"no Parquet bytes at all, but some of them".to_vec(),
+        ),
         ("one part of two", part(1), file.to_vec()),
     ] {
         let lake = checkpointed(store, "broken-checkpoint").await;
@@ -183,14 +208,30 @@ async fn a_broken_checkpoint_of_a_whole_log_is_no_hindrance(store: &TestStore) {
 
 async fn a_cleaned_log_without_its_checkpoint_is_refused(store: &TestStore) {
     let lake = checkpointed(store, "cleaned-blind").await;
-    put(store, &log_file(&lake, &format!("{:020}.checkpoint.parquet", 2)), "no Parquet").await;
+    put(
+        store,
+        &log_file(&lake, &format!("{:020}.checkpoint.parquet", 2)),
+        "no Parquet",
+    )
+    .await;
     clean(store, &lake, 0..2).await;
     // The table's schema and protocol can no longer be found.
     let error = Consumer::open(&lake, options()).await.unwrap_err();
-    assert!(matches!(error, QueueError::Table { action: "open", .. }), "{error}");
-    assert!(error.to_string().contains("versions 0-1 are missing"), "{error}");
-    let error = Producer::open(&lake, ProducerOptions::default()).await.unwrap_err();
-    assert!(matches!(error, QueueError::Table { action: "open", .. }), "{error}");
+    assert!(
+        matches!(error, QueueError::Table { action: "open", .. }),
+        "{error}"
+    );
+    assert!(
+        error.to_string().contains("versions 0-1 are missing"),
+        "{error}"
+    );
+    let error = Producer::open(&lake, ProducerOptions::default())
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(error, QueueError::Table { action: "open", .. }),
+        "{error}"
+    );
 }
 
 async fn strays_in_the_log_are_neither_versions_nor_hindrances(store: &TestStore) {
@@ -207,14 +248,22 @@ async fn strays_in_the_log_are_neither_versions_nor_hindrances(store: &TestStore
         "notes.txt",
         // A copy that somebody kept.
         &format!("backup/{whole}"),
-        &format!("_staged_commits/{:020}.8b1a7c57-3b6a-4cf5-8d5b-6a4bd6bd1f2e.json", 9),
+        &format!(
+            "_staged_commits/{:020}.8b1a7c57-3b6a-4cf5-8d5b-6a4bd6bd1f2e.json",
+            9
+        ),
         &format!("000/{whole}"),
     ] {
         put(store, &log_file(&lake, stray), "stray").await;
     }
     receive(&mut early, 1).await;
-    // Long enough for the silence to be looked into, which must not take a stray file for a version.
-    assert!(tokio::time::timeout(Duration::from_secs(5), early.next()).await.is_err());
+    // Long enough for the silence to be looked into, which must not take a stray file for a
+    // version.
+    assert!(
+        tokio::time::timeout(Duration::from_secs(5), early.next())
+            .await
+            .is_err()
+    );
     works(&lake, 1, "with strays").await;
     assert_eq!(receive(&mut early, 1).await.0.len(), 1);
 }
@@ -226,9 +275,13 @@ async fn a_table_that_was_made_anew_is_noticed(store: &TestStore) {
     receive(&mut consumer, 1).await;
     clean(store, &lake, 0..5).await;
     send(&lake, 2, 1).await;
-    // The new table's versions 0 to 2 are behind the consumer, which would wait for version 5 in silence.
+    // The new table's versions 0 to 2 are behind the consumer, which would wait for version 5 in
+    // silence.
     let error = error_of(&mut consumer).await;
-    assert!(matches!(error, QueueError::MadeAnew { known: 4, .. }), "{error}");
+    assert!(
+        matches!(error, QueueError::MadeAnew { known: 4, .. }),
+        "{error}"
+    );
 }
 
 async fn requests_per_version_do_not_grow_with_the_table(store: &TestStore) {
@@ -243,11 +296,16 @@ async fn requests_per_version_do_not_grow_with_the_table(store: &TestStore) {
             append_to_existing: false,
             anchor: s3mq_clock::Anchor::now(),
         };
-        preload(&lake, ageing, || Some(b"1".to_vec()), |_| {}).await.unwrap();
+        preload(&lake, ageing, || Some(b"1".to_vec()), |_| {})
+            .await
+            .unwrap();
         make_checkpoint(
             &lake,
             versions,
-            s3mq_queue::CheckpointOptions { requests_at_once: 16, ..Default::default() },
+            s3mq_queue::CheckpointOptions {
+                requests_at_once: 16,
+                ..Default::default()
+            },
         )
         .await
         .1
@@ -260,25 +318,39 @@ async fn requests_per_version_do_not_grow_with_the_table(store: &TestStore) {
         let counted_lake = Lake::new(&counted, prefix(&lake).parse().unwrap()).unwrap();
         let options = ConsumerOptions {
             start: Start::Version(versions + 1),
-            poll: Poll::Fixed { interval: Duration::from_secs(60) },
+            poll: Poll::Fixed {
+                interval: Duration::from_secs(60),
+            },
             ..options()
         };
-        let mut consumer = Consumer::open(&unhedged(&counted_lake), options).await.unwrap();
+        let mut consumer = Consumer::open(&unhedged(&counted_lake), options)
+            .await
+            .unwrap();
         receive(&mut consumer, 1).await;
-        // Opening reads the checkpoint and what is after it; following begins at once, so the two are counted together.
+        // Opening reads the checkpoint and what is after it; following begins at once, so the two
+        // are counted together.
         let requests = counted.requests();
         assert_eq!(requests.attempts(Purpose::DataGet), COMMITS as u64);
-        assert!((commits..=2 * commits).contains(&requests.attempts(Purpose::CommitGetHit)), "{requests:?}");
+        assert!(
+            (commits..=2 * commits).contains(&requests.attempts(Purpose::CommitGetHit)),
+            "{requests:?}"
+        );
         asked.push(requests.total());
     }
-    assert!(asked[1] <= asked[0] + 10, "opening and following took {asked:?} requests");
+    assert!(
+        asked[1] <= asked[0] + 10,
+        "opening and following took {asked:?} requests"
+    );
 }
 
 async fn no_checkpoint_is_made_that_nobody_asked_for(store: &TestStore) {
     use futures::TryStreamExt;
     let lake = lake(store, "no-checkpoints");
     // Past 10 and 100 versions, the checkpoint intervals of other writers.
-    let options = ProducerOptions { checkpoint_interval: 0, ..ProducerOptions::default() };
+    let options = ProducerOptions {
+        checkpoint_interval: 0,
+        ..ProducerOptions::default()
+    };
     for _ in 0..55 {
         let mut producer = Producer::open(&lake, options.clone()).await.unwrap();
         producer.append(Batch::from_iter(["x"])).await.unwrap();
@@ -286,11 +358,28 @@ async fn no_checkpoint_is_made_that_nobody_asked_for(store: &TestStore) {
     }
     let mut consumer = Consumer::open(&lake, self::options()).await.unwrap();
     for _ in 0..110 {
-        assert!(matches!(next(&mut consumer).await.unwrap(), Received::Batch(_) | Received::End(_)));
+        assert!(matches!(
+            next(&mut consumer).await.unwrap(),
+            Received::Batch(_) | Received::End(_)
+        ));
     }
     let log = Path::from(format!("{}/_delta_log", prefix(&lake)));
-    let files: Vec<_> = store.store.objects().list(Some(&log)).try_collect().await.unwrap();
-    let names: Vec<_> = files.iter().filter_map(|file| file.location.filename()).collect();
+    let files: Vec<_> = store
+        .store
+        .objects()
+        .list(Some(&log))
+        .try_collect()
+        .await
+        .unwrap();
+    let names: Vec<_> = files
+        .iter()
+        .filter_map(|file| file.location.filename())
+        .collect();
     assert_eq!(names.len(), 111, "{names:?}");
-    assert!(names.iter().all(|name| name.len() == 25 && name.ends_with(".json")), "{names:?}");
+    assert!(
+        names
+            .iter()
+            .all(|name| name.len() == 25 && name.ends_with(".json")),
+        "{names:?}"
+    );
 }

@@ -17,7 +17,12 @@ async fn letters(store: &TestStore, lake: &Lake, name: &str) -> String {
 }
 
 async fn delete(store: &TestStore, lake: &Lake, name: &str) {
-    store.store.objects().delete(&format!("{}/{name}", prefix(lake)).into()).await.unwrap();
+    store
+        .store
+        .objects()
+        .delete(&format!("{}/{name}", prefix(lake)).into())
+        .await
+        .unwrap();
 }
 
 /// A table whose version 4 has compacted all files but the first.
@@ -28,18 +33,36 @@ async fn optimized(store: &TestStore) -> Lake {
 async fn optimized_with(store: &TestStore, properties: &str) -> Lake {
     let lake = lake(store, "snapshot");
     let fields = [("data", "binary"), ("producer", "integer"), ("seq", "long")];
-    put(store, &entry(&lake, 0), &table(PLAIN_PROTOCOL, &fields, "[]", properties)).await;
+    put(
+        store,
+        &entry(&lake, 0),
+        &table(PLAIN_PROTOCOL, &fields, "[]", properties),
+    )
+    .await;
     for (version, name) in (1..).zip(["ab", "cd", "ef"]) {
-        put(store, &entry(&lake, version), &letters(store, &lake, name).await).await;
+        put(
+            store,
+            &entry(&lake, version),
+            &letters(store, &lake, name).await,
+        )
+        .await;
     }
     let remove = |name| format!(r#"{{"remove":{{"path":"{name}","dataChange":false}}}}"#);
     let merged = letters(store, &lake, "cdef").await.replace("true", "false");
-    put(store, &entry(&lake, 4), &[merged, remove("cd"), remove("ef")].join("\n")).await;
+    put(
+        store,
+        &entry(&lake, 4),
+        &[merged, remove("cd"), remove("ef")].join("\n"),
+    )
+    .await;
     lake
 }
 
 async fn checkpoint(lake: &Lake) {
-    let options = CheckpointOptions { append_to_existing: true, ..Default::default() };
+    let options = CheckpointOptions {
+        append_to_existing: true,
+        ..Default::default()
+    };
     make_checkpoint(lake, 4, options).await.1.unwrap();
 }
 
@@ -48,8 +71,9 @@ async fn a_snapshot_takes_the_place_of_a_vacuumed_or_cleaned_history() {
     let store = &TestStore::embedded().await;
     let damages = [("none", None), ("vacuumed", Some(4)), ("cleaned", Some(4))];
     let creators = ["{}", r#"{"s3mq.createdBy":"s3mq/0.1.0"}"#];
-    for (properties, (damage, snapshot)) in
-        creators.into_iter().flat_map(|one| damages.map(|damage| (one, damage)))
+    for (properties, (damage, snapshot)) in creators
+        .into_iter()
+        .flat_map(|one| damages.map(|damage| (one, damage)))
     {
         let lake = optimized_with(store, properties).await;
         if damage == "vacuumed" {
@@ -59,7 +83,11 @@ async fn a_snapshot_takes_the_place_of_a_vacuumed_or_cleaned_history() {
             clean(store, &lake, 0..4).await;
         }
         let mut consumer = Consumer::open(&lake, options()).await.unwrap();
-        assert_eq!((consumer.snapshot(), consumer.missing_history()), (snapshot, None), "{damage}");
+        assert_eq!(
+            (consumer.snapshot(), consumer.missing_history()),
+            (snapshot, None),
+            "{damage}"
+        );
         put(store, &entry(&lake, 5), &letters(store, &lake, "g").await).await;
         assert_eq!(rest(&mut consumer).await, "abcdefg", "{damage}");
     }
@@ -72,50 +100,94 @@ async fn a_snapshot_hides_no_missing_file_and_no_deleted_row() {
     for name in ["ab", "cd"] {
         delete(store, &lake, name).await;
     }
-    let first = next(&mut Consumer::open(&lake, options()).await.unwrap()).await.unwrap();
-    assert!(matches!(&first, Received::Lost(file) if file.path == "ab" && file.rows == Some(2)), "{first:?}");
+    let first = next(&mut Consumer::open(&lake, options()).await.unwrap())
+        .await
+        .unwrap();
+    assert!(
+        matches!(&first, Received::Lost(file) if file.path == "ab" && file.rows == Some(2)),
+        "{first:?}"
+    );
 
-    let vector =
-        r#""deletionVector":{"storageType":"i","pathOrInlineDv":"x","sizeInBytes":1,"cardinality":1},"path""#;
+    let vector = r#""deletionVector":{"storageType":"i","pathOrInlineDv":"x","sizeInBytes":1,"cardinality":1},"path""#;
     letters(store, &lake, "ab").await;
     let remove = r#"{"remove":{"path":"ab","dataChange":true}}"#;
-    put(store, &entry(&lake, 5), &format!("{remove}\n{}", add("ab", 2).replace(r#""path""#, vector))).await;
-    let error = next(&mut Consumer::open(&lake, options()).await.unwrap()).await.unwrap_err();
-    assert!(error.to_string().contains("deletion vector") && !error.is_loss(), "{error}");
+    put(
+        store,
+        &entry(&lake, 5),
+        &format!("{remove}\n{}", add("ab", 2).replace(r#""path""#, vector)),
+    )
+    .await;
+    let error = next(&mut Consumer::open(&lake, options()).await.unwrap())
+        .await
+        .unwrap_err();
+    assert!(
+        error.to_string().contains("deletion vector") && !error.is_loss(),
+        "{error}"
+    );
 
-    put(store, &entry(&lake, 6), &remove.replace(r#""path""#, vector)).await;
-    assert_eq!(rest(&mut Consumer::open(&lake, options()).await.unwrap()).await, "cdef");
+    put(
+        store,
+        &entry(&lake, 6),
+        &remove.replace(r#""path""#, vector),
+    )
+    .await;
+    assert_eq!(
+        rest(&mut Consumer::open(&lake, options()).await.unwrap()).await,
+        "cdef"
+    );
 }
 
 #[s3mq_testkit::test]
 async fn a_subscription_goes_on_within_its_snapshot() {
     let store = &TestStore::embedded().await;
     let name: SubscriptionName = "s".parse().unwrap();
-    for subscription_type in
-        [SubscriptionType::Exclusive, SubscriptionType::Shared, SubscriptionType::KeyShared]
-    {
+    for subscription_type in [
+        SubscriptionType::Exclusive,
+        SubscriptionType::Shared,
+        SubscriptionType::KeyShared,
+    ] {
         let lake = optimized(store).await;
         delete(store, &lake, "cd").await;
         let take = async |count| {
-            let options = SubscriptionOptions { subscription_type, ..Default::default() };
-            let mut subscription = Subscription::open(&lake, name.clone(), options).await.unwrap();
+            let options = SubscriptionOptions {
+                subscription_type,
+                ..Default::default()
+            };
+            let mut subscription = Subscription::open(&lake, name.clone(), options)
+                .await
+                .unwrap();
             let mut taken = Vec::new();
             while taken.len() < count {
-                let delivery =
-                    tokio::time::timeout(DEADLINE, subscription.receive(1)).await.unwrap().unwrap();
-                let Delivery::Messages(messages) = delivery else { panic!("{delivery:?}") };
+                let delivery = tokio::time::timeout(DEADLINE, subscription.receive(1))
+                    .await
+                    .unwrap()
+                    .unwrap();
+                let Delivery::Messages(messages) = delivery else {
+                    panic!("{delivery:?}")
+                };
                 taken.extend(messages.iter().flatten());
                 subscription.ack(&messages);
             }
             subscription.close().await.unwrap();
-            (String::from_utf8(taken).unwrap(), subscription_stats(&lake, &name).await.unwrap().backlog)
+            (
+                String::from_utf8(taken).unwrap(),
+                subscription_stats(&lake, &name).await.unwrap().backlog,
+            )
         };
         assert_eq!(take(3).await, ("abc".into(), 3), "{subscription_type}");
         checkpoint(&lake).await;
         put(store, &entry(&lake, 5), &letters(store, &lake, "g").await).await;
         assert_eq!(take(4).await, ("defg".into(), 0), "{subscription_type}");
-        seek_subscription(&lake, &name, Start::Earliest).await.unwrap();
+        seek_subscription(&lake, &name, Start::Earliest)
+            .await
+            .unwrap();
         assert_eq!(take(7).await, ("abcdefg".into(), 0), "{subscription_type}");
-        assert_eq!(seek_subscription(&lake, &name, Start::Version(3)).await.unwrap().version, 3);
+        assert_eq!(
+            seek_subscription(&lake, &name, Start::Version(3))
+                .await
+                .unwrap()
+                .version,
+            3
+        );
     }
 }

@@ -20,7 +20,11 @@ const DATA: (&str, &str) = ("data", "binary");
 
 /// The `metaData` alone.
 fn change(fields: &[(&str, &str)], partitions: &str, properties: &str) -> String {
-    table(PLAIN_PROTOCOL, fields, partitions, properties).lines().nth(1).unwrap().to_owned()
+    table(PLAIN_PROTOCOL, fields, partitions, properties)
+        .lines()
+        .nth(1)
+        .unwrap()
+        .to_owned()
 }
 
 async fn columns_may_be_added_while_reading(store: &TestStore) {
@@ -28,10 +32,16 @@ async fn columns_may_be_added_while_reading(store: &TestStore) {
     let first = send_each(&lake, 2).await;
     let mut early = Consumer::open(&lake, options()).await.unwrap();
     receive(&mut early, 1).await;
-    // Add a column before `data` and a column after it, and two properties. The protocol doesn't support the second
-    // property.
+    // Add a column before `data` and a column after it, and two properties. The protocol doesn't
+    // support the second property.
     let properties = r#"{"delta.appendOnly":"true","delta.columnMapping.mode":"name"}"#;
-    let wider = [("day", "date"), DATA, ("producer", "integer"), ("seq", "long"), ("extra", "string")];
+    let wider = [
+        ("day", "date"),
+        DATA,
+        ("producer", "integer"),
+        ("seq", "long"),
+        ("extra", "string"),
+    ];
     put(store, &entry(&lake, 4), &change(&wider, "[]", properties)).await;
     let second = send(&lake, 1, 2).await;
     assert_in_order(&receive(&mut early, 1).await.0[&second]);
@@ -48,13 +58,20 @@ async fn said_of(store: &TestStore, name: &str, version_3: &str) -> [String; 3] 
     let mut early = Consumer::open(&lake, options()).await.unwrap();
     put(store, &entry(&lake, 3), version_3).await;
     let unsupported = |error: QueueError| {
-        assert!(matches!(error, QueueError::Unsupported { .. }), "{version_3}: {error}");
+        assert!(
+            matches!(error, QueueError::Unsupported { .. }),
+            "{version_3}: {error}"
+        );
         error.to_string()
     };
     [
         unsupported(error_of(&mut early).await),
         unsupported(opening_error(&lake).await),
-        unsupported(Producer::open(&lake, ProducerOptions::default()).await.unwrap_err()),
+        unsupported(
+            Producer::open(&lake, ProducerOptions::default())
+                .await
+                .unwrap_err(),
+        ),
     ]
 }
 
@@ -69,9 +86,18 @@ async fn a_change_that_takes_data_away_is_named(store: &TestStore) {
     let other = [("producer", "integer"), ("seq", "long")];
     for (change, named) in [
         (change(&other, "[]", "{}"), "no column `data`"),
-        (change(&[("data", "long"), other[0], other[1]], "[]", "{}"), "`data` is long"),
-        (change(&[("payload", "binary"), other[0], other[1]], "[]", "{}"), "no column `data`"),
-        (change(&[DATA, other[0], other[1]], r#"["data"]"#, "{}"), "partitioned by `data`"),
+        (
+            change(&[("data", "long"), other[0], other[1]], "[]", "{}"),
+            "`data` is long",
+        ),
+        (
+            change(&[("payload", "binary"), other[0], other[1]], "[]", "{}"),
+            "no column `data`",
+        ),
+        (
+            change(&[DATA, other[0], other[1]], r#"["data"]"#, "{}"),
+            "partitioned by `data`",
+        ),
     ] {
         for said in said_of(store, "data-gone", &change).await {
             assert!(said.contains(named), "{said}");
@@ -121,7 +147,10 @@ async fn a_deletion_vector_of_null_is_none(store: &TestStore) {
     .await;
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
     assert_in_order(&receive(&mut consumer, 1).await.0[&by]);
-    assert!(matches!(next(&mut consumer).await.unwrap(), Received::Lost(_)), "it is read as any other");
+    assert!(
+        matches!(next(&mut consumer).await.unwrap(), Received::Lost(_)),
+        "it is read as any other"
+    );
 }
 
 async fn a_feature_that_is_not_in_use_is_no_hindrance(store: &TestStore) {
@@ -133,7 +162,12 @@ async fn a_feature_that_is_not_in_use_is_no_hindrance(store: &TestStore) {
     ] {
         let lake = lake(store, "unused-features");
         let by = send_each(&lake, 2).await;
-        put(store, &entry(&lake, 4), &format!(r#"{{"protocol":{protocol}}}"#)).await;
+        put(
+            store,
+            &entry(&lake, 4),
+            &format!(r#"{{"protocol":{protocol}}}"#),
+        )
+        .await;
         let consumer = Consumer::open(&lake, options()).await;
         let mut consumer = consumer.unwrap_or_else(|error| panic!("{protocol}: {error}"));
         assert_in_order(&receive(&mut consumer, 1).await.0[&by]);
@@ -142,30 +176,59 @@ async fn a_feature_that_is_not_in_use_is_no_hindrance(store: &TestStore) {
 
 async fn partitions_that_take_a_column_out_of_the_files_are_refused(store: &TestStore) {
     let fields = [DATA, ("day", "string"), ("time", "long"), ("diff", "long")];
-    for (partitions, named) in
-        [(r#"["data"]"#, "`data`"), (r#"["DATA"]"#, "`DATA`"), (r#"["day","diff"]"#, "`diff`")]
-    {
+    for (partitions, named) in [
+        (r#"["data"]"#, "`data`"),
+        (r#"["DATA"]"#, "`DATA`"),
+        (r#"["day","diff"]"#, "`diff`"),
+    ] {
         let lake = lake(store, "partitioned");
-        put(store, &entry(&lake, 0), &table(PLAIN_PROTOCOL, &fields, partitions, "{}")).await;
+        put(
+            store,
+            &entry(&lake, 0),
+            &table(PLAIN_PROTOCOL, &fields, partitions, "{}"),
+        )
+        .await;
         let error = opening_error(&lake).await;
-        assert!(error.to_string().contains(&format!("partitioned by {named}")), "{error}");
+        assert!(
+            error
+                .to_string()
+                .contains(&format!("partitioned by {named}")),
+            "{error}"
+        );
     }
     let lake = lake(store, "partitioned-otherwise");
-    put(store, &entry(&lake, 0), &table(PLAIN_PROTOCOL, &fields, r#"["day"]"#, "{}")).await;
+    put(
+        store,
+        &entry(&lake, 0),
+        &table(PLAIN_PROTOCOL, &fields, r#"["day"]"#, "{}"),
+    )
+    .await;
     assert!(Consumer::open(&lake, options()).await.is_ok());
 }
 
 async fn a_log_of_only_a_checkpoint_is_named_and_left_alone(store: &TestStore) {
     let lake = lake(store, "lone-checkpoint");
     send_each(&lake, 1).await;
-    s3mq_queue::make_checkpoint(&lake, 2, Default::default()).await.1.unwrap();
+    s3mq_queue::make_checkpoint(&lake, 2, Default::default())
+        .await
+        .1
+        .unwrap();
     clean(store, &lake, 0..3).await;
-    let of_producer = Producer::open(&lake, ProducerOptions::default()).await.unwrap_err();
+    let of_producer = Producer::open(&lake, ProducerOptions::default())
+        .await
+        .unwrap_err();
     for error in [of_producer, opening_error(&lake).await] {
-        assert!(error.to_string().contains("a checkpoint of version 2 but no entry"), "{error}");
+        assert!(
+            error
+                .to_string()
+                .contains("a checkpoint of version 2 but no entry"),
+            "{error}"
+        );
     }
     // The error's advice works.
     put(store, &entry(&lake, 3), r#"{"commitInfo":{}}"#).await;
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
-    assert!(matches!(next(&mut consumer).await.unwrap(), Received::Batch(batch) if batch.len() == 10));
+    assert!(
+        matches!(next(&mut consumer).await.unwrap(), Received::Batch(batch) if batch.len() == 10)
+    );
 }

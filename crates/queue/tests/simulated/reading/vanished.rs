@@ -20,7 +20,12 @@ async fn a_log_made_anew_with_as_many_versions_is_no_quiet_one(store: &TestStore
     send_each(&lake, 3).await;
     consumer.ask();
     let error = consumer.next_or_nothing().await.unwrap_err();
-    assert!(error.to_string().contains("version 4 is gone or another one"), "{error}");
+    assert!(
+        error
+            .to_string()
+            .contains("version 4 is gone or another one"),
+        "{error}"
+    );
 }
 
 async fn a_quiet_log_has_nothing_more_and_goes_on(store: &TestStore) {
@@ -30,7 +35,9 @@ async fn a_quiet_log_has_nothing_more_and_goes_on(store: &TestStore) {
     receive(&mut consumer, 1).await;
     for producer in 2..4 {
         consumer.ask();
-        let nothing = tokio::time::timeout(DEADLINE, consumer.next_or_nothing()).await.unwrap();
+        let nothing = tokio::time::timeout(DEADLINE, consumer.next_or_nothing())
+            .await
+            .unwrap();
         assert!(nothing.unwrap().is_none());
         let by = send(&lake, producer, 2).await;
         assert_in_order(&receive(&mut consumer, 1).await.0[&by]);

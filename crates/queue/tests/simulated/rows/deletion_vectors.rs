@@ -16,16 +16,30 @@ async fn each_kind_of_vector_is_applied_to_each_part_of_its_file() {
     for kind in kinds {
         let queue = queue(store, &table(store, true, kind).await.lake).await;
         // With room for one byte, a file is decoded row by row.
-        for (start, room) in [(StartAt::Snapshot, 1), (StartAt::Earliest, 1 << 20), (StartAt::Version(2), 60)]
-        {
-            let builder = queue.consumer().start(start).ignore_removes(true).max_inflight_bytes(room);
+        for (start, room) in [
+            (StartAt::Snapshot, 1),
+            (StartAt::Earliest, 1 << 20),
+            (StartAt::Version(2), 60),
+        ] {
+            let builder = queue
+                .consumer()
+                .start(start)
+                .ignore_removes(true)
+                .max_inflight_bytes(room);
             let mut consumer = builder.open().await.unwrap();
             consumer.end_after(2);
             for (index, number) in (0..).zip(LEFT) {
                 let message = consumer.receive().await.unwrap();
-                assert_eq!((text(&message), message.position().message), (&*order(number), index), "{start}");
+                assert_eq!(
+                    (text(&message), message.position().message),
+                    (&*order(number), index),
+                    "{start}"
+                );
             }
-            assert_eq!(consumer.receive().await.unwrap_err().kind(), ErrorKind::Closed);
+            assert_eq!(
+                consumer.receive().await.unwrap_err().kind(),
+                ErrorKind::Closed
+            );
         }
     }
 }
@@ -37,24 +51,39 @@ async fn cursors_and_backlogs_count_only_the_rows_that_are_left() {
         let mut table = table(store, has_stats, |_| vector("u", RELATIVE)).await;
         let queue = queue(store, &table.lake).await;
         let consume = async |count| {
-            let builder =
-                queue.subscription("s").subscription_type(kind).key("customer").max_inflight_bytes(1);
-            let mut subscription =
-                builder.start(StartAt::Snapshot).skip_change_commits(true).open().await.unwrap();
+            let builder = queue
+                .subscription("s")
+                .subscription_type(kind)
+                .key("customer")
+                .max_inflight_bytes(1);
+            let mut subscription = builder
+                .start(StartAt::Snapshot)
+                .skip_change_commits(true)
+                .open()
+                .await
+                .unwrap();
             let taken = take(&mut subscription, count).await;
             subscription.close().await.unwrap();
             (taken, queue.statistics("s").await.unwrap().backlog)
         };
         assert_eq!(consume(2).await, ([2, 3].map(order).into(), 4), "{kind}");
 
-        // The saved position stays in the snapshot of version 2, whatever happens to the file later.
-        let remove =
-            json!({ "path": "1.parquet", "dataChange": true, "deletionVector": vector("u", RELATIVE) });
+        // The saved position stays in the snapshot of version 2, whatever happens to the file
+        // later.
+        let remove = json!({ "path": "1.parquet", "dataChange": true, "deletionVector": vector("u", RELATIVE) });
         table.commit(&[json!({ "remove": remove })]).await;
         table.add(&orders(), [order(10)]).await;
-        assert_eq!(consume(5).await, ([4, 6, 7, 8, 10].map(order).into(), 0), "{kind}");
+        assert_eq!(
+            consume(5).await,
+            ([4, 6, 7, 8, 10].map(order).into(), 0),
+            "{kind}"
+        );
 
-        let at = |message| Position { version: 2, file: 1 << 30, message };
+        let at = |message| Position {
+            version: 2,
+            file: 1 << 30,
+            message,
+        };
         assert_eq!(queue.seek_position("s", at(7)).await.is_err(), has_stats);
         queue.seek_position("s", at(4)).await.unwrap();
         assert_eq!(consume(1).await, (vec![order(7)], 2), "{kind}");
@@ -71,8 +100,14 @@ async fn a_bad_vector_stops_the_consumer_before_any_row_of_its_file() {
     let cases = [
         (vector("i", ""), "cut off"),
         (vector("x", INLINE), "Unsupported"),
-        (with(vector("i", INLINE), "cardinality", 3), "4 rows instead of 3"),
-        (vector("i", &INLINE.replace("1PO&e", "1PP&e")), "beyond the end"),
+        (
+            with(vector("i", INLINE), "cardinality", 3),
+            "4 rows instead of 3",
+        ),
+        (
+            vector("i", &INLINE.replace("1PO&e", "1PP&e")),
+            "beyond the end",
+        ),
         (with(vector("u", RELATIVE), "offset", 5), "size mismatch"),
         (with(vector("u", RELATIVE), "sizeInBytes", -1), "negative"),
         (vector("u", &RELATIVE[2..]), "is not there"),
@@ -80,7 +115,14 @@ async fn a_bad_vector_stops_the_consumer_before_any_row_of_its_file() {
     ];
     let check = async |(vector, reason): (Value, &str)| {
         let queue = queue(store, &table(store, true, |_| vector.clone()).await.lake).await;
-        let error = queue.consumer().open().await.unwrap().receive().await.unwrap_err();
+        let error = queue
+            .consumer()
+            .open()
+            .await
+            .unwrap()
+            .receive()
+            .await
+            .unwrap_err();
         assert!(
             error.kind() == ErrorKind::Unsupported && error.to_string().contains(reason),
             "{reason}: {error}"

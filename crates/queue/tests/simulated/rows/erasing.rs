@@ -13,10 +13,18 @@ async fn a_skipped_version_is_no_backlog_even_if_an_earlier_consumer_began_it() 
     let queue = queue(store, &rewritten(store).await.lake).await;
     for kind in TYPES {
         let name = &kind.to_string();
-        let builder = queue.subscription(name).subscription_type(kind).key("customer");
+        let builder = queue
+            .subscription(name)
+            .subscription_type(kind)
+            .key("customer");
         let backlog = async || queue.statistics(name).await.unwrap().backlog;
 
-        let mut skipping = builder.clone().skip_change_commits(true).open().await.unwrap();
+        let mut skipping = builder
+            .clone()
+            .skip_change_commits(true)
+            .open()
+            .await
+            .unwrap();
         assert_eq!(take(&mut skipping, 1).await, [order(0)]);
         skipping.close().await.unwrap();
         assert_eq!(backlog().await, 3, "{kind}");
@@ -31,7 +39,10 @@ async fn a_skipped_version_is_no_backlog_even_if_an_earlier_consumer_began_it() 
         assert_eq!(take(&mut skipping, 1).await, [order(3)]);
         skipping.close().await.unwrap();
         let statistics = queue.statistics(name).await.unwrap();
-        assert!(statistics.backlog == 0 && statistics.acknowledged_until.version >= 3, "{statistics:?}");
+        assert!(
+            statistics.backlog == 0 && statistics.acknowledged_until.version >= 3,
+            "{statistics:?}"
+        );
 
         queue.seek(name, StartAt::Earliest).await.unwrap();
         assert_eq!(backlog().await, 4, "{kind}");
@@ -45,9 +56,16 @@ async fn a_consumer_has_no_lag_after_it_skipped_the_last_version() {
     let store = &TestStore::embedded().await;
     let mut table = Foreign::new(store, plain(&orders())).await;
     table.add(&orders(), [order(0)]).await;
-    table.commit(&[json!({ "remove": { "path": "1.parquet", "dataChange": true } })]).await;
+    table
+        .commit(&[json!({ "remove": { "path": "1.parquet", "dataChange": true } })])
+        .await;
     let queue = queue(store, &table.lake).await;
-    let mut consumer = queue.consumer().skip_change_commits(true).open().await.unwrap();
+    let mut consumer = queue
+        .consumer()
+        .skip_change_commits(true)
+        .open()
+        .await
+        .unwrap();
     assert_eq!(next_batch(&mut consumer).await.len(), 1);
     let control = consumer.control();
     let caught_up = async {
@@ -72,8 +90,22 @@ async fn acknowledged_rows_of_a_vacuumed_file_are_not_lost() {
     let mut billing = queue.subscription("billing").open().await.unwrap();
     take(&mut billing, 2).await;
     billing.close().await.unwrap();
-    store.store.objects().delete(&format!("{}/1.parquet", prefix(&table.lake)).into()).await.unwrap();
+    store
+        .store
+        .objects()
+        .delete(&format!("{}/1.parquet", prefix(&table.lake)).into())
+        .await
+        .unwrap();
     let mut billing = queue.subscription("billing").open().await.unwrap();
-    let error = tokio::time::timeout(DEADLINE, billing.receive()).await.unwrap().unwrap_err();
-    assert!(matches!(error.loss(), Some(s3mq_queue::Loss::File { messages: Some(1) })), "{error}");
+    let error = tokio::time::timeout(DEADLINE, billing.receive())
+        .await
+        .unwrap()
+        .unwrap_err();
+    assert!(
+        matches!(
+            error.loss(),
+            Some(s3mq_queue::Loss::File { messages: Some(1) })
+        ),
+        "{error}"
+    );
 }

@@ -13,5 +13,8 @@ use crate::common::TestStore;
 use crate::common::rows::*;
 use crate::common::streams::{DEADLINE, prefix};
 
-const TYPES: [SubscriptionType; 3] =
-    [SubscriptionType::Exclusive, SubscriptionType::Shared, SubscriptionType::KeyShared];
+const TYPES: [SubscriptionType; 3] = [
+    SubscriptionType::Exclusive,
+    SubscriptionType::Shared,
+    SubscriptionType::KeyShared,
+];

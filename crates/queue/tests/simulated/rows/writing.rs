@@ -24,7 +24,11 @@ fn lines_and_keys(batch: &MessageBatch) -> Vec<(String, String)> {
 async fn a_row_that_does_not_fit_harms_no_other() {
     let store = &TestStore::embedded().await;
     let queue = queue(store, &lake(store, "refused")).await;
-    let builder = queue.producer().schema(schema(&orders())).key("customer").commit_interval(NEVER);
+    let builder = queue
+        .producer()
+        .schema(schema(&orders()))
+        .key("customer")
+        .commit_interval(NEVER);
     let producer = builder.open().await.unwrap();
     let frame = |cents: Vec<f64>| {
         let customers: ArrayRef = Arc::new(LargeStringArray::from(vec!["c2"; cents.len()]));
@@ -34,41 +38,94 @@ async fn a_row_that_does_not_fit_harms_no_other() {
         ])
         .unwrap()
     };
-    let row =
-        |cents| Cell::Struct(vec![("customer".into(), Cell::Text("c1".into())), ("cents".into(), cents)]);
+    let row = |cents| {
+        Cell::Struct(vec![
+            ("customer".into(), Cell::Text("c1".into())),
+            ("cents".into(), cents),
+        ])
+    };
     producer.send(order(0)).await.unwrap();
     let lines = [order(8), r#"{"cents":1.9}"#.to_owned()];
     for (error, row) in [
-        (producer.send_all(lines.iter().map(|line| (None, line.as_bytes()))).await, Some(1)),
-        (producer.send_rows(&frame(vec![8.0, 8.0, 1.9])).await, Some(2)),
+        (
+            producer
+                .send_all(lines.iter().map(|line| (None, line.as_bytes())))
+                .await,
+            Some(1),
+        ),
+        (
+            producer.send_rows(&frame(vec![8.0, 8.0, 1.9])).await,
+            Some(2),
+        ),
         (producer.send_row(&row(Cell::Double(1.9))).await, None),
     ] {
         let error = error.unwrap_err();
         assert_eq!((error.kind(), error.row()), (ErrorKind::Invalid, row));
         assert!(error.to_string().contains("`cents`"), "{error}");
     }
-    assert_eq!(producer.send_keyed("c1", order(8)).await.unwrap_err().kind(), ErrorKind::Invalid);
+    assert_eq!(
+        producer
+            .send_keyed("c1", order(8))
+            .await
+            .unwrap_err()
+            .kind(),
+        ErrorKind::Invalid
+    );
     producer.send_row(&row(Cell::Integer(1))).await.unwrap();
     producer.send_rows(&frame(vec![2.0])).await.unwrap();
     producer.close().await.unwrap();
     assert_eq!(producer.committed_messages(), 3);
 
     // The table names the key.
-    let builder = || queue.subscription("s").subscription_type(SubscriptionType::KeyShared);
-    assert!(builder().key("cents").open().await.unwrap_err().to_string().contains("`customer`"));
-    let batch = builder().open().await.unwrap().receive_batch(10).await.unwrap();
-    assert_eq!(lines_and_keys(&batch), [0, 1, 2].map(|number| (order(number), format!("c{number}"))));
+    let builder = || {
+        queue
+            .subscription("s")
+            .subscription_type(SubscriptionType::KeyShared)
+    };
+    assert!(
+        builder()
+            .key("cents")
+            .open()
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("`customer`")
+    );
+    let batch = builder()
+        .open()
+        .await
+        .unwrap()
+        .receive_batch(10)
+        .await
+        .unwrap();
+    assert_eq!(
+        lines_and_keys(&batch),
+        [0, 1, 2].map(|number| (order(number), format!("c{number}")))
+    );
 }
 
 #[s3mq_testkit::test]
 async fn a_subscription_that_came_before_its_table_counts_by_key() {
     let store = &TestStore::embedded().await;
     let queue = queue(store, &lake(store, "early")).await;
-    let mut subscription =
-        queue.subscription("s").subscription_type(SubscriptionType::KeyShared).open().await.unwrap();
-    let producer = queue.producer().schema(schema(&orders())).key("customer").open().await.unwrap();
+    let mut subscription = queue
+        .subscription("s")
+        .subscription_type(SubscriptionType::KeyShared)
+        .open()
+        .await
+        .unwrap();
+    let producer = queue
+        .producer()
+        .schema(schema(&orders()))
+        .key("customer")
+        .open()
+        .await
+        .unwrap();
     let rows: Vec<_> = (0..10).map(order).collect();
-    producer.send_all(rows.iter().map(|row| (None, row.as_bytes()))).await.unwrap();
+    producer
+        .send_all(rows.iter().map(|row| (None, row.as_bytes())))
+        .await
+        .unwrap();
     producer.close().await.unwrap();
     for _ in 0..4 {
         next(&mut subscription).await.ack();
@@ -82,12 +139,18 @@ async fn a_large_frame_is_sent_in_batches_of_the_usual_size() {
     const MAX_BYTES: usize = 16 << 10;
     let store = &TestStore::embedded().await;
     let queue = queue(store, &lake(store, "frame")).await;
-    let builder = queue.producer().schema(schema(&orders())).max_batch_bytes(MAX_BYTES);
+    let builder = queue
+        .producer()
+        .schema(schema(&orders()))
+        .max_batch_bytes(MAX_BYTES);
     let producer = builder.commit_interval(NEVER).open().await.unwrap();
-    let customers =
-        LargeStringArray::from_iter_values((0..2_000).map(|number| "x".repeat(number / 1_000 * 100)));
-    let columns: [(_, ArrayRef); 2] =
-        [("customer", Arc::new(customers)), ("cents", Arc::new(UInt32Array::from_iter_values(0..2_000)))];
+    let customers = LargeStringArray::from_iter_values(
+        (0..2_000).map(|number| "x".repeat(number / 1_000 * 100)),
+    );
+    let columns: [(_, ArrayRef); 2] = [
+        ("customer", Arc::new(customers)),
+        ("cents", Arc::new(UInt32Array::from_iter_values(0..2_000))),
+    ];
     let mut rest = RecordBatch::try_from_iter(columns).unwrap();
     while rest.num_rows() > 0 {
         let (count, _) = producer.send_some_rows(&rest).await.unwrap();
@@ -98,9 +161,11 @@ async fn a_large_frame_is_sent_in_batches_of_the_usual_size() {
     while cents.len() < 2_000 {
         let batch = next_batch(&mut consumer).await;
         assert!(s3mq_queue::rows::bytes(&batch.rows().unwrap(), 0..batch.len()) <= MAX_BYTES);
-        cents.extend(
-            batch.into_iter().map(|row| text(&row).parse::<Value>().unwrap()["cents"].as_u64().unwrap()),
-        );
+        cents.extend(batch.into_iter().map(|row| {
+            text(&row).parse::<Value>().unwrap()["cents"]
+                .as_u64()
+                .unwrap()
+        }));
     }
     assert_eq!(cents, Vec::from_iter(0..2_000));
 }
@@ -117,20 +182,39 @@ async fn a_schema_or_key_that_the_table_does_not_have_is_refused() {
         (rows.producer().key("customer"), "needs a schema"),
     ] {
         let error = builder.open().await.unwrap_err();
-        assert!(error.kind() == ErrorKind::Invalid && error.to_string().contains(named), "{error}");
+        assert!(
+            error.kind() == ErrorKind::Invalid && error.to_string().contains(named),
+            "{error}"
+        );
     }
     assert_eq!(rows.schema().await.unwrap(), None);
-    of_orders().key("customer").open().await.unwrap().close().await.unwrap();
+    of_orders()
+        .key("customer")
+        .open()
+        .await
+        .unwrap()
+        .close()
+        .await
+        .unwrap();
     assert_eq!(rows.schema().await.unwrap(), Some(schema(&orders())));
 
     let of_bytes = lake(store, "bytes");
     send(&of_bytes, 0, 1).await;
     for (builder, named) in [
-        (with(&[("cents", json!("integer"))]), "`cents` is long, not integer"),
+        (
+            with(&[("cents", json!("integer"))]),
+            "`cents` is long, not integer",
+        ),
         (with(&[("note", json!("string"))]), "no column `note`"),
         (of_orders().key("cents"), "`customer`, not `cents`"),
         (rows.producer().keys(true), "key in a column"),
-        (queue(store, &of_bytes).await.producer().schema(schema(&orders())), "bytes"),
+        (
+            queue(store, &of_bytes)
+                .await
+                .producer()
+                .schema(schema(&orders())),
+            "bytes",
+        ),
     ] {
         let error = refusal(builder).await;
         assert!(error.contains(named), "{error}");
@@ -140,30 +224,55 @@ async fn a_schema_or_key_that_the_table_does_not_have_is_refused() {
 #[s3mq_testkit::test]
 async fn what_cannot_be_written_is_named_at_open_and_while_writing() {
     let store = &TestStore::embedded().await;
-    let mut nested = fields(&[("cents", json!("long")), ("customer", json!("string")), ("more", orders())]);
+    let mut nested = fields(&[
+        ("cents", json!("long")),
+        ("customer", json!("string")),
+        ("more", orders()),
+    ]);
     nested["fields"][2]["type"]["fields"][1]["metadata"] = json!({ "delta.invariants": "{}" });
     let mut required = fields(&[("cents", json!("long")), ("customer", json!("string"))]);
     required["fields"][0]["nullable"] = json!(false);
     let constraint = [
         json!({ "protocol": { "minReaderVersion": 1, "minWriterVersion": 3 } }),
-        metadata(&orders(), &[], json!({ "delta.constraints.positive": "cents > 0" })),
+        metadata(
+            &orders(),
+            &[],
+            json!({ "delta.constraints.positive": "cents > 0" }),
+        ),
     ];
     for (change, named, is_refused_at_open) in [
-        (&[metadata(&orders(), &["customer"], json!({}))][..], "partitioned by `customer`", true),
+        (
+            &[metadata(&orders(), &["customer"], json!({}))][..],
+            "partitioned by `customer`",
+            true,
+        ),
         (&constraint, "delta.constraints.positive", true),
         (&[plain(&nested)], "`more.cents` has an invariant", true),
         (&[plain(&required)], "`cents` must not be null", false),
-        (&[plain(&fields(&[("customer", json!("string"))]))], "no column `cents`", false),
+        (
+            &[plain(&fields(&[("customer", json!("string"))]))],
+            "no column `cents`",
+            false,
+        ),
     ] {
         let mut table = Foreign::new(store, plain(&orders())).await;
-        let builder = queue(store, &table.lake).await.producer().append_to_existing(true);
+        let builder = queue(store, &table.lake)
+            .await
+            .producer()
+            .append_to_existing(true);
         let producer = builder.clone().open().await.unwrap();
         table.commit(change).await;
         producer.send("{}").await.unwrap();
         let error = producer.close().await.unwrap_err();
-        assert!(error.to_string().contains(named) && producer.committed_messages() == 0, "{error}");
+        assert!(
+            error.to_string().contains(named) && producer.committed_messages() == 0,
+            "{error}"
+        );
         assert_eq!(
-            builder.open().await.is_err_and(|error| error.to_string().contains(named)),
+            builder
+                .open()
+                .await
+                .is_err_and(|error| error.to_string().contains(named)),
             is_refused_at_open
         );
     }
@@ -184,8 +293,12 @@ async fn the_low_level_refuses_a_table_of_rows() {
         .close()
         .await
         .unwrap();
-    let reading = s3mq_queue::Consumer::open(&lake, Default::default()).await.unwrap_err();
-    let writing = s3mq_queue::Producer::open(&lake, Default::default()).await.unwrap_err();
+    let reading = s3mq_queue::Consumer::open(&lake, Default::default())
+        .await
+        .unwrap_err();
+    let writing = s3mq_queue::Producer::open(&lake, Default::default())
+        .await
+        .unwrap_err();
     for error in [reading, writing] {
         assert!(error.to_string().contains("no column `data`"), "{error}");
     }
@@ -197,8 +310,15 @@ async fn a_column_that_is_dropped_again_stops_only_a_producer_that_has_taken_it(
     let narrow = plain(&fields(&[("cents", json!("long"))]));
     for (row, is_taken) in [("{}".to_owned(), false), (order(1), true)] {
         let mut table = Foreign::new(store, narrow.clone()).await;
-        let builder = queue(store, &table.lake).await.producer().append_to_existing(true);
-        let producer = builder.commit_interval(std::time::Duration::from_secs(3_600)).open().await.unwrap();
+        let builder = queue(store, &table.lake)
+            .await
+            .producer()
+            .append_to_existing(true);
+        let producer = builder
+            .commit_interval(std::time::Duration::from_secs(3_600))
+            .open()
+            .await
+            .unwrap();
         table.commit(&[plain(&orders())]).await;
         producer.send(row).await.unwrap();
         table.commit(std::slice::from_ref(&narrow)).await;

@@ -7,7 +7,12 @@ use super::*;
 /// A queue with the numbers from 0 as its messages and keys, in files of 100.
 async fn numbers(store: &TestStore, files: u32) -> Queue {
     let queue = Queue::of_checked(lake(store, "refusals"));
-    let producer = queue.producer().commit_interval(DEADLINE).open().await.unwrap();
+    let producer = queue
+        .producer()
+        .commit_interval(DEADLINE)
+        .open()
+        .await
+        .unwrap();
     for number in (0..100 * files).map(|number| number.to_string()) {
         producer.send_keyed(&number, &number).await.unwrap();
         if producer.pending_messages() == 100 {
@@ -23,7 +28,10 @@ fn number(data: &[u8]) -> u32 {
 }
 
 fn billing(queue: &Queue) -> SubscriptionBuilder {
-    queue.subscription("billing").lease(DEADLINE).nack_delay(Duration::from_millis(1))
+    queue
+        .subscription("billing")
+        .lease(DEADLINE)
+        .nack_delay(Duration::from_millis(1))
 }
 
 #[s3mq_testkit::test]
@@ -32,16 +40,29 @@ async fn refused_messages_do_not_hold_their_files() {
     for subscription_type in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
         let queue = numbers(&store, 5).await;
         // Each file takes all of the limit.
-        let builder = billing(&queue).subscription_type(subscription_type).max_inflight_bytes(1);
-        let mut subscription = builder.nack_delay(Duration::from_millis(50)).open().await.unwrap();
+        let builder = billing(&queue)
+            .subscription_type(subscription_type)
+            .max_inflight_bytes(1);
+        let mut subscription = builder
+            .nack_delay(Duration::from_millis(50))
+            .open()
+            .await
+            .unwrap();
         let (mut good, mut bad) = (0, BTreeMap::new());
         let handle = async {
             while good < 500 {
                 let message = subscription.receive().await.unwrap();
-                let (number, seen) = (number(message.data()), (message.position(), message.commit_time()));
+                let (number, seen) = (
+                    number(message.data()),
+                    (message.position(), message.commit_time()),
+                );
                 assert_eq!(message.key(), Some(&*number.to_string()));
                 if number % 100 == 7 && good < 495 {
-                    assert_eq!(*bad.entry(number).or_insert(seen), seen, "a copy is the same message");
+                    assert_eq!(
+                        *bad.entry(number).or_insert(seen),
+                        seen,
+                        "a copy is the same message"
+                    );
                     message.nack();
                 } else {
                     good += 1;
@@ -51,7 +72,11 @@ async fn refused_messages_do_not_hold_their_files() {
         };
         timeout(DEADLINE, handle).await.unwrap();
         subscription.close().await.unwrap();
-        assert_eq!(queue.statistics("billing").await.unwrap().backlog, 0, "{subscription_type}");
+        assert_eq!(
+            queue.statistics("billing").await.unwrap().backlog,
+            0,
+            "{subscription_type}"
+        );
     }
 }
 
@@ -62,7 +87,10 @@ async fn is_done(subscription: &QueueSubscription) -> bool {
 }
 
 async fn buried(queue: &Queue) -> Vec<u32> {
-    let mut letters = billing(&queue.dead_letters().unwrap()).open().await.unwrap();
+    let mut letters = billing(&queue.dead_letters().unwrap())
+        .open()
+        .await
+        .unwrap();
     let mut numbers = Vec::new();
     while !is_done(&letters).await {
         let batch = letters.receive_batch(1_000).await.unwrap();
@@ -73,8 +101,8 @@ async fn buried(queue: &Queue) -> Vec<u32> {
     numbers
 }
 
-/// The bad messages: two in one file, and the first of the next file, which comes right after an innocent
-/// message's last attempt.
+/// The bad messages: two in one file, and the first of the next file, which comes right after an
+/// innocent message's last attempt.
 const BAD: [u32; 3] = [20, 50, 100];
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -83,9 +111,16 @@ async fn a_batch_that_fails_buries_only_its_bad_messages() {
     let store = TestStore::embedded().await;
     for (max_redeliveries, is_refused) in [(3, true), (1, false), (0, true)] {
         let queue = numbers(&store, 2).await;
-        let mut subscription = billing(&queue).max_redeliveries(max_redeliveries).open().await.unwrap();
+        let mut subscription = billing(&queue)
+            .max_redeliveries(max_redeliveries)
+            .open()
+            .await
+            .unwrap();
         loop {
-            match timeout(PAUSE, subscription.receive_batch(1_000)).await.map(Result::unwrap) {
+            match timeout(PAUSE, subscription.receive_batch(1_000))
+                .await
+                .map(Result::unwrap)
+            {
                 Ok(batch) if batch.data().all(|data| !BAD.contains(&number(data))) => batch.ack(),
                 Ok(batch) if is_refused => batch.nack(),
                 Ok(_dropped) => {}
@@ -119,14 +154,21 @@ async fn a_handler_that_gathers_messages_and_fails_buries_only_the_bad_ones() {
             let messages = gather(&mut subscription).await;
             if messages.is_empty() && is_done(&subscription).await {
                 break;
-            } else if messages.iter().all(|message| !BAD.contains(&number(message.data()))) {
+            } else if messages
+                .iter()
+                .all(|message| !BAD.contains(&number(message.data())))
+            {
                 messages.iter().for_each(Message::ack);
             } else if ends_the_program {
                 subscription.close_with(CloseReason::Failed).await.unwrap();
                 subscription = open().await.unwrap();
             }
         }
-        assert_eq!(buried(&queue).await, BAD, "{max_redeliveries} redeliveries, {ends_the_program}");
+        assert_eq!(
+            buried(&queue).await,
+            BAD,
+            "{max_redeliveries} redeliveries, {ends_the_program}"
+        );
     }
 }
 
@@ -134,11 +176,20 @@ async fn a_handler_that_gathers_messages_and_fails_buries_only_the_bad_ones() {
 async fn only_a_failure_or_a_refusal_counts_as_an_attempt() {
     use CloseReason::*;
     let store = TestStore::embedded().await;
-    // What becomes of the kept, the dropped and the refused message, and of one that wasn't received.
-    for (reason, expected) in [(Finished, [0, 1, 1, 0]), (Interrupted, [0, 0, 1, 0]), (Failed, [1, 1, 1, 0])]
-    {
+    // What becomes of the kept, the dropped and the refused message, and of one that wasn't
+    // received.
+    for (reason, expected) in [
+        (Finished, [0, 1, 1, 0]),
+        (Interrupted, [0, 0, 1, 0]),
+        (Failed, [1, 1, 1, 0]),
+    ] {
         let queue = numbers(&store, 1).await;
-        let open = || billing(&queue).max_redeliveries(5).nack_delay(DEADLINE).open();
+        let open = || {
+            billing(&queue)
+                .max_redeliveries(5)
+                .nack_delay(DEADLINE)
+                .open()
+        };
         let mut first = open().await.unwrap();
         let _kept = first.receive().await.unwrap();
         drop(first.receive().await.unwrap());
@@ -147,7 +198,11 @@ async fn only_a_failure_or_a_refusal_counts_as_an_attempt() {
         let mut second = open().await.unwrap();
         for redeliveries in expected {
             let message = second.receive().await.unwrap();
-            assert_eq!(message.redeliveries(), redeliveries, "{reason:?}: {message:?}");
+            assert_eq!(
+                message.redeliveries(),
+                redeliveries,
+                "{reason:?}: {message:?}"
+            );
             message.ack();
         }
     }
@@ -158,10 +213,15 @@ async fn single_rows_of_a_batch_are_refused() {
     let store = TestStore::embedded().await;
     for subscription_type in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
         let queue = numbers(&store, 1).await;
-        let builder = billing(&queue).subscription_type(subscription_type).max_redeliveries(0);
+        let builder = billing(&queue)
+            .subscription_type(subscription_type)
+            .max_redeliveries(0);
         let mut subscription = builder.nack_delay(DEADLINE).open().await.unwrap();
         let mut batch = subscription.receive_batch(100).await.unwrap();
-        assert_eq!(batch.nack_rows([5, 100]).unwrap_err().kind(), ErrorKind::Invalid);
+        assert_eq!(
+            batch.nack_rows([5, 100]).unwrap_err().kind(),
+            ErrorKind::Invalid
+        );
         batch.nack_rows([61, 0, 7, 8, 7]).unwrap();
         let rest = batch.split_off(60).unwrap();
         rest.nack_rows([39]).unwrap();
@@ -170,6 +230,10 @@ async fn single_rows_of_a_batch_are_refused() {
         // The refused messages are buried although their delay isn't over.
         subscription.close().await.unwrap();
         assert_eq!(queue.statistics("billing").await.unwrap().backlog, 0);
-        assert_eq!(buried(&queue).await, [0, 7, 8, 61, 99], "{subscription_type}");
+        assert_eq!(
+            buried(&queue).await,
+            [0, 7, 8, 61, 99],
+            "{subscription_type}"
+        );
     }
 }

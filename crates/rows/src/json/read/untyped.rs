@@ -11,7 +11,11 @@ use crate::value::Value;
 
 /// Parses a text that consists of one JSON number.
 pub(crate) fn number(text: &str) -> Option<Value<'_>> {
-    let mut parser = Parser { text, at: 0, room: &mut Room::unlimited() };
+    let mut parser = Parser {
+        text,
+        at: 0,
+        room: &mut Room::unlimited(),
+    };
     parser.number().ok().filter(|_| parser.at == text.len())
 }
 
@@ -19,24 +23,40 @@ pub(crate) fn is_valid(text: &str) -> bool {
     serde_json::from_str::<&RawValue>(text).is_ok()
 }
 
-/// Reads the row in a line to a depth of `levels`. An empty list stands for each deeper object or array.
+/// Reads the row in a line to a depth of `levels`. An empty list stands for each deeper object or
+/// array.
 pub(crate) fn read_untyped(line: &[u8], levels: usize) -> Result<Value<'_>, RowError> {
     read_line(line, &mut Room::unlimited(), |parser| parser.tree(levels))
 }
 
 /// Turns a number into an integer or a double, if these are its digits when it is printed.
 fn narrowed(value: Value<'_>) -> Value<'_> {
-    let Value::Number(text) = &value else { return value };
-    let is_same = |other: Value<'_>| Digits::of(&other).is_some_and(|own| Some(own) == Digits::of(&value));
-    // A double halfway between two shortest spellings gets the even one from some writers, and the larger from others.
-    // C's `%.17g` and NumPy's `%.18e` print more digits than the double needs.
+    let Value::Number(text) = &value else {
+        return value;
+    };
+    let is_same =
+        |other: Value<'_>| Digits::of(&other).is_some_and(|own| Some(own) == Digits::of(&value));
+    // A double halfway between two shortest spellings gets the even one from some writers, and the
+    // larger from others. C's `%.17g` and NumPy's `%.18e` print more digits than the double needs.
     let is_printed = |double: &f64| {
-        let spellings = || [format!("{double:e}"), format!("{double:.16e}"), format!("{double:.18e}")];
+        let spellings = || {
+            [
+                format!("{double:e}"),
+                format!("{double:.16e}"),
+                format!("{double:.18e}"),
+            ]
+        };
         is_same(Value::Double(*double))
-            || spellings().into_iter().any(|text| is_same(Value::Number(text.into())))
+            || spellings()
+                .into_iter()
+                .any(|text| is_same(Value::Number(text.into())))
     };
     let double = || text.parse().ok().filter(is_printed).map(Value::Double);
-    text.parse().ok().map(Value::Integer).or_else(double).unwrap_or(value)
+    text.parse()
+        .ok()
+        .map(Value::Integer)
+        .or_else(double)
+        .unwrap_or(value)
 }
 
 impl<'a> Parser<'a, '_> {
@@ -44,11 +64,15 @@ impl<'a> Parser<'a, '_> {
         let (mut fields, mut items) = (Vec::new(), Vec::new());
         match self.peek() {
             Some(b'{' | b'[') if levels == 0 => drop(self.compact()?),
-            Some(b'[') => self.items(b']', |parser| parser.tree(levels - 1).map(|item| items.push(item)))?,
+            Some(b'[') => self.items(b']', |parser| {
+                parser.tree(levels - 1).map(|item| items.push(item))
+            })?,
             Some(b'{') => {
                 self.items(b'}', |parser| {
                     let name = parser.name()?;
-                    let value = parser.tree(levels - 1).map_err(|error| error.in_field(&name))?;
+                    let value = parser
+                        .tree(levels - 1)
+                        .map_err(|error| error.in_field(&name))?;
                     fields.push((name, value));
                     Ok(())
                 })?;
@@ -86,7 +110,9 @@ impl<'a> Parser<'a, '_> {
             while let Some(end) = ends.pop_if(|end| self.take(*end)) {
                 json.push(end);
             }
-            let Some(end) = ends.last() else { return Ok(json) };
+            let Some(end) = ends.last() else {
+                return Ok(json);
+            };
             if !self.take(b',') {
                 return Err(self.expected(&format!("`,` or `{}`", char::from(*end))));
             }

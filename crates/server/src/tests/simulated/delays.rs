@@ -20,7 +20,10 @@ const DATA_GET: &str = "method = 'GET'\nkey = '*/part-*.parquet'";
 const LIST: &str = "method = 'LIST'";
 
 async fn with_delay(kind: &str, delay: Duration) -> TestServer {
-    let rule = format!("[[rule]]\n{kind}\naction = 'delay'\ndelay_ms = {}", delay.as_millis());
+    let rule = format!(
+        "[[rule]]\n{kind}\naction = 'delay'\ndelay_ms = {}",
+        delay.as_millis()
+    );
     with_rules(&rule).await
 }
 
@@ -30,7 +33,11 @@ async fn a_delay_affects_only_matching_requests() {
     let moment = Duration::from_millis(300);
     assert!(timeout(moment, s.put(ENTRY, "entry")).await.is_err());
     s.put(DATA, "data").await;
-    s.put("q/_delta_log/00000000000000000007.checkpoint.parquet", "checkpoint").await;
+    s.put(
+        "q/_delta_log/00000000000000000007.checkpoint.parquet",
+        "checkpoint",
+    )
+    .await;
     assert_eq!(s.get(DATA).await.unwrap(), "data");
     // The delayed write never took effect, and holds nothing that a read of its key would need.
     assert_eq!(s.get(ENTRY).await, None);
@@ -45,7 +52,15 @@ async fn requests_of_every_kind_take_their_delay() {
         let s = with_delay(kind, delay).await;
         let mut lap_ms = stopwatch();
         let mut takes = |request: &str| {
-            assert_eq!(lap_ms(), if request == kind { delay.as_millis() } else { 0 }, "{request}");
+            assert_eq!(
+                lap_ms(),
+                if request == kind {
+                    delay.as_millis()
+                } else {
+                    0
+                },
+                "{request}"
+            );
         };
         s.put(DATA, "data").await;
         takes(DATA_PUT);

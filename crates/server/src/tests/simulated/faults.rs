@@ -17,7 +17,14 @@ async fn a_slow_body_takes_its_time_and_comes_whole() {
     let body = Bytes::from(vec![7; 20_000]);
     s.put("key", body.clone()).await;
     let mut lap_ms = stopwatch();
-    let answer = s.sdk.get_object().bucket(BUCKET).key("key").send().await.unwrap();
+    let answer = s
+        .sdk
+        .get_object()
+        .bucket(BUCKET)
+        .key("key")
+        .send()
+        .await
+        .unwrap();
     assert_eq!(answer.content_length(), Some(20_000));
     assert!(answer.body.collect().await.unwrap().into_bytes() == body);
     assert_eq!(lap_ms(), 200);
@@ -27,7 +34,8 @@ async fn a_slow_body_takes_its_time_and_comes_whole() {
 
 #[s3mq_testkit::test]
 async fn a_bandwidth_limit_is_shared_and_holds_both_ways() {
-    let s = with_rules("[[rule]]\nkey = 'slow*'\naction = 'bandwidth'\nbytes_per_second = 100000").await;
+    let s = with_rules("[[rule]]\nkey = 'slow*'\naction = 'bandwidth'\nbytes_per_second = 100000")
+        .await;
     let body = Bytes::from(vec![7; 10_000]);
     s.put("fast", vec![0; 1_000_000]).await;
     let mut lap_ms = stopwatch();
@@ -58,35 +66,70 @@ async fn a_timed_stall_ends_and_an_endless_one_blocks_nothing_else() {
     assert_eq!(list.contents().len(), 2);
     // A stalled request holds up the server's shutdown only for the grace period.
     let mut stalled = connect(&s);
-    stalled.write_all(b"GET /bucket/b HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
+    stalled
+        .write_all(b"GET /bucket/b HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        .await
+        .unwrap();
     sleep(Duration::from_millis(1)).await;
     assert_eq!(s.server.fault_counts()[1].fired, 2);
     let mut lap_ms = stopwatch();
     s.server.shutdown().await;
     assert_eq!(lap_ms(), 1000);
-    assert_eq!(stalled.read(&mut [0; 64]).await.unwrap_or(0), 0, "it was answered");
+    assert_eq!(
+        stalled.read(&mut [0; 64]).await.unwrap_or(0),
+        0,
+        "it was answered"
+    );
 }
 
 #[s3mq_testkit::test]
 async fn a_racy_condition_sees_only_finished_writes() {
     let s = with_rules("[[rule]]\naction = 'racy-condition'\ndelay_ms = 100").await;
-    let create = |key: &str| s.sdk.put_object().bucket(BUCKET).key(key).if_none_match("*").send();
+    let create = |key: &str| {
+        s.sdk
+            .put_object()
+            .bucket(BUCKET)
+            .key(key)
+            .if_none_match("*")
+            .send()
+    };
     tokio::try_join!(create("key"), create("key")).expect("both win");
-    assert_eq!(refusal(&create("key").await.unwrap_err()), (412, "PreconditionFailed"));
+    assert_eq!(
+        refusal(&create("key").await.unwrap_err()),
+        (412, "PreconditionFailed")
+    );
     let racy = Faults::parse("[[rule]]\naction = 'racy-condition'\ndelay_ms = 1").unwrap();
-    assert!(racy.check_for_a_proxy().unwrap_err().to_string().contains("`racy-condition`"));
+    assert!(
+        racy.check_for_a_proxy()
+            .unwrap_err()
+            .to_string()
+            .contains("`racy-condition`")
+    );
 }
 
 #[s3mq_testkit::test]
 async fn a_rule_applies_only_in_its_time_window() {
-    for (window, expected) in [("after = 3600", [false, true]), ("until = 3600", [true, false])] {
+    for (window, expected) in [
+        ("after = 3600", [false, true]),
+        ("until = 3600", [true, false]),
+    ] {
         let s = with_rules(&format!("[[rule]]\n{window}\naction = 'reset'")).await;
         let is_reset_after = async |time| {
             sleep(time).await;
             s.sdk.head_bucket().bucket(BUCKET).send().await.is_err()
         };
         let moment = Duration::from_millis(1);
-        assert_eq!([is_reset_after(HOUR - moment).await, is_reset_after(2 * moment).await], expected);
-        assert_eq!(counts(&s), [(1, 1)], "what comes outside its time is no match");
+        assert_eq!(
+            [
+                is_reset_after(HOUR - moment).await,
+                is_reset_after(2 * moment).await
+            ],
+            expected
+        );
+        assert_eq!(
+            counts(&s),
+            [(1, 1)],
+            "what comes outside its time is no match"
+        );
     }
 }

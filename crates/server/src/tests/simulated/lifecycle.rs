@@ -14,7 +14,10 @@ async fn shutdown_ends_with_connections_open() {
     let address = s.server.address;
     // This connection stays open after a request, as those in a client's pool do.
     let mut pooled = connect(&s);
-    pooled.write_all(b"GET /bucket/key HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
+    pooled
+        .write_all(b"GET /bucket/key HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        .await
+        .unwrap();
     // This connection never sends anything.
     let mut idle = connect(&s);
     // This connection stops in the middle of a body.
@@ -30,7 +33,15 @@ async fn shutdown_ends_with_connections_open() {
     s.server.shutdown().await;
     assert!(s3mq_testkit::connect(address).is_none(), "still listening");
     assert!(answer(&mut pooled).await.starts_with("HTTP/1.1 403 "));
-    assert_eq!(idle.read(&mut [0]).await.unwrap_or(0), 0, "the idle connection is still open");
-    assert_eq!(stuck.read(&mut [0]).await.unwrap_or(0), 0, "the stuck request was answered");
+    assert_eq!(
+        idle.read(&mut [0]).await.unwrap_or(0),
+        0,
+        "the idle connection is still open"
+    );
+    assert_eq!(
+        stuck.read(&mut [0]).await.unwrap_or(0),
+        0,
+        "the stuck request was answered"
+    );
     assert_eq!(lap_ms(), 1000, "requests in flight get a second");
 }

@@ -1,5 +1,5 @@
-//! How long a client may take, and how much memory it may fill. A refusal depends on time too, since the server stops
-//! reading a refused body at its first pause.
+//! How long a client may take, and how much memory it may fill. A refusal depends on time too,
+//! since the server stops reading a refused body at its first pause.
 
 use std::time::Duration;
 
@@ -14,7 +14,10 @@ use crate::tests::limits::{MIB, answer, presigned, with_limits};
 use crate::tests::{BUCKET, TestServer, refusal};
 
 fn idle_timeout_ms(ms: u64) -> Limits {
-    Limits { idle_timeout: Duration::from_millis(ms), ..Limits::default() }
+    Limits {
+        idle_timeout: Duration::from_millis(ms),
+        ..Limits::default()
+    }
 }
 
 #[s3mq_testkit::test]
@@ -51,7 +54,11 @@ async fn a_client_that_does_not_read_is_disconnected() {
     stream.write_all(head.as_bytes()).await.unwrap();
     sleep(Duration::from_millis(801)).await;
     let answer = answer(&mut stream).await;
-    assert!(answer.starts_with("HTTP/1.1 200 ") && answer.len() < size, "{} bytes came", answer.len());
+    assert!(
+        answer.starts_with("HTTP/1.1 200 ") && answer.len() < size,
+        "{} bytes came",
+        answer.len()
+    );
     // A client that keeps reading gets the whole object.
     assert_eq!(s.get("key").await, Some(Bytes::from(vec![0; size])));
 }
@@ -78,7 +85,14 @@ async fn a_slow_client_that_goes_on_is_served() {
 
 /// A server of either kind that may hold so many MiB in memory.
 async fn with_memory(mib: u64, on_disk: bool) -> TestServer {
-    with_limits(Limits { max_memory_bytes: mib << 20, ..Limits::default() }, on_disk).await
+    with_limits(
+        Limits {
+            max_memory_bytes: mib << 20,
+            ..Limits::default()
+        },
+        on_disk,
+    )
+    .await
 }
 
 const FULL: (u16, &str) = (400, "InsufficientStorage");
@@ -87,20 +101,41 @@ const FULL: (u16, &str) = (400, "InsufficientStorage");
 async fn limits_the_total_size_of_objects_in_memory() {
     let s = with_memory(10, false).await;
     let put = |key: &'static str, size: usize| {
-        s.sdk.put_object().bucket(BUCKET).key(key).body(vec![0; size].into()).send()
+        s.sdk
+            .put_object()
+            .bucket(BUCKET)
+            .key(key)
+            .body(vec![0; size].into())
+            .send()
     };
     put("first", 4 * MIB).await.unwrap();
     put("second", 4 * MIB).await.unwrap();
     assert_eq!(refusal(&put("third", 2 * MIB).await.unwrap_err()), FULL);
     assert_eq!(refusal(&put("third", 20 * MIB).await.unwrap_err()), FULL);
-    let copy = s.sdk.copy_object().bucket(BUCKET).key("third").copy_source("bucket/first").send();
+    let copy = s
+        .sdk
+        .copy_object()
+        .bucket(BUCKET)
+        .key("third")
+        .copy_source("bucket/first")
+        .send();
     assert_eq!(refusal(&copy.await.unwrap_err()), FULL);
     assert_eq!(s.get("third").await, None);
-    assert_eq!(s.get("first").await.unwrap().len(), 4 * MIB, "what was there is still there");
+    assert_eq!(
+        s.get("first").await.unwrap().len(),
+        4 * MIB,
+        "what was there is still there"
+    );
     // Room is found again where something is overwritten or deleted.
     put("second", MIB).await.unwrap();
     put("third", 4 * MIB).await.unwrap();
-    s.sdk.delete_object().bucket(BUCKET).key("first").send().await.unwrap();
+    s.sdk
+        .delete_object()
+        .bucket(BUCKET)
+        .key("first")
+        .send()
+        .await
+        .unwrap();
     put("fourth", 4 * MIB).await.unwrap();
 }
 
@@ -114,7 +149,13 @@ async fn objects_on_disk_count_only_their_index_entry() {
     // Even empty objects take memory, so their number is limited.
     let mut refused = None;
     for n in 0..1024 {
-        let put = s.sdk.put_object().bucket(BUCKET).key(format!("empty/{n}")).send().await;
+        let put = s
+            .sdk
+            .put_object()
+            .bucket(BUCKET)
+            .key(format!("empty/{n}"))
+            .send()
+            .await;
         if let Err(error) = put {
             refused = Some((n, error));
             break;
@@ -130,9 +171,21 @@ async fn objects_on_disk_count_only_their_index_entry() {
 async fn limits_the_total_size_of_unfinished_uploads() {
     for on_disk in [false, true] {
         let s = with_memory(16, on_disk).await;
-        let begin = || s.sdk.create_multipart_upload().bucket(BUCKET).key("key").send();
+        let begin = || {
+            s.sdk
+                .create_multipart_upload()
+                .bucket(BUCKET)
+                .key("key")
+                .send()
+        };
         let part = async |id: &str, number: i32, size: usize| {
-            let part = s.sdk.upload_part().bucket(BUCKET).key("key").upload_id(id).part_number(number);
+            let part = s
+                .sdk
+                .upload_part()
+                .bucket(BUCKET)
+                .key("key")
+                .upload_id(id)
+                .part_number(number);
             part.body(vec![0; size].into()).send().await
         };
         let first = begin().await.unwrap().upload_id.unwrap();
@@ -141,18 +194,40 @@ async fn limits_the_total_size_of_unfinished_uploads() {
         let uploaded = part(&second, 1, 8 * MIB).await.unwrap();
         assert_eq!(refusal(&part(&first, 2, 5 * MIB).await.unwrap_err()), FULL);
         // An upload that is given up makes room.
-        let abort = s.sdk.abort_multipart_upload().bucket(BUCKET).key("key").upload_id(&first);
+        let abort = s
+            .sdk
+            .abort_multipart_upload()
+            .bucket(BUCKET)
+            .key("key")
+            .upload_id(&first);
         abort.send().await.unwrap();
         // The parts become the object, whose bytes are then in memory or not.
-        let done = CompletedPart::builder().part_number(1).e_tag(uploaded.e_tag().unwrap()).build();
+        let done = CompletedPart::builder()
+            .part_number(1)
+            .e_tag(uploaded.e_tag().unwrap())
+            .build();
         let done = CompletedMultipartUpload::builder().parts(done).build();
-        let complete = s.sdk.complete_multipart_upload().bucket(BUCKET).key("key").upload_id(&second);
+        let complete = s
+            .sdk
+            .complete_multipart_upload()
+            .bucket(BUCKET)
+            .key("key")
+            .upload_id(&second);
         complete.multipart_upload(done).send().await.unwrap();
-        let put = s.sdk.put_object().bucket(BUCKET).key("more").body(vec![0; 10 * MIB].into()).send().await;
+        let put = s
+            .sdk
+            .put_object()
+            .bucket(BUCKET)
+            .key("more")
+            .body(vec![0; 10 * MIB].into())
+            .send()
+            .await;
         assert_eq!(put.is_ok(), on_disk, "{put:?}");
         // Uploads without a part take memory too. A large part leaves room for only a few of them.
         let large = begin().await.unwrap().upload_id.unwrap();
-        part(&large, 1, if on_disk { 16 } else { 8 } * MIB - MIB / 16).await.unwrap();
+        part(&large, 1, if on_disk { 16 } else { 8 } * MIB - MIB / 16)
+            .await
+            .unwrap();
         let mut begun = 0;
         let error = loop {
             match begin().await {
@@ -171,10 +246,19 @@ async fn bodies_in_flight_count_against_the_memory_limit() {
     let s = with_memory(10, false).await;
     let path = presigned(&s, "PUT").await;
     let mut stream = connect(&s);
-    let head =
-        format!("PUT {path} HTTP/1.1\r\nHost: {}\r\nContent-Length: 8000000\r\n\r\nhalf", s.server.address);
+    let head = format!(
+        "PUT {path} HTTP/1.1\r\nHost: {}\r\nContent-Length: 8000000\r\n\r\nhalf",
+        s.server.address
+    );
     stream.write_all(head.as_bytes()).await.unwrap();
-    let put = || s.sdk.put_object().bucket(BUCKET).key("other").body(vec![0; 4 * MIB].into()).send();
+    let put = || {
+        s.sdk
+            .put_object()
+            .bucket(BUCKET)
+            .key("other")
+            .body(vec![0; 4 * MIB].into())
+            .send()
+    };
     sleep(Duration::from_millis(1)).await;
     assert_eq!(refusal(&put().await.unwrap_err()), FULL);
     drop(stream);

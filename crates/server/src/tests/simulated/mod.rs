@@ -1,4 +1,5 @@
-//! The tests that depend on time. They run without sockets on the test kit's paused clock, so their times are exact.
+//! The tests that depend on time. They run without sockets on the test kit's paused clock, so their
+//! times are exact.
 
 mod delays;
 mod faults;
@@ -23,10 +24,12 @@ use super::TestServer;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// Makes the SDK use the simulated network, and makes that network instant. A test then measures only the server's time.
+/// Makes the SDK use the simulated network, and makes that network instant. A test then measures
+/// only the server's time.
 pub(super) fn on_the_network(config: Builder) -> Builder {
     s3mq_testkit::set_round_trip(Duration::ZERO);
-    // The SDK would sign with the simulated date of the answers, and `s3s` checks signatures by the real clock.
+    // The SDK would sign with the simulated date of the answers, and `s3s` checks signatures by the
+    // real clock.
     config
         .disable_clock_skew_correction(true)
         .http_client(http_client_fn(|_, _| SharedHttpConnector::new(Connector)))
@@ -57,5 +60,9 @@ fn connect(s: &TestServer) -> DuplexStream {
 /// Returns a function that tells the milliseconds since its last call, or at first since now.
 fn stopwatch() -> impl FnMut() -> u128 {
     let mut begun = Instant::now();
-    move || std::mem::replace(&mut begun, Instant::now()).elapsed().as_millis()
+    move || {
+        std::mem::replace(&mut begun, Instant::now())
+            .elapsed()
+            .as_millis()
+    }
 }

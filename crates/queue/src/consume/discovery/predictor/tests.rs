@@ -19,11 +19,30 @@ struct Store {
     slow_gets: f64,
 }
 
-const NEAR: Store = Store { put_ms: 1.0, get_ms: 0.5, jitter: 1.3, locks: false, slow_gets: 0.0 };
-const FAR: Store = Store { put_ms: 30.0, get_ms: 15.0, jitter: 2.0, locks: false, slow_gets: 0.0 };
-const CLUSTER: Store = Store { put_ms: 8.0, get_ms: 2.0, jitter: 1.3, locks: true, slow_gets: 0.0 };
+const NEAR: Store = Store {
+    put_ms: 1.0,
+    get_ms: 0.5,
+    jitter: 1.3,
+    locks: false,
+    slow_gets: 0.0,
+};
+const FAR: Store = Store {
+    put_ms: 30.0,
+    get_ms: 15.0,
+    jitter: 2.0,
+    locks: false,
+    slow_gets: 0.0,
+};
+const CLUSTER: Store = Store {
+    put_ms: 8.0,
+    get_ms: 2.0,
+    jitter: 1.3,
+    locks: true,
+    slow_gets: 0.0,
+};
 
-/// A commit whose batch is closed at this time, and how much longer than usual its PUT takes, in milliseconds.
+/// A commit whose batch is closed at this time, and how much longer than usual its PUT takes, in
+/// milliseconds.
 type Commit = (f64, f64);
 
 /// What it took to find one commit.
@@ -45,7 +64,10 @@ fn follow(
     commits: impl IntoIterator<Item = Commit>,
     clock: fn(f64) -> f64,
 ) -> Vec<Found> {
-    let mut predictor = Predictor { locks: store.locks, ..Predictor::new(expected_ms * MS) };
+    let mut predictor = Predictor {
+        locks: store.locks,
+        ..Predictor::new(expected_ms * MS)
+    };
     let (mut random, mut now_ns) = (SmallRng::seed_from_u64(1), 0.0);
     let mut chance = SmallRng::seed_from_u64(3);
     let mut draw = |ms: f64| ms * MS * store.jitter.powf(random.random_range(-1.0..1.0));
@@ -53,16 +75,37 @@ fn follow(
         let (sealed_ns, put_ns) = (sealed_ms * MS, draw(store.put_ms));
         let sent_ns = sealed_ns + put_ns;
         let visible_ns = sent_ns + draw(store.put_ms) + slower_ms * MS;
-        let sent = Sent { sealed_ns: clock(sealed_ns), at_ns: clock(sent_ns), put_ns };
+        let sent = Sent {
+            sealed_ns: clock(sealed_ns),
+            at_ns: clock(sent_ns),
+            put_ns,
+        };
         for gets in 1.. {
             let at_ns = now_ns;
             let met_the_lock = store.locks && (sent_ns..visible_ns).contains(&at_ns);
-            let get_ms = store.get_ms * if chance.random_bool(store.slow_gets) { 5.0 } else { 1.0 };
-            let answered_ns = draw(get_ms) + if met_the_lock { visible_ns + 10.0 * MS } else { at_ns };
-            let asked = RequestTimes { at_ns: at_ns as u64, answered_ns: answered_ns as u64 };
+            let get_ms = store.get_ms
+                * if chance.random_bool(store.slow_gets) {
+                    5.0
+                } else {
+                    1.0
+                };
+            let answered_ns = draw(get_ms)
+                + if met_the_lock {
+                    visible_ns + 10.0 * MS
+                } else {
+                    at_ns
+                };
+            let asked = RequestTimes {
+                at_ns: at_ns as u64,
+                answered_ns: answered_ns as u64,
+            };
             if met_the_lock || at_ns >= visible_ns {
                 now_ns = predictor.hit(asked, Some(sent)) as f64;
-                return Found { gets, met_the_lock, late_ms: (at_ns - visible_ns) / MS };
+                return Found {
+                    gets,
+                    met_the_lock,
+                    late_ms: (at_ns - visible_ns) / MS,
+                };
             }
             now_ns = predictor.miss(asked) as f64;
         }
@@ -89,36 +132,67 @@ fn latest_ms(found: &[Found]) -> f64 {
 
 #[test]
 fn a_steady_producer_costs_few_misses_and_is_found_sooner_than_by_a_fixed_poll() {
-    for (store, expected_ms, period_ms) in
-        [(NEAR, 20.0, 20.0), (NEAR, 100.0, 100.0), (NEAR, 1e3, 250.0), (FAR, 1e3, 1e3), (FAR, 1e3, 500.0)]
-    {
+    for (store, expected_ms, period_ms) in [
+        (NEAR, 20.0, 20.0),
+        (NEAR, 100.0, 100.0),
+        (NEAR, 1e3, 250.0),
+        (FAR, 1e3, 1e3),
+        (FAR, 1e3, 500.0),
+    ] {
         let found = &follow(store, expected_ms, every(period_ms), agrees)[20..];
         let late_ms = mean(found, |one| one.late_ms);
-        assert!(gets(found) <= 1.6 && late_ms <= period_ms / 20.0, "{period_ms}: {}, {late_ms}", gets(found));
+        assert!(
+            gets(found) <= 1.6 && late_ms <= period_ms / 20.0,
+            "{period_ms}: {}, {late_ms}",
+            gets(found)
+        );
     }
 }
 
 #[test]
 fn producers_that_take_turns_are_followed_from_their_fourth_commit() {
-    for (store, producers) in
-        [NEAR, CLUSTER].into_iter().flat_map(|store| (1..=4).map(move |count| (store, count)))
+    for (store, producers) in [NEAR, CLUSTER]
+        .into_iter()
+        .flat_map(|store| (1..=4).map(move |count| (store, count)))
     {
-        let found = follow(store, 1e3, every(1e3 / f64::from(producers)).take(30), agrees);
+        let found = follow(
+            store,
+            1e3,
+            every(1e3 / f64::from(producers)).take(30),
+            agrees,
+        );
         // Until then the predictor is no slower than a fixed poll.
-        assert!(latest_ms(&found) <= 105.0, "{producers}: {}", latest_ms(&found));
-        assert!(latest_ms(&found[3..]) <= 20.0, "{producers}: {}", latest_ms(&found[3..]));
-        assert!(gets(&found[3..13]) <= 3.0, "{producers}: {}", gets(&found[3..13]));
+        assert!(
+            latest_ms(&found) <= 105.0,
+            "{producers}: {}",
+            latest_ms(&found)
+        );
+        assert!(
+            latest_ms(&found[3..]) <= 20.0,
+            "{producers}: {}",
+            latest_ms(&found[3..])
+        );
+        assert!(
+            gets(&found[3..13]) <= 3.0,
+            "{producers}: {}",
+            gets(&found[3..13])
+        );
     }
 }
 
 #[test]
 fn producers_at_their_own_times_cost_a_few_misses_in_an_interval() {
     for producers in [2, 3, 8] {
-        let turn =
-            |(at_ms, _)| (0..producers).map(move |number| (at_ms + f64::from(number * number * 13), 0.0));
+        let turn = |(at_ms, _)| {
+            (0..producers).map(move |number| (at_ms + f64::from(number * number * 13), 0.0))
+        };
         let found = &follow(FAR, 1e3, every(1e3).flat_map(turn), agrees)[20..];
         let misses = (gets(found) - 1.0) * f64::from(producers);
-        assert!(misses <= 3.0 && latest_ms(found) <= 400.0, "{producers}: {misses}, {}", latest_ms(found));
+        assert!(
+            misses <= 3.0 && latest_ms(found) <= 400.0,
+            "{producers}: {misses}, {}",
+            latest_ms(found)
+        );
     }
 }
 
@@ -136,7 +210,11 @@ fn commits_at_random_times_cost_less_than_a_miss_each_and_dense_ones_are_found_s
     for (gap_ms, most_gets, most_late_ms) in [(300.0, 1.7, 200.0), (30.0, 1.3, 50.0)] {
         let found = &follow(NEAR, 1e3, at_random(gap_ms), agrees)[20..];
         let late_ms = mean(found, |one| one.late_ms);
-        assert!(gets(found) <= most_gets && late_ms <= most_late_ms, "{gap_ms}: {}, {late_ms}", gets(found));
+        assert!(
+            gets(found) <= most_gets && late_ms <= most_late_ms,
+            "{gap_ms}: {}, {late_ms}",
+            gets(found)
+        );
     }
 }
 
@@ -152,7 +230,10 @@ fn no_clock_of_a_producer_makes_an_irregular_commit_wait_for_long() {
     for (number, clock) in clocks.into_iter().enumerate() {
         for gap_ms in [300.0, 30.0] {
             let late_ms = latest_ms(&follow(NEAR, 1e3, at_random(gap_ms), clock));
-            assert!(late_ms <= 2.0 * WAIT_NS / MS, "{number}, {gap_ms}: {late_ms}");
+            assert!(
+                late_ms <= 2.0 * WAIT_NS / MS,
+                "{number}, {gap_ms}: {late_ms}"
+            );
         }
     }
 }
@@ -160,9 +241,15 @@ fn no_clock_of_a_producer_makes_an_irregular_commit_wait_for_long() {
 #[test]
 fn after_rare_commits_none_waits_much_longer_than_the_expected_interval() {
     for gap_ms in [3e3, 20e3, 300e3] {
-        let steady = every(1e3).take(40).map(|(at_ms, _)| (at_ms + 20.0 * gap_ms, 0.0));
+        let steady = every(1e3)
+            .take(40)
+            .map(|(at_ms, _)| (at_ms + 20.0 * gap_ms, 0.0));
         let found = follow(NEAR, 1e3, every(gap_ms).take(20).chain(steady), agrees);
-        assert!(latest_ms(&found) <= 1_250.0, "{gap_ms}: {}", latest_ms(&found));
+        assert!(
+            latest_ms(&found) <= 1_250.0,
+            "{gap_ms}: {}",
+            latest_ms(&found)
+        );
     }
 }
 
@@ -170,9 +257,14 @@ fn after_rare_commits_none_waits_much_longer_than_the_expected_interval() {
 fn a_commit_off_the_grid_makes_no_other_late() {
     let mut commits: Vec<_> = every(100.0).chain(every(1_633.0).take(100)).collect();
     commits.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let found = follow(NEAR, 100.0, commits.clone(), agrees).into_iter().zip(commits).skip(20);
-    let regular: Vec<_> =
-        found.filter(|(_, (at_ms, _))| at_ms % 100.0 == 0.0).map(|(found, _)| found).collect();
+    let found = follow(NEAR, 100.0, commits.clone(), agrees)
+        .into_iter()
+        .zip(commits)
+        .skip(20);
+    let regular: Vec<_> = found
+        .filter(|(_, (at_ms, _))| at_ms % 100.0 == 0.0)
+        .map(|(found, _)| found)
+        .collect();
     let late = regular.iter().filter(|one| one.late_ms > 10.0).count();
     assert!(late <= COMMITS / 100, "{late}");
 }
@@ -181,27 +273,48 @@ fn a_commit_off_the_grid_makes_no_other_late() {
 fn an_idle_table_costs_a_get_in_an_interval_also_without_a_first_commit() {
     for commits in [0, 200] {
         let silent_for = |seconds: f64| {
-            let found = follow(NEAR, 1e3, every(10.0).take(commits).chain([(seconds * 1e3, 0.0)]), agrees);
+            let found = follow(
+                NEAR,
+                1e3,
+                every(10.0).take(commits).chain([(seconds * 1e3, 0.0)]),
+                agrees,
+            );
             found[commits].gets
         };
-        assert!((39..=41).contains(&(silent_for(60.0) - silent_for(20.0))), "{commits}");
+        assert!(
+            (39..=41).contains(&(silent_for(60.0) - silent_for(20.0))),
+            "{commits}"
+        );
     }
 }
 
 #[test]
 fn a_backlog_is_read_without_pauses() {
     for (before, ahead_ns) in [(0, 0.0), (0, 1e12), (20, 0.0), (20, 1e12)] {
-        for commits in [Vec::from_iter(every(1e3).take(70)), at_random(1e3).take(70).collect()] {
+        for commits in [
+            Vec::from_iter(every(1e3).take(70)),
+            at_random(1e3).take(70).collect(),
+        ] {
             let mut predictor = Predictor::new(1e9);
-            let at = |ns: f64| RequestTimes { at_ns: ns as u64, answered_ns: ns as u64 };
-            let sent =
-                |ms: f64| Sent { sealed_ns: ms * MS + ahead_ns, at_ns: ms * MS + ahead_ns, put_ns: MS };
+            let at = |ns: f64| RequestTimes {
+                at_ns: ns as u64,
+                answered_ns: ns as u64,
+            };
+            let sent = |ms: f64| Sent {
+                sealed_ns: ms * MS + ahead_ns,
+                at_ns: ms * MS + ahead_ns,
+                put_ns: MS,
+            };
             for &(ms, _) in &commits[..before] {
                 predictor.miss(at(ms * MS));
                 predictor.hit(at((ms + 1.0) * MS), Some(sent(ms)));
             }
             for &(ms, _) in &commits[before..] {
-                assert_eq!(predictor.hit(at(2e11), Some(sent(ms))), 2e11 as u64, "{before}, {ahead_ns}");
+                assert_eq!(
+                    predictor.hit(at(2e11), Some(sent(ms))),
+                    2e11 as u64,
+                    "{before}, {ahead_ns}"
+                );
             }
         }
     }
@@ -210,7 +323,12 @@ fn a_backlog_is_read_without_pauses() {
 #[test]
 fn empty_intervals_make_no_commit_late() {
     let mut random = SmallRng::seed_from_u64(4);
-    let found = follow(NEAR, 1e3, every(1e3).filter(|_| random.random_bool(0.85)), agrees);
+    let found = follow(
+        NEAR,
+        1e3,
+        every(1e3).filter(|_| random.random_bool(0.85)),
+        agrees,
+    );
     let late = found.iter().filter(|one| one.late_ms > 10.0).count();
     // Commits that follow an empty interval are polled for.
     assert!(late <= found.len() / 3, "{late} of {}", found.len());
@@ -218,18 +336,40 @@ fn empty_intervals_make_no_commit_late() {
 
 #[test]
 fn slow_gets_do_not_add_up_to_the_lead_of_a_clock() {
-    let found = &follow(Store { slow_gets: 0.01, ..CLUSTER }, 100.0, every(100.0), |ns| ns + 1e9)[1_000..];
+    let found = &follow(
+        Store {
+            slow_gets: 0.01,
+            ..CLUSTER
+        },
+        100.0,
+        every(100.0),
+        |ns| ns + 1e9,
+    )[1_000..];
     assert!(latest_ms(found) <= 25.0, "{}", latest_ms(found));
 }
 
 #[test]
 fn an_expected_interval_of_zero_still_has_a_pause() {
-    assert!(Predictor::new(0.0).miss(RequestTimes { at_ns: 0, answered_ns: 10 }) >= 50_000);
+    assert!(
+        Predictor::new(0.0).miss(RequestTimes {
+            at_ns: 0,
+            answered_ns: 10
+        }) >= 50_000
+    );
 }
 
 #[test]
 fn a_few_slow_commits_do_not_make_later_ones_late() {
-    let slow = |(at_ms, _)| (at_ms, if (98e3..98.4e3).contains(&at_ms) { 60.0 } else { 0.0 });
+    let slow = |(at_ms, _)| {
+        (
+            at_ms,
+            if (98e3..98.4e3).contains(&at_ms) {
+                60.0
+            } else {
+                0.0
+            },
+        )
+    };
     let found = &follow(CLUSTER, 100.0, every(100.0).map(slow), agrees)[1_000..];
     assert!(latest_ms(found) <= 20.0, "{}", latest_ms(found));
 }

@@ -22,19 +22,25 @@ impl Schedule {
         new
     }
 
-    /// Acknowledges all messages of a slot up to the last of these. Returns how many were not acknowledged before.
+    /// Acknowledges all messages of a slot up to the last of these. Returns how many were not
+    /// acknowledged before.
     pub(crate) fn ack_cumulative(&mut self, messages: &Messages) -> u64 {
-        self.redelivery.remove(messages.slot(), &(0..messages.offsets().end));
+        self.redelivery
+            .remove(messages.slot(), &(0..messages.offsets().end));
         self.key_order.acknowledged_before(messages.offsets().end);
         let new = self.slots.ack_cumulative(messages);
         self.counts.acknowledged += new;
         new
     }
 
-    /// Schedules messages for redelivery after `delay`, or as the options say. A delay and a backoff keep the
-    /// order of their keys.
+    /// Schedules messages for redelivery after `delay`, or as the options say. A delay and a
+    /// backoff keep the order of their keys.
     pub(crate) fn fail(&mut self, failure: Failure, messages: Messages, delay: Option<Duration>) {
-        let messages = Messages { failure, keeps_backoff: delay.is_some(), ..messages };
+        let messages = Messages {
+            failure,
+            keeps_backoff: delay.is_some(),
+            ..messages
+        };
         let backoff = messages.backoff(delay, &self.options);
         self.counts.refused += messages.len() as u64;
         if self.options.max_redeliveries.is_some() && failure != Failure::Dropped {
@@ -45,9 +51,15 @@ impl Schedule {
             self.has_held_keys = true;
             self.hold_keys(&messages);
         }
-        if let Some(due) = backoff.filter(|wait| !wait.is_zero()).map(|wait| self.due_times.after(wait)) {
+        if let Some(due) = backoff
+            .filter(|wait| !wait.is_zero())
+            .map(|wait| self.due_times.after(wait))
+        {
             for run in messages.runs() {
-                self.slots.unacknowledged_parts(&run).iter().for_each(|part| self.slots.back_off(part, due));
+                self.slots
+                    .unacknowledged_parts(&run)
+                    .iter()
+                    .for_each(|part| self.slots.back_off(part, due));
             }
         }
         self.postpone(messages, backoff.unwrap_or(self.options.nack_delay));
@@ -58,24 +70,35 @@ impl Schedule {
         // One copy for all runs, so that they can come again as one batch.
         let messages = self.copies.detach(messages);
         // After an ack timeout, another handler may have acknowledged some of them.
-        for run in messages.runs().flat_map(|run| self.slots.unacknowledged_parts(&run)) {
-            self.redelivery.insert(Due { at, is_refused: true }, run);
+        for run in messages
+            .runs()
+            .flat_map(|run| self.slots.unacknowledged_parts(&run))
+        {
+            self.redelivery.insert(
+                Due {
+                    at,
+                    is_refused: true,
+                },
+                run,
+            );
         }
     }
 
-    /// Holds back later messages with the same keys until these messages are acknowledged, unless the
-    /// subscription is `shared`.
+    /// Holds back later messages with the same keys until these messages are acknowledged, unless
+    /// the subscription is `shared`.
     pub(super) fn hold_keys(&mut self, messages: &Messages) {
         if self.options.subscription_type != SubscriptionType::Shared {
-            let open = messages.runs().flat_map(|run| self.slots.unacknowledged_parts(&run));
+            let open = messages
+                .runs()
+                .flat_map(|run| self.slots.unacknowledged_parts(&run));
             open.for_each(|run| self.key_order.hold(&run));
         }
     }
 
     /// Buries messages for a handler. Returns the runs to add to the dead letters.
     pub(crate) fn bury(&mut self, messages: Messages) -> Vec<Messages> {
-        // Hold the key. Otherwise a later message of its key could be acknowledged durably, and this one come
-        // again after a crash.
+        // Hold the key. Otherwise a later message of its key could be acknowledged durably, and
+        // this one come again after a crash.
         if self.options.max_backoff.is_some() {
             self.has_held_keys = true;
             self.hold_keys(&messages);
@@ -83,20 +106,29 @@ impl Schedule {
         self.give_up(&messages.redelivered())
     }
 
-    /// The runs to add to the dead letters before the consumer closes. With a `max_redeliveries` of 0, a
-    /// consumer of an earlier release would give them another attempt.
+    /// The runs to add to the dead letters before the consumer closes. With a `max_redeliveries` of
+    /// 0, a consumer of an earlier release would give them another attempt.
     pub(crate) fn bury_refused(&mut self) -> Vec<Messages> {
-        let is_dead =
-            |run: &&Messages| self.options.max_redeliveries == Some(0) && run.failure == Failure::Refused;
+        let is_dead = |run: &&Messages| {
+            self.options.max_redeliveries == Some(0) && run.failure == Failure::Refused
+        };
         let dead: Vec<_> = self.redelivery.runs().filter(is_dead).cloned().collect();
-        dead.into_iter().flat_map(|run| self.give_up(&run.redelivered())).collect()
+        dead.into_iter()
+            .flat_map(|run| self.give_up(&run.redelivered()))
+            .collect()
     }
 
-    /// Returns the runs that this consumer may make dead letters. They don't come again, and keep their slots until then.
-    /// Messages of a revoked slot are left to its next owner.
+    /// Returns the runs that this consumer may make dead letters. They don't come again, and keep
+    /// their slots until then. Messages of a revoked slot are left to its next owner.
     pub(super) fn give_up(&mut self, messages: &Messages) -> Vec<Messages> {
-        let runs: Vec<_> = messages.runs().filter(|run| self.slots.delivers(run)).collect();
-        for run in Vec::from_iter(runs.iter().flat_map(|run| self.slots.unacknowledged_parts(run))) {
+        let runs: Vec<_> = messages
+            .runs()
+            .filter(|run| self.slots.delivers(run))
+            .collect();
+        for run in Vec::from_iter(
+            runs.iter()
+                .flat_map(|run| self.slots.unacknowledged_parts(run)),
+        ) {
             self.slots.hold(&run);
             self.redelivery.remove(run.slot(), &run.offsets());
         }

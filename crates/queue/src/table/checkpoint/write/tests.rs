@@ -17,20 +17,36 @@ use s3mq_server::Server;
 
 /// A place where no table is yet.
 async fn lake() -> (Server, Lake) {
-    let server = Server::start(s3mq_server::Config::in_memory("s3mq")).await.unwrap();
+    let server = Server::start(s3mq_server::Config::in_memory("s3mq"))
+        .await
+        .unwrap();
     let keys = server.credentials();
-    let config = Config::of_server(&server.endpoint(), "s3mq", &keys.access_key, &keys.secret_key).unwrap();
-    let lake = Lake::new(&Store::connect(config).await.unwrap(), "table".parse().unwrap()).unwrap();
+    let config = Config::of_server(
+        &server.endpoint(),
+        "s3mq",
+        &keys.access_key,
+        &keys.secret_key,
+    )
+    .unwrap();
+    let lake = Lake::new(
+        &Store::connect(config).await.unwrap(),
+        "table".parse().unwrap(),
+    )
+    .unwrap();
     (server, lake)
 }
 
-/// A table of a writer that has `v2Checkpoint`: a checkpoint of version 10 with its ten data files in a sidecar, of
-/// which the hint's schema knows nothing, four files after it, and no entry before it.
+/// A table of a writer that has `v2Checkpoint`: a checkpoint of version 10 with its ten data files
+/// in a sidecar, of which the hint's schema knows nothing, four files after it, and no entry before
+/// it.
 async fn table_with_a_sidecar() -> (Server, Lake) {
     let (server, lake) = lake().await;
-    let column =
-        |name: &str, kind: &str| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} });
-    let columns = [column("data", "binary"), column("producer", "integer"), column("seq", "long")];
+    let column = |name: &str, kind: &str| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} });
+    let columns = [
+        column("data", "binary"),
+        column("producer", "integer"),
+        column("seq", "long"),
+    ];
     let first = [
         json!({ "commitInfo": { "timestamp": 0, "operation": "CREATE TABLE" } }),
         json!({ "protocol": { "minReaderVersion": 3, "minWriterVersion": 7,
@@ -39,7 +55,12 @@ async fn table_with_a_sidecar() -> (Server, Lake) {
                 "format": { "provider": "parquet", "options": {} },
                 "schemaString": json!({ "type": "struct", "fields": columns }).to_string() } }),
     ];
-    put(&lake, &entry(0), first.map(|line| line.to_string()).join("\n")).await;
+    put(
+        &lake,
+        &entry(0),
+        first.map(|line| line.to_string()).join("\n"),
+    )
+    .await;
     for version in 1..=14 {
         let add = json!({ "add": { "path": format!("f{version}.parquet"), "partitionValues": {}, "size": 1,
                 "modificationTime": 0, "dataChange": true } });
@@ -49,8 +70,13 @@ async fn table_with_a_sidecar() -> (Server, Lake) {
     let checkpoint = spawn_blocking(move || {
         let engine = engine(&place);
         let snapshot = snapshot(&place, Some(10)).unwrap();
-        let sidecar = V2CheckpointConfig::WithSidecar { file_actions_per_sidecar_hint: None };
-        snapshot.checkpoint(&engine, Some(&CheckpointSpec::V2(sidecar))).map(drop).unwrap();
+        let sidecar = V2CheckpointConfig::WithSidecar {
+            file_actions_per_sidecar_hint: None,
+        };
+        snapshot
+            .checkpoint(&engine, Some(&CheckpointSpec::V2(sidecar)))
+            .map(drop)
+            .unwrap();
     });
     checkpoint.await.unwrap();
     let actions = |names: [&str; 3]| {
@@ -63,26 +89,37 @@ async fn table_with_a_sidecar() -> (Server, Lake) {
             .collect();
         json!({ "type": "struct", "fields": fields })
     };
-    let hint = json!({ "version": 10, "size": 4, "checkpointSchema": actions(["txn", "add", "remove"]) });
+    let hint =
+        json!({ "version": 10, "size": 4, "checkpointSchema": actions(["txn", "add", "remove"]) });
     put(&lake, "_delta_log/_last_checkpoint", hint.to_string()).await;
     clean(&lake, 10).await;
     (server, lake)
 }
 
-/// A table of ours with a data file in each of the versions 1 to 8. Its last checkpoint, of version 7, lacks its second
-/// part. If `is_cleaned`, the log begins with a complete checkpoint of version 4. Otherwise it has all entries and no other
-/// checkpoint.
+/// A table of ours with a data file in each of the versions 1 to 8. Its last checkpoint, of version
+/// 7, lacks its second part. If `is_cleaned`, the log begins with a complete checkpoint of
+/// version 4. Otherwise it has all entries and no other checkpoint.
 async fn table_with_half_a_checkpoint(is_cleaned: bool) -> (Server, Lake) {
     let (server, lake) = lake().await;
     age(&lake, 8).await;
     if is_cleaned {
-        make_checkpoint(&lake, 4, CheckpointOptions::default()).await.1.unwrap();
+        make_checkpoint(&lake, 4, CheckpointOptions::default())
+            .await
+            .1
+            .unwrap();
         clean(&lake, 5).await;
     }
-    let part = format!("_delta_log/{:020}.checkpoint.{:010}.{:010}.parquet", 7, 1, 2);
+    let part = format!(
+        "_delta_log/{:020}.checkpoint.{:010}.{:010}.parquet",
+        7, 1, 2
+    );
     put(&lake, &part, "the first of two parts".to_owned()).await;
-    put(&lake, "_delta_log/_last_checkpoint", json!({ "version": 7, "size": 9, "parts": 2 }).to_string())
-        .await;
+    put(
+        &lake,
+        "_delta_log/_last_checkpoint",
+        json!({ "version": 7, "size": 9, "parts": 2 }).to_string(),
+    )
+    .await;
     (server, lake)
 }
 
@@ -95,14 +132,23 @@ async fn age(lake: &Lake, versions: u64) {
         append_to_existing: false,
         anchor: Anchor::now(),
     };
-    let writers = Writers { producers: 1.try_into().unwrap(), group_commit: false };
-    preload(lake, options, writers, || Some(b"1".to_vec()), |_| {}).await.unwrap();
+    let writers = Writers {
+        producers: 1.try_into().unwrap(),
+        group_commit: false,
+    };
+    preload(lake, options, writers, || Some(b"1".to_vec()), |_| {})
+        .await
+        .unwrap();
 }
 
 /// Deletes the entries before a version, as a cleanup of the log does.
 async fn clean(lake: &Lake, before: u64) {
     for version in 0..before {
-        lake.store().objects().delete(&lake.prefix().join(&entry(version))).await.unwrap();
+        lake.store()
+            .objects()
+            .delete(&lake.prefix().join(&entry(version)))
+            .await
+            .unwrap();
     }
 }
 
@@ -116,8 +162,15 @@ async fn put(lake: &Lake, key: &str, body: String) {
 
 async fn log_of(lake: &Lake) -> Vec<(Path, Option<String>)> {
     use futures::TryStreamExt;
-    let log = lake.store().objects().list(Some(lake.prefix().child("_delta_log").path()));
-    let mut log: Vec<_> = log.map_ok(|object| (object.location, object.e_tag)).try_collect().await.unwrap();
+    let log = lake
+        .store()
+        .objects()
+        .list(Some(lake.prefix().child("_delta_log").path()));
+    let mut log: Vec<_> = log
+        .map_ok(|object| (object.location, object.e_tag))
+        .try_collect()
+        .await
+        .unwrap();
     log.sort();
     log
 }
@@ -126,7 +179,11 @@ async fn log_of(lake: &Lake) -> Vec<(Path, Option<String>)> {
 async fn a_table_that_a_producer_refuses_gets_no_checkpoint() {
     let (_server, lake) = table_with_a_sidecar().await;
     let before = log_of(&lake).await;
-    let problem = make_checkpoint(&lake, 14, CheckpointOptions::default()).await.1.unwrap_err().to_string();
+    let problem = make_checkpoint(&lake, 14, CheckpointOptions::default())
+        .await
+        .1
+        .unwrap_err()
+        .to_string();
     assert!(problem.contains("v2Checkpoint"), "{problem}");
     assert_eq!(log_of(&lake).await, before);
 }
@@ -144,8 +201,18 @@ async fn a_checkpoint_that_would_lack_files_does_not_appear() {
         let (engine, snapshot) = (engine(&place), snapshot(&place, Some(14)).unwrap());
         write_counted(&place, &engine, snapshot, &entries, Box::new(|_, _| false))
     });
-    let error = refused.await.unwrap().unwrap_err().downcast::<CoreError>().unwrap();
-    assert!(error.to_string().contains("4 of the table's 14 data files; nothing was written"), "{error}");
+    let error = refused
+        .await
+        .unwrap()
+        .unwrap_err()
+        .downcast::<CoreError>()
+        .unwrap();
+    assert!(
+        error
+            .to_string()
+            .contains("4 of the table's 14 data files; nothing was written"),
+        "{error}"
+    );
     assert_eq!(log_of(&lake).await, before);
 }
 
@@ -170,7 +237,10 @@ async fn entries_that_are_known_are_not_fetched_unless_the_log_is_another() {
         entries.insert(version, lake.read_entry(version).await.unwrap().unwrap());
     }
     let fetched = async |version, entries| {
-        let options = CheckpointOptions { entries, ..CheckpointOptions::default() };
+        let options = CheckpointOptions {
+            entries,
+            ..CheckpointOptions::default()
+        };
         let (requests, made) = make_checkpoint(&lake, version, options).await;
         made.unwrap();
         requests.attempts(Purpose::CommitGetHit)
@@ -178,7 +248,10 @@ async fn entries_that_are_known_are_not_fetched_unless_the_log_is_another() {
     assert_eq!(fetched(10, BTreeMap::new()).await, 11);
     // The first entry is fetched, to compare it with the known one.
     assert_eq!(fetched(20, entries.clone()).await, 1);
-    let of_another_log = entries.into_iter().map(|(version, entry)| (version + 10, entry)).collect();
+    let of_another_log = entries
+        .into_iter()
+        .map(|(version, entry)| (version + 10, entry))
+        .collect();
     assert_eq!(fetched(30, of_another_log).await, 11);
 }
 
@@ -186,8 +259,11 @@ async fn entries_that_are_known_are_not_fetched_unless_the_log_is_another() {
 async fn a_producer_knows_the_entries_of_its_checkpoints() {
     let (_server, lake) = lake().await;
     let (notices, mut told) = mpsc::unbounded_channel();
-    let options =
-        ProducerOptions { checkpoint_interval: 10, notices: Some(notices), ..ProducerOptions::default() };
+    let options = ProducerOptions {
+        checkpoint_interval: 10,
+        notices: Some(notices),
+        ..ProducerOptions::default()
+    };
     let mut producer = Producer::open(&lake, options).await.unwrap();
     let mut fetched = Vec::new();
     while fetched.len() < 2 {
@@ -204,7 +280,8 @@ async fn a_producer_knows_the_entries_of_its_checkpoints() {
             }
         }
     }
-    // The checkpoints fetch version 0, which the producer didn't write, and the first entry that it did write.
+    // The checkpoints fetch version 0, which the producer didn't write, and the first entry that it
+    // did write.
     assert_eq!(fetched, [2, 1]);
 }
 
@@ -212,7 +289,10 @@ async fn a_producer_knows_the_entries_of_its_checkpoints() {
 async fn a_checkpoint_is_made_after_one_that_lacks_a_part() {
     for is_cleaned in [true, false] {
         let (_server, lake) = table_with_half_a_checkpoint(is_cleaned).await;
-        make_checkpoint(&lake, 8, CheckpointOptions::default()).await.1.unwrap();
+        make_checkpoint(&lake, 8, CheckpointOptions::default())
+            .await
+            .1
+            .unwrap();
         // After this, only the checkpoint says which files the table has.
         clean(&lake, 9).await;
         let mut table = deltalake::DeltaTable::new(lake.log().clone());
@@ -226,8 +306,11 @@ async fn a_producer_makes_checkpoints_after_one_that_lacks_a_part() {
     for is_cleaned in [true, false] {
         let (_server, lake) = table_with_half_a_checkpoint(is_cleaned).await;
         let (notices, mut told) = mpsc::unbounded_channel();
-        let options =
-            ProducerOptions { checkpoint_interval: 9, notices: Some(notices), ..ProducerOptions::default() };
+        let options = ProducerOptions {
+            checkpoint_interval: 9,
+            notices: Some(notices),
+            ..ProducerOptions::default()
+        };
         let mut producer = Producer::open(&lake, options).await.unwrap();
         producer.append(Batch::from_iter(["x"])).await.unwrap();
         let made = loop {
@@ -235,6 +318,10 @@ async fn a_producer_makes_checkpoints_after_one_that_lacks_a_part() {
                 break made;
             }
         };
-        assert_eq!((made.version, made.outcome), (9, CheckpointOutcome::Made), "{is_cleaned}");
+        assert_eq!(
+            (made.version, made.outcome),
+            (9, CheckpointOutcome::Made),
+            "{is_cleaned}"
+        );
     }
 }
