@@ -7,12 +7,19 @@
 #   start NAME    starts a step in the background, at a low priority
 #   await         waits for the step that was started
 #
-# Each step gets a process of its own, a new MinIO, and the empty directory $work. All steps of a
-# run share the directory $shared. A step builds and installs what it needs, so it can run alone.
-# A step that fails doesn't stop the others.
+# Each step gets a process of its own and the empty directory $work. All steps of a run share the
+# directory $shared. A step builds and installs what it needs, so it can run alone. A step that
+# fails doesn't stop the others.
 
 # If this were set, every Python process would compile its imports again.
 unset PYTHONDONTWRITEBYTECODE
+
+# Gives the step a new MinIO. It must be the step's first line, since the step begins again.
+use_minio() {
+  if [ -z "${S3MQ_TEST_MINIO:-}" ]; then
+    exec scripts/with-minio.sh "$SELF" --one-step "$step_name" "$shared"
+  fi
+}
 
 # Makes `python` the Python of target/venv, with the usual packages and the given ones.
 use_python() {
@@ -37,10 +44,11 @@ list_steps() (
 )
 
 run_one_step() {
+  step_name=$1
   shared=$2
-  work=$(mktemp -d)
-  trap 'rm -rf "$work"' EXIT
-  "step_$1"
+  work=$shared/work/$step_name
+  mkdir -p "$work"
+  "step_$step_name"
 }
 
 run_chosen_steps() {
@@ -56,8 +64,6 @@ run_chosen_steps() {
   started_pid=
   trap clean_up EXIT
   trap 'exit 130' INT TERM
-  # Installed here, since two steps at once would get in each other's way.
-  scripts/setup/program.sh minio > /dev/null
 
   if [ $# = 0 ]; then
     all_steps
@@ -80,11 +86,11 @@ clean_up() {
   rm -rf "$shared" || true
 }
 
-# Runs a step, behind the command that any further arguments give.
+# Runs a step. Further arguments are a prefix of its command, such as `nice -n 19`.
 step() {
   local began=$SECONDS result=ok
   printf '\n== %s (%s s)\n' "$1" "$SECONDS"
-  "${@:2}" scripts/with-minio.sh "$SELF" --one-step "$1" "$shared" || result=FAILED
+  "${@:2}" "$SELF" --one-step "$1" "$shared" || result=FAILED
   printf '%-16s %5s s  %s\n' "$1" $((SECONDS - began)) $result >> "$shared/results"
 }
 

@@ -23,6 +23,11 @@ if [ ${#missing[@]} = 0 ]; then
   exit
 fi
 
+if ! command -v apt-get > /dev/null; then
+  echo "warning: this system has no apt-get; if a step fails, install the equivalents of: ${missing[*]}" >&2
+  exit
+fi
+
 as_root=()
 if [ "$(id -u)" != 0 ]; then
   as_root=(sudo)
