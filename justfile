@@ -16,6 +16,7 @@ test-system:
 
 # Run the tests of commands with the fallbacks that macOS uses
 test-portable:
+    cargo test-quick -p s3mq --features s3mq-system/portable --no-run
     cargo test-quick -p s3mq --features s3mq-system/portable --test commands
 
 # Run the ignored tests too, with what they need set up

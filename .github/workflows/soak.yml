@@ -21,6 +21,8 @@ jobs:
       fail-fast: false
       matrix:
         step: ${{ fromJSON(needs.list.outputs.steps) }}
+        exclude:
+          - step: code-cost
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
@@ -39,6 +41,17 @@ jobs:
           path: |
             /tmp/s3mq-chaos-*
             /tmp/s3mq-soak-*
+            /tmp/s3mq-upgrade-*
+            /tmp/timezones-*
+
+  # The stored counts of instructions hold only for one compiler and one C library.
+  code-cost:
+    runs-on: ubuntu-24.04
+    container: rust:1.95.0-bookworm
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - run: scripts/soak/run.sh code-cost
 
   install-on-macos:
     runs-on: macos-15

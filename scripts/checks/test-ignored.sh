@@ -24,5 +24,7 @@ unshare --fork --pid --mount-proc true 2> /dev/null || skip in_a_namespace
 
 # Fewer at once than of the other tests: MinIO and Python keep the processors busy.
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-4}
+# Some tests run the examples, which `--tests` doesn't build.
+cargo test-quick --no-run
 cargo test-quick --no-fail-fast --tests -- "${arguments[@]}"
 cargo test-quick --test system -- "${arguments[@]}"

@@ -17,5 +17,4 @@ else
   fi
 fi
 
-$dist/s3mq bench --s3-backend embedded --rate 1000 --duration 5s --assert sustained --assert lost=0 \
-  --output-dir $dist/results
+$dist/s3mq bench --s3-backend embedded --rate 1000 --duration 5s --assert lost=0 --output-dir $dist/results

@@ -21,11 +21,13 @@ from_debian() {
   program=$cache/$name/usr/bin/$name
   [ ! -x "$program" ] || return 0
   needs apt-get
-  [ "$(id -u)" != 0 ] || apt-get update -q
-  mkdir -p "$cache/$name"
+  mkdir -p "$cache/$name/lists/partial"
   cd "$cache/$name"
   rm -f ./*.deb
-  apt-get download -q "$name" 2> /dev/null || apt-get download -q "$1"
+  # The system's lists of packages may be stale, and only root could update them.
+  local apt=(apt-get -q -o "Dir::State::Lists=$PWD/lists" -o "Dir::Cache=$PWD")
+  "${apt[@]}" update
+  "${apt[@]}" download "$name" 2> /dev/null || "${apt[@]}" download "$1"
   dpkg-deb --extract ./*.deb .
 }
 

@@ -3,7 +3,7 @@
 #
 # usage: scripts/soak/run.sh [STEP...]     runs all steps, or only these
 #
-# S3MQ_SEED is the first seed; without it, each run draws new cases. S3MQ_OLDER_BINARY is the s3mq
+# SOAK_SEED is the first seed; without it, each run draws new cases. SOAK_OLDER_BINARY is the s3mq
 # from which an upgrade is tried; without it, the last release is built.
 set -euo pipefail
 
@@ -19,7 +19,9 @@ all_steps() {
   step seaweedfs       # a bench on SeaweedFS, whose figures are recomputed
   step ceph            # the main uses on Ceph
   step versitygw       # the main uses on versitygw; needs Go
-  step chaos           # 20 rounds of each kind
+  step chaos           # 20 rounds of faults and kills
+  step chaos-together  # the same with group commit
+  step chaos-subscribe # the same with subscriptions
   step timezones       # the example of time zones, against Python and through kills
   step cluster         # an hour on four nodes of MinIO
   step upgrade         # consumers of the last release and of this build share subscriptions
@@ -40,25 +42,28 @@ step_cargo-test() {
 }
 
 step_properties() {
-  PROPTEST_RNG_SEED=$S3MQ_SEED cargo test-quick --lib
+  PROPTEST_RNG_SEED=$SOAK_SEED cargo test-quick --lib
 }
 
 step_simulation() {
-  S3MQ_SIMULATION_SEEDS=$S3MQ_SEED..$((S3MQ_SEED + 3000)) cargo test-quick --no-fail-fast --tests seeds_
+  S3MQ_SIMULATION_SEEDS=$SOAK_SEED..$((SOAK_SEED + 3000)) cargo test-quick --no-fail-fast --tests seeds_
 }
 
 step_test-ignored() {
+  use_minio
   # The slow simulations take at most this many seeds.
   S3MQ_SIMULATION_SEEDS=0..200 scripts/checks/test-ignored.sh target/venv
 }
 
 step_test-long() {
+  use_minio
   use_python
   cargo test-quick --test system a_round_that_is_cut_off_after_any_request -- --ignored
   cargo test-quick -p s3mq --lib -- --ignored --nocapture five_hundred_workers the_rates_of_error
 }
 
 step_test-examples() {
+  use_minio
   cargo test-quick -p s3mq-layers -p timezones -- --include-ignored
 }
 
@@ -83,20 +88,27 @@ step_versitygw() {
 }
 
 step_chaos() {
+  use_minio
   use_python
   build_release
-  local chaos=(python -m scripts.chaos.chaos --binary "$s3mq" --seed "$S3MQ_SEED" --rounds 20 --store both)
-  "${chaos[@]}"
-  "${chaos[@]}" --together
-  "${chaos[@]}" --subscriptions
+  python -m scripts.chaos.chaos --binary "$s3mq" --seed "$SOAK_SEED" --rounds 20 --store both "$@"
+}
+
+step_chaos-together() {
+  step_chaos --together
+}
+
+step_chaos-subscribe() {
+  step_chaos --subscriptions
 }
 
 step_timezones() {
+  use_minio
   use_python
   build_release -p timezones
   local timezones=$binaries/release/timezones
   python -m scripts.soak.timezones_year --binary "$timezones"
-  python -m scripts.soak.timezones_chaos --binary "$timezones" --seed "$S3MQ_SEED" --rounds 5
+  python -m scripts.soak.timezones_chaos --binary "$timezones" --seed "$SOAK_SEED" --rounds 5
 }
 
 step_cluster() {
@@ -106,12 +118,13 @@ step_cluster() {
 }
 
 step_upgrade() {
+  use_minio
   build_release
-  if [ -z "$S3MQ_OLDER_BINARY" ]; then
+  if [ -z "$SOAK_OLDER_BINARY" ]; then
     cargo install --locked --git "file://$PWD" --rev $LAST_RELEASE --root target/older s3mq
-    S3MQ_OLDER_BINARY=target/older/bin/s3mq
+    SOAK_OLDER_BINARY=target/older/bin/s3mq
   fi
-  python3 -m scripts.soak.upgrade_soak --binary "$s3mq" --seed "$S3MQ_SEED" "$S3MQ_OLDER_BINARY"
+  python3 -m scripts.soak.upgrade_soak --binary "$s3mq" --seed "$SOAK_SEED" "$SOAK_OLDER_BINARY"
 }
 
 step_capacity() {
@@ -133,8 +146,10 @@ step_code-cost() {
 }
 
 step_python() {
+  use_minio
   scripts/setup/packages.sh libssl-dev
   scripts/release/wheel.sh "$work"
+  export S3MQ_SEED=$SOAK_SEED
   S3MQ_KILLS=50 scripts/checks/test-python.sh "$work"/*.whl -k 'killed or shop'
   S3MQ_SHOP_ROUNDS=5 S3MQ_SHOP_STORE=minio scripts/checks/test-python.sh "$work"/*.whl -k shop
 }
@@ -148,6 +163,7 @@ step_semver() {
 }
 
 step_image() {
+  use_minio
   scripts/setup/packages.sh libssl-dev zlib1g-dev maven
   scripts/release/static.sh
   scripts/with-kafka.sh scripts/release/try-image.sh target/static/s3mq
@@ -175,15 +191,16 @@ build_release() {
   scripts/setup/build-into.sh "$binaries" cargo build --release "$@"
 }
 
-export S3MQ_SEED=${S3MQ_SEED:-$(date +%s)}
-if ! [[ $S3MQ_SEED =~ ^(0|[1-9][0-9]*)$ ]]; then
-  echo "error: S3MQ_SEED is '$S3MQ_SEED'; give a whole number" >&2
+export SOAK_SEED=${SOAK_SEED:-$(date +%s)}
+if ! [[ $SOAK_SEED =~ ^(0|[1-9][0-9]*)$ ]]; then
+  echo "error: SOAK_SEED is '$SOAK_SEED'; give a whole number" >&2
   exit 2
 fi
 if [ $# = 0 ] || [[ $1 != -* ]]; then
-  echo "To repeat this run, set S3MQ_SEED=$S3MQ_SEED."
+  echo "To repeat this run, set SOAK_SEED=$SOAK_SEED."
 fi
-export S3MQ_OLDER_BINARY=${S3MQ_OLDER_BINARY:+$(realpath "$S3MQ_OLDER_BINARY")}
+SOAK_OLDER_BINARY=${SOAK_OLDER_BINARY:+$(realpath --canonicalize-existing "$SOAK_OLDER_BINARY")}
+export SOAK_OLDER_BINARY
 
 SELF=$(realpath "$0")
 cd "$(dirname "$SELF")/../.."

@@ -387,7 +387,7 @@ fn the_example_in_the_readme_sends_receives_and_acknowledges() {
         std::path::Path::new(env!("CARGO_BIN_EXE_s3mq")).with_file_name("examples/quickstart");
     assert!(
         example.exists(),
-        "the examples are built only when all tests are; leave out `--test`"
+        "build the examples first, with `cargo test-quick --no-run`"
     );
     let store = Store::start();
     assert_eq!(

@@ -664,7 +664,7 @@ async fn the_example_of_a_subscription_works(store: &TestStore) {
         std::path::Path::new(env!("CARGO_BIN_EXE_s3mq")).with_file_name("examples/subscription");
     assert!(
         program.exists(),
-        "the examples are built only when all tests are; leave out `--test`"
+        "build the examples first, with `cargo test-quick --no-run`"
     );
     let example = || {
         stdout(
