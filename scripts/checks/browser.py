@@ -1,6 +1,6 @@
 """Opens the report of results in Chromium as its readers do, and checks what they see.
 
-usage: browser.py DIR [DIR ...]
+usage: python -m scripts.checks.browser DIR [DIR ...]
 
 DIR is the --output-dir of `s3mq bench`, `capacity` or `tune`.
 At the width of a phone and of a desk, light and dark: the page logs no error,

@@ -1,9 +1,9 @@
 """Recomputes what `s3mq report`, `compare`, `capacity` and `tune` say from the files of the results.
 
-usage: decisions.py report DIR            every table of the page, those of its charts too, from the JSON, CSV and .hlog files
-       decisions.py compare DIR DIR       means, intervals and findings, by scipy's Welch test
-       decisions.py capacity DIR RATE     the rate that was found, from the path of the search
-       decisions.py tune DIR MS P99_MS    the cheapest commit interval whose p99 is below P99_MS
+usage: python -m scripts.checks.decisions report DIR            every table of the page, those of its charts too, from the JSON, CSV and .hlog files
+       python -m scripts.checks.decisions compare DIR DIR       means, intervals and findings, by scipy's Welch test
+       python -m scripts.checks.decisions capacity DIR RATE     the rate that was found, from the path of the search
+       python -m scripts.checks.decisions tune DIR MS P99_MS    the cheapest commit interval whose p99 is below P99_MS
 
 Prints how much was compared, and exits with 1 where something disagrees. Needs numpy, scipy and hdrhistogram.
 """

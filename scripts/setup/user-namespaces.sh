@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Lets users other than root make namespaces, which Ubuntu forbids. Chromium, the cluster of MinIO
-# and the workers with skewed clocks need them. This changes a setting of the whole machine, so
-# only the workflows call it.
+# Lets users other than root make namespaces, which Ubuntu forbids. The cluster of MinIO and the
+# workers with skewed clocks need them. This changes a setting of the whole machine, so no other
+# script calls it.
 set -euo pipefail
 if [ -e /proc/sys/kernel/apparmor_restrict_unprivileged_userns ]; then
   sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0

@@ -1,6 +1,6 @@
 """Proves that `s3mq capacity` finds the highest rate that a store carries.
 
-usage: capacity_check.py [--seconds SECONDS] [--searches SEARCHES]
+usage: python -m scripts.soak.capacity_check [--seconds SECONDS] [--searches SEARCHES]
 
 The embedded store takes data files no faster than a fault rule lets it. The truth is found first, by a sweep in steps of 2 %
 around the rate at which the files would be as large as that. Then several searches run, and their answers have to lie within

@@ -1,6 +1,6 @@
 """Proves that `s3mq compare` finds the differences that there are, and no others.
 
-usage: compare_check.py [DIR] [--seconds SECONDS] [--pairs PAIRS]
+usage: python -m scripts.soak.compare_check [DIR] [--seconds SECONDS] [--pairs PAIRS]
 
 1. Real runs without any difference, taking turns between two sets of five: PAIRS pairs of sets.
 2. Forty pairs of sets that are simulated: each run is one of the real ones, of whose latencies as many are drawn again.

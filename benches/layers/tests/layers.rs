@@ -50,11 +50,8 @@ struct Layers {
 
 impl Layers {
     fn new(arguments: &str) -> Self {
-        // Not `env!`: the shell of .cargo/rustc-wrapper.sh drops variables that have a hyphen.
-        let (mut command, directory) = (
-            Command::new(std::env::var("CARGO_BIN_EXE_s3mq-layers").unwrap()),
-            tempfile::tempdir().unwrap(),
-        );
+        let directory = tempfile::tempdir().unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_s3mq-layers"));
         command
             .args(arguments.split_whitespace())
             .env_clear()
