@@ -54,11 +54,19 @@ fn files(path: PathBuf) -> Vec<PathBuf> {
     }
 }
 
-/// `storage` is a public module, so it passes on what was released under its path.
+/// The lines of code, without the re-exports of `compat`. `storage` is a public module, so it
+/// passes on what was released under its path.
 fn code(source: &str) -> impl Iterator<Item = &str> {
-    source.lines().filter(|line| {
-        !line.trim_start().starts_with("//") && !line.starts_with("pub use crate::compat::")
-    })
+    let mut code = Vec::new();
+    let mut is_in_re_export = false;
+    for line in source.lines() {
+        if is_in_re_export || line.starts_with("pub use crate::compat::") {
+            is_in_re_export = !line.ends_with(';');
+        } else if !line.trim_start().starts_with("//") {
+            code.push(line);
+        }
+    }
+    code.into_iter()
 }
 
 /// The names at the crate's root that a module uses, which is `depth` levels below it.
