@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use rustix::process::{Signal, getpid, set_child_subreaper};
+use tokio::signal::unix::SignalKind;
 
 use crate::support::harness::{EARLY, Finished, Running, at_once, s3mq};
 use crate::support::processes::{Process, children, wait_at_most, wait_for};
@@ -106,8 +107,17 @@ fn a_child_that_is_asked_to_end_by_somebody_else_ends_the_bench() {
     snapshot!([sweep.ends_in_order().failure(1)]);
 }
 
+/// Under `nohup`, the tests ignore SIGHUP, and a bench would inherit that. With a handler here, it
+/// gets the default instead.
+fn let_children_get_sighup() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let _entered = runtime.enter();
+    let _handler = tokio::signal::unix::signal(SignalKind::hangup()).unwrap();
+}
+
 #[test]
 fn an_interrupted_bench_ends_its_children() {
+    let_children_get_sighup();
     let errors = Mutex::new(Vec::new());
     at_once([Signal::INT, Signal::TERM, Signal::HUP], |signal| {
         let sweep = Sweep::in_its_second_rate();
