@@ -200,7 +200,7 @@ def build(names: list[str]) -> Path:
     if "layers" in names:
         output(*cargo, "--package=s3mq-layers", "--config=benches/layers/optimized.toml")
     if "code-cost" in names:
-        output(*cargo, "--package=s3mq-calls")
+        output(*cargo, "--package=s3mq", "--package=s3mq-calls")
     return Path(target_directory(), "release", "s3mq")
 
 

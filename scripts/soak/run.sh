@@ -105,7 +105,7 @@ step_chaos-subscribe() {
 step_timezones() {
   use_minio
   use_python
-  build_release -p timezones
+  build_release -p s3mq -p timezones
   local timezones=$binaries/release/timezones
   python -m scripts.soak.timezones_year --binary "$timezones"
   python -m scripts.soak.timezones_chaos --binary "$timezones" --seed "$SOAK_SEED" --rounds 5
