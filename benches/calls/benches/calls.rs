@@ -18,7 +18,7 @@ use s3mq_server::{Config, Server};
 use tokio::runtime::Runtime;
 
 const BUCKET: &str = "bench";
-/// With this many batches, opening and closing take a small share of the time.
+/// The batches of one iteration. Its time includes opening and closing the producer or consumer.
 const BATCHES: usize = 100;
 
 /// A queue on a server of its own.

@@ -30,7 +30,7 @@ pub enum Calls {
 }
 
 impl Calls {
-    /// Makes these calls for so many batches. All but `Send` need a queue that holds that many.
+    /// Sends or receives `batches` batches. To receive them, the queue must already hold them.
     pub async fn run(self, queue: &Queue, batches: usize) -> Result<(), Error> {
         let messages = batches * BATCH_MESSAGES;
         match self {
@@ -73,7 +73,7 @@ async fn receive(queue: &Queue, messages: usize) -> Result<(), Error> {
 }
 
 async fn acknowledge(queue: &Queue, kind: SubscriptionType, messages: usize) -> Result<(), Error> {
-    // A new subscription starts at the first message.
+    // Each call takes a new name, since an existing subscription has acknowledged all messages.
     let name = format!("reader-{}", Uuid::new_v4().simple());
     let builder = queue
         .subscription(&name)
