@@ -29,10 +29,13 @@ all_steps() {
   step compare         # `compare` finds the differences that there are, and no others
   step code-cost       # a message takes no more instructions than are stored
   step python          # Python services through 50 kills, and the example of a shop
+  step python-shop     # five rounds of that example on MinIO
   step rustdoc         # the library's documentation, with warnings denied
   step semver          # a program for the last release still compiles
   step image           # the main commands in the contents of the container image; needs root or sudo
-  step kafka           # Kafka's unit tests, and brokers that fail, are far away or have rules
+  step kafka           # Kafka's unit tests
+  step kafka-failures  # three brokers, which are killed or frozen
+  step kafka-rules     # a broker that is far away, has a quota or is strict
   step install         # s3mq installs from its packages and from git
   step packages        # each package builds on its own
 }
@@ -147,11 +150,16 @@ step_code-cost() {
 
 step_python() {
   use_minio
-  scripts/setup/packages.sh libssl-dev
-  scripts/release/wheel.sh "$work"
-  export S3MQ_SEED=$SOAK_SEED
-  S3MQ_KILLS=50 scripts/checks/test-python.sh "$work"/*.whl -k 'killed or shop'
-  S3MQ_SHOP_ROUNDS=5 S3MQ_SHOP_STORE=minio scripts/checks/test-python.sh "$work"/*.whl -k shop
+  build_wheel
+  S3MQ_SEED=$SOAK_SEED S3MQ_KILLS=50 \
+    scripts/checks/test-python.sh "$shared"/wheel/*.whl -k 'killed or shop'
+}
+
+step_python-shop() {
+  use_minio
+  build_wheel
+  S3MQ_SEED=$SOAK_SEED S3MQ_SHOP_ROUNDS=5 S3MQ_SHOP_STORE=minio \
+    scripts/checks/test-python.sh "$shared"/wheel/*.whl -k shop
 }
 
 step_rustdoc() {
@@ -170,12 +178,18 @@ step_image() {
 }
 
 step_kafka() {
-  scripts/setup/packages.sh libssl-dev maven
+  scripts/setup/packages.sh libssl-dev
   cargo test-quick --features kafka --lib kafka::
-  build_release --features kafka
-  local soak=(python3 -m scripts.soak.kafka_soak --binary "$s3mq")
-  scripts/with-kafka.sh --brokers 3 "${soak[@]}" killed frozen
-  scripts/with-kafka.sh "${soak[@]}" distant quota strict
+}
+
+step_kafka-failures() {
+  build_with_kafka
+  scripts/with-kafka.sh --brokers 3 python3 -m scripts.soak.kafka_soak --binary "$s3mq" killed frozen
+}
+
+step_kafka-rules() {
+  build_with_kafka
+  scripts/with-kafka.sh python3 -m scripts.soak.kafka_soak --binary "$s3mq" distant quota strict
 }
 
 step_install() {
@@ -189,6 +203,19 @@ step_packages() {
 
 build_release() {
   scripts/setup/build-into.sh "$binaries" cargo build --release "$@"
+}
+
+build_with_kafka() {
+  scripts/setup/packages.sh libssl-dev maven
+  build_release --features kafka
+}
+
+# Builds the wheel into $shared/wheel, unless an earlier step has.
+build_wheel() {
+  if [ ! -d "$shared/wheel" ]; then
+    scripts/setup/packages.sh libssl-dev
+    scripts/release/wheel.sh "$shared/wheel"
+  fi
 }
 
 export SOAK_SEED=${SOAK_SEED:-$(date +%s)}
