@@ -104,6 +104,13 @@ impl Running {
         self.child.terminate();
     }
 
+    /// Sends SIGTERM after a while, unless the command ends before that.
+    pub(crate) async fn terminate_after(&mut self, delay: Duration) {
+        if timeout(delay, self.child.wait()).await.is_err() {
+            self.terminate();
+        }
+    }
+
     /// Waits for the command to end.
     pub(crate) async fn finish(mut self) -> Finished {
         // A minute of ten times what a line carries takes ten minutes to upload.

@@ -1,118 +1,150 @@
-//! What happened in a bench, read without s3mq's code from the store's objects and from the raw
-//! output.
+//! What happened in a run, read without s3mq's code from the store's objects and from the raw
+//! output. Times are Unix microseconds.
 
 use std::fs::read_to_string;
 use std::path::Path;
 
+use bytes::Bytes;
 use futures::TryStreamExt;
 use object_store::ObjectStoreExt;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::record::Field;
-use regex::Regex;
 use serde_json::Value;
 
-use super::draw::Bench;
 use crate::support::common::TestStore;
 
-/// Times are Unix microseconds.
-pub(super) struct Evidence {
-    /// When each message in the table was due, in ascending order.
-    pub(super) stored: Vec<i64>,
-    pub(super) last_commit: i64,
-    /// When each message was due, and when it was first delivered to a consumer or a subscription.
-    pub(super) delivered: Vec<(i64, i64)>,
-    /// What the bench says: `{rate}.json`, its answer, and the floor of the mean latency in its
-    /// report.
-    pub(super) file: Value,
-    pub(super) answer: String,
-    pub(super) floor: Option<f64>,
+/// The first delivery of a message to a consumer or a subscription.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Delivery {
+    pub(super) due_us: i64,
+    pub(super) received_us: i64,
 }
 
-impl Evidence {
-    pub(super) async fn gather(
-        bench: &Bench,
-        store: &TestStore,
-        results: &Path,
-        answer: String,
-    ) -> Self {
-        let read = |name: &str| read_to_string(results.join(name)).unwrap();
-        let mut delivered = Vec::new();
-        for number in 1..=bench.consumers {
-            let consumer = if bench.consumers == 1 {
-                String::new()
+impl Delivery {
+    pub(super) fn latency_us(&self) -> f64 {
+        (self.received_us - self.due_us) as f64
+    }
+}
+
+/// The rows of a consumer's raw output.
+#[derive(Default)]
+pub(super) struct RawOutput {
+    pub(super) first_deliveries: Vec<Delivery>,
+    /// When each message was due that had been delivered before.
+    pub(super) redelivered: Vec<i64>,
+}
+
+impl RawOutput {
+    /// Reads a file. A file that doesn't exist has no rows.
+    pub(super) fn read(file: &Path) -> Self {
+        const REDELIVERIES_COLUMN: usize = 5;
+        let mut output = Self::default();
+        let text = read_to_string(file).unwrap_or_default();
+        for line in text.lines().skip(1) {
+            let row: Vec<i64> = line.split(',').map(|cell| cell.parse().unwrap()).collect();
+            if row.get(REDELIVERIES_COLUMN).is_some_and(|count| *count > 0) {
+                output.redelivered.push(row[0]);
             } else {
-                format!(".consumer-{number}")
-            };
-            for row in read(&format!("{}{consumer}.raw.csv", bench.rate))
-                .lines()
-                .skip(1)
-            {
-                let row: Vec<i64> = row.split(',').map(|cell| cell.parse().unwrap()).collect();
-                let is_redelivery = row.get(5) > Some(&0);
-                delivered.extend((!is_redelivery).then_some((row[0], row[1])));
+                output.first_deliveries.push(Delivery {
+                    due_us: row[0],
+                    received_us: row[1],
+                });
             }
         }
-        let report = read("report.html");
-        let floor = report.split_once("Stages, mean ms").and_then(|(_, table)| {
-            let cells = Regex::new("<td>[^<]*</td><td>([^<]*)</td>")
-                .unwrap()
-                .captures(table)?;
-            Some(1e3 * cells[1].replace('k', "e3").parse::<f64>().ok()?)
-        });
-        let (stored, last_commit) = read_table(store, &format!("t/{}", bench.rate)).await;
-        let file = serde_json::from_str(&read(&format!("{}.json", bench.rate))).unwrap();
-        Self {
-            stored,
-            last_commit,
-            delivered,
-            file,
-            answer,
-            floor,
-        }
+        output
     }
 }
 
-async fn read_table(store: &TestStore, table: &str) -> (Vec<i64>, i64) {
-    let objects = store.store.objects();
-    let get = async |key| objects.get(&key).await.unwrap().bytes().await.unwrap();
-    let log: Vec<_> = objects
-        .list(Some(&format!("{table}/_delta_log").into()))
-        .try_collect()
-        .await
-        .unwrap();
-    let (mut due, mut last_commit) = (Vec::new(), 0);
-    for entry in log
-        .into_iter()
-        .filter(|entry| entry.location.extension() == Some("json"))
-    {
-        for action in
-            serde_json::Deserializer::from_slice(&get(entry.location).await).into_iter::<Value>()
-        {
-            let Value::String(path) = &action.unwrap()["add"]["path"] else {
+/// The first deliveries to all consumers of a bench's rate. `suffix` ends the files' names.
+pub(super) fn deliveries(results: &Path, rate: f64, consumers: u32, suffix: &str) -> Vec<Delivery> {
+    let mut deliveries = Vec::new();
+    for number in 1..=consumers {
+        let name = if consumers == 1 {
+            format!("{rate}.raw.csv{suffix}")
+        } else {
+            format!("{rate}.consumer-{number}.raw.csv{suffix}")
+        };
+        deliveries.extend(RawOutput::read(&results.join(name)).first_deliveries);
+    }
+    deliveries
+}
+
+/// What a table holds.
+pub(super) struct Table {
+    /// When each message was due, in ascending order.
+    pub(super) due_us: Vec<i64>,
+    pub(super) last_commit_us: i64,
+}
+
+impl Table {
+    pub(super) async fn read(store: &TestStore, path: &str) -> Self {
+        let objects = store.store.objects();
+        let get = async |key| objects.get(&key).await.unwrap().bytes().await.unwrap();
+        let log = objects.list(Some(&format!("{path}/_delta_log").into()));
+        let log: Vec<_> = log.try_collect().await.unwrap();
+        let mut table = Self {
+            due_us: Vec::new(),
+            last_commit_us: 0,
+        };
+        for entry in log {
+            if entry.location.extension() != Some("json") {
                 continue;
-            };
-            last_commit = entry.last_modified.timestamp_micros();
-            let file =
-                SerializedFileReader::new(get(format!("{table}/{path}").into()).await).unwrap();
-            for row in file.get_row_iter(None).unwrap() {
-                let data = row
-                    .unwrap()
-                    .into_columns()
-                    .into_iter()
-                    .find(|(name, _)| name == "data");
-                let Some((_, Field::Bytes(data))) = data else {
-                    panic!("a row of {path} has no data")
-                };
-                due.push(
-                    str::from_utf8(&data.data()[..17])
-                        .unwrap()
-                        .replace('.', "")
-                        .parse()
-                        .unwrap(),
-                );
+            }
+            for name in added_files(&get(entry.location).await) {
+                let file = get(format!("{path}/{name}").into()).await;
+                table.due_us.extend(due_times(file));
+                table.last_commit_us = entry.last_modified.timestamp_micros();
             }
         }
+        table.due_us.sort_unstable();
+        table
     }
-    due.sort_unstable();
-    (due, last_commit)
+}
+
+fn added_files(entry: &[u8]) -> Vec<String> {
+    let mut names = Vec::new();
+    for action in serde_json::Deserializer::from_slice(entry).into_iter::<Value>() {
+        if let Value::String(name) = &action.unwrap()["add"]["path"] {
+            names.push(name.clone());
+        }
+    }
+    names
+}
+
+/// The due times of a data file's messages. Each message begins with its time, in seconds.
+fn due_times(file: Bytes) -> Vec<i64> {
+    const STAMP_BYTES: usize = 17;
+    let mut times = Vec::new();
+    let reader = SerializedFileReader::new(file).unwrap();
+    for row in reader.get_row_iter(None).unwrap() {
+        let columns = row.unwrap().into_columns();
+        let Some((_, Field::Bytes(data))) = columns.iter().find(|(name, _)| name == "data") else {
+            panic!("a row has no data");
+        };
+        let stamp = str::from_utf8(&data.data()[..STAMP_BYTES]).unwrap();
+        times.push(stamp.replace('.', "").parse().unwrap());
+    }
+    times
+}
+
+/// A JSON document of s3mq: a result file, or an event.
+#[derive(Clone, Debug)]
+pub(super) struct Said(pub(super) Value);
+
+impl Said {
+    /// Reads a result file; `None` if it doesn't exist.
+    pub(super) fn read(file: &Path) -> Option<Self> {
+        let text = read_to_string(file).ok()?;
+        Some(Self(serde_json::from_str(&text).unwrap()))
+    }
+
+    /// The number at a JSON pointer; 0 if there is none.
+    pub(super) fn number(&self, pointer: &str) -> f64 {
+        let value = self.0.pointer(pointer);
+        value.and_then(Value::as_f64).unwrap_or(0.0)
+    }
+
+    pub(super) fn has_outcome(&self, outcome: &str) -> bool {
+        self.0["result"]["verdict"]["outcome"] == outcome
+    }
 }

@@ -1,69 +1,45 @@
-//! Whole benches that are drawn from a seed, on both sides of their store's limit.
+//! What users do with s3mq, drawn from a seed: benches and roles, on stores that have a limit and
+//! that change meanwhile.
+//!
+//! A [`Scenario`] says what is done. `commands` and `roles` play it, `evidence` reads what really
+//! happened, and `judge` holds s3mq's results against that.
 
-mod draw;
+mod commands;
 mod evidence;
 mod judge;
+mod rare;
+mod roles;
+mod scenario;
+mod store;
+mod undisturbed;
+mod workload;
 
-use s3mq_server::{Config, Faults, Model};
 use s3mq_testkit::{run_seeded, seeds};
 
-use self::draw::Bench;
-use self::evidence::Evidence;
-use crate::support::common::TestStore;
+use self::scenario::{Scenario, Usage};
 
-/// Runs a bench, and returns what is wrong with its results.
-async fn objections(bench: &Bench) -> Vec<String> {
-    let faults = bench.faults().map(|rules| Faults::parse(&rules).unwrap());
-    let model = Some(Model::parse(&bench.model()).unwrap());
-    let store = TestStore::of(Config {
-        faults,
-        model,
-        ..Config::in_memory("s3mq")
-    })
-    .await;
-    let results = tempfile::tempdir().unwrap();
-    let directory = results.path().display();
-    let command = format!(
-        "bench {} --quiet --raw-output --keep-data --prefix t --output-dir {directory}",
-        bench.options()
-    );
-    let finished = store.run(&command).await;
-    if !finished.status.success() {
-        return vec![format!(
-            "no verdict: {}",
-            finished.stderr.lines().last().unwrap_or_default()
-        )];
+/// Plays a scenario, and returns what is wrong with its results.
+async fn objections(scenario: &Scenario) -> Vec<String> {
+    match &scenario.usage {
+        Usage::Commands(commands) => commands::play(scenario, commands).await,
+        Usage::Roles(roles) => roles::play(scenario, roles).await,
     }
-    judge::objections(
-        bench,
-        &Evidence::gather(bench, &store, results.path(), finished.stdout).await,
-    )
 }
 
 #[test]
 fn seeds_a_bench_says_what_happened() {
-    let failed = Vec::from_iter(seeds(3..5).filter(|&seed| {
-        let bench = Bench::draw(seed);
-        // The command comes first, since the product may panic.
-        println!("seed {seed}: {}", bench.command());
-        let objections = run_seeded(seed, objections(&bench));
-        objections
-            .iter()
-            .for_each(|objection| println!("  FAILS: {objection}"));
-        !objections.is_empty()
-    }));
-    assert!(failed.is_empty(), "these seeds fail: {failed:?}");
-}
-
-#[test]
-#[ignore = "slow"]
-fn rare_benches_say_what_happened() {
-    for bench in Bench::rare() {
-        assert_eq!(
-            run_seeded(0, objections(&bench)),
-            [""; 0],
-            "{}",
-            bench.command()
-        );
+    let mut failed = Vec::new();
+    for seed in seeds(3..6) {
+        let scenario = Scenario::draw(seed);
+        // The scenario is printed first, since the product may panic.
+        println!("seed {seed}: {scenario}");
+        let objections = run_seeded(seed, objections(&scenario));
+        for objection in &objections {
+            println!("  seed {seed} FAILS: {objection}");
+        }
+        if !objections.is_empty() {
+            failed.push(seed);
+        }
     }
+    assert!(failed.is_empty(), "these seeds fail: {failed:?}");
 }

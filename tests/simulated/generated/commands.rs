@@ -1,0 +1,249 @@
+//! Plays a sequence of commands, and has the judge look at each.
+
+use std::fs::read_to_string;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use s3mq_clock::wall_us;
+
+use super::evidence::{Said, Table, deliveries};
+use super::judge::{self, Run, Shown};
+use super::scenario::{BenchKind, Command, Commands, Scenario};
+use super::store::Limit;
+use super::undisturbed;
+use crate::support::common::TestStore;
+use crate::support::harness::Finished;
+
+const INTERRUPTED: i32 = 130;
+const OBJECTIVE_MISSED: i32 = 4;
+/// A limit on the cost is this share of the undisturbed bill, so a bill that is right within a
+/// tenth exceeds it.
+const COST_LIMIT_SHARE: f64 = 0.87;
+
+/// Returns what is wrong with the results of the commands.
+pub(super) async fn play(scenario: &Scenario, commands: &Commands) -> Vec<String> {
+    let mut options = commands.bench_options(scenario);
+    let mut undisturbed_usd = None;
+    if commands.limits_cost {
+        let usd = undisturbed::requests_usd(scenario, scenario.workload.rate).await;
+        options += &format!(" --assert cost<{:.2}", COST_LIMIT_SHARE * usd);
+        undisturbed_usd = Some(usd);
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let mut player = Player {
+        scenario,
+        commands,
+        options,
+        store_started_us: wall_us(),
+        store: scenario.store.start(&scenario.workload).await,
+        results: directory.path().join("results"),
+        sweep_started_us: 0,
+        undisturbed_usd,
+        objections: Vec::new(),
+    };
+    let mut finished = Vec::new();
+    for &command in &commands.sequence {
+        match command {
+            Command::Bench {
+                kind,
+                interrupted_after,
+            } => finished.extend(player.bench(kind, interrupted_after).await),
+            Command::Report => player.read_results("report --markdown RESULTS").await,
+            Command::Compare => player.read_results("compare RESULTS RESULTS").await,
+        }
+    }
+    // A reference run would move the store's change out of the sequence, so these come last.
+    for run in &finished {
+        player.judge_bill(run).await;
+    }
+    player.objections
+}
+
+struct Player<'a> {
+    scenario: &'a Scenario,
+    commands: &'a Commands,
+    options: String,
+    store: TestStore,
+    store_started_us: i64,
+    results: PathBuf,
+    /// When the latest bench without `--resume` began. No answer may use an earlier result.
+    sweep_started_us: i64,
+    /// The undisturbed bill of the workload's own rate, once it is known.
+    undisturbed_usd: Option<f64>,
+    objections: Vec<String>,
+}
+
+impl<'a> Player<'a> {
+    /// Runs a bench and judges it. Returns the rates that it has measured to their end.
+    async fn bench(&mut self, kind: BenchKind, interrupted_after: Option<f64>) -> Vec<Run<'a>> {
+        let started_us = wall_us();
+        if kind != BenchKind::Resumed {
+            self.sweep_started_us = started_us;
+        }
+        let finished = self.run_bench(kind, interrupted_after).await;
+        let directory = match kind {
+            // The store keeps only the tables of the last repetition.
+            BenchKind::Repeated => self.results.join("2"),
+            BenchKind::New | BenchKind::Resumed => self.results.clone(),
+        };
+        match finished.status.code() {
+            Some(INTERRUPTED) if interrupted_after.is_some() => {
+                self.judge_interrupted(&finished, &directory, started_us);
+                return Vec::new();
+            }
+            Some(OBJECTIVE_MISSED) if self.commands.limits_cost => {}
+            Some(0) if !self.commands.limits_cost || self.may_be_slow_throughout() => {}
+            Some(0) => self.object("a limit well below the undisturbed bill passes"),
+            _ => {
+                let error = finished.stderr.lines().last().unwrap_or_default();
+                self.object(&format!("no verdict: {error}"));
+                return Vec::new();
+            }
+        }
+        let shown = self.shown(finished).await;
+        let mut runs = Vec::new();
+        for rate in self.commands.rates(&self.scenario.workload) {
+            let said = Said::read(&directory.join(format!("{rate}.json"))).unwrap();
+            if first_due_us(&said) < self.sweep_started_us {
+                self.object(&format!("rate {rate} is answered from an earlier sweep"));
+            }
+            if first_due_us(&said) >= started_us {
+                let run = self.gather(rate, said, &directory, &shown).await;
+                self.objections.extend(judge::objections(&run));
+                runs.push(run);
+            }
+        }
+        runs
+    }
+
+    /// Whether the store may have been slow in each third of a run. Its bill is then rightly lower.
+    fn may_be_slow_throughout(&self) -> bool {
+        let change = self.scenario.store.change;
+        change.is_some_and(|change| !change.is_outage())
+    }
+
+    async fn run_bench(&self, kind: BenchKind, interrupted_after: Option<f64>) -> Finished {
+        let flag = match kind {
+            BenchKind::New => "",
+            BenchKind::Resumed => "--resume",
+            BenchKind::Repeated => "--repeat 2",
+        };
+        let mut bench = self.store.spawn(&format!(
+            "bench {} {flag} --quiet --raw-output --keep-data --prefix t --output-dir {}",
+            self.options,
+            self.results.display()
+        ));
+        if let Some(seconds) = interrupted_after {
+            bench
+                .terminate_after(Duration::from_secs_f64(seconds))
+                .await;
+        }
+        bench.finish().await
+    }
+
+    /// Collects all places in which a finished bench shows its figures.
+    async fn shown(&self, bench: Finished) -> Shown {
+        let results = self.results.display();
+        let report = format!("report --markdown {results}");
+        let compare = format!("compare {results} {results}");
+        Shown {
+            answer: bench.stdout,
+            progress: bench.stderr,
+            html: read_to_string(self.results.join("report.html")).unwrap(),
+            markdown: self.store.run(&report).await.stdout,
+            comparison: self.store.run(&compare).await.stdout,
+        }
+    }
+
+    async fn gather(&self, rate: f64, said: Said, directory: &Path, shown: &Shown) -> Run<'a> {
+        let consumers = self.scenario.workload.consumers;
+        Run {
+            scenario: self.scenario,
+            commands: self.commands,
+            rate,
+            is_repeated: directory != self.results,
+            store_started_us: self.store_started_us,
+            table: self.read_table(rate).await,
+            delivered: deliveries(directory, rate, consumers, ""),
+            said,
+            shown: shown.clone(),
+        }
+    }
+
+    async fn read_table(&self, rate: f64) -> Table {
+        Table::read(&self.store, &format!("t/{rate}")).await
+    }
+
+    /// An interrupted bench gives the figures so far, if a message from after the warm-up has come.
+    fn judge_interrupted(&mut self, bench: &Finished, directory: &Path, started_us: i64) {
+        let workload = &self.scenario.workload;
+        // The warm-up is rounded up to whole commit intervals, and the first message may be late.
+        let warmup_seconds = (workload.seconds / 10.0).max(3.0) + workload.interval;
+        let warmup_us = (1e6 * warmup_seconds) as i64;
+        for rate in self.commands.rates(workload) {
+            let delivered = deliveries(directory, rate, workload.consumers, ".partial");
+            let due_us: Vec<_> = delivered.iter().map(|one| one.due_us).collect();
+            let (Some(&first_us), Some(&last_us)) = (due_us.iter().min(), due_us.iter().max())
+            else {
+                continue;
+            };
+            let has_figures = first_us >= started_us && last_us > first_us + warmup_us;
+            if has_figures && !bench.stdout.contains("Partial") {
+                let error = bench.stderr.lines().last().unwrap_or_default();
+                self.object(&format!("an interrupted rate gives no figures: {error}"));
+            }
+        }
+        if bench.stdout.contains('✓') {
+            self.object("an interrupted bench gets a tick");
+        }
+    }
+
+    /// Runs a command that reads the results. If it shows those of an earlier sweep, it must say so.
+    async fn read_results(&mut self, command: &str) {
+        let command = command.replace("RESULTS", &self.results.display().to_string());
+        let finished = self.store.run(&command).await;
+        let mut newest_us = None;
+        for directory in ["", "1", "2"].map(|name| self.results.join(name)) {
+            for rate in self.commands.rates(&self.scenario.workload) {
+                let said = Said::read(&directory.join(format!("{rate}.json")));
+                newest_us = newest_us.max(said.as_ref().map(first_due_us));
+            }
+        }
+        let Some(newest_us) = newest_us else {
+            return;
+        };
+        if !finished.status.success() {
+            self.object(&format!("{command} fails: {}", finished.stderr));
+        }
+        let is_outdated = newest_us < self.sweep_started_us;
+        let says_so = (finished.stdout + &finished.stderr).contains("a later bench");
+        if is_outdated != says_so {
+            self.object(&format!(
+                "{command}: its results are outdated: {is_outdated}, and it says so: {says_so}"
+            ));
+        }
+    }
+
+    async fn judge_bill(&mut self, run: &Run<'_>) {
+        let has_reference = self.scenario.workload.is_light()
+            && self.scenario.store.limit == Limit::Latency
+            && run.rate == self.scenario.workload.rate;
+        if !has_reference || !judge::has_firm_bill(run) {
+            return;
+        }
+        let usd = match self.undisturbed_usd {
+            Some(usd) => usd,
+            None => undisturbed::requests_usd(self.scenario, run.rate).await,
+        };
+        self.undisturbed_usd = Some(usd);
+        self.objections.extend(judge::bill(run, usd).err());
+    }
+
+    fn object(&mut self, objection: &str) {
+        self.objections.push(objection.to_owned());
+    }
+}
+
+fn first_due_us(result: &Said) -> i64 {
+    result.number("/result/first_due_us") as i64
+}

@@ -1,0 +1,158 @@
+//! Whether the verdict and its reasons are right.
+
+use super::super::store::{ChangeKind, Limit};
+use super::{Ruling, Run};
+
+/// A store carries this load with room to spare.
+const LIGHT_LOAD: f64 = 0.3;
+/// No store keeps up with this load.
+const OVERLOAD: f64 = 3.0;
+
+pub(super) fn outcome(run: &Run) -> Ruling {
+    let load = run.load();
+    // An outage can cost a consumer its lease, and a paused consumer may never catch up.
+    let is_disturbed = run.change().is_some() || run.commands.pause_seconds.is_some();
+    if load <= LIGHT_LOAD && run.is_decided() && !is_disturbed {
+        require!(
+            run.said.has_outcome("sustained"),
+            "a load of {load} is called overloaded: {}",
+            run.reasons()
+        );
+    }
+    // Larger batches get around a limit on requests.
+    if load >= OVERLOAD && run.scenario.store.limit != Limit::Requests {
+        require!(
+            !run.said.has_outcome("sustained") || !run.is_decided(),
+            "a load of {load} is called sustained"
+        );
+        require!(
+            !run.is_whole_answer() || !run.shown.answer.contains('✓'),
+            "a load of {load} gets a tick"
+        );
+    }
+    Ok(())
+}
+
+/// The backlog of a light load grows only during an outage.
+pub(super) fn growth(run: &Run) -> Ruling {
+    let ends_in_outage = run
+        .change()
+        .is_some_and(|change| change.is_outage() && run.share_at(change.end()) > 0.75);
+    if run.load() <= LIGHT_LOAD && !ends_in_outage {
+        require!(
+            !run.reasons().contains("backlog grows"),
+            "the backlog is called growing: {}",
+            run.reasons()
+        );
+    }
+    Ok(())
+}
+
+/// A lasting change in the middle of a run is mentioned, and the rate is still sustained.
+pub(super) fn lasting_change(run: &Run) -> Ruling {
+    let workload = &run.scenario.workload;
+    let store = &run.scenario.store;
+    let is_mentioned = |words| run.shown.markdown.contains(words);
+    let Some(change) = store.change else {
+        require!(
+            store.limit != Limit::Latency
+                || (!is_mentioned("latency rose by") && !is_mentioned("latency fell by")),
+            "a change is mentioned that the store didn't have"
+        );
+        return Ok(());
+    };
+    let commits = run.seconds() / workload.interval.max(1.0 / run.rate);
+    let is_plain_to_see = store.limit == Limit::Latency
+        && store.latency_ms <= 30
+        && workload.arrival == "uniform"
+        && workload.interval <= 2.0
+        && run.commands.pause_seconds.is_none()
+        && commits >= 24.0
+        && (0.3..0.6).contains(&run.share_at(change.at));
+    let words = match change.kind {
+        ChangeKind::Slower if is_plain_to_see => "latency rose by",
+        ChangeKind::Faster if is_plain_to_see => "latency fell by",
+        _ => return Ok(()),
+    };
+    require!(
+        run.said.has_outcome("sustained"),
+        "one lasting change fails the rate: {}",
+        run.reasons()
+    );
+    require!(
+        is_mentioned(words) || !run.is_whole_answer(),
+        "the store's change is not mentioned"
+    );
+    Ok(())
+}
+
+pub(super) fn outages(run: &Run) -> Ruling {
+    if run.change().is_some() {
+        return Ok(());
+    }
+    // A small request does wait behind the transfers of other processes on an overloaded line.
+    let undisturbed_roles = match run.scenario.store.limit {
+        Limit::Requests => &[][..],
+        Limit::Uploads if run.load() > 1.0 => &["producer"],
+        Limit::Downloads if run.load() > 1.0 => &["consumer"],
+        _ => &["producer", "consumer"],
+    };
+    for role in undisturbed_roles {
+        let stalls = run
+            .said
+            .number(&format!("/result/{role}/store_stalls/count"));
+        require!(
+            stalls == 0.0,
+            "the store refused nothing, but the {role} reports {stalls} stalls"
+        );
+    }
+    Ok(())
+}
+
+/// The limit that a verdict names is the one that was drawn.
+pub(super) fn named_limit(run: &Run) -> Ruling {
+    let reasons = run.reasons();
+    let limit = run.scenario.store.limit;
+    for (named, words) in [
+        (Limit::Uploads, "uploads reached a bandwidth"),
+        (Limit::Downloads, "downloads reached a bandwidth"),
+        (Limit::EachConnection, "each upload"),
+    ] {
+        if reasons.contains(words) {
+            require!(
+                limit == named && run.load() > LIGHT_LOAD,
+                "the wrong limit is named: {reasons}"
+            );
+        }
+    }
+    if !matches!(limit, Limit::Uploads | Limit::Downloads) || run.load() < OVERLOAD {
+        return Ok(());
+    }
+    require!(
+        reasons.contains("bandwidth"),
+        "the bandwidth is not named: {reasons}"
+    );
+    require!(
+        run.shown.answer.contains("bandwidth") || !run.is_whole_answer(),
+        "the answer doesn't name the bandwidth"
+    );
+    line_is_used(run)
+}
+
+/// Overloaded producers commit about as much as their line carries.
+fn line_is_used(run: &Run) -> Ruling {
+    let workload = &run.scenario.workload;
+    let store = &run.scenario.store;
+    // The cursors of a subscription take a part of the line.
+    if store.limit != Limit::Uploads || workload.subscription.is_some() || run.change().is_some() {
+        return Ok(());
+    }
+    let seconds = (run.table.last_commit_us - run.table.due_us[0]) as f64 / 1e6;
+    let bytes = run.table.due_us.len() as f64 * f64::from(workload.message_bytes);
+    let used = bytes / seconds / store.bandwidth(workload);
+    require!(
+        used >= 0.8,
+        "the producers commit {used:.2} of what the line carries"
+    );
+    Ok(())
+}

@@ -1,0 +1,197 @@
+//! Scenarios that few seeds resemble, or whose figures were once wrong.
+
+use s3mq_testkit::run_seeded;
+
+use super::objections;
+use super::scenario::{BenchKind, Command, Commands, Roles, Scenario, Usage};
+use super::store::{Change, ChangeKind, Limit, Store};
+use super::workload::{HEAVY_BYTES_PER_SECOND, Workload};
+
+/// One bench of a light workload on a fast store. Each test changes a part of it.
+fn plain() -> Scenario {
+    Scenario {
+        workload: Workload {
+            rate: 20.0,
+            seconds: 15.0,
+            interval: 0.5,
+            arrival: "uniform",
+            seed: 0,
+            message_bytes: 17,
+            producers: 1,
+            has_group_commit: false,
+            consumers: 1,
+            subscription: None,
+        },
+        store: Store {
+            limit: Limit::Latency,
+            load: 0.0,
+            latency_ms: 2,
+            notifies: false,
+            change: None,
+        },
+        usage: Usage::Commands(Commands::one_bench()),
+    }
+}
+
+fn with_sequence(sequence: Vec<Command>) -> Usage {
+    Usage::Commands(Commands {
+        sequence,
+        ..Commands::one_bench()
+    })
+}
+
+fn with_a_limit_on_the_cost() -> Usage {
+    Usage::Commands(Commands {
+        limits_cost: true,
+        ..Commands::one_bench()
+    })
+}
+
+fn interrupted_after(seconds: f64) -> Command {
+    Command::Bench {
+        kind: BenchKind::New,
+        interrupted_after: Some(seconds),
+    }
+}
+
+#[track_caller]
+fn assert_right(scenario: &Scenario) {
+    let objections = run_seeded(0, objections(scenario));
+    assert!(objections.is_empty(), "{objections:#?}\n{scenario}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn members_that_get_few_messages() {
+    let mut scenario = plain();
+    scenario.workload.rate = 200.0;
+    scenario.workload.seconds = 36.0;
+    scenario.workload.interval = 3.0;
+    scenario.workload.consumers = 6;
+    scenario.workload.subscription = Some("shared");
+    assert_right(&scenario);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_backlog_on_a_hot_key() {
+    let mut scenario = plain();
+    scenario.workload.rate = 200.0;
+    scenario.workload.consumers = 4;
+    scenario.workload.subscription = Some("key_shared");
+    scenario.store.limit = Limit::Handlers;
+    scenario.store.load = 1.2;
+    scenario.usage = Usage::Commands(Commands {
+        drain_seconds: 5,
+        ..Commands::one_bench()
+    });
+    assert_right(&scenario);
+}
+
+#[test]
+fn requests_that_overlap() {
+    let mut scenario = plain();
+    scenario.store.latency_ms = 150;
+    assert_right(&scenario);
+}
+
+#[test]
+fn a_repeated_bench_that_is_interrupted_and_resumed() {
+    for seconds in [0.001, 1.0, 8.0] {
+        let mut scenario = plain();
+        scenario.usage = with_sequence(vec![
+            Command::whole(BenchKind::New),
+            interrupted_after(seconds),
+            Command::Report,
+            Command::Compare,
+            Command::whole(BenchKind::Resumed),
+            Command::Report,
+        ]);
+        assert_right(&scenario);
+    }
+}
+
+#[test]
+fn an_overload_that_is_interrupted() {
+    let mut scenario = plain();
+    scenario.workload.seconds = 60.0;
+    scenario.workload.message_bytes = 10_000;
+    scenario.store.limit = Limit::Uploads;
+    scenario.store.load = 2.0;
+    scenario.usage = with_sequence(vec![interrupted_after(30.0)]);
+    assert_right(&scenario);
+}
+
+#[test]
+fn a_standby_that_was_started_by_hand_takes_over() {
+    let mut scenario = plain();
+    scenario.workload.seconds = 22.0;
+    scenario.workload.consumers = 2;
+    scenario.workload.subscription = Some("failover");
+    scenario.usage = Usage::Roles(Roles {
+        producers_start: 4.0,
+        consumer_starts: vec![0.0, 3.0],
+        warmup_seconds: 5.0,
+        kill_at: Some(14.0),
+    });
+    assert_right(&scenario);
+}
+
+#[test]
+fn sparse_random_arrivals() {
+    let mut scenario = plain();
+    scenario.workload.rate = 1.0;
+    scenario.workload.seconds = 60.0;
+    scenario.workload.interval = 0.1;
+    scenario.workload.arrival = "poisson";
+    assert_right(&scenario);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_connections_on_a_wide_line() {
+    let mut scenario = plain();
+    scenario.workload.seconds = 24.0;
+    scenario.workload.interval = 1.0;
+    scenario.workload.message_bytes = (HEAVY_BYTES_PER_SECOND / scenario.workload.rate) as u32;
+    scenario.store.limit = Limit::EachConnection;
+    scenario.store.load = 0.8;
+    assert_right(&scenario);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_stall_with_a_limit_on_the_cost() {
+    let mut scenario = plain();
+    scenario.workload.seconds = 24.0;
+    scenario.workload.interval = 0.1;
+    scenario.store.change = Some(Change {
+        at: 12.0,
+        kind: ChangeKind::Stall,
+    });
+    scenario.usage = with_a_limit_on_the_cost();
+    assert_right(&scenario);
+}
+
+#[test]
+fn uploads_that_get_slower_once() {
+    let mut scenario = plain();
+    scenario.workload.seconds = 30.0;
+    scenario.workload.interval = 1.0;
+    scenario.store.change = Some(Change {
+        at: 17.0,
+        kind: ChangeKind::Slower,
+    });
+    assert_right(&scenario);
+}
+
+#[test]
+#[ignore = "slow"]
+fn group_commit_on_a_store_that_notifies() {
+    let mut scenario = plain();
+    scenario.workload.producers = 3;
+    scenario.workload.has_group_commit = true;
+    scenario.store.notifies = true;
+    scenario.usage = with_a_limit_on_the_cost();
+    assert_right(&scenario);
+}
