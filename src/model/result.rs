@@ -251,7 +251,7 @@ pub struct StoreModel {
     pub key_lock_ms: u16,
     /// Whether the store offers notifications.
     pub notifications: bool,
-    /// By operation: percentiles in milliseconds, and bytes a second.
+    /// By operation: percentiles in milliseconds, and the speeds of bodies.
     pub operations: BTreeMap<String, BTreeMap<String, f64>>,
 }
 

@@ -8,7 +8,10 @@
 
 mod key_lock;
 mod notifications;
+#[cfg(test)]
+mod published;
 mod times;
+mod transfer;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -199,8 +202,8 @@ impl Model {
         self.notifications
     }
 
-    /// The figures as written in the file, by operation: percentiles in milliseconds, and bytes per
-    /// second.
+    /// The figures as written in the file, by operation: percentiles in milliseconds, and the
+    /// speeds of bodies.
     pub fn operations(&self) -> &BTreeMap<String, BTreeMap<String, f64>> {
         &self.written
     }
@@ -307,7 +310,7 @@ impl LatencyModel {
             operation,
             Operation::Put | Operation::PutConditional | Operation::Delete
         ) {
-            let arrived_ns = begun_ns + times.transfer_ns(sent_bytes(&request));
+            let arrived_ns = begun_ns + times.transfer_ns(sent_bytes(&request), deviate);
             timer.until_ns(arrived_ns + time_ns / 2).await;
             let answer = work(request).await?;
             timer.until_ns(arrived_ns + time_ns).await;
@@ -334,7 +337,7 @@ impl LatencyModel {
             length(&answer).unwrap_or(0)
         };
         timer
-            .until_ns(begun_ns + time_ns + times.transfer_ns(received))
+            .until_ns(begun_ns + time_ns + times.transfer_ns(received, deviate))
             .await;
         Ok(answer)
     }
@@ -542,6 +545,14 @@ mod tests {
             ),
             (
                 in_list(&format!("{TIMES}bytes_per_second = 0")),
+                &["operations.list", "`bytes_per_second`"],
+            ),
+            (
+                in_list(&format!("{TIMES}bytes_per_second = 9\nfirst_bytes = 9")),
+                &["operations.list", "`first_bytes_per_second`"],
+            ),
+            (
+                in_list(&format!("{TIMES}transfer_p99_factor = 2")),
                 &["operations.list", "`bytes_per_second`"],
             ),
             (

@@ -1,12 +1,14 @@
 //! The distribution of the time that one operation takes, given by some of its percentiles. Between
 //! two of them, the logarithm of the time is linear in the standard normal deviate; the first and
 //! the last segment are extrapolated. So two percentiles make a log-normal distribution, and every
-//! given percentile is met exactly.
+//! given percentile is met exactly. The time for the request's body comes on top.
 
 use std::collections::BTreeMap;
 
 use rand::Rng;
 use serde::Deserialize;
+
+use super::transfer::{self, Transfer};
 
 /// The percentiles that a model can give, by their key, with their standard normal deviates.
 const PERCENTILES: [(&str, f64); 11] = [
@@ -18,7 +20,7 @@ const PERCENTILES: [(&str, f64); 11] = [
     ("p75_ms", 0.674_490),
     ("p90_ms", 1.281_552),
     ("p95_ms", 1.644_854),
-    ("p99_ms", 2.326_348),
+    ("p99_ms", P99),
     ("p999_ms", 3.090_232),
     ("p9999_ms", FURTHEST),
 ];
@@ -26,8 +28,8 @@ const PERCENTILES: [(&str, f64); 11] = [
 /// Draws lie between the percentiles 0.01 and 99.99, since nothing is known of rarer times.
 const FURTHEST: f64 = 3.719_016;
 
-/// The key of the speed at which a body is transferred.
-const BANDWIDTH: &str = "bytes_per_second";
+/// The standard normal deviate of the 99th percentile.
+pub(super) const P99: f64 = 2.326_348;
 
 /// The range of plausible times, for given percentiles and for draws.
 const MIN_MS: f64 = 0.001;
@@ -40,8 +42,8 @@ pub(super) struct Times {
     /// Standard normal deviates and the logarithms of their times in nanoseconds, both ascending;
     /// at least two.
     points: Vec<(f64, f64)>,
-    /// The speed at which a body is transferred; `None` if a body takes no time.
-    bytes_per_second: Option<f64>,
+    /// The time that a body adds; `None` if it adds none.
+    transfer: Option<Transfer>,
 }
 
 impl TryFrom<BTreeMap<String, f64>> for Times {
@@ -49,14 +51,9 @@ impl TryFrom<BTreeMap<String, f64>> for Times {
 
     /// Reads one table of a model's file.
     fn try_from(table: BTreeMap<String, f64>) -> Result<Self, String> {
-        let is_known =
-            |key: &str| key == BANDWIDTH || PERCENTILES.iter().any(|(name, _)| *name == key);
-        if let Some(unknown) = table.keys().find(|key| !is_known(key)) {
-            let names: Vec<_> = PERCENTILES
-                .iter()
-                .map(|(name, _)| *name)
-                .chain([BANDWIDTH])
-                .collect();
+        let mut names = Vec::from(PERCENTILES.map(|(name, _)| name));
+        names.extend(transfer::KEYS);
+        if let Some(unknown) = table.keys().find(|key| !names.contains(&key.as_str())) {
             let unknown = unknown.escape_debug();
             return Err(format!(
                 "there is no key `{unknown}`; there are {}",
@@ -81,13 +78,9 @@ impl TryFrom<BTreeMap<String, f64>> for Times {
         if !table.contains_key("p50_ms") || points.len() < 2 {
             return Err("must have `p50_ms` and another percentile".to_owned());
         }
-        let bytes_per_second = table.get(BANDWIDTH).copied();
-        if bytes_per_second.is_some_and(|bytes| !(1.0..=1e12).contains(&bytes)) {
-            return Err(format!("`{BANDWIDTH}` must be a number from 1 to 1e12"));
-        }
         Ok(Self {
             points,
-            bytes_per_second,
+            transfer: Transfer::read(&table)?,
         })
     }
 }
@@ -103,10 +96,13 @@ impl Times {
         ln_ns.exp().clamp(MIN_MS * 1e6, MAX_MS * 1e6).round() as u64
     }
 
-    /// The additional time for a body, in nanoseconds.
-    pub(super) fn transfer_ns(&self, bytes: u64) -> u64 {
-        self.bytes_per_second
-            .map_or(0, |per_second| (bytes as f64 / per_second * 1e9) as u64)
+    /// The additional time for a body, in nanoseconds. The deviate is that of its request.
+    pub(super) fn transfer_ns(&self, bytes: u64, deviate: f64) -> u64 {
+        let Some(transfer) = &self.transfer else {
+            return 0;
+        };
+        let seconds = transfer.seconds(bytes, deviate.clamp(-FURTHEST, FURTHEST));
+        (seconds * 1e9) as u64
     }
 }
 
@@ -194,16 +190,12 @@ mod tests {
     #[test]
     fn transfer_time_follows_the_bandwidth() {
         let mut entries = vec![("p50_ms", 1.0), ("p99_ms", 2.0)];
-        assert_eq!(
-            Times::try_from(table(&entries))
-                .unwrap()
-                .transfer_ns(1 << 30),
-            0
-        );
-        entries.push((BANDWIDTH, 1e6));
-        assert_eq!(
-            Times::try_from(table(&entries)).unwrap().transfer_ns(2_500),
-            2_500_000
-        );
+        let times = Times::try_from(table(&entries)).unwrap();
+        assert_eq!(times.transfer_ns(1 << 30, 0.0), 0);
+        entries.push(("bytes_per_second", 1e6));
+        let times = Times::try_from(table(&entries)).unwrap();
+        for deviate in [-P99, 0.0, P99] {
+            assert_eq!(times.transfer_ns(2_500, deviate), 2_500_000);
+        }
     }
 }

@@ -1,0 +1,78 @@
+//! The time that the body of a request or of an answer takes.
+//!
+//! One speed doesn't describe S3: the first bytes of a body take several times as long as later
+//! ones, and large bodies vary more than small ones.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use super::times::P99;
+
+const SPEED: &str = "bytes_per_second";
+const FIRST_BYTES: &str = "first_bytes";
+const FIRST_SPEED: &str = "first_bytes_per_second";
+const P99_FACTOR: &str = "transfer_p99_factor";
+/// The keys of an operation's table that describe its transfer.
+pub(super) const KEYS: [&str; 4] = [SPEED, FIRST_BYTES, FIRST_SPEED, P99_FACTOR];
+
+/// The speeds at which a body is transferred.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Transfer {
+    /// How many bytes at the start of a body have a speed of their own.
+    first_bytes: f64,
+    first_bytes_per_second: f64,
+    /// The speed of the rest of the body.
+    bytes_per_second: f64,
+    /// The 99th percentile of the transfer's time, as a multiple of its median.
+    p99_factor: f64,
+}
+
+impl Transfer {
+    /// Reads the transfer from an operation's table; `None` if a body takes no time.
+    pub(super) fn read(table: &BTreeMap<String, f64>) -> Result<Option<Self>, String> {
+        for (key, needed) in [
+            (FIRST_BYTES, FIRST_SPEED),
+            (FIRST_SPEED, FIRST_BYTES),
+            (FIRST_BYTES, SPEED),
+            (P99_FACTOR, SPEED),
+        ] {
+            if table.contains_key(key) && !table.contains_key(needed) {
+                return Err(format!("`{key}` needs `{needed}` too"));
+            }
+        }
+        let Some(bytes_per_second) = number(table, SPEED, 1.0..=1e12)? else {
+            return Ok(None);
+        };
+        let first_speed = number(table, FIRST_SPEED, 1.0..=1e12)?;
+        Ok(Some(Self {
+            first_bytes: number(table, FIRST_BYTES, 1.0..=1e12)?.unwrap_or(0.0),
+            first_bytes_per_second: first_speed.unwrap_or(bytes_per_second),
+            bytes_per_second,
+            p99_factor: number(table, P99_FACTOR, 1.0..=1e2)?.unwrap_or(1.0),
+        }))
+    }
+
+    /// The time for a body, in seconds, at a standard normal deviate.
+    pub(super) fn seconds(&self, bytes: u64, deviate: f64) -> f64 {
+        let first = self.first_bytes.min(bytes as f64);
+        let rest = bytes as f64 - first;
+        let median = first / self.first_bytes_per_second + rest / self.bytes_per_second;
+        median * self.p99_factor.powf(deviate / P99)
+    }
+}
+
+/// The value of a key, if the table has it.
+fn number(
+    table: &BTreeMap<String, f64>,
+    key: &str,
+    allowed: RangeInclusive<f64>,
+) -> Result<Option<f64>, String> {
+    match table.get(key) {
+        Some(value) if !allowed.contains(value) => Err(format!(
+            "`{key}` must be a number from {} to {:e}",
+            allowed.start(),
+            allowed.end()
+        )),
+        value => Ok(value.copied()),
+    }
+}
