@@ -14,6 +14,9 @@ pub(crate) struct Transfers {
     /// The time in which more of them at once might have been faster, and the role's window had no
     /// room.
     pub(crate) held_back_seconds: f64,
+    /// The bytes a second of a single transfer, if that speed is the same however many are under
+    /// way.
+    pub(crate) connection_speed: Option<f64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema, strum::Display)]
@@ -31,6 +34,10 @@ pub(crate) struct BandwidthLimit {
     pub(crate) direction: Direction,
     /// What all of them carried together.
     pub(crate) bytes_per_second: f64,
+    /// What a single upload carried, if the connections were the limit and not the line that they
+    /// share.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) connection_bytes_per_second: Option<f64>,
 }
 
 impl BandwidthLimit {
@@ -39,9 +46,14 @@ impl BandwidthLimit {
         let busy_seconds = roles.iter().map(|role| role.seconds).fold(0.0, f64::max);
         let bytes_per_second =
             roles.iter().map(|role| role.bytes).sum::<u64>() as f64 / busy_seconds;
+        // A role that shares a full line with others gains from more connections too, at their
+        // expense. So the connections are the limit only if all roles say so.
+        let speeds: Option<Vec<_>> = roles.iter().map(|role| role.connection_speed).collect();
+        let slowest = speeds.and_then(|speeds| speeds.into_iter().reduce(f64::min));
         (busy_seconds > 1.05 * seconds).then_some(Self {
             direction,
             bytes_per_second,
+            connection_bytes_per_second: slowest,
         })
     }
 }
@@ -63,14 +75,26 @@ pub(crate) enum ClientLimit {
 
 impl fmt::Display for BandwidthLimit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let speed = match self.bytes_per_second {
-            speed @ ..1e6 => format!("{:.0} kB/s", speed / 1e3),
-            speed => format!("{:.1} MB/s", speed / 1e6),
-        };
-        write!(
-            f,
-            "the {} reached a bandwidth of {speed}, which is too little for this rate",
-            self.direction
-        )
+        match self.connection_bytes_per_second {
+            Some(speed) => write!(
+                f,
+                "each upload carried only {}, however many ran at once",
+                speed_in_words(speed)
+            ),
+            None => write!(
+                f,
+                "the {} reached a bandwidth of {}, which is too little for this rate",
+                self.direction,
+                speed_in_words(self.bytes_per_second)
+            ),
+        }
+    }
+}
+
+fn speed_in_words(bytes_per_second: f64) -> String {
+    if bytes_per_second < 1e6 {
+        format!("{:.0} kB/s", bytes_per_second / 1e3)
+    } else {
+        format!("{:.1} MB/s", bytes_per_second / 1e6)
     }
 }

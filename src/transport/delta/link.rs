@@ -53,6 +53,7 @@ impl Link {
             bytes,
             busy,
             held_back,
+            connection_speed,
             ..
         } = if role == Kind::Consumer {
             downloads
@@ -68,6 +69,7 @@ impl Link {
                 bytes,
                 seconds,
                 held_back_seconds: held_back.as_secs_f64(),
+                connection_speed,
             }),
             clock: store.clock(),
             stalls: store.availability().stalls(self.threshold),

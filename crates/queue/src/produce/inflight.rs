@@ -21,6 +21,8 @@ pub(super) struct InFlight {
     /// On a thin line uploads only delay each other, and a file that waits minutes for its commit
     /// has to be stored again.
     max_uploads: usize,
+    /// When `max_uploads` was last halved, in Unix microseconds.
+    halved_us: i64,
 }
 
 impl InFlight {
@@ -37,6 +39,7 @@ impl InFlight {
             window,
             uploads: 0,
             max_uploads: usual_batches,
+            halved_us: i64::MIN,
         }
     }
 
@@ -69,12 +72,14 @@ impl InFlight {
             Duration::from_micros((file.stamps.stored_us - file.stamps.encoded_us).max(0) as u64);
         self.window.passed(file.data_bytes as usize, took, took);
         self.uploads -= 1;
-        let max_uploads = if took > SLOW_TRANSFER {
-            self.max_uploads / 2
-        } else {
-            self.max_uploads.saturating_add(1)
-        };
-        self.max_uploads = max_uploads.clamp(1, self.usual_batches);
+        let is_line_full = took > SLOW_TRANSFER && !self.window.has_slow_connections();
+        if !is_line_full {
+            self.max_uploads = self.usual_batches.min(self.max_uploads.saturating_add(1));
+        } else if file.stamps.encoded_us >= self.halved_us {
+            // An upload that began before the last halving doesn't show whether that has helped.
+            self.max_uploads = (self.max_uploads / 2).max(1);
+            self.halved_us = file.stamps.stored_us;
+        }
     }
 
     pub(super) fn committed(&mut self, batches: usize) {

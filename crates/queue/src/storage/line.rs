@@ -7,6 +7,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::upload_speeds::{Upload, UploadSpeeds};
+
 /// A line that carries less than this counts as broken.
 pub(super) const MIN_BYTES_PER_SECOND: f64 = 4_000.0;
 /// An upload may be this many times slower than the one before it, as when others join it.
@@ -29,6 +31,7 @@ pub(super) struct Line {
     /// The speed of the latest upload in bytes a second; `None` before the first, and after one has
     /// timed out.
     upload_speed: Mutex<Option<f64>>,
+    upload_speeds: Mutex<UploadSpeeds>,
     /// After a timeout, data files take turns until one succeeds. Together, they might time out
     /// again and again.
     takes_turns: AtomicBool,
@@ -42,6 +45,10 @@ struct Usage {
     busy_since: Option<Instant>,
     busy_before: Duration,
     held_back: Duration,
+    /// When `transfers` last changed.
+    changed: Option<Instant>,
+    /// The times of all transfers up to that change, added up.
+    summed_before: Duration,
 }
 
 /// The large uploads or downloads of a connection.
@@ -54,6 +61,9 @@ pub struct Transferred {
     pub busy: Duration,
     /// The time in which a window was too narrow and couldn't widen.
     pub held_back: Duration,
+    /// The bytes a second of a single transfer, if that speed is the same however many are under
+    /// way.
+    pub connection_speed: Option<f64>,
 }
 
 impl Usage {
@@ -63,12 +73,25 @@ impl Usage {
                 .busy_since
                 .map_or(Duration::ZERO, |since| since.elapsed())
     }
+
+    /// The times of all transfers so far, added up.
+    fn summed_time(&self) -> Duration {
+        let since_change = self.changed.map_or(Duration::ZERO, |at| at.elapsed());
+        self.summed_before + since_change * self.transfers
+    }
+
+    fn set_transfers(&mut self, transfers: u32) {
+        self.summed_before = self.summed_time();
+        self.changed = Some(Instant::now());
+        self.transfers = transfers;
+    }
 }
 
 impl Line {
     pub(super) fn begin(&self, direction: Direction) {
         let mut usage = self.usage[direction as usize].lock();
-        usage.transfers += 1;
+        let transfers = usage.transfers + 1;
+        usage.set_transfers(transfers);
         usage.busy_since.get_or_insert_with(Instant::now);
     }
 
@@ -82,9 +105,11 @@ impl Line {
 
     pub(super) fn end(&self, direction: Direction) {
         let mut usage = self.usage[direction as usize].lock();
-        usage.transfers -= 1;
-        if usage.transfers == 0 {
-            (usage.busy_before, usage.busy_since) = (usage.busy(), None);
+        let transfers = usage.transfers - 1;
+        usage.set_transfers(transfers);
+        if transfers == 0 {
+            usage.busy_before = usage.busy();
+            usage.busy_since = None;
         }
     }
 
@@ -92,16 +117,31 @@ impl Line {
         self.usage[direction as usize].lock().held_back += time;
     }
 
+    /// The bytes a second of one connection, if more connections carry more. Only uploads are
+    /// watched for that.
+    pub(super) fn connection_speed(&self, direction: Direction) -> Option<f64> {
+        match direction {
+            Direction::Up => self.upload_speeds.lock().connection_speed(),
+            Direction::Down => None,
+        }
+    }
+
     /// The uploads and the downloads.
     pub(super) fn totals(&self) -> [Transferred; 2] {
-        self.usage
-            .each_ref()
-            .map(Mutex::lock)
-            .map(|usage| Transferred {
+        [Direction::Up, Direction::Down].map(|direction| {
+            let connection_speed = self.connection_speed(direction);
+            let usage = self.usage[direction as usize].lock();
+            Transferred {
                 bytes: usage.bytes,
                 busy: usage.busy(),
                 held_back: usage.held_back,
-            })
+                connection_speed,
+            }
+        })
+    }
+
+    fn summed_upload_time(&self) -> Duration {
+        self.usage[Direction::Up as usize].lock().summed_time()
     }
 
     /// Waits until a large upload may begin.
@@ -129,6 +169,7 @@ impl Line {
             bytes,
             grace,
             began: Instant::now(),
+            summed_time_before: self.summed_upload_time(),
             _turn: turn,
         }
     }
@@ -141,14 +182,22 @@ pub(super) struct Uploading<'a> {
     /// The grace with which the upload begins.
     pub(super) grace: Duration,
     began: Instant,
+    /// The times of all uploads until this one began, added up.
+    summed_time_before: Duration,
     _turn: Option<tokio::sync::MutexGuard<'a, ()>>,
 }
 
 impl Uploading<'_> {
     pub(super) fn succeeded(&self) {
         self.line.carried(Direction::Up, self.bytes);
-        *self.line.upload_speed.lock() =
-            Some(self.bytes as f64 / self.began.elapsed().as_secs_f64());
+        let took = self.began.elapsed();
+        *self.line.upload_speed.lock() = Some(self.bytes as f64 / took.as_secs_f64());
+        let summed_time = self.line.summed_upload_time() - self.summed_time_before;
+        self.line.upload_speeds.lock().add(Upload {
+            bytes: self.bytes,
+            took,
+            concurrency: summed_time.div_duration_f64(took),
+        });
         self.line.takes_turns.store(false, Relaxed);
     }
 

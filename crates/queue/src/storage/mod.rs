@@ -35,6 +35,7 @@ mod round_trips;
 mod store_clock;
 mod throttle;
 mod transfer;
+mod upload_speeds;
 mod uploads;
 mod variables;
 mod window;

@@ -35,7 +35,7 @@ const MIN_GAIN: f64 = 0.1;
 const RESTING_ROUNDS: u32 = 4;
 /// A round ends after this time too, so that a topic that has become light gives its memory back.
 const MAX_ROUND: Duration = Duration::from_secs(5);
-/// A transfer that takes this long shows a thin line.
+/// A transfer that takes this long shows a thin line, unless it is as slow when it is alone.
 pub(crate) const SLOW_TRANSFER: Duration = Duration::from_secs(10);
 
 fn budget() -> Arc<Semaphore> {
@@ -64,6 +64,8 @@ pub(crate) struct Window {
     widenings: Vec<Widening>,
     round: Option<Round>,
     resting_rounds: u32,
+    /// How long the latest transfer took.
+    last_transfer: Duration,
 }
 
 #[derive(Debug)]
@@ -119,6 +121,7 @@ impl Window {
             widenings: Vec::new(),
             round: None,
             resting_rounds: 0,
+            last_transfer: Duration::ZERO,
         }
     }
 
@@ -135,13 +138,21 @@ impl Window {
         !self.widenings.is_empty()
     }
 
+    /// Whether each transfer is slow by itself, so that more of them at once carry more.
+    pub(crate) fn has_slow_connections(&self) -> bool {
+        let line = &self.connection.line;
+        line.connection_speed(self.direction).is_some()
+    }
+
     /// Gives all widenings back once no round has ended for long. Never completes if there are
     /// none. Cancel safe.
     pub(crate) async fn narrow_when_idle(&mut self) {
         let Some(round) = self.round.as_ref().filter(|_| self.is_widened()) else {
             return std::future::pending().await;
         };
-        tokio::time::sleep_until(round.began + 2 * MAX_ROUND).await;
+        // On slow connections, no round can end sooner than a transfer does.
+        let longest_round = MAX_ROUND.max(self.last_transfer);
+        tokio::time::sleep_until(round.began + 2 * longest_round).await;
         (self.widenings, self.round) = (Vec::new(), None);
     }
 
@@ -150,6 +161,7 @@ impl Window {
     /// the window idle.
     pub(crate) fn passed(&mut self, bytes: usize, took: Duration, waited: Duration) {
         let now = Instant::now();
+        self.last_transfer = took;
         let mut round = self
             .round
             .take()
@@ -182,7 +194,7 @@ impl Window {
         let is_narrow = in_transfer > BUSY * self.bytes() as f64
             && round.waited > length.mul_f64(MIN_WAIT)
             && self.resting_rounds == 0
-            && each < SLOW_TRANSFER / 4;
+            && (each < SLOW_TRANSFER / 4 || self.has_slow_connections());
         if is_narrow && !self.widen(speed) {
             self.connection.line.held_back(self.direction, length);
         }

@@ -1,0 +1,95 @@
+//! Why uploads are slow: because they share a full line, or because each connection is slow.
+//!
+//! On a full line, more uploads at once only delay each other. On slow connections, more of them
+//! carry more. One upload can't tell the two cases apart, so we compare uploads that had different
+//! numbers of others beside them.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// The speed of a shorter upload says more about the round trip than about the bandwidth.
+const MIN_TIME: Duration = Duration::from_secs(1);
+/// Two uploads are compared only if one had at least this many times the concurrency of the other.
+const MIN_CONCURRENCY_RATIO: f64 = 1.5;
+/// On a full line, the speed falls with the first power of the concurrency. Two speeds count as
+/// equal if they differ by less than this power.
+const MAX_EXPONENT: f64 = 0.3;
+
+/// A finished upload.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Upload {
+    pub(super) bytes: u64,
+    pub(super) took: Duration,
+    /// How many uploads were under way meanwhile, on average, including this one.
+    pub(super) concurrency: f64,
+}
+
+impl Upload {
+    fn bytes_per_second(&self) -> f64 {
+        self.bytes as f64 / self.took.as_secs_f64()
+    }
+
+    /// The higher concurrency of the two, divided by the lower.
+    fn concurrency_ratio(&self, other: &Self) -> f64 {
+        ratio(self.concurrency, other.concurrency)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct UploadSpeeds {
+    /// The latest upload of each whole concurrency, the newest first.
+    latest: VecDeque<Upload>,
+}
+
+impl UploadSpeeds {
+    pub(super) fn add(&mut self, upload: Upload) {
+        if upload.took < MIN_TIME {
+            return;
+        }
+        let concurrency = upload.concurrency.round();
+        self.latest
+            .retain(|earlier| earlier.concurrency.round() != concurrency);
+        self.latest.push_front(upload);
+    }
+
+    /// The bytes a second of one connection, if that speed doesn't depend on how many uploads are
+    /// under way. `None` if it does, or if that isn't known.
+    pub(super) fn connection_speed(&self) -> Option<f64> {
+        let newest = self.latest.front()?;
+        let is_comparable =
+            |earlier: &&Upload| newest.concurrency_ratio(earlier) >= MIN_CONCURRENCY_RATIO;
+        let earlier = self.latest.iter().find(is_comparable)?;
+        let speed_ratio = ratio(newest.bytes_per_second(), earlier.bytes_per_second());
+        let is_equal = speed_ratio < newest.concurrency_ratio(earlier).powf(MAX_EXPONENT);
+        is_equal.then(|| newest.bytes_per_second())
+    }
+}
+
+/// The larger number divided by the smaller.
+fn ratio(a: f64, b: f64) -> f64 {
+    a.max(b) / a.min(b)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn upload(seconds: u64, concurrency: f64) -> Upload {
+        Upload {
+            bytes: 8_000_000,
+            took: Duration::from_secs(seconds),
+            concurrency,
+        }
+    }
+
+    #[test]
+    fn a_speed_is_that_of_a_connection_only_while_it_holds_at_another_concurrency() {
+        let mut speeds = UploadSpeeds::default();
+        speeds.add(upload(10, 4.0));
+        assert_eq!(speeds.connection_speed(), None);
+        speeds.add(upload(10, 2.0));
+        assert_eq!(speeds.connection_speed(), Some(800_000.0));
+        speeds.add(upload(20, 4.0));
+        assert_eq!(speeds.connection_speed(), None);
+    }
+}
