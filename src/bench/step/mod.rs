@@ -329,7 +329,7 @@ impl Step<'_> {
         }
         let first = Arrivals::new(
             self.rate,
-            1,
+            self.rate.messages_in(run.seconds_to_stream).max(1),
             run.arrival.arrival,
             run.arrival.seed,
             Share::WHOLE,

@@ -4,12 +4,11 @@ use std::fmt;
 use std::str::FromStr;
 
 use clap::ValueEnum;
-use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::keys::{Keys, producer_of};
+use super::poisson::Poisson;
 use super::spread::Spread;
 use crate::model::units::Rate;
 
@@ -151,6 +150,8 @@ pub(crate) struct Arrivals {
     rate: Rate,
     /// The number of messages in the whole schedule.
     messages: u64,
+    /// The length of the schedule, in microseconds.
+    length_us: i64,
     arrival: Arrival,
     share: Share,
     /// The distance between two messages that may be in this share.
@@ -159,12 +160,7 @@ pub(crate) struct Arrivals {
     pub(crate) past: u64,
     /// The next message that may be in this share.
     pub(crate) next: Due,
-    /// The time of the last Poisson arrival that was drawn, in microseconds. It is a float because
-    /// it is the sum of many short times, whose rounding errors would add up.
-    poisson_us: f64,
-    /// How many Poisson arrivals were drawn.
-    drawn: u64,
-    random: SmallRng,
+    poisson: Poisson,
     spread: Option<Spread>,
 }
 
@@ -182,6 +178,7 @@ impl Arrivals {
         let mut arrivals = Self {
             rate,
             messages,
+            length_us: rate.due_us(messages),
             arrival,
             share,
             step,
@@ -190,10 +187,8 @@ impl Arrivals {
                 number: first,
                 us: 0,
             },
-            poisson_us: 0.0,
-            drawn: 0,
+            poisson: Poisson::new(rate, messages, seed),
             spread: None,
-            random: SmallRng::seed_from_u64(seed),
         };
         arrivals.next.us = arrivals.due_us(first);
         arrivals
@@ -220,15 +215,23 @@ impl Arrivals {
         self.spread.is_some()
     }
 
-    /// Shortens the schedule to at most `max` messages. Returns its new length, in microseconds.
+    /// Shortens the schedule to the time that `max` messages take at its rate. Returns its new
+    /// length, in microseconds.
     pub(crate) fn end_after(&mut self, max: u64) -> i64 {
-        self.messages = self.messages.min(max);
-        self.rate.due_us(self.messages)
+        if max < self.messages {
+            self.length_us = self.length_us.min(self.rate.due_us(max));
+            // Random arrivals may have more or fewer messages in that time.
+            if self.arrival != Arrival::Poisson {
+                self.messages = max;
+            }
+        }
+        self.length_us
     }
 
     /// Whether the schedule has no more messages.
     pub(crate) fn is_over(&self) -> bool {
-        self.next.number >= self.messages
+        let is_cut_off = self.arrival == Arrival::Poisson && self.next.us > self.length_us;
+        self.next.number >= self.messages || is_cut_off
     }
 
     /// Takes the next message of this share that is due by `elapsed_us`, if there is one. Messages
@@ -255,19 +258,12 @@ impl Arrivals {
         let us = match self.arrival {
             Arrival::Uniform => self.rate.due_us(number),
             Arrival::Burst => self.rate.due_us(number) / 1_000_000 * 1_000_000,
-            Arrival::Poisson => {
-                while self.drawn <= number {
-                    // The random number may be 0, which has no logarithm. 1 minus it is never 0.
-                    let gap = -(1.0 - self.random.random::<f64>()).ln();
-                    self.poisson_us += gap * 1e6 / self.rate.per_second();
-                    self.drawn += 1;
-                }
-                self.poisson_us as i64
-            }
+            Arrival::Poisson => self.poisson.due_us(number),
         };
-        self.spread.as_ref().map_or(us, |spread| {
-            spread.moved(us, self.rate.due_us(self.messages))
-        })
+        match &self.spread {
+            Some(spread) => spread.moved(us, self.length_us),
+            None => us,
+        }
     }
 }
 
@@ -288,7 +284,8 @@ mod tests {
     }
 
     fn times_of(share: Share, rate: &str, arrival: Arrival, seed: u64, count: usize) -> Vec<i64> {
-        let mut arrivals = Arrivals::new(rate.parse().unwrap(), u64::MAX, arrival, seed, share);
+        let messages = count as u64;
+        let mut arrivals = Arrivals::new(rate.parse().unwrap(), messages, arrival, seed, share);
         (0..count)
             .map(|_| arrivals.take_due(i64::MAX).unwrap().us)
             .collect()
@@ -348,6 +345,20 @@ mod tests {
             .sum::<f64>()
             / 89.0;
         assert!((0.6..1.6).contains(&(variance / mean)), "{mean} {variance}");
+    }
+
+    #[test]
+    fn poisson_arrivals_fill_their_schedule_even_if_it_is_shortened() {
+        for seed in 0..100 {
+            let whole = seeded_times("1", Arrival::Poisson, seed, 60);
+            assert!((50_000_000..60_000_000).contains(&whole[59]), "{whole:?}");
+
+            let rate = "1".parse().unwrap();
+            let mut shortened = Arrivals::new(rate, 60, Arrival::Poisson, seed, Share::WHOLE);
+            shortened.end_after(30);
+            let sent = std::iter::from_fn(|| shortened.take_due(i64::MAX)).count();
+            assert_eq!(sent, whole.partition_point(|us| *us <= 30_000_000));
+        }
     }
 
     proptest! {

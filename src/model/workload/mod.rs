@@ -3,6 +3,7 @@
 mod arrivals;
 mod keys;
 mod payload;
+mod poisson;
 mod records;
 mod rows;
 mod spread;

@@ -1,0 +1,50 @@
+//! The due times of independent senders, for a schedule with a given length and number of messages.
+//!
+//! Summing exponential gaps would give the right number of messages in a random time: 60 messages
+//! at one a second can all be due within 34 s. So the times are those of a Poisson process that is
+//! known to have this many arrivals within the length. They are independent and uniform over the
+//! length, and are drawn in ascending order.
+
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
+use crate::model::units::Rate;
+
+#[derive(Debug)]
+pub(super) struct Poisson {
+    messages: u64,
+    length_us: f64,
+    /// How many times were drawn.
+    drawn: u64,
+    /// The last time that was drawn, in microseconds. It is a float because it is the sum of many
+    /// short gaps, whose rounding errors would add up.
+    last_us: f64,
+    random: SmallRng,
+}
+
+impl Poisson {
+    pub(super) fn new(rate: Rate, messages: u64, seed: u64) -> Self {
+        Self {
+            messages,
+            length_us: 1e6 * messages as f64 / rate.per_second(),
+            drawn: 0,
+            last_us: 0.0,
+            random: SmallRng::seed_from_u64(seed),
+        }
+    }
+
+    /// When a message is due, in microseconds after the schedule's start. The numbers must ascend
+    /// from call to call. A number beyond the schedule gets the time of the last message.
+    pub(super) fn due_us(&mut self, number: u64) -> i64 {
+        while self.drawn <= number && self.drawn < self.messages {
+            // The earliest of n uniform times lies at the share 1 - u^(1/n) of their range. The
+            // random number may be 0, which has no logarithm, but 1 minus it never is.
+            let left = (self.messages - self.drawn) as f64;
+            let uniform = 1.0 - self.random.random::<f64>();
+            let share = -(uniform.ln() / left).exp_m1();
+            self.last_us += share * (self.length_us - self.last_us);
+            self.drawn += 1;
+        }
+        self.last_us as i64
+    }
+}
