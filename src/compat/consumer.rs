@@ -132,6 +132,7 @@ pub async fn run(
         log_frequency: config.log_frequency,
         warmup: config.warmup,
         measured: config.measured,
+        has_subscription: config.subscription.is_some(),
         wait_timeout: config.wait_timeout,
         drain_timeout: config.drain_timeout,
         commit_interval: config.commit_interval,

@@ -86,6 +86,11 @@ impl Meter {
         self.first_due_us = Some(first_due_us);
     }
 
+    /// Measures from the first message on, since the run's warm-up is taken to be over.
+    pub(crate) fn skip_warmup(&mut self) {
+        self.window.start = 0;
+    }
+
     /// Records that `count` messages due at `due_us` were received at `received_us`, both in Unix
     /// microseconds. Returns whether they are measured. That depends on when they were *due*,
     /// however late they came.

@@ -44,7 +44,8 @@ pub(crate) struct ConsumerArgs {
     #[arg(long, value_name = "WHERE", default_value = "earliest")]
     pub(crate) start: StartAt,
 
-    /// Don't measure the messages that were due within this time after the first message
+    /// Don't measure the messages that were due within this time after the first message. With
+    /// --subscription, that is the first message of the run, whichever consumer gets it
     #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_seconds_or_none)]
     pub(crate) warmup_seconds: f64,
 

@@ -9,6 +9,7 @@ mod outcome;
 mod pause;
 mod recovery;
 mod tally;
+mod warmup;
 
 use std::io;
 use std::ops::Range;
@@ -43,6 +44,7 @@ pub(crate) struct Settings {
     pub(crate) log_frequency: u64,
     pub(crate) warmup: Duration,
     pub(crate) measured: Option<Duration>,
+    pub(crate) has_subscription: bool,
     pub(crate) wait_timeout: Duration,
     pub(crate) drain_timeout: Duration,
     pub(crate) commit_interval: Duration,
@@ -64,6 +66,7 @@ impl Settings {
             log_frequency: args.log_frequency,
             warmup: Duration::from_secs_f64(args.warmup_seconds),
             measured: args.measured_seconds.map(Seconds::as_duration),
+            has_subscription: args.subscription.subscription.is_some(),
             wait_timeout: args.wait_timeout_seconds.as_duration(),
             drain_timeout: args.drain_timeout_seconds.as_duration(),
             commit_interval: args.commit.interval(),
@@ -94,8 +97,12 @@ impl Settings {
 /// Gives the due time of a bench's first message, in Unix microseconds.
 pub(crate) type FirstDue = BoxFuture<'static, Option<i64>>;
 
-/// Runs a consumer of `topic` to its end. Without `first_due`, the warm-up begins with the
-/// consumer's own first message.
+/// Waits for the due time that a bench gives; `None` without a bench.
+async fn first_due_us(first_due: Option<FirstDue>, stop: &CancellationToken) -> Option<i64> {
+    stop.run_until_cancelled(first_due?).await?
+}
+
+/// Runs a consumer of `topic` to its end.
 pub(crate) async fn run<T: Topic>(
     args: &ConsumerArgs,
     topic: &T,
@@ -137,6 +144,7 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
     let mut tick = progress_ticks();
     let mut idle = Idle::begin(settings.wait_timeout, receiver.health());
     let (mut limit, mut given_up) = (settings.wait_timeout, Ended::WaitTimeout);
+    let mut is_warmup_placed = false;
     let ended = loop {
         let (mut is_tick, mut is_alive) = (false, false);
         let deadline = idle.deadline(receiver.health());
@@ -149,10 +157,11 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
                         idle = Idle::Paused;
                     }
                     None => {
-                        if let Some(first_due) = first_due.take()
-                            && let Some(Some(us)) = stop.run_until_cancelled(first_due).await
-                        {
-                            tally.meter.begin_at(us);
+                        if !is_warmup_placed {
+                            let told_us = first_due_us(first_due.take(), stop).await;
+                            let has_subscription = settings.has_subscription;
+                            warmup::place(&mut tally.meter, &batch, told_us, has_subscription);
+                            is_warmup_placed = true;
                         }
                         tally.take(&batch, receiver.health(), sink)?;
                         receiver.acknowledge(batch);

@@ -43,6 +43,25 @@ pub struct ProducerEpoch {
     pub epoch: Uuid,
 }
 
+impl ProducerEpoch {
+    /// A new epoch of a producer, which begins at `now_us` in Unix microseconds. Its id is a UUID of
+    /// version 7, which has that time beside its random bits.
+    pub(crate) fn begin(producer: i32, now_us: i64) -> Self {
+        let [_, _, _, _, _, _, random @ ..] = s3mq_seam::random::id().into_bytes();
+        let now_ms = u64::try_from(now_us / 1_000).unwrap_or(0);
+        let epoch = uuid::Builder::from_unix_timestamp_millis(now_ms, &random).into_uuid();
+        Self { producer, epoch }
+    }
+
+    /// When the epoch began, in Unix microseconds; `None` if its id doesn't say.
+    #[doc(hidden)]
+    pub fn began_us(&self) -> Option<i64> {
+        let (seconds, nanos) = self.epoch.get_timestamp()?.to_unix();
+        let began = std::time::Duration::new(seconds, nanos);
+        i64::try_from(began.as_micros()).ok()
+    }
+}
+
 /// The writer and the sequence numbers of one of our data files. The numbers are consecutive from
 /// `first_seq`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

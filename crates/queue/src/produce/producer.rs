@@ -209,10 +209,7 @@ impl Producer {
         tip: Tip,
         on_commit: impl Fn(Progress) + Send + Sync + 'static,
     ) -> Self {
-        let by = ProducerEpoch {
-            producer: options.producer_id,
-            epoch: random::id(),
-        };
+        let by = ProducerEpoch::begin(options.producer_id, options.anchor.now_us());
         let (batches, incoming) = mpsc::channel(1);
         let (anchor, columns, schema) = (
             options.anchor.clone(),
