@@ -112,7 +112,8 @@ impl Session {
             self.add_result_directory(&config.output.output_dir);
         }
         if self.directories.is_empty() && matches!(swept, Err(BenchError::Interrupted)) {
-            let message = "interrupted before a rate had figures (the warm-up gives none), so there is no report";
+            let message =
+                "interrupted before a measured message had arrived, so there is no report";
             return Err(Failure {
                 message: message.to_owned(),
                 ..interrupted()

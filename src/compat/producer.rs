@@ -60,6 +60,7 @@ pub async fn run<Error: From<QueueError>>(
         schedule: config.schedule,
         end: Default::default(),
         grace: config.grace,
+        stop_grace: None,
         commit_interval: config.commit_interval,
         commits_together: config.queue.group_commit.is_some(),
         max_batch_bytes: config.max_batch_bytes,

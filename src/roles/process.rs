@@ -18,7 +18,7 @@ use s3mq_clock::Anchor;
 
 /// How long a role may take to end in order once it was asked to stop: to commit the messages that
 /// were handed over, and to get the answers to its requests.
-const STOP_GRACE: Duration = Duration::from_secs(3);
+pub(super) const STOP_GRACE: Duration = Duration::from_secs(3);
 
 pub(crate) struct Process {
     pub(crate) anchor: Anchor,

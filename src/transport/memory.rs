@@ -177,7 +177,7 @@ impl Sender for Writer {
         Acknowledged::default()
     }
 
-    async fn finish(self) -> Result<Sent, Error> {
+    async fn finish(&mut self) -> Result<(), Error> {
         let end = EndOfStream {
             by: self.by,
             count: self.appended.messages,
@@ -187,7 +187,11 @@ impl Sender for Writer {
         self.log
             .entries
             .send_modify(|entries| entries.push(Entry::End(end)));
-        Ok(Sent {
+        Ok(())
+    }
+
+    fn into_sent(self) -> Sent {
+        Sent {
             by: self.by,
             appended: self.appended,
             acknowledged: Acknowledged::default(),
@@ -195,7 +199,7 @@ impl Sender for Writer {
             checkpoints: Default::default(),
             checkpoint_requests: Requests::default(),
             traffic: Traffic::default(),
-        })
+        }
     }
 }
 

@@ -39,7 +39,10 @@ pub(crate) trait Sender: Send {
     fn acknowledged(&mut self) -> Acknowledged;
 
     /// Ends the stream, and waits until everything is acknowledged.
-    async fn finish(self) -> Result<Sent, Self::Error>;
+    async fn finish(&mut self) -> Result<(), Self::Error>;
+
+    /// The figures of what was acknowledged, whether or not the stream was finished.
+    fn into_sent(self) -> Sent;
 }
 
 /// How long commits took, and what else happened meanwhile.

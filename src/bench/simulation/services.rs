@@ -102,6 +102,7 @@ fn producer_roles_that_start_together_stop_racing_too() {
             },
             end: Default::default(),
             grace: Duration::from_secs(10),
+            stop_grace: None,
             commit_interval: Duration::from_secs(1),
             commits_together: false,
             max_batch_bytes: MAX_BATCH_BYTES,

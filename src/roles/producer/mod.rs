@@ -14,17 +14,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use s3mq_seam::{random, spawn_blocking};
-use tokio::sync::mpsc::{self, UnboundedSender};
+use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::task::JoinHandle;
 use tokio::time::Interval;
 use tokio_util::sync::CancellationToken;
 
+use super::process::STOP_GRACE;
 use crate::exit::{Exit, Failure};
 use crate::measure::Latencies;
 use crate::model::config::ProducerArgs;
 use crate::model::events::{
     Event, Produced, ProducerSummary, ProducerTimes, Purpose, SentInterval, progress_ticks,
 };
+use crate::model::units::grouped;
 use crate::model::workload::{
     Keys, MAX_BATCH_BYTES, Padding, Payload, Records, RowTable, Schedule,
 };
@@ -36,12 +38,18 @@ use cutter::Content;
 use pacer::Pacer;
 use timeline::Timeline;
 
+/// A producer that was stopped gives up its commits this long before it has to end, so that it can
+/// still report.
+const TIME_TO_REPORT: Duration = Duration::from_millis(500);
+
 /// What is sent, and when. [`ProducerArgs`] describes the values.
 pub(crate) struct Settings {
     pub(crate) anchor: Anchor,
     pub(crate) schedule: Schedule,
     pub(crate) end: EarlyEnd,
     pub(crate) grace: Duration,
+    /// How long a producer that was stopped goes on committing; `None` for as long as it takes.
+    pub(crate) stop_grace: Option<Duration>,
     pub(crate) commit_interval: Duration,
     pub(crate) commits_together: bool,
     pub(crate) max_batch_bytes: usize,
@@ -85,6 +93,7 @@ impl Settings {
             end: EarlyEnd::default(),
             commits_together: args.group_commit.is_on(),
             grace: args.grace_seconds.as_duration(),
+            stop_grace: Some(STOP_GRACE - TIME_TO_REPORT),
             commit_interval: args.commit.interval(),
             max_batch_bytes: MAX_BATCH_BYTES,
             message_size: args.message.size().map_err(Failure::usage)?,
@@ -160,7 +169,7 @@ pub(crate) async fn run(
 }
 
 /// Sends from `start_ns` on, or from now, until all messages are sent or `stop` is cancelled, and
-/// everything that was handed over is committed.
+/// everything that was handed over is committed or given up.
 pub(crate) async fn produce<S: Sender>(
     config: &Settings,
     mut sender: S,
@@ -168,7 +177,7 @@ pub(crate) async fn produce<S: Sender>(
     start_ns: Option<u64>,
     report: impl FnMut(Event),
 ) -> Result<Produced, S::Error> {
-    let (cut, mut batches) = mpsc::channel(1);
+    let (cut, batches) = mpsc::channel(1);
     let (intervals, mut ended) = mpsc::unbounded_channel();
     let start_ns = start_ns.unwrap_or_else(s3mq_clock::monotonic_ns);
     let pacer = config.pacer(start_ns, stop.clone(), cut, &sender, intervals);
@@ -180,39 +189,23 @@ pub(crate) async fn produce<S: Sender>(
         }
     });
 
-    let mut commits = Commits {
-        report,
-        all: Latencies::default(),
-        of_interval: Latencies::default(),
-    };
-    let mut messages = 0;
-    let mut tick = progress_ticks();
-    loop {
-        tokio::select! {
-            batch = batches.recv() => match batch {
-                Some(batch) => {
-                    messages += batch.len() as u64;
-                    let progress = Event::progress(messages, sender.health().unanswered());
-                    commits.waiting_for(sender.send(batch), &mut tick, progress).await?;
-                }
-                None => break,
-            },
-            Some(interval) = ended.recv() => commits.end_interval(sender.acknowledged(), interval),
-            _ = tick.tick() => {
-                commits.take(sender.acknowledged());
-                (commits.report)(Event::progress(messages, sender.health().unanswered()));
-            }
+    let mut commits = Commits::new(report);
+    let is_finished = tokio::select! {
+        biased;
+        sent = commits.send_all(&mut sender, batches, &mut ended) => {
+            sent?;
+            true
         }
-    }
+        () = given_up(stop, config.stop_grace) => false,
+    };
     let paced = joined(pacer).await;
     while let Ok(interval) = ended.try_recv() {
         commits.end_interval(sender.acknowledged(), interval);
     }
-    Event::limited(sender.health().limits())
-        .into_iter()
-        .for_each(&mut commits.report);
+    if let Some(event) = Event::limited(sender.health().limits()) {
+        (commits.report)(event);
+    }
     let store_server = sender.health().server();
-    let progress = Event::progress(messages, sender.health().unanswered());
     let Sent {
         by,
         appended,
@@ -221,20 +214,20 @@ pub(crate) async fn produce<S: Sender>(
         checkpoints,
         checkpoint_requests,
         traffic,
-    } = commits
-        .waiting_for(sender.finish(), &mut tick, progress)
-        .await?;
+    } = sender.into_sent();
+    if appended.messages < paced.handed_over && !is_finished {
+        tracing::warn!(
+            "this producer was stopped before the store had confirmed its last {} messages",
+            grouped(paced.handed_over - appended.messages)
+        );
+    }
     commits.take(acknowledged);
-    traffic
-        .loads
-        .into_iter()
-        .map(Event::Loads)
-        .for_each(&mut commits.report);
-    traffic
-        .transfers
-        .into_iter()
-        .map(Event::Transfers)
-        .for_each(&mut commits.report);
+    if let Some(loads) = traffic.loads {
+        (commits.report)(Event::Loads(loads));
+    }
+    if let Some(transfers) = traffic.transfers {
+        (commits.report)(Event::Transfers(transfers));
+    }
     let requests = traffic.running_requests;
     let schedule = config.schedule.at_most(config.end.messages());
     let planned = match (schedule.messages(), schedule) {
@@ -267,7 +260,7 @@ pub(crate) async fn produce<S: Sender>(
         planned,
         committed: appended.messages,
         sending_seconds,
-        achieved_rate: (sending_seconds > 0.0).then(|| paced.handed_over as f64 / sending_seconds),
+        achieved_rate: (sending_seconds > 0.0).then(|| appended.messages as f64 / sending_seconds),
         send_delay: times.send_delay.summary(),
         held_up_seconds: paced.held_up_ns as f64 / 1e9,
         files: appended.files,
@@ -287,7 +280,7 @@ pub(crate) async fn produce<S: Sender>(
         checkpoints,
         checkpoint_requests,
         resources: ResourceUsage::so_far(),
-        interrupted: stop.is_cancelled() && paced.handed_over < planned,
+        interrupted: !is_finished || (stop.is_cancelled() && paced.handed_over < planned),
         store_server,
         wall_clock_step_us: config.anchor.wall_clock_step_us(),
         store_clock: traffic.clock,
@@ -301,6 +294,15 @@ pub(crate) async fn produce<S: Sender>(
         summary,
         times: Some(times),
     })
+}
+
+/// Completes `grace` after `stop` was cancelled, and never without a grace.
+async fn given_up(stop: &CancellationToken, grace: Option<Duration>) {
+    let Some(grace) = grace else {
+        return std::future::pending().await;
+    };
+    stop.cancelled().await;
+    tokio::time::sleep(grace).await;
 }
 
 /// The result of a blocking task. Such a task can't be cancelled, so it fails only by a panic,
@@ -318,6 +320,46 @@ struct Commits<Report> {
 }
 
 impl<Report: FnMut(Event)> Commits<Report> {
+    fn new(report: Report) -> Self {
+        Self {
+            report,
+            all: Latencies::default(),
+            of_interval: Latencies::default(),
+        }
+    }
+
+    /// Sends the pacer's batches until it ends, and then ends the stream. Meanwhile, it reports the
+    /// intervals of the timeline that have `ended`.
+    async fn send_all<S: Sender>(
+        &mut self,
+        sender: &mut S,
+        mut batches: mpsc::Receiver<Batch>,
+        ended: &mut UnboundedReceiver<SentInterval>,
+    ) -> Result<(), S::Error> {
+        let mut messages = 0;
+        let mut tick = progress_ticks();
+        loop {
+            tokio::select! {
+                batch = batches.recv() => {
+                    let Some(batch) = batch else { break };
+                    messages += batch.len() as u64;
+                    let progress = Event::progress(messages, sender.health().unanswered());
+                    self.waiting_for(sender.send(batch), &mut tick, progress).await?;
+                }
+                Some(interval) = ended.recv() => self.end_interval(sender.acknowledged(), interval),
+                _ = tick.tick() => {
+                    self.take(sender.acknowledged());
+                    (self.report)(Event::progress(messages, sender.health().unanswered()));
+                }
+            }
+        }
+        while let Some(interval) = ended.recv().await {
+            self.end_interval(sender.acknowledged(), interval);
+        }
+        let progress = Event::progress(messages, sender.health().unanswered());
+        self.waiting_for(sender.finish(), &mut tick, progress).await
+    }
+
     /// Repeats `progress` while the producer waits for a slow store, so that a bench doesn't take
     /// it for frozen.
     async fn waiting_for<T>(

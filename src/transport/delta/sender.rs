@@ -71,16 +71,21 @@ impl Sender for TableSender {
         self.notices.take()
     }
 
-    async fn finish(mut self) -> Result<Sent, Error> {
-        Ok(Sent {
+    async fn finish(&mut self) -> Result<(), Error> {
+        self.producer.close().await
+    }
+
+    fn into_sent(mut self) -> Sent {
+        let appended = *self.producer.totals.borrow();
+        Sent {
             by: self.producer.epoch,
             cold_open: self.producer.cold_open,
-            appended: self.producer.close().await?,
+            appended,
             acknowledged: self.notices.take(),
             checkpoints: self.notices.checkpoints,
             checkpoint_requests: self.notices.checkpoint_requests,
             traffic: self.link.traffic(Kind::Producer),
-        })
+        }
     }
 }
 

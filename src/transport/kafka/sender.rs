@@ -298,13 +298,18 @@ impl Sender for TopicSender {
         }
     }
 
-    async fn finish(mut self) -> Result<Sent, Failure> {
-        self.mark(Kind::End).await?;
+    async fn finish(&mut self) -> Result<(), Failure> {
+        self.mark(Kind::End).await
+    }
+
+    fn into_sent(mut self) -> Sent {
         let stalls = lock(&self.reports.times).stalls;
-        Ok(Sent {
+        let unacknowledged = self.taken.records - self.reports.records.load(Ordering::Acquire);
+        let messages: u64 = self.counts.iter().sum();
+        Sent {
             by: self.writer.stream(0),
             appended: Appended {
-                messages: self.counts.iter().sum(),
+                messages: messages.saturating_sub(unacknowledged),
                 data_bytes: self.taken.bytes,
                 file_bytes: self.compressed_bytes(),
                 ..Appended::default()
@@ -317,7 +322,7 @@ impl Sender for TopicSender {
                 stalls,
                 ..Traffic::default()
             },
-        })
+        }
     }
 }
 

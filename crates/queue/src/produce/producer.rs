@@ -184,6 +184,7 @@ pub(crate) struct Producer {
     batches: mpsc::Sender<(u64, Batch)>,
     committing: watch::Receiver<u64>,
     committed: watch::Receiver<u64>,
+    totals: watch::Receiver<Appended>,
     has_collided: Arc<AtomicBool>,
     /// The pipeline's task, or the text of its failure once a call has returned that failure.
     pipeline: Result<JoinHandle<Result<Appended, CoreError>>, String>,
@@ -233,6 +234,7 @@ impl Producer {
             by,
             committing: sender,
             committed: watch::Sender::new(0),
+            totals: watch::Sender::default(),
             on_commit: Box::new(on_commit),
             has_collided: Arc::default(),
             announced_after: group.as_ref().map(GroupCommit::known_tip),
@@ -249,6 +251,7 @@ impl Producer {
             pipeline.committed.subscribe(),
             pipeline.has_collided.clone(),
         );
+        let totals = pipeline.totals.subscribe();
         let pipeline = tokio::spawn(pipeline.run(Commits { committer, group }, incoming));
         Self {
             by,
@@ -260,6 +263,7 @@ impl Producer {
             batches,
             committing,
             committed,
+            totals,
             has_collided,
             pipeline: Ok(pipeline),
         }
@@ -289,6 +293,11 @@ impl Producer {
     /// How many of the producer's batches are committed.
     pub(crate) fn committed(&self) -> watch::Receiver<u64> {
         self.committed.clone()
+    }
+
+    /// What the producer has committed so far.
+    pub(crate) fn totals(&self) -> watch::Receiver<Appended> {
+        self.totals.clone()
     }
 
     /// Takes batches with this schema from now on. It must be a later schema of the table that
@@ -342,9 +351,10 @@ struct Pipeline {
     lake: Lake,
     by: ProducerEpoch,
     options: ProducerOptions,
-    /// The values of [`Producer::committing`] and [`Producer::committed`].
+    /// The values of [`Producer::committing`], [`Producer::committed`] and [`Producer::totals`].
     committing: watch::Sender<u64>,
     committed: watch::Sender<u64>,
+    totals: watch::Sender<Appended>,
     on_commit: Box<dyn Fn(Progress) + Send + Sync>,
     has_collided: Arc<AtomicBool>,
     /// The version that data files are announced after; `None` without group commit.
@@ -617,6 +627,7 @@ impl Pipeline {
             messages: appended.messages,
             version,
         });
+        self.totals.send_replace(*appended);
         self.committed.send_replace(appended.files);
         self.first.get_or_insert_with(|| {
             let path = files.first().map(|file| file.path.clone());

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce, watch};
 
 use super::{Epochs, Outcome, QueueProducer, Rules};
@@ -23,11 +22,16 @@ use crate::queue::{Error, Queue};
 /// What the producer's task tells a [`PacedProducer`], which has a single epoch.
 #[derive(Debug, Default)]
 pub(super) struct EpochReport {
-    /// The epoch, and how many of its batches are near enough to their commit for the next batch to
-    /// be closed.
-    pub started: SetOnce<(ProducerEpoch, watch::Receiver<u64>)>,
+    pub started: SetOnce<StartedEpoch>,
     pub has_appended: Notify,
-    pub totals: Mutex<Appended>,
+}
+
+/// An epoch that has begun. [`PacedProducer`] describes the fields.
+#[derive(Clone, Debug)]
+pub(super) struct StartedEpoch {
+    pub epoch: ProducerEpoch,
+    pub far_enough: watch::Receiver<u64>,
+    pub totals: watch::Receiver<Appended>,
 }
 
 /// A [`QueueProducer`] that takes closed batches.
@@ -42,6 +46,8 @@ pub struct PacedProducer {
     pub far_enough: watch::Receiver<u64>,
     /// Tells the caller's batcher that a commit has lost its version to another producer.
     pub has_collided: Arc<AtomicBool>,
+    /// What is committed so far.
+    pub totals: watch::Receiver<Appended>,
 }
 
 impl PacedProducer {
@@ -69,9 +75,12 @@ impl PacedProducer {
             tip: Tip::from(&opened),
         };
         let producer = QueueProducer::start(epochs, rules, None, &queue.registry);
-        let (epoch, far_enough) = unless_failed(&producer, producer.0.epoch.started.wait())
-            .await?
-            .clone();
+        let started = unless_failed(&producer, producer.0.epoch.started.wait()).await?;
+        let StartedEpoch {
+            epoch,
+            far_enough,
+            totals,
+        } = started.clone();
         let has_collided = producer.0.state.lock().batcher.has_collided.clone();
         Ok(Self {
             producer,
@@ -79,6 +88,7 @@ impl PacedProducer {
             cold_open: opened.took,
             far_enough,
             has_collided,
+            totals,
         })
     }
 
@@ -95,12 +105,9 @@ impl PacedProducer {
         unless_failed(&self.producer, shared.epoch.has_appended.notified()).await
     }
 
-    /// Like [`QueueProducer::close`], and returns what was committed.
-    pub async fn close(self) -> Result<Appended, Error> {
-        self.producer
-            .close()
-            .await
-            .map(|()| *self.producer.0.epoch.totals.lock())
+    /// Like [`QueueProducer::close`].
+    pub async fn close(&self) -> Result<(), Error> {
+        self.producer.close().await
     }
 }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 use s3mq_clock::Timer;
 use tokio::time::sleep;
 
+use super::paced::StartedEpoch;
 use super::{Error, Shared};
 use crate::error::{CoreError, ErrorKind};
 use crate::produce::cadence::Cadence;
@@ -120,10 +121,11 @@ impl Shared {
         if !self.rules.is_in_group {
             self.state.lock().batcher.has_collided = producer.collision_flag();
         }
-        let _ = self
-            .epoch
-            .started
-            .set((producer.epoch(), far_enough.clone()));
+        let _ = self.epoch.started.set(StartedEpoch {
+            epoch: producer.epoch(),
+            far_enough: far_enough.clone(),
+            totals: producer.totals(),
+        });
         let (mut timer, mut committed, mut appended) = (Timer::new(), producer.committed(), 0);
         let mut has_failed = pin!(async move { while committed.changed().await.is_ok() {} });
         let keep = self.rules.message_timeout.is_some();
@@ -158,10 +160,8 @@ impl Shared {
                 },
             }
         }
-        producer
-            .finish()
-            .await
-            .map(|totals| *self.epoch.totals.lock() = totals)
+        producer.finish().await?;
+        Ok(())
     }
 
     /// Closes each batch that is still open `delay` after its interval. It also keeps the running
