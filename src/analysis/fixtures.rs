@@ -46,6 +46,7 @@ pub(crate) fn nothing_measured() -> StepReport {
         round_trips_us: None,
         bandwidth_limit: None,
         client_limit: None,
+        latency_shift: None,
         first_due_us: None,
         unsent: 1,
         timeline_start_us: None,

@@ -4,9 +4,10 @@ use s3mq_queue::WaitReason;
 use s3mq_queue::storage::advice_on_slow_gets;
 
 use super::blame::has_enough_samples;
+use super::figure::latency;
 use crate::measure::Stage;
 use crate::model::events::ConsumerSummary;
-use crate::model::result::StepReport;
+use crate::model::result::{LatencyShift, StepReport};
 use crate::model::units::grouped;
 
 /// All notes on a rate.
@@ -85,6 +86,7 @@ pub(super) fn obstacles(step: &StepReport) -> impl Iterator<Item = String> {
         .map(str::to_owned);
     stalls(step)
         .into_iter()
+        .chain(step.latency_shift.map(shift_in_words))
         .chain(throttling(step))
         .chain(of_consumers)
         .chain(slow_gets)
@@ -152,6 +154,19 @@ fn stalls(step: &StepReport) -> Option<String> {
         "Kafka"
     };
     Some(format!("{who} did not answer {times}{bench}{caught_up}"))
+}
+
+fn shift_in_words(shift: LatencyShift) -> String {
+    let change = if shift.by_seconds > 0.0 {
+        "rose"
+    } else {
+        "fell"
+    };
+    format!(
+        "after about {:.0} s, the latency {change} by {} and stayed there",
+        shift.after_seconds,
+        latency(shift.by_seconds.abs())
+    )
 }
 
 /// How many requests the store throttled.

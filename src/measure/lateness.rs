@@ -10,6 +10,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
+use super::shift::Shift;
+
 /// Neighbours are averaged beyond this many points.
 const MAX_POINTS: usize = 16;
 const MIN_POINTS: usize = 4;
@@ -60,7 +62,7 @@ pub(crate) struct Commit {
 }
 
 impl Commit {
-    fn lateness(&self) -> f64 {
+    pub(super) fn lateness(&self) -> f64 {
         self.delivered - self.ready
     }
 
@@ -143,18 +145,40 @@ impl Lateness {
     /// The trend of the worst of `all`, after a warm-up that ends at `warm`.
     pub(crate) fn trend(all: &[Self], warm: f64) -> Trend {
         let trends = all.iter().filter(|one| !one.points.is_empty());
-        let trends = trends.map(|one| match one.fitted_trend(warm, all.len()) {
-            Trend::Unknown => one.climb().map_or(Trend::Unknown, |slope| Trend::Growing {
-                slope,
-                margin: None,
-            }),
-            trend => trend,
-        });
+        let trends = trends.map(|one| one.own_trend(warm, all.len()));
         let worse = |a, b| match (a, b) {
             (Trend::Level, _) | (Trend::Unknown, Trend::Growing { .. }) => b,
             _ => a,
         };
         trends.reduce(worse).unwrap_or(Trend::Unknown)
+    }
+
+    /// The trend of these commits, which are one of the `tested` series.
+    fn own_trend(&self, warm: f64, tested: usize) -> Trend {
+        let mut trend = self.fitted_trend(warm, tested);
+        if trend != Trend::Level
+            && let Some(shift) = self.shift(warm)
+        {
+            // Only the commits after a shift show whether the store still keeps up.
+            let mut later = self.clone();
+            later.points.retain(|_, point| point.ready > shift.at);
+            trend = later.fitted_trend(warm, tested);
+        }
+        if trend == Trend::Unknown
+            && let Some(slope) = self.climb()
+        {
+            return Trend::Growing {
+                slope,
+                margin: None,
+            };
+        }
+        trend
+    }
+
+    /// A lasting change of the lateness after a warm-up that ends at `warm`, if there was one.
+    pub(crate) fn shift(&self, warm: f64) -> Option<Shift> {
+        let shift = Shift::find(&self.after_warmup(warm).points())?;
+        (shift.height.abs() > jitter_seconds(self.interval_seconds)).then_some(shift)
     }
 
     /// The mean slope of a lateness that rose again and again, and stayed high for the whole second
@@ -242,7 +266,8 @@ impl Lateness {
         }
     }
 
-    fn independent_points(&self, warm: f64) -> Vec<Commit> {
+    /// These commits without those of the warm-up, as far as enough remain.
+    fn after_warmup(&self, warm: f64) -> Self {
         let mut kept = self.clone();
         while kept.points.len() > ENOUGH_POINTS
             && let Some(first) = kept
@@ -252,6 +277,11 @@ impl Lateness {
         {
             first.remove();
         }
+        kept
+    }
+
+    fn independent_points(&self, warm: f64) -> Vec<Commit> {
+        let mut kept = self.after_warmup(warm);
         let least = kept
             .points
             .values()
@@ -272,15 +302,15 @@ fn jitter_seconds(interval_seconds: f64) -> f64 {
 }
 
 /// A line by weighted least squares.
-struct Fit {
+pub(super) struct Fit {
     slope: f64,
     /// The sums of the squares of the residuals, and of x around its mean.
-    residue: f64,
+    pub(super) residue: f64,
     spread: f64,
 }
 
 impl Fit {
-    fn new(points: &[Commit], xy: impl Fn(&Commit) -> (f64, f64)) -> Self {
+    pub(super) fn new(points: &[Commit], xy: impl Fn(&Commit) -> (f64, f64)) -> Self {
         let sum = |term: &dyn Fn(f64, f64) -> f64| -> f64 {
             points
                 .iter()
@@ -387,6 +417,35 @@ mod tests {
     }
 
     #[test]
+    fn one_lasting_shift_is_no_growth_unless_the_lateness_grows_after_it() {
+        for at in (6..28).map(f64::from) {
+            let shifted = [run(30, |second| if second < at { 0.1 } else { 0.9 })];
+            let trend = Lateness::trend(&shifted, 3.0);
+            assert!(!matches!(trend, Trend::Growing { .. }), "at {at} s");
+        }
+        let late = |second: f64| {
+            if second < 15.0 {
+                0.1
+            } else {
+                20.0 + 0.1 * second
+            }
+        };
+        let trend = Lateness::trend(&[run(30, late)], 3.0);
+        assert!(
+            matches!(trend, Trend::Growing { slope, .. } if (slope - 0.1).abs() < 1e-9),
+            "{trend:?}"
+        );
+    }
+
+    #[test]
+    fn a_backlog_that_begins_late_is_no_shift() {
+        for start in (30..50).map(f64::from) {
+            let behind = run(64, |second| 0.1 + 0.25 * (second - start).max(0.0));
+            assert_eq!(behind.shift(0.0), None, "from {start} s");
+        }
+    }
+
+    #[test]
     fn a_collapse_at_the_end_of_a_long_run_is_not_level() {
         assert_eq!(
             Lateness::trend(&[run(600, |second| 0.1 + (second - 570.0).max(0.0))], 30.0),
@@ -404,9 +463,9 @@ mod tests {
 
     #[test]
     fn the_warm_up_of_a_long_run_is_left_out() {
-        let filling = [run(12, |second| 0.2 * second.min(4.0))];
-        assert_ne!(Lateness::trend(&filling, 0.0), Trend::Level);
-        assert_eq!(Lateness::trend(&filling, 3.0), Trend::Level);
+        let filling = run(12, |second| 0.2 * second.min(4.0));
+        assert_ne!(filling.fitted_trend(0.0, 1), Trend::Level);
+        assert_eq!(filling.fitted_trend(3.0, 1), Trend::Level);
     }
 
     #[test]

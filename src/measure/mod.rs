@@ -8,6 +8,7 @@ mod ledger;
 mod meter;
 mod percentiles;
 mod run;
+mod shift;
 mod stages;
 mod trend;
 

@@ -389,6 +389,10 @@ pub(crate) struct StepReport {
     /// The limit of s3mq itself, if that is why the rate isn't sustained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) client_limit: Option<ClientLimit>,
+    /// A lasting change of the latency during a run that is sustained. The percentiles then mix the
+    /// times before and after it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) latency_shift: Option<LatencyShift>,
     /// Whether the run was too short to tell `sustained` from `degrading`.
     #[serde(default)]
     pub(crate) tentative: bool,
@@ -538,6 +542,15 @@ impl StepReport {
             .map(|consumer| planned(consumer.table))
             .sum()
     }
+}
+
+/// A change of the latency from one level to another, as when the store gets slower and stays so.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct LatencyShift {
+    /// About when it happened, in seconds after the start of the schedule.
+    pub(crate) after_seconds: f64,
+    /// By how much the latency rose; negative if it fell.
+    pub(crate) by_seconds: f64,
 }
 
 /// The result of one process.

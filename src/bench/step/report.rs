@@ -29,6 +29,7 @@ impl Step<'_> {
     ) -> Option<(StepReport, WholeTimeline)> {
         let (rate, info) = (self.rate, &self.config.info);
         let (run, trend) = (&info.run, state.trend(&info.run));
+        let latency_shift = state.latency_shift(run);
         let StepState {
             roles,
             timeline,
@@ -85,6 +86,7 @@ impl Step<'_> {
             rate,
             transport: info.transport(),
             fleet,
+            latency_shift: latency_shift.filter(|_| verdict.outcome == Outcome::Sustained),
             verdict: kafka_limits.mark(verdict),
             bandwidth_limit: None,
             client_limit: None,

@@ -12,6 +12,7 @@ use crate::measure::{Lateness, Sections, Trend};
 use crate::model::config::RunArgs;
 use crate::model::events::{Event, MaintenanceRound, Mark};
 use crate::model::kafka::KafkaLimits;
+use crate::model::result::LatencyShift;
 use crate::model::units::Rate;
 use crate::model::workload::Arrival;
 use s3mq_clock::Anchor;
@@ -89,9 +90,7 @@ impl StepState {
             return Trend::Unknown;
         }
         let all = self.roles.lateness(run);
-        let from_seconds =
-            self.start_us.unwrap_or(0) as f64 / 1e6 + run.warmup_seconds.unwrap_or(0.0);
-        match Lateness::trend(&all, from_seconds) {
+        match Lateness::trend(&all, self.warmup_end(run)) {
             // The commits that an interruption didn't wait for are the late ones.
             Trend::Level
                 if self.is_interrupted && self.roles.0.iter().any(|one| one.is_asked_to_end) =>
@@ -100,6 +99,27 @@ impl StepState {
             }
             trend => trend,
         }
+    }
+
+    /// A lasting change of the latency during the run, if there certainly was one.
+    pub(super) fn latency_shift(&self, run: &RunArgs) -> Option<LatencyShift> {
+        let all = self.roles.lateness(run);
+        let mut shifts = all.iter().filter_map(|one| one.shift(self.warmup_end(run)));
+        let shift = shifts.find(|shift| shift.is_certain)?;
+        Some(LatencyShift {
+            after_seconds: shift.at - self.start_seconds(),
+            by_seconds: shift.height,
+        })
+    }
+
+    /// The start of the schedule, in seconds since the anchor.
+    fn start_seconds(&self) -> f64 {
+        self.start_us.unwrap_or(0) as f64 / 1e6
+    }
+
+    /// The end of the warm-up, in seconds since the anchor.
+    fn warmup_end(&self, run: &RunArgs) -> f64 {
+        self.start_seconds() + run.warmup_seconds.unwrap_or(0.0)
     }
 
     pub(super) fn event(&mut self, index: usize, event: Event) -> Result<(), Problem> {
