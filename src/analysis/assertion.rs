@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::doubt::cost_may_cross;
+use super::doubt::{cost_may_cross, uneven_excess_usd};
 use super::figure::{Figure, SENT_NOT_CARRIED, Unit, latency};
 use crate::measure::{Bounds, Percentiles};
 use crate::model::result::{Outcome, StepReport};
@@ -358,6 +358,12 @@ impl Assertion {
             Err(why) => return Some(why),
         };
         let unit = figure.unit();
+        if figure == Figure::Cost && relation.holds(value, limit) {
+            let highest = value + uneven_excess_usd(step);
+            let shown = unit.show_beside(highest, limit);
+            return (!relation.holds(highest, limit))
+                .then(|| format!("the dearest third of the run would cost {shown}"));
+        }
         let margin = step
             .uncertainty_seconds()
             .filter(|_| unit == Unit::Seconds)

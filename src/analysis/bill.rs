@@ -49,6 +49,16 @@ impl Deployment {
         step.loads.map(|_| bill())
     }
 
+    /// The dollars a month of a rate that was run, if its roles had sent these `loads`.
+    pub(crate) fn usd_with(&self, step: &StepReport, loads: Loads) -> f64 {
+        let changed = StepReport {
+            loads: Some(loads),
+            ..step.clone()
+        };
+        let traffic = Traffic::billed(&changed, self);
+        self.paced_like(step).charges(&traffic).total()
+    }
+
     /// The bill for the `traffic` of a rate.
     pub(super) fn bill(&self, traffic: &Traffic, rate: Rate) -> Bill {
         let parts = self.charges(traffic);

@@ -12,22 +12,65 @@ use crate::model::result::{Outcome, StepReport};
 /// by a tenth or more.
 const FILES_FOR_A_BILL: u64 = 10;
 
-/// Whether a run is too short for its bill. Older results have no steady state, however long they
-/// ran.
+/// A run is steady if the bill of each third, and its rate, are off by at most this share.
+const STEADY_SHARE: f64 = 0.08;
+
+/// Whether the bill of a run is in doubt.
 pub(super) fn has_rough_cost(step: &StepReport) -> bool {
+    is_too_short_for_a_bill(step) || has_uneven_cost(step)
+}
+
+fn pays_for_requests(step: &StepReport) -> bool {
+    step.verdict.outcome == Outcome::Sustained && step.cost.requests_usd_per_month > 0.0
+}
+
+/// Older results have no steady state however long they ran, so only their files count.
+fn is_too_short_for_a_bill(step: &StepReport) -> bool {
     let has_few = step.producer.files < FILES_FOR_A_BILL * step.producers.len() as u64;
-    let pays_for_requests =
-        step.verdict.outcome == Outcome::Sustained && step.cost.requests_usd_per_month > 0.0;
-    pays_for_requests && (has_few || (step.bill.is_some() && !step.has_steady_state()))
+    let lacks_steady_state = step.bill.is_some() && !step.has_steady_state();
+    pays_for_requests(step) && (has_few || lacks_steady_state)
+}
+
+/// Whether a stall, a change of the store or random arrivals have moved the bill.
+fn has_uneven_cost(step: &StepReport) -> bool {
+    let is_off = |value: f64, expected: f64| (value / expected - 1.0).abs() > STEADY_SHARE;
+    let mut thirds = step.thirds_usd_per_month.into_iter().flatten();
+    // Random arrivals miss their rate in a run that ends early.
+    let achieved = step.producer.achieved_rate;
+    let is_uneven = thirds.any(|usd| is_off(usd, step.total_usd()))
+        || achieved.is_some_and(|achieved| is_off(achieved, step.rate.per_second()));
+    pays_for_requests(step) && is_uneven
+}
+
+/// The lowest and the highest bill of a run's thirds, if their difference is why its bill is rough.
+pub(super) fn uneven_bills(step: &StepReport) -> Option<[f64; 2]> {
+    let mut thirds = step.thirds_usd_per_month?;
+    thirds.sort_by(f64::total_cmp);
+    let [lowest, _, highest] = thirds;
+    (has_uneven_cost(step) && !is_too_short_for_a_bill(step)).then_some([lowest, highest])
+}
+
+/// By how many dollars a month the dearest third of an uneven run exceeds its bill; 0 for a steady
+/// run. A store that stalls gets fewer requests, so that third is the one to hold against a limit.
+pub(super) fn uneven_excess_usd(step: &StepReport) -> f64 {
+    match step.thirds_usd_per_month {
+        Some(thirds) if has_uneven_cost(step) => {
+            let highest = thirds.into_iter().fold(step.total_usd(), f64::max);
+            highest - step.total_usd()
+        }
+        _ => 0.0,
+    }
 }
 
 /// Whether the bill of a longer run may be on the other side of `usd`. A run's start and end can
 /// double a rough bill.
 pub(super) fn cost_may_cross(step: &StepReport, usd: f64) -> bool {
-    has_rough_cost(step) && (step.total_usd() / 2.0..=step.total_usd() * 2.0).contains(&usd)
+    let measured = step.total_usd();
+    let highest = (2.0 * measured).max(measured + uneven_excess_usd(step));
+    has_rough_cost(step) && (measured / 2.0..=highest).contains(&usd)
 }
 
-/// `~` if a run is too short for its bill.
+/// `~` if the bill of a run is in doubt.
 pub(crate) fn cost_mark(step: &StepReport) -> &'static str {
     if has_rough_cost(step) { "~" } else { "" }
 }
@@ -95,7 +138,7 @@ impl RunContext {
                 Some((bounds.percentile, bounds.low_us, bounds.high_us?))
             });
         let may_run_auto = self.may_run_auto && self.can_be_decided(step, MAX_UNTIL_DECIDED);
-        let has_rough_cost = has_rough_cost(step);
+        let has_rough_cost = is_too_short_for_a_bill(step);
         (rough.is_some() || close.is_some() || has_rough_cost || step.tentative).then_some(Doubt {
             rough,
             close,

@@ -197,15 +197,31 @@ impl Roles {
 
     /// The requests a second of all processes, if they use a store.
     pub(super) fn loads(&self) -> Option<Loads> {
-        let sending_seconds = self.0.iter().filter_map(|process| match &process.account {
-            Some(FinalReport::Produced(produced)) => Some(produced.summary.sending_seconds),
-            _ => None,
-        });
-        let seconds = sending_seconds.fold(0.0, f64::max);
-        self.0
-            .iter()
-            .map(|process| Some(process.loads.as_ref()?.per_second(seconds)))
-            .sum()
+        let seconds = self.sending_seconds();
+        self.summed_loads(|loads| loads.per_second(seconds))
+    }
+
+    /// Like `loads`, for each third of the run.
+    pub(super) fn loads_in_thirds(&self) -> Option<[Loads; 3]> {
+        let seconds = self.sending_seconds();
+        let in_third = |third| self.summed_loads(|loads| loads.per_second_in(third, seconds));
+        Some([in_third(0)?, in_third(1)?, in_third(2)?])
+    }
+
+    fn summed_loads(&self, part: impl Fn(&RoleLoads) -> Loads) -> Option<Loads> {
+        let of_process = |process: &RoleProcess| process.loads.as_deref().map(&part);
+        self.0.iter().map(of_process).sum()
+    }
+
+    /// How long the slowest producer was sending.
+    fn sending_seconds(&self) -> f64 {
+        let mut longest = 0.0_f64;
+        for process in &self.0 {
+            if let Some(FinalReport::Produced(produced)) = &process.account {
+                longest = longest.max(produced.summary.sending_seconds);
+            }
+        }
+        longest
     }
 
     /// The window that held a role back for much of its time, if any did.

@@ -58,6 +58,8 @@ impl Sum for Loads {
 pub(crate) struct RoleLoads {
     /// Requests a second in the steady state; `None` if there were too few batches to show one.
     pub(crate) steady: Option<Loads>,
+    /// Requests a second in each third of the run; `None` without a steady state.
+    pub(crate) thirds: Option<[Loads; 3]>,
     /// All requests since the role was ready.
     pub(crate) running: Loads,
 }
@@ -68,6 +70,14 @@ impl RoleLoads {
         let mean = |all: Load, _| all * seconds.max(1e-9).recip();
         self.steady
             .unwrap_or_else(|| self.running.combine(self.running, mean))
+    }
+
+    /// Like `per_second`, for one third of the run.
+    pub(crate) fn per_second_in(&self, third: usize, seconds: f64) -> Loads {
+        match self.thirds {
+            Some(thirds) => thirds[third],
+            None => self.per_second(seconds),
+        }
     }
 }
 

@@ -407,6 +407,10 @@ pub(crate) struct StepReport {
     /// log entries and checkpoints. `None` for Kafka, and in older results.
     #[serde(default)]
     pub(crate) bill: Option<Bill>,
+    /// The bill by the requests of each third of the run. If one differs from `bill` by more than
+    /// 8 %, the bill is rough. `None` for Kafka, and in older results.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) thirds_usd_per_month: Option<[f64; 3]>,
     /// Requests a second of all producers and consumers in the steady state, without checkpoints;
     /// `None` whenever `bill` is `None`.
     #[serde(default)]

@@ -4,6 +4,9 @@
 //! The counters are read at batches, so always at the same phase of a commit interval. The first
 //! third of the run is left out, in which consumers learn when to poll and subscriptions settle,
 //! and so is the last interval, in which streams end.
+//!
+//! A stall or a slower store bends the counters, and the slope is then too low. So the load of each
+//! third of the run is measured too, which shows whether there was a steady state at all.
 
 use std::time::Duration;
 
@@ -14,14 +17,46 @@ const MAX_READINGS: usize = 512;
 /// The fewest readings that show a steady state.
 const MIN_READINGS: usize = 3;
 
+/// The loads of `N` counters.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Steady<const N: usize> {
+    /// The loads in the steady state.
+    pub(crate) fitted: [Load; N],
+    /// The mean loads in each third of the run.
+    pub(crate) thirds: [[Load; N]; 3],
+}
+
+/// The totals of `N` counters at some time.
+#[derive(Clone, Copy, Debug)]
+struct Reading<const N: usize> {
+    at_ns: u64,
+    totals: [Load; N],
+}
+
+impl<const N: usize> Reading<N> {
+    fn seconds_since(&self, earlier: &Self) -> f64 {
+        (self.at_ns - earlier.at_ns) as f64 / 1e9
+    }
+
+    fn sent_since(&self, earlier: &Self, counter: usize) -> Load {
+        self.totals[counter].combine(earlier.totals[counter], |now, then| now - then)
+    }
+
+    /// The mean loads since an earlier reading; `None` if no time has passed.
+    fn mean_since(&self, earlier: &Self) -> Option<[Load; N]> {
+        let seconds = self.seconds_since(earlier);
+        let mean = |counter| self.sent_since(earlier, counter) * seconds.recip();
+        (seconds > 0.0).then(|| std::array::from_fn(mean))
+    }
+}
+
 /// Measures `N` counters over the same time.
 #[derive(Debug)]
 pub(crate) struct SteadyMeter<const N: usize> {
     commit_interval_ns: u64,
     /// The least time between two readings.
     gap_ns: u64,
-    /// The time of each reading, and the totals by then.
-    readings: Vec<(u64, [Load; N])>,
+    readings: Vec<Reading<N>>,
 }
 
 impl<const N: usize> SteadyMeter<N> {
@@ -39,48 +74,66 @@ impl<const N: usize> SteadyMeter<N> {
         if self
             .readings
             .last()
-            .is_some_and(|(last_ns, _)| now_ns <= last_ns + self.gap_ns)
+            .is_some_and(|last| now_ns <= last.at_ns + self.gap_ns)
         {
             return;
         }
         if self.readings.len() == MAX_READINGS {
             self.readings = self.readings.iter().copied().step_by(2).collect();
-            self.gap_ns = (now_ns - self.readings[0].0) / self.readings.len() as u64;
+            self.gap_ns = (now_ns - self.readings[0].at_ns) / self.readings.len() as u64;
         }
-        self.readings.push((now_ns, totals()));
+        self.readings.push(Reading {
+            at_ns: now_ns,
+            totals: totals(),
+        });
     }
 
     /// The loads; `None` if there were too few batches, or they came within less than two commit
     /// intervals.
-    pub(crate) fn finish(&self) -> Option<[Load; N]> {
-        let (first_ns, last_ns) = (self.readings.first()?.0, self.readings.last()?.0);
+    pub(crate) fn finish(&self) -> Option<Steady<N>> {
+        let first = self.readings.first()?;
+        let last_ns = self.readings.last()?.at_ns;
         // A little less than an interval, so that jitter doesn't decide which batches count.
         let interval_ns = self.commit_interval_ns / 10 * 9;
-        let window = first_ns + (last_ns - first_ns) / 3..=last_ns.saturating_sub(interval_ns);
-        let steady: Vec<_> = self
-            .readings
-            .iter()
-            .filter(|(at_ns, _)| window.contains(at_ns))
-            .collect();
-        let &&(from_ns, before) = steady.first()?;
-        if steady.len() < MIN_READINGS || steady.last()?.0 - from_ns < 2 * interval_ns {
+        let from_ns = first.at_ns + (last_ns - first.at_ns) / 3;
+        let window = from_ns..=last_ns.saturating_sub(interval_ns);
+        let mut steady = self.readings.clone();
+        steady.retain(|reading| window.contains(&reading.at_ns));
+        let start = steady.first()?;
+        let end = steady.last()?;
+        if steady.len() < MIN_READINGS || end.at_ns - start.at_ns < 2 * interval_ns {
             return None;
         }
-        let seconds = |at_ns: &u64| (at_ns - from_ns) as f64 / 1e9;
-        let mean =
-            steady.iter().map(|(at_ns, _)| seconds(at_ns)).sum::<f64>() / steady.len() as f64;
-        let squares: f64 = steady
-            .iter()
-            .map(|(at_ns, _)| (seconds(at_ns) - mean).powi(2))
-            .sum();
-        Some(std::array::from_fn(|counter| {
-            let weighted = steady.iter().map(|(at_ns, totals)| {
-                let since = totals[counter].combine(before[counter], |now, then| now - then);
-                since * ((seconds(at_ns) - mean) / squares)
-            });
-            weighted.sum()
-        }))
+
+        let fitted = std::array::from_fn(|counter| slope(&steady, counter));
+        let middle_ns = start.at_ns.midpoint(end.at_ns);
+        let middle = steady.iter().find(|reading| reading.at_ns >= middle_ns)?;
+        let thirds = [
+            start.mean_since(first),
+            middle.mean_since(start),
+            end.mean_since(middle),
+        ];
+        Some(Steady {
+            fitted,
+            // A stall can swallow a whole third, and then counts in the third before it.
+            thirds: thirds.map(|third| third.unwrap_or(fitted)),
+        })
     }
+}
+
+/// The least-squares slope of a counter over at least two readings.
+fn slope<const N: usize>(readings: &[Reading<N>], counter: usize) -> Load {
+    let start = &readings[0];
+    let seconds = |reading: &Reading<N>| reading.seconds_since(start);
+    let mean = readings.iter().map(seconds).sum::<f64>() / readings.len() as f64;
+    let mut products = Load::default();
+    let mut squares = 0.0;
+    for reading in readings {
+        let from_mean = seconds(reading) - mean;
+        products = products + reading.sent_since(start, counter) * from_mean;
+        squares += from_mean.powi(2);
+    }
+    products * squares.recip()
 }
 
 #[cfg(test)]
@@ -106,7 +159,7 @@ mod tests {
     fn a_short_run_has_the_load_of_a_long_one() {
         for seconds in [6, 10, 90, 86_400] {
             let meter = metered(seconds);
-            let [load] = meter.finish().unwrap();
+            let [load] = meter.finish().unwrap().fitted;
             assert!(
                 (load.puts - 2.0).abs() < 1e-9 && load.gets == 0.0,
                 "{seconds} s: {load:?}"

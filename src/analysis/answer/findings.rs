@@ -9,6 +9,7 @@ use super::money::Costs;
 use super::sentence;
 use crate::analysis::Saving;
 use crate::analysis::doubt::Doubt;
+use crate::analysis::figure::dollars_between;
 use crate::analysis::search::AtLeast;
 
 const MAX_REMARKS: usize = 3;
@@ -139,11 +140,19 @@ impl<T: Display + PartialEq> List<T> {
 #[strum_discriminants(name(Rank), derive(PartialOrd, Ord), vis(pub(super)))]
 pub(super) enum Caveat {
     Loss(String),
-    BusyMachine { percent: f64, has_server: bool },
+    BusyMachine {
+        percent: f64,
+        has_server: bool,
+    },
     Machine(Option<String>),
-    Kafka { limits: String, may_decide: bool },
+    Kafka {
+        limits: String,
+        may_decide: bool,
+    },
     AtLeast(AtLeast),
     Doubt(Doubt),
+    /// The lowest and the highest bill of the run's thirds.
+    UnevenCost([f64; 2]),
     Unconfirmed,
 }
 
@@ -159,6 +168,7 @@ impl Caveat {
             Self::Kafka { .. } => "not all of the latency is the cluster's",
             Self::AtLeast(_) => "the capacity may be higher",
             Self::Doubt(_) => "the run is too short",
+            Self::UnevenCost(_) => "the cost is rough (~), since the run was uneven",
             Self::Unconfirmed => "the capacity is unconfirmed",
         }
     }
@@ -186,6 +196,7 @@ impl Display for Caveat {
             Self::Machine(Some(why)) | Self::Kafka { limits: why, .. } => write!(f, ": {why}"),
             Self::AtLeast(why) => write!(f, ": {why}"),
             Self::Doubt(doubt) => write!(f, " {doubt}"),
+            Self::UnevenCost(ends) => write!(f, ": its thirds cost {}", dollars_between(*ends)),
             Self::Unconfirmed => f.write_str(": only short runs have tested it"),
         }
     }

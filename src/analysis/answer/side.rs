@@ -2,7 +2,7 @@
 
 use super::findings::{Caveat, Findings};
 use crate::analysis::blame::{Blame, blame};
-use crate::analysis::doubt::has_rough_cost;
+use crate::analysis::doubt::{has_rough_cost, uneven_bills};
 use crate::analysis::figure::latency;
 use crate::analysis::notes::obstacles;
 use crate::analysis::{Decision, RunContext, machine_limits, unmet};
@@ -172,8 +172,8 @@ impl<'a> Side<'a> {
 }
 
 impl Findings {
-    /// Adds what a run is too short for. That is left to the report if a longer run wouldn't change
-    /// the answer.
+    /// Adds what a run is too short or too uneven for. That is left to the report if a better run
+    /// wouldn't change the answer.
     pub(super) fn add_doubt(
         &mut self,
         subject: &Option<String>,
@@ -181,13 +181,15 @@ impl Findings {
         context: &RunContext,
         is_deciding: bool,
     ) {
-        let doubt = context.doubt(step).map(Caveat::Doubt);
+        let mut doubts = Vec::new();
+        doubts.extend(context.doubt(step).map(Caveat::Doubt));
+        doubts.extend(uneven_bills(step).map(Caveat::UnevenCost));
         let is_relied_on = step.tentative || context.is_met(step) || has_rough_cost(step);
-        match context.decision(step) == Decision::Undecided || (is_deciding && is_relied_on) {
-            true => self.caveats.about(subject, doubt),
-            false => self
-                .details
-                .about(subject, doubt.as_ref().map(Caveat::to_string)),
+        if context.decision(step) == Decision::Undecided || (is_deciding && is_relied_on) {
+            self.caveats.about(subject, doubts);
+        } else {
+            self.details
+                .about(subject, doubts.iter().map(Caveat::to_string));
         }
     }
 }

@@ -41,6 +41,7 @@ impl Step<'_> {
             ..
         } = state;
         let (lost_leases, loads) = (roles.lost_leases(), roles.loads());
+        let loads_in_thirds = roles.loads_in_thirds();
         let (bandwidth, window) = (roles.bandwidth_limit(rate), roles.window_limit());
         let (mut producers, mut consumers) = roles.accounts();
         let mut producer = whole::producer(&mut producers)?;
@@ -95,6 +96,7 @@ impl Step<'_> {
             kafka_limits,
             cost: Cost::default(),
             bill: None,
+            thirds_usd_per_month: None,
             loads,
             round_trips_us: self.config.round_trips_us,
             unsent: producer.planned.saturating_sub(producer.committed),
@@ -123,11 +125,12 @@ impl Step<'_> {
         ) {
             name_limit(&mut step, bandwidth, window);
         }
-        let (cost, bill) = (
-            steady_cost(info, &step),
-            Deployment::new(info).measured_bill(&step),
-        );
-        Some((StepReport { cost, bill, ..step }, timeline))
+        let deployment = Deployment::new(info);
+        step.cost = steady_cost(info, &step);
+        step.bill = deployment.measured_bill(&step);
+        step.thirds_usd_per_month =
+            loads_in_thirds.map(|thirds| thirds.map(|loads| deployment.usd_with(&step, loads)));
+        Some((step, timeline))
     }
 }
 

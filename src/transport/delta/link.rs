@@ -8,7 +8,7 @@ use crate::model::bandwidth::Transfers;
 use crate::model::bill::{Loads, RoleLoads};
 use crate::model::cost::Load;
 use crate::model::role::Kind;
-use crate::model::steady::SteadyMeter;
+use crate::model::steady::{Steady, SteadyMeter};
 use crate::transport::{Health, Traffic};
 use s3mq_queue::Queue;
 use s3mq_queue::storage::{RequestBreakdown, StoreStalls};
@@ -45,7 +45,8 @@ impl Link {
         let store = self.queue.store();
         let (sent, steady) = (store.request_breakdown(), self.steady.finish());
         let loads = RoleLoads {
-            steady: steady.map(|steady| loads(role, steady)),
+            steady: steady.map(|steady| loads(role, steady.fitted)),
+            thirds: steady.map(|steady| thirds(role, steady)),
             running: loads(role, counters(&sent, &self.opening)),
         };
         let [uploads, downloads] = store.transfers();
@@ -75,7 +76,11 @@ impl Link {
             stalls: store.availability().stalls(self.threshold),
             running_requests: sent.all.since(&self.opening.all),
             requests: sent.all,
-            steady_load: steady.map(|[all, ..]| all),
+            steady_load: steady.map(
+                |Steady {
+                     fitted: [all, ..], ..
+                 }| all,
+            ),
             loads: Some(Box::new(loads)),
         }
     }
@@ -89,6 +94,17 @@ fn counters(now: &RequestBreakdown, then: &RequestBreakdown) -> [Load; 3] {
         (&now.subscriptions, &then.subscriptions),
     ]
     .map(|(now, then)| Load::per_second(&now.since(then), 1.0))
+}
+
+/// A role's loads in each third of the run.
+fn thirds(role: Kind, steady: Steady<3>) -> [Loads; 3] {
+    let mut thirds = steady.thirds;
+    // A consumer learns when to poll in the first third, so its requests there show no change of
+    // the store.
+    if role == Kind::Consumer {
+        thirds[0] = steady.fitted;
+    }
+    thirds.map(|third| loads(role, third))
 }
 
 /// Splits a role's [`counters`] by the purpose of the requests.
