@@ -370,6 +370,10 @@ impl Assertion {
             .unwrap_or(0.0);
         match [value - margin, value + margin].map(|value| relation.holds(value, limit)) {
             [true, true] => None,
+            [false, false] if figure == Figure::Cost && step.polling_usd() > 0.0 => Some(format!(
+                "with polling, it is up to {}",
+                unit.show_beside(value, limit)
+            )),
             [false, false] => Some(format!("it is {}", unit.show_beside(value, limit))),
             _ => Some(format!(
                 "it is {} ± {}, so the hosts' clocks leave it open",

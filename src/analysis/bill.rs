@@ -59,6 +59,24 @@ impl Deployment {
         self.paced_like(step).charges(&traffic).total()
     }
 
+    /// The dollars a month that the roles of a rate would add at most, if they weren't notified. They
+    /// would then send the GETs and LISTs of the log that a plan allows at most.
+    pub(super) fn polling_usd(&self, step: &StepReport) -> f64 {
+        let deployment = self.paced_like(step);
+        let sent = Traffic::billed(step, self);
+        let least = deployment.least_traffic(sent.messages, sent.files, sent.entries.objects);
+        let most = deployment.most_traffic(least);
+        let of_the_log = |loads: Loads| loads.commits + loads.finding_commits;
+        let lacking = of_the_log(most.loads)
+            .combine(of_the_log(sent.loads), |most, sent| (most - sent).max(0.0));
+        let polls = Load {
+            gets: lacking.gets,
+            lists: lacking.lists,
+            ..Load::default()
+        };
+        self.usd_per_month(polls, Load::default())
+    }
+
     /// The bill for the `traffic` of a rate.
     pub(super) fn bill(&self, traffic: &Traffic, rate: Rate) -> Bill {
         let parts = self.charges(traffic);

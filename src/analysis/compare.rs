@@ -469,7 +469,7 @@ fn values(figure: Figure, sides: &[Vec<&RateResult>; 2]) -> Result<[Vec<f64>; 2]
         }
         let mut value = figure.value(&result.result)?;
         if figure == Figure::Cost && !has_bills {
-            value = result.result.cost.usd_per_month();
+            value = result.result.cost.usd_per_month() + result.result.polling_usd();
         }
         if value > 0.0 {
             Ok(value)

@@ -164,6 +164,12 @@ impl RunContext {
                 .is_some_and(|found| found.notified > 0)
     }
 
+    /// The value of [`StepReport::polling_usd_per_month`].
+    pub(crate) fn polling_usd(&self, step: &StepReport) -> Option<f64> {
+        let has_traffic = step.producer.files > 0;
+        (self.bill_lacks_polls(step) && has_traffic).then(|| self.deployment.polling_usd(step))
+    }
+
     pub(crate) fn commit_interval(&self) -> CommitInterval {
         self.interval_ms
             .map_or(CommitInterval::Auto, CommitInterval::Ms)

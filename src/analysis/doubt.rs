@@ -67,7 +67,7 @@ pub(super) fn uneven_excess_usd(step: &StepReport) -> f64 {
 pub(super) fn cost_may_cross(step: &StepReport, usd: f64) -> bool {
     let measured = step.total_usd();
     let highest = (2.0 * measured).max(measured + uneven_excess_usd(step));
-    has_rough_cost(step) && (measured / 2.0..=highest).contains(&usd)
+    has_rough_cost(step) && (measured / 2.0..=highest + step.polling_usd()).contains(&usd)
 }
 
 /// `~` if the bill of a run is in doubt.

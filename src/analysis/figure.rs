@@ -22,7 +22,8 @@ pub(super) enum Figure {
     Mean,
     /// `achieved`: messages sent a second.
     Achieved,
-    /// `cost`: requests, retention, storage and machines, in dollars a month.
+    /// `cost`: requests, retention, storage and machines, in dollars a month. It includes the polls
+    /// that notifications have saved.
     Cost,
     /// `lost`: committed messages that were not delivered.
     Lost,
@@ -125,9 +126,10 @@ impl Figure {
             Self::Max => seconds(latency()?.max_us as f64),
             Self::Mean => seconds(latency()?.mean_us),
             Self::Achieved => step.producer.achieved_rate.ok_or("nothing was sent")?,
-            Self::Cost => step
-                .usd_per_month()
-                .ok_or("it is unknown without --broker-cost-per-month")?,
+            Self::Cost if step.usd_per_month().is_none() => {
+                return Err("it is unknown without --broker-cost-per-month".to_owned());
+            }
+            Self::Cost => step.usd_with_polling(),
             Self::Lost => step.consumer.lost() as f64,
             Self::Duplicated => step.consumer.integrity.duplicated() as f64,
             Self::Unsent => step.unsent as f64,

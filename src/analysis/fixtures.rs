@@ -40,6 +40,7 @@ pub(crate) fn nothing_measured() -> StepReport {
         },
         cost: Cost::of(&prices, &Usage::of(&producer, &requests), Duration::ZERO),
         bill: None,
+        polling_usd_per_month: None,
         thirds_usd_per_month: None,
         loads: None,
         tentative: false,

@@ -144,9 +144,14 @@ impl RateResult {
         // version of s3mq.
         let (_, last) = sweeps.pop_last().ok_or_else(|| no_results(directory))?;
         let of_file = |(file, missing, json): (PathBuf, MissingFields, Value)| {
-            let read: Self = serde_json::from_value(json).map_err(|error| {
+            let mut read: Self = serde_json::from_value(json).map_err(|error| {
                 format!("{} is no result of `s3mq bench`: {error}", file.display())
             })?;
+            // Older results lack this estimate, but have all that it follows from.
+            if read.result.polling_usd_per_month.is_none() {
+                let context = RunContext::new(&read.run);
+                read.result.polling_usd_per_month = context.polling_usd(&read.result);
+            }
             Ok(Self {
                 missing,
                 file,

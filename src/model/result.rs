@@ -411,6 +411,11 @@ pub(crate) struct StepReport {
     /// 8 %, the bill is rough. `None` for Kafka, and in older results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) thirds_usd_per_month: Option<[f64; 3]>,
+    /// What polling would add to the bill at most, as `s3mq plan` estimates it. It is set if the
+    /// store notified its clients, and the prices are those of another store. Limits on the cost and
+    /// comparisons add it to the bill.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) polling_usd_per_month: Option<f64>,
     /// Requests a second of all producers and consumers in the steady state, without checkpoints;
     /// `None` whenever `bill` is `None`.
     #[serde(default)]
@@ -493,6 +498,21 @@ impl StepReport {
     pub(crate) fn total_usd(&self) -> f64 {
         self.bill
             .map_or(self.cost.usd_per_month(), |bill| bill.usd_per_month)
+    }
+
+    /// What polling would add to the cost of a month at most.
+    pub(crate) fn polling_usd(&self) -> f64 {
+        self.polling_usd_per_month.unwrap_or(0.0)
+    }
+
+    /// The cost of a month that is held against a limit, a broker or another run.
+    pub(crate) fn usd_with_polling(&self) -> f64 {
+        self.total_usd() + self.polling_usd()
+    }
+
+    /// Whether it depends on the polls if the cost of a month is above or below `usd`.
+    pub(crate) fn polling_decides_against(&self, usd: f64) -> bool {
+        (self.total_usd()..self.usd_with_polling()).contains(&usd)
     }
 
     /// Like `total_usd`, but `None` for a broker whose price wasn't given.

@@ -141,13 +141,19 @@ fn cost_row(info: &RunInfo, step: &StepReport) -> Row {
 }
 
 /// Says at which of the sustained rates these prices come to more than a broker's; `None` if no
-/// rate is sustained.
+/// rate is sustained, or if polling could change which side is cheaper.
 fn broker_line(broker_usd: f64, steps: &[StepReport]) -> Option<String> {
     let sustained = steps
         .iter()
         .filter(|step| step.verdict.outcome == Outcome::Sustained);
+    if sustained
+        .clone()
+        .any(|step| step.polling_decides_against(broker_usd))
+    {
+        return None;
+    }
     let (dearer, cheaper): (Vec<_>, Vec<_>) =
-        sustained.partition(|step| step.total_usd() > broker_usd);
+        sustained.partition(|step| step.usd_with_polling() > broker_usd);
     let which = match (dearer.first(), cheaper.last()) {
         (None, None) => return None,
         (None, _) => "less at every sustained rate".to_owned(),

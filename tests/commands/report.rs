@@ -1,11 +1,12 @@
 //! `s3mq report`. Whether a browser shows it is tested by scripts/checks/browser.py.
 
 use std::fs;
+use std::path::Path;
 
 use serde_json::Value;
 
 use crate::support::benches::{PRODUCTION, headline, write_rows};
-use crate::support::harness::{by, s3mq};
+use crate::support::harness::{by, files_below, s3mq};
 use crate::support::messages::LONG_LEASE;
 use crate::support::store::Store;
 
@@ -123,7 +124,20 @@ fn a_price_file_replaces_the_assumptions_of_kafkas_estimate() {
 #[test]
 fn the_chosen_rate_is_named_once_in_a_chart_of_two_sides() {
     let reference = concat!(env!("CARGO_MANIFEST_DIR"), "/benchmark-results/reference");
-    let report = s3mq("report -o page.html").arg(reference).run();
+    // A rate is chosen only if the store is surely cheaper than the broker.
+    let report = s3mq("report -o page.html copy/delta copy/kafka");
+    for side in ["delta", "kafka"] {
+        let from = Path::new(reference).join(side);
+        let copy = report.path(&format!("copy/{side}"));
+        fs::create_dir_all(&copy).unwrap();
+        for name in files_below(&from) {
+            let text = fs::read_to_string(from.join(&name)).unwrap();
+            let price = r#""broker_usd_per_month": "#;
+            let dearer = text.replace(&format!("{price}400"), &format!("{price}900"));
+            fs::write(copy.join(name), dearer).unwrap();
+        }
+    }
+    let report = report.run();
     let page = report.exits(0).read("page.html");
     report.check(
         page.matches(r#"class="pin chosen""#).count() == 2,

@@ -178,7 +178,12 @@ impl KeyFigure {
                 .map(|region| format!("; {region} has prices of its own")),
         );
         note.extend(broker_usd.map(|usd| format!("; the broker costs {}", dollars(usd))));
-        let bars = broker_usd.map(|usd| [(context.label(step), step.total_usd()), ("broker", usd)]);
+        let bars = broker_usd.map(|usd| {
+            [
+                (context.label(step), step.usd_with_polling()),
+                ("broker", usd),
+            ]
+        });
         Self {
             bars,
             ..Self::new(name, marked_cost(step), note)

@@ -5,7 +5,7 @@ use std::fmt;
 use super::findings::Findings;
 use crate::analysis::context::RunContext;
 use crate::analysis::doubt::cost_may_cross;
-use crate::analysis::figure::{dollars, rounded_usd};
+use crate::analysis::figure::{dollars, dollars_between, rounded_usd};
 use crate::analysis::{Traffic, cost_mark};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
@@ -17,6 +17,9 @@ pub(super) struct Costs {
     store: String,
     is_billed: bool,
     usd: f64,
+    /// The bill with the most that polling would add. It equals `usd`, unless the store that ran has
+    /// notified its clients.
+    usd_with_polling: f64,
     mark: &'static str,
     /// The name of a broker whose price was given; `None` for Kafka's estimate, which lacks the
     /// machines.
@@ -28,7 +31,6 @@ pub(super) struct Costs {
     is_embedded: bool,
     /// Whether the bill is too rough to name a winner.
     is_close: bool,
-    lacks_polls: bool,
 }
 
 impl Costs {
@@ -56,6 +58,7 @@ impl Costs {
             .to_owned(),
             is_billed,
             usd: rounded_usd(step.total_usd()),
+            usd_with_polling: rounded_usd(step.usd_with_polling()),
             mark: cost_mark(step),
             broker: asked.broker_usd.map(|_| name),
             assumptions: match asked.broker_usd {
@@ -70,8 +73,7 @@ impl Costs {
             },
             broker_usd,
             is_embedded,
-            is_close: cost_may_cross(step, broker_usd),
-            lacks_polls: context.bill_lacks_polls(step),
+            is_close: cost_may_cross(step, broker_usd) || step.polling_decides_against(broker_usd),
         })
     }
 
@@ -87,7 +89,8 @@ impl Costs {
     /// Whether the store certainly costs more: the broker's price was given, the store is real, and
     /// the run was long enough.
     pub(super) fn surely_costs_more(&self) -> bool {
-        self.costs_more() && self.broker.is_some() && !self.is_embedded && self.mark.is_empty()
+        let is_firm = self.mark.is_empty() && !self.is_close;
+        self.costs_more() && self.broker.is_some() && !self.is_embedded && is_firm
     }
 }
 
@@ -99,8 +102,16 @@ impl fmt::Display for Costs {
             broker_usd,
             ..
         } = self;
-        let [own, by] =
-            [*usd, (usd - broker_usd).abs()].map(|usd| format!("{}{}", self.mark, dollars(usd)));
+        let with_polling = self.usd_with_polling;
+        let own = format!("{}{}", self.mark, dollars_between([*usd, with_polling]));
+        // The difference is the one that holds whatever polling adds.
+        let least_difference = if self.costs_more() {
+            usd - broker_usd
+        } else {
+            broker_usd - with_polling
+        };
+        let by = format!("{}{}", self.mark, dollars(least_difference.abs()));
+        let at_least = if with_polling > *usd { "at least " } else { "" };
         let other = dollars(*broker_usd);
         let costs = if self.is_billed {
             "costs"
@@ -126,9 +137,15 @@ impl fmt::Display for Costs {
             (Some(broker), ..) if usd == broker_usd => {
                 write!(f, "{store} {costs} the same as {broker}")
             }
-            (Some(broker), _, true) => write!(f, "{store} {costs} {by} a month more than {broker}"),
+            (Some(broker), _, true) => write!(
+                f,
+                "{store} {costs} {at_least}{by} a month more than {broker}"
+            ),
             (Some(broker), _, false) => {
-                write!(f, "{store} {costs} {by} a month less than {broker}")
+                write!(
+                    f,
+                    "{store} {costs} {at_least}{by} a month less than {broker}"
+                )
             }
             (None, _, true) => {
                 write!(
@@ -139,16 +156,15 @@ impl fmt::Display for Costs {
             (None, _, false) => {
                 write!(
                     f,
-                    "{store} {costs} {by} a month less than Kafka's estimate without machines"
+                    "{store} {costs} {at_least}{by} a month less than Kafka's estimate without machines"
                 )
             }
         }?;
-        let polls = if self.lacks_polls {
-            ". The store's bill leaves out polling"
-        } else {
-            ""
-        };
-        write!(f, " ({}){polls}", self.assumptions)
+        write!(f, " ({})", self.assumptions)?;
+        if with_polling > *usd {
+            write!(f, ". Polling adds up to {}", dollars(with_polling - usd))?;
+        }
+        Ok(())
     }
 }
 
@@ -393,27 +409,49 @@ mod tests {
         assert!(said.contains("for 1 d"), "{said}");
     }
 
+    /// A run whose requests cost $79 a month, and whose polls would add $21.
+    fn notified() -> StepReport {
+        let mut step = costing(0.0);
+        step.cost.requests_usd_per_month = 79.0;
+        step.polling_usd_per_month = Some(21.0);
+        step.consumer.discovery = Some(Discovery {
+            notified: 9,
+            ..Discovery::default()
+        });
+        step
+    }
+
     #[test]
     fn the_cost_of_notified_consumers_says_that_it_lacks_polls() {
         let info = RunInfo {
             priced_store: Some(StoreKind::R2),
             ..profiled("--retention 1d")
         };
-        for notified in [0, 9] {
-            let mut step = costing(0.0);
-            step.cost.requests_usd_per_month = 79.0;
-            step.consumer.discovery = Some(Discovery {
-                notified,
-                ..Discovery::default()
-            });
-            let said = answer(&info, &step).to_string();
-            for words in [
-                "cloud stores need polling",
-                "leaves out polling",
-                "plus the polling",
-            ] {
-                assert_eq!(said.contains(words), notified > 0, "{words}: {said}");
-            }
+        let polled = answer(&info, &costing(79.0)).to_string();
+        let notified = answer(&info, &notified()).to_string();
+        for words in [
+            "cloud stores need polling",
+            "Polling adds up to $21",
+            "plus the polling",
+        ] {
+            assert!(notified.contains(words), "{words}: {notified}");
+            assert!(!polled.contains(words), "{words}: {polled}");
+        }
+    }
+
+    #[test]
+    fn the_cheaper_side_is_named_only_if_polling_would_not_change_it() {
+        for (broker_usd, words) in [
+            (70.0, "at least $9 a month more than the broker"),
+            (90.0, "$79 to $100 a month is too rough to compare"),
+            (110.0, "at least $10 a month less than the broker"),
+        ] {
+            let info = RunInfo {
+                broker_usd_per_month: Some(broker_usd),
+                ..info_of("")
+            };
+            let said = answer(&info, &notified()).to_string();
+            assert!(said.contains(words), "{said}");
         }
     }
 

@@ -11,7 +11,10 @@ use crate::model::result::{Outcome, StepReport};
 /// The key for sorting runs by cost: dollars a month, then requests a second, which decide where
 /// requests are free.
 pub(crate) fn expense(step: &StepReport) -> (f64, f64) {
-    (step.total_usd(), Traffic::measured(step).load().requests())
+    (
+        step.usd_with_polling(),
+        Traffic::measured(step).load().requests(),
+    )
 }
 
 fn p99_us(sweep: &Sweep) -> Option<u64> {

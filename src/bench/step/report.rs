@@ -2,9 +2,9 @@
 
 use super::Step;
 use super::state::StepState;
-use crate::analysis::Deployment;
 use crate::analysis::cost::steady_cost;
 use crate::analysis::timeline::WholeTimeline;
+use crate::analysis::{Deployment, RunContext};
 use crate::bench::growth::growth;
 use crate::bench::verdict::{Evidence, verdict};
 use crate::bench::whole;
@@ -96,6 +96,7 @@ impl Step<'_> {
             kafka_limits,
             cost: Cost::default(),
             bill: None,
+            polling_usd_per_month: None,
             thirds_usd_per_month: None,
             loads,
             round_trips_us: self.config.round_trips_us,
@@ -130,6 +131,7 @@ impl Step<'_> {
         step.bill = deployment.measured_bill(&step);
         step.thirds_usd_per_month =
             loads_in_thirds.map(|thirds| thirds.map(|loads| deployment.usd_with(&step, loads)));
+        step.polling_usd_per_month = RunContext::new(info).polling_usd(&step);
         Some((step, timeline))
     }
 }

@@ -438,11 +438,13 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
     ] {
         let limited = first_rate(0, |rate| {
             rate.result.producer.files = files;
+            rate.result.polling_usd_per_month = None;
             rate.run.objective = vec![format!("cost<{:.0}", factor * rate.result.total_usd())];
         });
         assert_eq!(limited.mark(), mark, "{limited}");
         let compared = first_rate(0, |rate| {
             (rate.result.producer.files, rate.run.objective) = (files, Vec::new());
+            rate.result.polling_usd_per_month = None;
             rate.run.broker_usd_per_month = Some(factor * rate.result.total_usd());
         });
         let said = ["too rough to compare", "than the broker"]
