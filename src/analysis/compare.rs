@@ -347,9 +347,8 @@ impl Comparison {
                     .push(format!("rate {rate}: {figure} is not compared: {why}"));
             }
         };
-        let [before, after] = values
-            .each_ref()
-            .map(|values| figure.unit().show_rounded(geometric_mean(values)));
+        let before = shown_mean(figure, &sides[0], &values[0]);
+        let after = shown_mean(figure, &sides[1], &values[1]);
         let factor = Some(geometric_mean(&values[1]) / geometric_mean(&values[0]));
         let least = MIN_DIFFERENCE + clock_share(figure, sides, &values);
         let ratio = LogRatio::new(&values[0], &values[1]);
@@ -435,6 +434,14 @@ impl Comparison {
             _ => format!("No significant difference between {before} and {after}."),
         }
     }
+}
+
+/// The mean of a figure's `values` in these runs. It is marked if the figure is in doubt in any.
+fn shown_mean(figure: Figure, runs: &[&RateResult], values: &[f64]) -> String {
+    let mut marks = runs.iter().map(|run| figure.mark(&run.result));
+    let mark = marks.find(|mark| !mark.is_empty()).unwrap_or_default();
+    let mean = figure.unit().show_rounded(geometric_mean(values));
+    format!("{mark}{mean}")
 }
 
 fn geometric_mean(values: &[f64]) -> f64 {

@@ -75,6 +75,40 @@ pub(crate) fn cost_mark(step: &StepReport) -> &'static str {
     if has_rough_cost(step) { "~" } else { "" }
 }
 
+/// `~` if a percentile of the latency is in doubt: it has no upper bound, too few messages lie beyond
+/// it, or an interruption has cut off the slowest messages.
+pub(crate) fn latency_mark(step: &StepReport, percentile: f64) -> &'static str {
+    let is_unbounded = step
+        .bounds(percentile)
+        .is_some_and(|bounds| bounds.high_us.is_none());
+    let has_few = step.consumer.latency.as_ref().is_some_and(|latency| {
+        let mut unsupported = latency.unsupported_percentiles.iter();
+        unsupported.any(|one| f64::from(*one) == percentile)
+    });
+    let is_cut_off = step.producer.interrupted && step.consumer.received < step.to_receive();
+    if is_unbounded || has_few || is_cut_off {
+        "~"
+    } else {
+        ""
+    }
+}
+
+/// A percentile of the latency, given in seconds, with its mark.
+pub(crate) fn marked_latency(step: &StepReport, percentile: f64, seconds: f64) -> String {
+    format!("{}{}", latency_mark(step, percentile), latency(seconds))
+}
+
+impl Figure {
+    /// `~` if this figure of a rate is in doubt.
+    pub(super) fn mark(self, step: &StepReport) -> &'static str {
+        match self {
+            Self::Percentile(percentile) => latency_mark(step, percentile),
+            Self::Cost => cost_mark(step),
+            _ => "",
+        }
+    }
+}
+
 /// The bill of a month, with its mark.
 pub(super) fn marked_cost(step: &StepReport) -> String {
     format!("{}{}", cost_mark(step), dollars(step.total_usd()))

@@ -50,7 +50,7 @@ pub(crate) use catch_up::CatchUp;
 pub(crate) use compare::{Comparison, Limit, RunSet};
 pub(crate) use context::{RunContext, interval_name};
 pub(crate) use deployment::Deployment;
-pub(crate) use doubt::{cost_mark, interval_in_words};
+pub(crate) use doubt::{cost_mark, interval_in_words, latency_mark, marked_latency};
 pub(crate) use figure::{dollars, latency};
 pub(crate) use footprint::{Footprint, Stored};
 pub(crate) use machine::machine_limits;

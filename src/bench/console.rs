@@ -6,7 +6,7 @@ use std::time::Duration;
 use indicatif::HumanDuration;
 use tokio::time::Instant;
 
-use crate::analysis::latency;
+use crate::analysis::marked_latency;
 use crate::analysis::timeline::TimelineRow;
 use crate::model::result::{FaultCount, StepReport, TransportKind};
 use crate::model::units::{Rate, grouped};
@@ -161,7 +161,8 @@ impl Console {
             .map(|transport| format!(" on {transport}"))
             .unwrap_or_default();
         let latencies = step.consumer.latency.as_ref().map(|all| {
-            let [p50, p99] = [all.p50_us, all.p99_us].map(|us| latency(us as f64 / 1e6));
+            let p50 = marked_latency(step, 50.0, all.p50_us as f64 / 1e6);
+            let p99 = marked_latency(step, 99.0, all.p99_us as f64 / 1e6);
             format!(", p50 {p50}, p99 {p99} {}", sparkline(timeline))
         });
         let line = format!(

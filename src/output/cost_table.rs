@@ -1,7 +1,7 @@
 //! The printed table of what each rate needs of a store, and what that costs.
 
 use super::table::{Row, aligned, or_dash};
-use crate::analysis::{Deployment, Footprint, Stored};
+use crate::analysis::{Deployment, Footprint, Stored, cost_mark};
 use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::result::{Outcome, RunInfo, StepReport};
 use crate::model::units::{Rate, Seconds};
@@ -130,7 +130,7 @@ fn cost_row(info: &RunInfo, step: &StepReport) -> Row {
         .requests_usd_per_million_messages
         .map(|usd| format!("{usd:.6}"));
     row.extend([
-        ("all", usd(Some(step.total_usd()))),
+        ("all", format!("{}{:.2}", cost_mark(step), step.total_usd())),
         (
             "minimum cost",
             usd(step.bill.map(|bill| bill.floor.total())),

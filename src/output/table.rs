@@ -1,7 +1,7 @@
 //! The printed tables with one row for each rate.
 
 use super::wrap::columns;
-use crate::analysis::notes;
+use crate::analysis::{latency_mark, notes};
 use crate::measure::{LatencySummary, Stage, StageSummary};
 use crate::model::config::CommitInterval;
 use crate::model::events::{CheckpointOutcome, Purpose};
@@ -151,8 +151,8 @@ pub(super) fn runs_table(runs: &[Vec<StepReport>]) -> String {
             let median = (values[(values.len() - 1) / 2] + values[values.len() / 2]) / 2.0;
             format!("{median:.1} ({low:.1}-{high:.1})")
         };
-        let latency = |percentile, us: fn(&LatencySummary) -> u64| {
-            let mark = if whole().any(|step| is_rough(step, percentile)) {
+        let latency = |percentile: u8, us: fn(&LatencySummary) -> u64| {
+            let mark = if whole().any(|step| !latency_mark(step, percentile.into()).is_empty()) {
                 MARK
             } else {
                 ""
@@ -393,20 +393,11 @@ pub(crate) fn latency_ms(step: &StepReport, percentile: u8) -> String {
         };
         format!(
             "{}{:.1}",
-            if is_rough(step, percentile) { MARK } else { "" },
+            latency_mark(step, percentile.into()),
             us as f64 / 1e3
         )
     };
     or_dash(step.consumer.latency.as_ref().map(ms))
-}
-
-/// Whether a percentile of the latency has no upper bound. Without an interval, only the messages
-/// can be counted.
-fn is_rough(step: &StepReport, percentile: u8) -> bool {
-    let has_few = |latency: &LatencySummary| latency.unsupported_percentiles.contains(&percentile);
-    step.bounds(percentile.into())
-        .is_some_and(|bounds| bounds.high_us.is_none())
-        || step.consumer.latency.as_ref().is_some_and(has_few)
 }
 
 fn row(info: &RunInfo, step: &StepReport) -> Row {

@@ -17,7 +17,7 @@ pub(crate) fn without_figures(text: &str) -> String {
         (r"\$[1-9][0-9,.]*", "$$[N]"),
         (r"it is [0-9.]+ m?s", "it is [TIME]"),
         (r" +[+-][0-9.]+ % to [+-][0-9.]+ %", " [INTERVAL]"),
-        (r" +[0-9]+\.[0-9] (ms|s|%|a second)", " [N] $1"),
+        (r" +(\\?~)?[0-9]+\.[0-9] (ms|s|%|a second)", " ${1}[N] $2"),
         (r"[1-9][0-9]* by ", "[N] by "),
     ];
     figures

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::Side;
-use crate::analysis::doubt::{interval, marked_cost};
+use crate::analysis::doubt::{cost_mark, interval, marked_cost, marked_latency};
 use crate::analysis::figure::{Figure, dollars, latency};
 use crate::analysis::{CatchUp, Footprint, RunContext, Stored, Traffic};
 use crate::model::result::{Outcome, StepReport};
@@ -40,8 +40,9 @@ impl KeyFigure {
             .latency
             .as_ref()
             .filter(|_| step.verdict.outcome != Outcome::Collapsed)?;
-        let [p50, p99, max] =
-            [summary.p50_us, summary.p99_us, summary.max_us].map(|us| latency(us as f64 / 1e6));
+        let p50 = marked_latency(step, 50.0, summary.p50_us as f64 / 1e6);
+        let p99 = marked_latency(step, 99.0, summary.p99_us as f64 / 1e6);
+        let max = latency(summary.max_us as f64 / 1e6);
         let margin = step
             .uncertainty_seconds()
             .map(|seconds| format!(" ± {}", latency(seconds)))
@@ -85,7 +86,8 @@ impl KeyFigure {
             .into_iter()
             .filter(|&percentile| percentile != 99.0)
             .filter_map(|percentile| {
-                let value = latency(Figure::Percentile(percentile).value(step).ok()?);
+                let seconds = Figure::Percentile(percentile).value(step).ok()?;
+                let value = marked_latency(step, percentile, seconds);
                 Some(Self::new(
                     format!("p{percentile} latency"),
                     value,
@@ -156,7 +158,7 @@ impl KeyFigure {
                 .bill
                 .map_or(step.cost.storage_usd_per_month, |bill| bill.parts.storage);
             let requests = step.total_usd() - storage - step.cost.machines_usd_per_month;
-            note += &format!("; {} for requests", dollars(requests));
+            note += &format!("; {}{} for requests", cost_mark(step), dollars(requests));
             if context.retention_seconds.is_some()
                 && step.retention.is_empty()
                 && step.bill.is_none()

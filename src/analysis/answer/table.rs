@@ -1,7 +1,7 @@
 //! The one table of an answer.
 
 use super::Side;
-use crate::analysis::doubt::{marked_cost, range};
+use crate::analysis::doubt::{marked_cost, marked_latency, range};
 use crate::analysis::figure::{Figure, dollars, latency};
 use crate::analysis::{CatchUp, RunContext};
 use crate::model::result::{Outcome, StepReport};
@@ -120,16 +120,11 @@ fn percentile_cell(step: &StepReport, percentile: f64) -> String {
     let usual = [(50, summary.p50_us), (99, summary.p99_us)]
         .into_iter()
         .find(|&(p, _)| f64::from(p) == percentile);
-    let has_few = usual.is_some_and(|(p, _)| summary.unsupported_percentiles.contains(&p));
-    let is_rough = has_few
-        || step
-            .bounds(percentile)
-            .is_some_and(|bounds| bounds.high_us.is_none());
     let seconds = usual
         .map(|(_, us)| us as f64 / 1e6)
         .or(Figure::Percentile(percentile).value(step).ok());
     seconds.map_or("-".to_owned(), |seconds| {
-        format!("{}{}", if is_rough { "~" } else { "" }, latency(seconds))
+        marked_latency(step, percentile, seconds)
     })
 }
 

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use super::chart::colour;
 use super::tables::share;
-use crate::analysis::Sweep;
+use crate::analysis::{Sweep, cost_mark};
 use crate::model::bill::Charges;
 use crate::model::result::Outcome;
 
@@ -15,7 +15,7 @@ pub(super) fn bills(sweeps: &[Sweep]) -> Markup {
         .flat_map(|sweep| sweep.steps().map(move |step| (sweep, step)));
     let bills: Vec<_> = steps
         .filter(|(_, step)| step.verdict.outcome == Outcome::Sustained)
-        .filter_map(|(sweep, step)| Some((sweep, step.rate, step.bill?)))
+        .filter_map(|(sweep, step)| Some((sweep, step, step.bill?)))
         .filter(|(.., bill)| bill.usd_per_month > 0.0)
         .collect();
     if bills.is_empty() {
@@ -37,9 +37,9 @@ pub(super) fn bills(sweeps: &[Sweep]) -> Markup {
             table.shares {
                 thead { tr { th scope="col" { "rate/s" } th scope="col" { "$ a month" } th scope="col" { "minimum cost" }
                     @for &index in &shown { th scope="col" { (names[index]) } } } }
-                tbody { @for (sweep, rate, bill) in &bills { tr class={ "c" (colour(sweep)) } {
-                    th scope="row" { (sweep.name_of(sweeps, &rate.to_string())) }
-                    td { (format!("{:.2}", bill.usd_per_month)) }
+                tbody { @for (sweep, step, bill) in &bills { tr class={ "c" (colour(sweep)) } {
+                    th scope="row" { (sweep.name_of(sweeps, &step.rate.to_string())) }
+                    td { (cost_mark(step)) (format!("{:.2}", bill.usd_per_month)) }
                     td { (format!("{:.2}", bill.floor.total())) }
                     @for usd in shown.iter().map(|&index| bill.parts.named()[index].1) {
                         (share(&format!("{usd:.2}"), usd / bill.usd_per_month))
