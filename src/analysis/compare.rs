@@ -36,6 +36,8 @@ pub(crate) struct RunSet {
     runs: Vec<Vec<RateResult>>,
     /// The number of further runs that have no results.
     unfinished: usize,
+    /// Whether a later bench than that of some run began, and finished no rate.
+    is_outdated: bool,
     /// Notes on the results that were left out of the set.
     notes: Vec<String>,
 }
@@ -71,6 +73,7 @@ impl RunSet {
         )?;
         for runs in found {
             set.unfinished += runs.unfinished;
+            set.is_outdated |= runs.is_outdated;
             set.notes.extend(runs.notes);
         }
         match set.runs.iter().flatten().map(|run| run.result.has_store()).collect::<BTreeSet<_>>().len() {

@@ -4,6 +4,9 @@
 //! A file is s3mq's if it has both the name and the content of a result file. Each `{rate}.json`
 //! records its [`Invocation`], and a directory stands for the results of the latest invocation that
 //! wrote to it. Results of releases that record none go by the time at which they began.
+//!
+//! A command that ends before it has finished a rate leaves no result. It leaves the file
+//! [`UNFINISHED`] instead, so that the earlier results don't pass for its own.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -24,13 +27,24 @@ const RATE_FILES: [(&str, &str); 5] = [
     (".hlog", "#[latencies in microseconds, s3mq "),
 ];
 /// The names of the files that cover several rates, each with a text near the file's start.
-const OTHER_FILES: [(&str, &str); 4] = [
+const OTHER_FILES: [(&str, &str); 5] = [
+    (UNFINISHED, UNFINISHED_TEXT),
     ("summary.csv", "rate,verdict,harness_bound,"),
     ("search.csv", "rate,seconds,verdict,"),
     ("report.html", "<title>s3mq: "),
     ("report.partial.html", "<title>s3mq: "),
 ];
 const HEAD_BYTES: u64 = 1_024;
+
+/// The file that says that a directory's results are older than its latest command, and its text.
+pub(crate) const UNFINISHED: &str = "bench.partial";
+pub(crate) const UNFINISHED_TEXT: &str =
+    "The latest bench of s3mq in this directory has finished no rate. The results are older.\n";
+
+/// Whether a later command began in this directory than the one that made its results.
+pub(crate) fn is_outdated(directory: &Path) -> bool {
+    is_ours(&directory.join(UNFINISHED))
+}
 
 /// A file that has the name of one of a rate's files, whoever wrote it.
 pub(crate) struct RateFile {
@@ -236,7 +250,9 @@ pub(crate) struct RunDirectories {
     pub(crate) directories: Vec<PathBuf>,
     /// The number of further runs that were planned or begun, and have no results.
     pub(super) unfinished: usize,
-    /// Which subdirectories are left out.
+    /// Whether a later bench than that of some run began, and finished no rate.
+    pub(super) is_outdated: bool,
+    /// Which subdirectories are left out, and which results are outdated.
     pub(super) notes: Vec<String>,
 }
 
@@ -247,6 +263,19 @@ impl RunDirectories {
     /// # Errors
     /// When there are no results, or another bench has replaced one of the runs, on one line.
     pub(crate) fn find(directory: &Path) -> Result<Self, String> {
+        let mut runs = Self::with_results(directory)?;
+        let own = runs.directories.iter().map(PathBuf::as_path);
+        if let Some(outdated) = own.chain([directory]).find(|path| is_outdated(path)) {
+            runs.is_outdated = true;
+            runs.notes.push(format!(
+                "a later bench in {} finished no rate, so these results are older than that bench",
+                outdated.display()
+            ));
+        }
+        Ok(runs)
+    }
+
+    fn with_results(directory: &Path) -> Result<Self, String> {
         if directory.is_file() {
             return Err(format!(
                 "{} is a file; give the directory of the results",
@@ -285,7 +314,7 @@ impl RunDirectories {
             return Ok(Self {
                 directories: below,
                 unfinished: others.iter().filter(is_begun).count(),
-                notes: Vec::new(),
+                ..Self::default()
             });
         };
         let (mut runs, planned) = (Self::default(), usize::from(latest.repeat.unwrap_or(0)));

@@ -3,7 +3,7 @@
 
 use super::capacity::Capacity;
 use super::runs::{Runs, announce, refuse_lossy, resume, say_how_to_resume};
-use super::{Config, PreviousResults, Session, Side, unless_stopped};
+use super::{Config, OutdatedMark, PreviousResults, Session, Side, unless_stopped};
 use crate::analysis::{Assertion, Found, rates_in};
 use crate::exit::{Exit, Failure};
 use crate::model::result::{Invocation, RunInfo, TransportKind};
@@ -26,6 +26,9 @@ pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Fail
             Vec::new()
         });
         configs.push(config);
+    }
+    if runs.resumes && steps.iter().all(Vec::is_empty) {
+        session.outdated = OutdatedMark::set(&session.output_dir)?;
     }
     // A transport that has finished no rate joins the bench that the other continues.
     if let Some(resumed) = steps.iter().position(|kept| !kept.is_empty()) {

@@ -6,12 +6,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{Config, SUMMARY};
+use super::{BenchError, Config, SUMMARY};
 use crate::analysis::Attempt;
-use crate::analysis::ownership::{RateFile, is_ours, made_beside};
+use crate::analysis::ownership::{
+    RateFile, RunDirectories, UNFINISHED, UNFINISHED_TEXT, is_ours, is_outdated, made_beside,
+};
 use crate::exit::Failure;
 use crate::model::units::Rate;
-use crate::output::{self, page};
+use crate::output::{self, PartialFile, page};
 
 const REPORTS: [&str; 2] = [page::FILE, page::PARTIAL_FILE];
 
@@ -71,11 +73,10 @@ impl PreviousResults {
 
     pub(super) fn discard(&mut self) -> io::Result<()> {
         let Self { reports, results } = std::mem::take(self);
-        remove_ours(
-            reports
-                .iter()
-                .flat_map(|directory| REPORTS.map(|name| directory.join(name))),
-        )?;
+        for directory in &reports {
+            remove_ours(REPORTS.map(|name| directory.join(name)))?;
+            remove_ours([directory.join(UNFINISHED)])?;
+        }
         for directory in results {
             let files = RateFile::all_in(&directory);
             let finished = files
@@ -87,6 +88,35 @@ impl PreviousResults {
             let _ = std::fs::remove_dir(&directory);
         }
         Ok(())
+    }
+}
+
+/// The mark which says that a directory's results are older than its latest command. The first rate
+/// that the command finishes removes it.
+#[derive(Default)]
+pub(crate) struct OutdatedMark {
+    /// The mark's file, if this command has written it.
+    written: Option<PathBuf>,
+}
+
+impl OutdatedMark {
+    /// Marks the results in `output_dir`, if it has any.
+    pub(crate) fn set(output_dir: &Path) -> Result<Self, Failure> {
+        if RunDirectories::find(output_dir).is_err() || is_outdated(output_dir) {
+            return Ok(Self::default());
+        }
+        let file = output_dir.join(UNFINISHED);
+        refuse_foreign([file.clone()])?;
+        PartialFile::write_whole(&file, UNFINISHED_TEXT.as_bytes()).map_err(BenchError::Results)?;
+        Ok(Self {
+            written: Some(file),
+        })
+    }
+
+    /// Takes the mark back. A command that was refused has measured nothing, and its user knows that.
+    pub(super) fn take_back(self) {
+        // If this fails, the results only stay marked.
+        let _ = remove_ours(self.written);
     }
 }
 

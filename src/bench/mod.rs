@@ -37,7 +37,7 @@ use crate::transport::Transport;
 use files::Files;
 
 pub(crate) use console::Console;
-pub(crate) use earlier::PreviousResults;
+pub(crate) use earlier::{OutdatedMark, PreviousResults};
 pub(crate) use session::{Session, Side, now};
 use step::Step;
 

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use super::earlier::discard_interrupted;
-use super::{BenchError, Config, PreviousResults, Session};
+use super::{BenchError, Config, OutdatedMark, PreviousResults, Session};
 use crate::analysis::ownership::RunDirectories;
 use crate::analysis::{self, Assertion, RateResult, rates_in};
 use crate::exit::{Exit, Failure};
@@ -39,6 +39,9 @@ impl Runs {
         } else {
             Vec::new()
         };
+        if self.resumes && kept.is_empty() {
+            session.outdated = OutdatedMark::set(&session.output_dir)?;
+        }
         let mut configs = match self.repeat {
             1 => vec![first],
             _ => {
@@ -193,8 +196,7 @@ pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepR
         config.info.begun.clone_from(&first.run.begun);
         config.info.invocation.clone_from(&first.run.invocation);
     }
-    // An interrupted rate may come from a later bench than the kept rates, and would be mistaken
-    // for a result of this bench.
+    // The figures of an interrupted rate would be mistaken for a result of this bench.
     discard_interrupted(directory).map_err(BenchError::Results)?;
     let mut versions = finished.iter().map(|result| &result.run.version);
     if let Some(version) = versions.find(|version| **version != config.info.version) {

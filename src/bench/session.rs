@@ -9,9 +9,9 @@ use std::time::Duration;
 use chrono::{DateTime, SecondsFormat};
 use tokio_util::sync::CancellationToken;
 
-use super::{BenchError, Config, Console, PreviousResults, Sweep};
+use super::{BenchError, Config, Console, OutdatedMark, PreviousResults, Sweep};
 use crate::analysis::Upgrade;
-use crate::exit::{Failure, interrupted};
+use crate::exit::{Exit, Failure, interrupted};
 use crate::input::Rereadable;
 use crate::launch::Launcher;
 use crate::model::config::{PollArgs, RunArgs};
@@ -36,6 +36,7 @@ pub(crate) struct Session {
     /// The directories in which the command has figures, even if only of an interrupted rate.
     pub(crate) directories: Vec<PathBuf>,
     pub(crate) earlier: PreviousResults,
+    pub(crate) outdated: OutdatedMark,
     pub(crate) stop: CancellationToken,
     pub(crate) console: Console,
     pub(crate) _output_lock: File,
@@ -130,6 +131,12 @@ impl Session {
 
     /// Stores the results and releases everything, whatever the `outcome` was, which it returns.
     pub(crate) async fn end<T>(self, outcome: Result<T, Failure>) -> Result<T, Failure> {
+        if outcome
+            .as_ref()
+            .is_err_and(|failure| failure.exit == Exit::Usage)
+        {
+            self.outdated.take_back();
+        }
         let given_up = async {
             self.stop.cancelled().await;
             tokio::time::sleep(PUBLISH_GRACE).await;

@@ -13,6 +13,7 @@ use clap::Args as ClapArgs;
 use super::compare::BaselineArgs;
 use super::failure::Failure;
 use crate::analysis::Assertion;
+use crate::analysis::ownership::is_outdated;
 use crate::analysis::plan::Plan;
 use crate::bench::capacity::Capacity;
 use crate::bench::runs::Runs;
@@ -25,6 +26,7 @@ use crate::output::short_answer;
 pub(super) use length::DurationArg;
 pub(super) use objective::ObjectiveArgs;
 pub(super) use setup::SetupArgs;
+pub(super) use start::EarlierResults;
 
 /// Measure latency, cost and losses at one message rate or several
 ///
@@ -150,13 +152,22 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
             obstacle.message
         ));
     }
-    let mut session = setup.start(&rates).await?;
+    let earlier = if args.resume {
+        EarlierResults::Resumed
+    } else {
+        EarlierResults::Replaced
+    };
+    let mut session = setup.start(&rates, earlier).await?;
+    let resumes = args.resume && !is_outdated(&session.output_dir);
+    if args.resume && !resumes {
+        tell("the latest bench here finished no rate, so --resume measures all rates");
+    }
 
     let runs = Runs {
         rates,
         objective,
         repeat: args.repeat,
-        resumes: args.resume,
+        resumes,
     };
     let ran = async {
         if session.sides.len() > 1 {

@@ -2,7 +2,7 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{DurationArg, ObjectiveArgs, SetupArgs};
+use super::bench::{DurationArg, EarlierResults, ObjectiveArgs, SetupArgs};
 use crate::analysis::Found;
 use crate::bench::both;
 use crate::bench::capacity::Capacity;
@@ -74,7 +74,9 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         };
         say(&format!("capacity: {} messages/s{of}", found.rate));
     };
-    let mut session = setup.start(&[capacity.first]).await?;
+    let mut session = setup
+        .start(&[capacity.first], EarlierResults::Replaced)
+        .await?;
     session.console.announce(
         session.sides.len() as f64 * args.max_seconds.as_f64(),
         " (--max-seconds)",

@@ -2,7 +2,7 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{DurationArg, ObjectiveArgs, SetupArgs};
+use super::bench::{DurationArg, EarlierResults, ObjectiveArgs, SetupArgs};
 use super::config_file::{given_flags, is_typed};
 use crate::analysis::{Assertion, RunContext, interval_name};
 use crate::bench::{duration, tune};
@@ -88,7 +88,7 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
     // By now, a payload file has set the size of the messages.
     let max = DurationArg::limit(&setup.args, args.rate, args.max_seconds);
     let run = setup.info.run.clone();
-    let mut session = setup.start(&[args.rate]).await?;
+    let mut session = setup.start(&[args.rate], EarlierResults::Replaced).await?;
     let found = |best: &RunContext| {
         say(&format!(
             "to confirm it in a longer run:\n    {}",

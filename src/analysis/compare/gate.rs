@@ -27,6 +27,10 @@ impl Comparison {
         }
         self.limits = limits.to_vec();
         self.failures.clone_from(&self.losses);
+        if after.is_outdated {
+            let failure = "the latest bench of the new runs finished no rate; run it again";
+            self.failures.push(failure.to_owned());
+        }
         if after.unfinished > 0 {
             let all = after.len() + after.unfinished;
             self.failures.push(format!(

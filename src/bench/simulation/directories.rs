@@ -47,6 +47,7 @@ fn command_in(
             has_results: false,
             directories: Vec::new(),
             earlier: PreviousResults::default(),
+            outdated: Default::default(),
             stop: CancellationToken::new(),
             console: Console::new(true),
             _output_lock: tempfile::tempfile().unwrap(),

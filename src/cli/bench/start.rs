@@ -7,7 +7,7 @@ use super::embedded::InjectedBehavior;
 use super::setup::{Setup, SetupArgs, price, traits_of};
 use crate::analysis::Assertion;
 use crate::analysis::ownership::next_invocation;
-use crate::bench::{Config, Console, PreviousResults, Session, Side};
+use crate::bench::{Config, Console, OutdatedMark, PreviousResults, Session, Side};
 use crate::cli::VERSION;
 use crate::cli::storage::connect;
 use crate::cli::stored_results::report_command;
@@ -29,10 +29,21 @@ use crate::transport::kafka::Cluster;
 use s3mq_queue::storage::{self, UploadSettings};
 use s3mq_server::Server;
 
+/// What becomes of the results that the output directory already has.
+#[derive(Clone, Copy)]
+pub(in crate::cli) enum EarlierResults {
+    Replaced,
+    Resumed,
+}
+
 impl Setup {
     /// Connects the transports and the launcher. Fails if the embedded store would not have enough
     /// memory for `rates`.
-    pub(in crate::cli) async fn start(self, rates: &[Rate]) -> Result<Session, Failure> {
+    pub(in crate::cli) async fn start(
+        self,
+        rates: &[Rate],
+        earlier: EarlierResults,
+    ) -> Result<Session, Failure> {
         self.warn_of_repeated_rows(rates);
         let Self {
             args,
@@ -51,6 +62,10 @@ impl Setup {
         if args.fleet.run.is_none() {
             enough_files(&info.run)?;
         }
+        let outdated = match earlier {
+            EarlierResults::Replaced => OutdatedMark::set(output_dir)?,
+            EarlierResults::Resumed => OutdatedMark::default(),
+        };
         if args.output.json {
             keep_stdout_for_json();
         }
@@ -125,6 +140,7 @@ impl Setup {
             has_results: false,
             directories: Vec::new(),
             earlier: PreviousResults::default(),
+            outdated,
             given: (args.run, args.poll),
             output_dir: args.output.output_dir,
             stop,
