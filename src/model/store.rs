@@ -36,7 +36,16 @@ impl StoreKind {
     /// The store's name within a sentence. `header` is its `Server` header.
     pub(crate) fn name(self, header: Option<&str>) -> &'static str {
         // Any other name may be that of a proxy.
-        let mut products = ["MinIO", "SeaweedFS", "Ceph", "Garage", "RustFS", "Tigris"].into_iter();
+        let mut products = [
+            "MinIO",
+            "Silo",
+            "SeaweedFS",
+            "Ceph",
+            "Garage",
+            "RustFS",
+            "Tigris",
+        ]
+        .into_iter();
         match self {
             Self::Embedded => "the embedded store",
             Self::Aws => "S3",
