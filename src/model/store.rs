@@ -120,6 +120,12 @@ impl StoreTraits {
     }
 }
 
+/// The name of the latency model in the `Server` header of s3mq's own server.
+pub(crate) fn model_in_header(header: &str) -> Option<&str> {
+    let (_, name) = header.split_once("(modelled: ")?;
+    name.split([';', ')']).next()
+}
+
 /// A `Server` header in the form in which runs are compared. The version of s3mq's own server is
 /// left out, since it changes with the build.
 pub(crate) fn comparable_header(header: &str) -> String {

@@ -87,3 +87,18 @@ fn a_client_far_from_its_store_is_told_so() {
             .run();
     snapshot!([lines_with(&bench.exits(4).said(), "round trip")]);
 }
+
+#[s3mq_testkit::test]
+async fn a_modelled_express_is_billed_at_its_prices() {
+    let store = world::start(S3::default().model("s3-express")).await;
+    let results = tempfile::tempdir().unwrap();
+    let bench = format!(
+        "bench --rate 100 --duration 3s --commit-interval 100ms --output-dir {}",
+        results.path().display()
+    );
+    for further in ["", "--s3-backend embedded --store-model s3-express"] {
+        let finished = store.run(&format!("{bench} {further}")).await;
+        finished.exits(0);
+        finished.check(finished.stdout.contains("at S3 Express"), "the prices");
+    }
+}

@@ -22,7 +22,7 @@ pub(super) struct PriceArgs {
     /// What the store charges: s3-standard or s3-express (us-east-1), r2, own-machines=4x0.35 (four
     /// machines at $0.35 an hour each), or a TOML file. A file can also set the assumptions for
     /// estimating Kafka's cost (docs/cost.md) [default: s3-standard, and s3-express for a directory
-    /// bucket]
+    /// bucket or for that store model]
     #[arg(long, value_name = "NAME|FILE")]
     prices: Option<String>,
 

@@ -25,7 +25,7 @@ use crate::model::config::{
 use crate::model::cost::PriceFile;
 use crate::model::fleet::FleetArgs;
 use crate::model::result::{Deadlines, PayloadFile, RunInfo, TransportKind};
-use crate::model::store::{StoreKind, StoreTraits};
+use crate::model::store::{StoreKind, StoreTraits, model_in_header};
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{Payload, Records, RowTable, RowsInfo};
 use crate::output::console::warn;
@@ -292,20 +292,24 @@ impl SetupArgs {
 }
 
 /// Notes the prices for the store that `info` describes, and its region. `store` is `None` if a
-/// plan names none.
+/// plan names none. `header` is its `Server` header, if it has answered.
 pub(super) fn price(
     info: &mut RunInfo,
     prices: &PriceFile,
     store: Option<&storage::Config>,
+    header: Option<&str>,
     calls_kms: bool,
 ) -> Result<(), Failure> {
     let kind = info.store_traits.kind;
     info.region = store
         .filter(|_| kind.is_of_aws())
         .map(|store| store.region.clone());
-    (info.prices, info.priced_store) = prices
-        .for_store(store.map_or(kind, |store| traits_of(store).kind))
-        .map_err(Failure::runtime)?;
+    let own_model = info.store_model.as_ref().map(|model| model.name.as_str());
+    let charging = match own_model.or(header.and_then(model_in_header)) {
+        Some("s3-express") => StoreKind::Express,
+        _ => store.map_or(kind, |store| traits_of(store).kind),
+    };
+    (info.prices, info.priced_store) = prices.for_store(charging).map_err(Failure::runtime)?;
     info.kms_per_million = prices
         .kms_per_million(info.priced_store.unwrap_or(kind))
         .filter(|_| calls_kms);
@@ -346,7 +350,13 @@ impl Setup {
         let calls_kms = UploadSettings::from_env()
             .map_err(Failure::usage)?
             .calls_kms();
-        price(&mut self.info, &self.prices, store.as_ref(), calls_kms)?;
+        price(
+            &mut self.info,
+            &self.prices,
+            store.as_ref(),
+            None,
+            calls_kms,
+        )?;
         // If no store is named, the plan assumes the store whose prices it uses.
         if store.is_none()
             && self.args.storage.backend() != BackendArg::Minio

@@ -247,7 +247,14 @@ impl SetupArgs {
         }
         // The connection knows the store's `Server` header once it has had an answer.
         info.store_traits = traits();
-        price(info, prices, Some(&address), store.calls_kms())?;
+        let header = store.server();
+        price(
+            info,
+            prices,
+            Some(&address),
+            header.as_deref(),
+            store.calls_kms(),
+        )?;
         Ok((
             Side {
                 config,
