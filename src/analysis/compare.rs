@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use strum::Display;
 
 use super::figure::{Figure, Unit};
-use super::settings::{for_users, later_kafka_defaults};
+use super::settings::{for_users, later_kafka_defaults, refit_between};
 use super::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
 use super::{RateResult, RunDirectories, Settings, Sweep, Upgrade, differing};
 use crate::model::result::{Outcome, RunInfo};
@@ -183,7 +183,10 @@ impl RunSet {
     /// is known before they are made.
     pub(crate) fn differences_from_planned(&self, info: &RunInfo, rates: &[Rate]) -> Vec<String> {
         let mut mine = self.settings();
-        mine.iter_mut().for_each(|settings| settings.server = None);
+        // Planned runs have no `Server` header yet, so the baseline's is left out of the comparison.
+        for settings in &mut mine {
+            settings.missing.settings.push("store_server");
+        }
         let mut differences_from = differences(&mine, &[Settings::planned(info)]);
         if !rates.iter().any(|rate| self.rates().contains(rate)) {
             differences_from.push("they have no rate in common".to_owned());
@@ -205,9 +208,16 @@ fn differences(before: &[Settings], after: &[Settings]) -> Vec<String> {
         });
         format!("{}: {before} before, {after} after", for_users(&name))
     };
-    differing(&[before, after].concat(), Settings::retain_comparable)
+    let all = [before, after].concat();
+    let mut names = differing(&all, Settings::retain_comparable);
+    let refit = refit_between(&all);
+    if refit.is_some() {
+        // One sentence says more than each of the model's figures.
+        names.retain(|name| !name.starts_with("store_model.operations") && name != "store_server");
+    }
+    refit
         .into_iter()
-        .map(with_values)
+        .chain(names.into_iter().map(with_values))
         .collect()
 }
 

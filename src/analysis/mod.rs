@@ -62,8 +62,8 @@ pub(crate) use production::Production;
 pub(crate) use result_set::{Kind, ResultSet, Sweep};
 pub(crate) use saving::{Change, Saving};
 pub(crate) use search::{Attempt, Found, Search};
-use settings::differing;
 pub(crate) use settings::{MissingFields, Settings};
+use settings::{differing, refit_between};
 pub(crate) use traffic::Traffic;
 
 /// Gives the content of a `{rate}.json` the shape that this build writes, or says why it can't be
@@ -212,6 +212,11 @@ impl RateResult {
             Settings::retain_sweep_wide,
         )
         .pop_first()
+    }
+
+    /// Says so if this result's store model has been refitted since, and `info` has a model too.
+    pub(crate) fn refit_since(&self, info: &RunInfo) -> Option<String> {
+        refit_between(&[self.settings(), Settings::planned(info)])
     }
 
     /// Whether the files that a report needs exist. With `raw`, the CSV file of all messages must

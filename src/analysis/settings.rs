@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::model::config::{MAX_UNTIL_DECIDED, defaults};
 use crate::model::kafka::STICKY_MS;
 use crate::model::result::{Deadlines, RunInfo};
-use crate::model::store::comparable_header;
+use crate::model::store::{comparable_header, refitted_model};
 use crate::model::units::Seconds;
 
 /// What an older result doesn't record. It has placeholders there, which are neither shown nor
@@ -191,6 +191,19 @@ pub(super) fn differing(runs: &[Settings], reduce: fn(&mut Settings)) -> BTreeSe
         .filter(differs)
         .cloned()
         .collect()
+}
+
+/// Says so if only some of these runs had a built-in model as it was before its refit.
+pub(super) fn refit_between(runs: &[Settings]) -> Option<String> {
+    let old_model = |run: &Settings| Some(refitted_model(run.server.as_deref()?)?.to_owned());
+    let name = runs.iter().find_map(old_model)?;
+    // A planned run has no header yet, so the model of a separate server isn't known for it.
+    let has_new_model = |run: &Settings| match &run.server {
+        Some(_) => run.info.store_traits.is_modelled && old_model(run).is_none(),
+        None => run.info.store_model.is_some(),
+    };
+    let has_both = runs.iter().any(has_new_model);
+    has_both.then(|| format!("the store model {name} was refitted in s3mq 0.1.7"))
 }
 
 /// The name of a setting as a user knows it: by its option if that is spelled differently, and

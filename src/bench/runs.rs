@@ -159,6 +159,28 @@ pub(super) fn refuse_lossy(step: &StepReport) -> Result<(), Failure> {
     })
 }
 
+/// Why finished rates can't belong to the same sweep as new ones.
+struct Obstacle {
+    problem: String,
+    remedy: &'static str,
+}
+
+fn obstacle_to_resuming(finished: &[RateResult], config: &Config) -> Option<Obstacle> {
+    let directory = config.output.output_dir.display();
+    let info = &config.info;
+    if let Some(refit) = finished.iter().find_map(|one| one.refit_since(info)) {
+        return Some(Obstacle {
+            problem: format!("{refit}, and {directory} was made before that"),
+            remedy: "leave --resume out to measure all rates again",
+        });
+    }
+    let setting = finished.iter().find_map(|one| one.differs_from(info))?;
+    Some(Obstacle {
+        problem: format!("{directory} was made with another `{setting}`"),
+        remedy: "give the same options, or another --output-dir",
+    })
+}
+
 /// Continues the latest sweep. Removes the finished rates from the configuration, and returns all
 /// results of that sweep, since its report has them all.
 pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepReport>, Failure> {
@@ -174,18 +196,10 @@ pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepR
     let (mut finished, _) =
         RateResult::read_directory(directory, session.upgrade).map_err(Failure::usage)?;
     let is_asked_for = |result: &RateResult| config.rates.contains(&result.result.rate);
-    if let Some(setting) = finished
-        .iter()
-        .find_map(|result| result.differs_from(&config.info))
-    {
-        let difference = format!(
-            "--resume: {} was made with another `{setting}`",
-            directory.display()
-        );
+    if let Some(Obstacle { problem, remedy }) = obstacle_to_resuming(&finished, config) {
+        let difference = format!("--resume: {problem}");
         if finished.iter().any(is_asked_for) {
-            return Err(Failure::usage(format!(
-                "{difference}; give the same options, or another --output-dir"
-            )));
+            return Err(Failure::usage(format!("{difference}; {remedy}")));
         }
         console::warn(&format!(
             "{difference}, so this is a new sweep without those rates"

@@ -126,10 +126,20 @@ pub(crate) fn model_in_header(header: &str) -> Option<&str> {
     name.split([';', ')']).next()
 }
 
+/// The name of the model in a `Server` header, if that is from a release before the models of S3
+/// were refitted.
+pub(crate) fn refitted_model(header: &str) -> Option<&str> {
+    let (patch, _) = header.strip_prefix("s3mq/0.1.")?.split_once(' ')?;
+    let is_earlier = patch.parse::<u32>().is_ok_and(|patch| patch < 7);
+    model_in_header(header)
+        .filter(|name| is_earlier && ["s3-standard", "s3-express"].contains(name))
+}
+
 /// A `Server` header in the form in which runs are compared. The version of s3mq's own server is
-/// left out, since it changes with the build.
+/// left out, since it changes with the build, unless its model has been refitted since.
 pub(crate) fn comparable_header(header: &str) -> String {
     match header.split_once('/') {
+        _ if refitted_model(header).is_some() => header.to_owned(),
         Some((OWN_PRODUCT, rest)) => {
             format!("{OWN_PRODUCT}{}", rest.trim_start_matches(|c| c != ' '))
         }
