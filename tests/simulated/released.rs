@@ -2,7 +2,7 @@
 
 use crate::support::excerpts::lines_with;
 use crate::support::harness::s3mq;
-use crate::support::releases::{RELEASES, with_results};
+use crate::support::releases::{RELEASES, copy_results, with_results};
 
 #[test]
 fn released_results_are_a_baseline() {
@@ -45,4 +45,21 @@ fn a_released_sweep_is_resumed() {
         );
     }
     snapshot!(texts);
+}
+
+#[test]
+fn results_of_a_model_before_its_refit_open_but_are_not_mixed_with_new_ones() {
+    let bench = "bench --rate 100 --seconds-to-stream 3 --quiet --store-model s3-standard";
+    let command = s3mq(bench);
+    copy_results("dba122c7", "results-modelled", &command.path("old"));
+    let new = command.run();
+    new.exits(0);
+    let run = |arguments: &str| s3mq(arguments).in_directory_of(&new).run();
+    run("report old").exits(0);
+    run("compare old benchmark-results --force").exits(0);
+    snapshot!([
+        run("compare old benchmark-results").failure(2),
+        run(&format!("{bench} --baseline old")).failure(2),
+        run(&format!("{bench} --resume --output-dir old")).failure(2),
+    ]);
 }

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::harness::{S3mq, files_below, s3mq};
 
-pub(crate) const RELEASES: [&str; 6] = [
-    "4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da", "1fa03e05",
+pub(crate) const RELEASES: [&str; 7] = [
+    "4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da", "1fa03e05", "dba122c7",
 ];
 
 pub(crate) fn released(release: &str, name: &str) -> PathBuf {
@@ -43,17 +43,22 @@ fn build_profile() -> &'static str {
 pub(crate) fn with_results(arguments: &str) -> S3mq {
     let command = s3mq(arguments);
     for release in RELEASES {
-        let (from, to) = (released(release, "results"), command.path(release));
-        fs::create_dir(&to).unwrap();
-        for name in files_below(&from) {
-            fs::copy(from.join(&name), to.join(&name)).unwrap();
-        }
-        edit(&to.join("100.json"), |file| {
-            file["run"]["machine"] = serde_json::to_value(s3mq::machine::Machine::this()).unwrap();
-            if let Some(profile) = file["run"].get_mut("build_profile") {
-                *profile = build_profile().into();
-            }
-        });
+        copy_results(release, "results", &command.path(release));
     }
     command
+}
+
+/// Copies results of a release to a new directory, as if they were made on this machine and profile.
+pub(crate) fn copy_results(release: &str, name: &str, to: &Path) {
+    let from = released(release, name);
+    fs::create_dir(to).unwrap();
+    for name in files_below(&from) {
+        fs::copy(from.join(&name), to.join(&name)).unwrap();
+    }
+    edit(&to.join("100.json"), |file| {
+        file["run"]["machine"] = serde_json::to_value(s3mq::machine::Machine::this()).unwrap();
+        if let Some(profile) = file["run"].get_mut("build_profile") {
+            *profile = build_profile().into();
+        }
+    });
 }
