@@ -137,7 +137,7 @@ PARTS = {
     "calibration": Part(calibration.measure, {BENCHMARKS: calibration.render}, {"seconds": 4, "repeats": 2}),
     "kafka": Part(kafka.measure, {BENCHMARKS: kafka.render}, servers=(KAFKA,)),
     "fleet": Part(fleet.measure, {BENCHMARKS: fleet.render}, {"seconds": 5, "runs": 3}, {"seconds": 3}),
-    "bills": Part(bills.measure, {README: bills.render_headline, MEASUREMENTS: bills.render}),
+    "bills": Part(bills.measure, {README: bills.render_headline, MEASUREMENTS: bills.render}, {"seconds": 27}),
     "picture": Part(small.picture, {README: small.render_picture}),
     "code-cost": Part(code_cost.measure, {BENCHMARKS: code_cost.render}, {"batches": 20, "runs": 3}, {"batches": 2}),
     "confidence": Part(confidence.measure, {BENCHMARKS: confidence.render}),

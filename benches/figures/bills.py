@@ -1,4 +1,4 @@
-"""Where S3 is cheaper than Kafka, by `s3mq plan`. Nothing is timed, so this needs no idle machine."""
+"""Where S3 is cheaper than Kafka. The bills are those of `s3mq plan`, and a bench checks each promised latency."""
 
 import json
 
@@ -8,8 +8,8 @@ from .run import Json, Run
 MESSAGE_BYTES = 1000
 RATES = (100, 1_000, 10_000, 50_000, 200_000)
 HEADLINE_RATES = (100, 50_000)
-# The latencies that one can afford. As in `plan`, the store gets STORE_MS of them, and the commit interval the rest.
-LATENCIES_MS, STORE_MS = (600, 1_000, 5_000), 500
+# The latencies that one can afford, each with the commit intervals that are tried for it, the cheapest first.
+INTERVALS_MS = {600: (100,), 1_000: (500, 250), 5_000: (4_500, 4_000)}
 TOPIC = (
     f"--message-size {MESSAGE_BYTES}B --subscription billing --subscription audit "
     "--lease-seconds 45 --ack-interval-ms 5000 --retention 1d"
@@ -29,50 +29,74 @@ NAT_USD_PER_GIB = 0.045
 MONTH_SECONDS = 730 * 3600
 
 
-def plan(run: Run, flags: str, latency_ms: int = USUAL_MS) -> Json:
-    return json.loads(run.s3mq(f"plan {TOPIC} {flags} --commit-interval {latency_ms - STORE_MS}ms --json"))
+def plan(run: Run, flags: str, interval_ms: int) -> Json:
+    return json.loads(run.s3mq(f"plan {TOPIC} {flags} --commit-interval {interval_ms}ms --json"))
 
 
 def highest_bill(planned: Json) -> float:
     return float(max(bill["usd_per_month"] for bill in planned["bill"]))
 
 
-def kafka_bills(run: Run, flags: str) -> dict[str, float]:
+def kafka_bills(run: Run, flags: str, rate: int) -> dict[str, float]:
     def bill(assumptions: str) -> float:
         (run.scratch / "prices.toml").write_text(f"[kafka]\n{assumptions}\n")
-        estimate = plan(run, f"{flags} --prices prices.toml")["kafka"]
+        estimate = plan(run, f"{flags} --rate {rate} --prices prices.toml", USUAL_MS)["kafka"]
         return float(estimate["traffic_usd_per_month"] + estimate["disks_usd_per_month"])
 
     return {name: bill(assumptions) for name, assumptions in KAFKAS.items()}
 
 
+def cell(run: Run, flags: str, rate: int, latency_ms: int, model: str = "s3-standard") -> Json:
+    """The bill at the first commit interval with which a bench meets the latency. It is `None` if none does."""
+    flags = f"{flags} --store-model {model}"
+    tried = []
+    for interval_ms in INTERVALS_MS[latency_ms]:
+        result = run.bench(rate, f"{TOPIC} {flags} --commit-interval {interval_ms}ms")
+        p99_ms = result["consumer"]["latency"]["p99_us"] / 1e3
+        outcome = result["verdict"]["outcome"]
+        tried.append({"interval_ms": interval_ms, "p99_ms": p99_ms, "outcome": outcome})
+        if outcome == "sustained" and p99_ms < latency_ms:
+            planned = plan(run, f"{flags} --rate {rate}", interval_ms)
+            load = planned["per_second"][-1]
+            gib = (load["bytes_sent"] + load["bytes_received"]) * MONTH_SECONDS / 2**30
+            return {"latency_ms": latency_ms, "tried": tried, "usd": highest_bill(planned), "gib_a_month": gib}
+    return {"latency_ms": latency_ms, "tried": tried, "usd": None}
+
+
 def row(run: Run, rate: int) -> Json:
-    flags = f"{PRODUCERS} --rate {rate}"
     return {
         "bytes_per_second": rate * MESSAGE_BYTES,
-        "s3_by_latency_ms": {ms: highest_bill(plan(run, flags, ms)) for ms in LATENCIES_MS},
-        "express": highest_bill(plan(run, f"{flags} --prices s3-express")),
-        "kafka": kafka_bills(run, flags),
+        "s3": [cell(run, PRODUCERS, rate, latency_ms) for latency_ms in INTERVALS_MS],
+        "express": cell(run, PRODUCERS, rate, USUAL_MS, "s3-express"),
+        "kafka": kafka_bills(run, PRODUCERS, rate),
     }
 
 
-def changed(run: Run, name: str, change: str, usd_per_gib: float = 0.0) -> Json:
-    """The usual cell with other flags, and with a price for the bytes to and from S3."""
-    flags = f"{change} --rate {USUAL_RATE}"
-    planned = plan(run, flags)
-    load = planned["per_second"][-1]
-    gib = (load["bytes_sent"] + load["bytes_received"]) * MONTH_SECONDS / 2**30
-    return {"name": name, "s3": highest_bill(planned) + gib * usd_per_gib, "kafka": kafka_bills(run, flags)}
+def usual_cell(row: Json) -> Json:
+    return next(one for one in row["s3"] if one["latency_ms"] == USUAL_MS)
+
+
+def changed(run: Run, name: str, flags: str) -> Json:
+    """The usual cell with other flags."""
+    return {"name": name, "s3": cell(run, flags, USUAL_RATE, USUAL_MS), "kafka": kafka_bills(run, flags, USUAL_RATE)}
+
+
+def behind_nat(row: Json) -> Json:
+    """The usual cell with a price for the bytes to and from S3."""
+    s3 = dict(usual_cell(row))
+    if s3["usd"] is not None:
+        s3["usd"] += s3["gib_a_month"] * NAT_USD_PER_GIB
+    return {"name": "a NAT gateway instead of the endpoint", "s3": s3, "kafka": row["kafka"]}
 
 
 def measure(run: Run) -> Json:
+    rows = {rate: row(run, rate) for rate in RATES}
+    changes = [changed(run, name, flags) for name, flags in CHANGES.items()]
+    interval_ms = usual_cell(rows[USUAL_RATE])["tried"][-1]["interval_ms"]
     return {
-        "arguments": f"plan {TOPIC} {PRODUCERS} --rate {USUAL_RATE} --commit-interval {USUAL_MS - STORE_MS}ms",
-        "rows": [row(run, rate) for rate in RATES],
-        "changes": [
-            *(changed(run, name, change) for name, change in CHANGES.items()),
-            changed(run, "a NAT gateway instead of the endpoint", PRODUCERS, NAT_USD_PER_GIB),
-        ],
+        "arguments": f"plan {TOPIC} {PRODUCERS} --rate {USUAL_RATE} --commit-interval {interval_ms}ms",
+        "rows": list(rows.values()),
+        "changes": [*changes, behind_nat(rows[USUAL_RATE])],
     }
 
 
@@ -81,19 +105,29 @@ def dollars(usd: float) -> str:
     return f"{float(f'{usd:.2g}'):,.0f}"
 
 
-def cells(name: str, s3: list[float], kafka: dict[str, float]) -> list[str]:
-    marked = [f"**{dollars(usd)}**" if usd < min(kafka.values()) else dollars(usd) for usd in s3]
-    return [name, *marked, *map(dollars, kafka.values())]
+def s3_cell(s3: Json, kafka: dict[str, float]) -> str:
+    """A bill, with its commit interval if that isn't the first that was tried."""
+    if s3["usd"] is None:
+        return "-"
+    text = dollars(s3["usd"])
+    if s3["usd"] < min(kafka.values()):
+        text = f"**{text}**"
+    if len(s3["tried"]) > 1:
+        text += f" at {s3['tried'][-1]['interval_ms'] / 1e3:g} s"
+    return text
+
+
+def cells(name: str, s3: list[Json], kafka: dict[str, float]) -> list[str]:
+    return [name, *(s3_cell(one, kafka) for one in s3), *map(dollars, kafka.values())]
 
 
 def rate_cells(row: Json) -> list[str]:
-    s3 = [*row["s3_by_latency_ms"].values(), row["express"]]
-    return cells(f"{row['bytes_per_second'] / 1e6:g} MB/s", s3, row["kafka"])
+    return cells(f"{row['bytes_per_second'] / 1e6:g} MB/s", [*row["s3"], row["express"]], row["kafka"])
 
 
 def render(document: Json) -> list[str]:
     first, usual = document["rows"][0], f"within {USUAL_MS / 1e3:g} s"
-    s3 = [f"S3, within {int(latency_ms) / 1e3:g} s" for latency_ms in first["s3_by_latency_ms"]]
+    s3 = [f"S3, within {one['latency_ms'] / 1e3:g} s" for one in first["s3"]]
     kafka = [f"Kafka {name}" for name in first["kafka"]]
     changes = [cells(one["name"], [one["s3"]], one["kafka"]) for one in document["changes"]]
     return [
@@ -106,7 +140,10 @@ def render(document: Json) -> list[str]:
 
 def render_command(document: Json) -> list[str]:
     cell = f"{USUAL_RATE * MESSAGE_BYTES / 1e6:g} MB/s with a latency of up to {USUAL_MS / 1e3:g} s"
-    caption = f"The bills were calculated with {release(document)}. This command gives the bill for {cell}:"
+    caption = (
+        f"Measured and calculated with {release(document)}. Each bench ran for {document['seconds']} s. "
+        f"This command gives the bill for {cell}:"
+    )
     return [caption, command(document["arguments"])]
 
 
@@ -114,11 +151,11 @@ def render_headline(document: Json) -> list[str]:
     rows = [
         [
             f"{row['bytes_per_second'] / 1e6:g} MB/s",
-            f"${dollars(row['s3_by_latency_ms'][str(USUAL_MS)])}",
+            f"${dollars(usual_cell(row)['usd'])}",
             " to ".join(f"${dollars(usd)}" for usd in sorted(row["kafka"].values())),
         ]
         for row in document["rows"]
-        if row["bytes_per_second"] / MESSAGE_BYTES in HEADLINE_RATES
+        if row["bytes_per_second"] / MESSAGE_BYTES in HEADLINE_RATES and usual_cell(row)["usd"] is not None
     ]
     return [
         table(["after compression", "S3 through a VPC endpoint, a month", "Kafka's disks and traffic, a month"], rows)
