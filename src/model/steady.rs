@@ -88,6 +88,11 @@ impl<const N: usize> SteadyMeter<N> {
         });
     }
 
+    /// Forgets the readings so far.
+    pub(crate) fn restart(&mut self) {
+        self.readings.clear();
+    }
+
     /// The loads; `None` if there were too few batches, or they came within less than two commit
     /// intervals.
     pub(crate) fn finish(&self) -> Option<Steady<N>> {

@@ -35,10 +35,16 @@ impl Link {
         }
     }
 
-    /// Notes that a batch of messages passes.
-    pub(super) fn batch(&mut self) {
+    /// Reads the counters of requests. A role calls this for each batch or, if it gets few batches,
+    /// once a second.
+    pub(super) fn sample(&mut self) {
         let totals = || counters(&self.queue.store().request_breakdown(), &self.opening);
         self.steady.sample(s3mq_clock::monotonic_ns(), totals);
+    }
+
+    /// Leaves the requests so far out of the steady state.
+    pub(super) fn restart_steady_state(&mut self) {
+        self.steady.restart();
     }
 
     pub(super) fn traffic(self, role: Kind) -> Traffic {

@@ -82,12 +82,14 @@ impl Receiver for TableReceiver {
             State::Paused(reopening) => {
                 let (at_us, consumer) = reopening.await;
                 self.state = State::Open(Box::new(consumer?));
+                // A consumer that runs all month opens its table only once.
+                self.link.restart_steady_state();
                 return Ok(Received::Resumed(at_us));
             }
         };
         Ok(match consumer.receive_stamped().await? {
             Some(s3mq_queue::Received::Batch(batch)) => {
-                self.link.batch();
+                self.link.sample();
                 Received::Batch(Rows::OfTable(batch))
             }
             Some(s3mq_queue::Received::End(end)) => Received::End(end),

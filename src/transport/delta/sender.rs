@@ -63,7 +63,7 @@ impl Sender for TableSender {
     }
 
     async fn send(&mut self, batch: Batch) -> Result<(), Error> {
-        self.link.batch();
+        self.link.sample();
         self.producer.append(batch).await
     }
 

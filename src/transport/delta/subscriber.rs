@@ -96,7 +96,13 @@ impl Subscriber {
                     }
                     return Ok(Self { link, active: None, lease, superseded: None });
                 }
-                _ = tick.tick() => report(Event::progress(0, link.unanswered())),
+                _ = tick.tick() => {
+                    // Waiting is a standby's steady state. Its takeover at the end of a run isn't.
+                    if is_standby {
+                        link.sample();
+                    }
+                    report(Event::progress(0, link.unanswered()));
+                }
             }
         };
         if !is_standby {
@@ -211,7 +217,7 @@ impl transport::Receiver for Subscriber {
         let received = match delivery? {
             Delivery::Messages(messages) => {
                 if !active.has_members {
-                    self.link.batch();
+                    self.link.sample();
                 }
                 return Ok(Received::Batch(Rows::OfSubscription(messages)));
             }
@@ -262,7 +268,7 @@ impl transport::Receiver for Subscriber {
         };
         // A member follows every commit, but gets too few of the batches to be measured by them.
         if *has_members && seen.is_tick && handle.ended_streams() == 0 {
-            self.link.batch();
+            self.link.sample();
         }
         Ok(match until {
             Until::Messages(count) => handle.acknowledged_messages() >= count,
