@@ -239,8 +239,8 @@ impl Roles {
             .find_map(|(kind, limit)| is_held_back(kind).then_some(limit))
     }
 
-    /// The transfers that were too slow for `rate`, if any were.
-    pub(super) fn bandwidth_limit(&self, rate: Rate) -> Option<BandwidthLimit> {
+    /// The transfers that were too slow for `rate`, the uploads first.
+    pub(super) fn bandwidth_limits(&self, rate: Rate) -> Vec<BandwidthLimit> {
         let [up, down] = [Kind::Producer, Kind::Consumer]
             .map(|kind| Vec::from_iter(self.with_kind(kind).map(|one| one.transfers)));
         let sent = self.0.iter().filter_map(|process| match &process.account {
@@ -248,11 +248,9 @@ impl Roles {
             _ => None,
         });
         let seconds = sent.sum::<u64>() as f64 / rate.per_second();
-        BandwidthLimit::find(Direction::Uploads, &up, seconds).or(BandwidthLimit::find(
-            Direction::Downloads,
-            &down,
-            seconds,
-        ))
+        let uploads = BandwidthLimit::find(Direction::Uploads, &up, seconds);
+        let downloads = BandwidthLimit::find(Direction::Downloads, &down, seconds);
+        uploads.into_iter().chain(downloads).collect()
     }
 
     /// Asks the running processes of a kind to end.

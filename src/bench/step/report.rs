@@ -1,5 +1,7 @@
 //! Makes the result of a rate from what its processes have reported.
 
+use std::time::Duration;
+
 use super::Step;
 use super::state::StepState;
 use crate::analysis::cost::steady_cost;
@@ -42,7 +44,8 @@ impl Step<'_> {
         } = state;
         let (lost_leases, loads) = (roles.lost_leases(), roles.loads());
         let loads_in_thirds = roles.loads_in_thirds();
-        let (bandwidth, window) = (roles.bandwidth_limit(rate), roles.window_limit());
+        let bandwidth_limits = roles.bandwidth_limits(rate);
+        let window = roles.window_limit();
         let (mut producers, mut consumers) = roles.accounts();
         let mut producer = whole::producer(&mut producers)?;
         producer.interrupted = is_interrupted;
@@ -124,7 +127,7 @@ impl Step<'_> {
             step.verdict.outcome,
             Outcome::Degrading | Outcome::Collapsed
         ) {
-            name_limit(&mut step, bandwidth, window);
+            name_limit(&mut step, run.commit.interval(), &bandwidth_limits, window);
         }
         let deployment = Deployment::new(info);
         step.cost = steady_cost(info, &step);
@@ -140,7 +143,8 @@ impl Step<'_> {
 /// slow too.
 fn name_limit(
     step: &mut StepReport,
-    bandwidth: Option<BandwidthLimit>,
+    commit_interval: Duration,
+    bandwidth_limits: &[BandwidthLimit],
     window: Option<ClientLimit>,
 ) {
     let is_busy = step
@@ -148,17 +152,43 @@ fn name_limit(
         .is_some_and(|load| load.is_overloaded_by_us());
     step.client_limit = is_busy.then_some(ClientLimit::Processors).or(window);
     step.verdict.harness_bound |= step.client_limit.is_some();
-    step.bandwidth_limit = bandwidth.filter(|limit| {
-        step.client_limit.is_none()
-            && (limit.direction == Direction::Downloads
-                || !are_all_puts_slow(&step.producer, &step.consumer))
-    });
+    // Uploads that each take longer than a commit interval are always under way, whatever the
+    // bandwidth is. So being busy doesn't make them the limit.
+    let may_be_uploads = !are_all_puts_slow(&step.producer, &step.consumer)
+        && waits_most_before_the_commit(&step.consumer, commit_interval);
+    let is_plausible = |limit: &&BandwidthLimit| match limit.direction {
+        Direction::Uploads => may_be_uploads,
+        Direction::Downloads => true,
+    };
+    if step.client_limit.is_none() {
+        step.bandwidth_limit = bandwidth_limits.iter().find(is_plausible).copied();
+    }
     step.verdict
         .reasons
         .splice(..0, step.bandwidth_limit.map(|limit| limit.to_string()));
     step.verdict
         .reasons
         .extend(step.client_limit.map(|limit| limit.to_string()));
+}
+
+/// Whether slow messages were held up longer before their data file was stored than after a
+/// consumer had their log entry. The commit interval doesn't count as being held up.
+fn waits_most_before_the_commit(consumer: &ConsumerSummary, commit_interval: Duration) -> bool {
+    let p99_us = |stages: &[Stage]| -> u64 {
+        let rows = consumer.stages.iter();
+        rows.filter(|row| stages.contains(&row.stage))
+            .map(|row| row.p99_us)
+            .sum()
+    };
+    let before_us = p99_us(&[
+        Stage::HandedOver,
+        Stage::Sealed,
+        Stage::Queued,
+        Stage::Stored,
+    ]);
+    let after_us = p99_us(&[Stage::Fetched, Stage::Delivered]);
+    // Without a measured message, nothing speaks against the uploads.
+    consumer.stages.is_empty() || before_us > after_us + commit_interval.as_micros() as u64
 }
 
 /// Whether storing a data file took about as long as a commit. Then the store's latency is the
