@@ -22,7 +22,7 @@ use s3mq_queue::{DataCompression, IDLE_LIST_INTERVAL, SubscriptionType};
 
 /// Full files share their commits beyond this many a second, as measured at 200 MB/s on modelled S3
 /// Standard.
-const COMMITS_OF_FULL_FILES: f64 = 14.0;
+const COMMITS_OF_FULL_FILES: f64 = 18.0;
 /// The approximate bytes of a data file besides its messages, unless the messages are rows.
 const FOOTER_BYTES: f64 = 305.0;
 /// About the size of a log entry with one data file, of which half is for that file. Statistics of
@@ -243,6 +243,12 @@ impl Deployment {
             .map(|count| count / DAY_SECONDS)
     }
 
+    /// How full the data files are at `rate` with a commit interval of `seconds`, from 0 to 1.
+    pub(super) fn file_fill(&self, rate: Rate, seconds: f64) -> f64 {
+        let messages = rate.per_second() * seconds / f64::from(self.producers);
+        (messages / self.messages_a_full_file).min(1.0)
+    }
+
     /// A warning if a data file may repeat a row at `rate`. Parquet's dictionaries then make the
     /// file unrealistically small.
     pub(crate) fn repeated_rows(&self, rate: Rate) -> Option<String> {
@@ -338,7 +344,7 @@ impl Deployment {
     fn lost_commits(&self, least: &Traffic) -> f64 {
         /// What a racing producer sends in a second on modelled S3 Standard. Further files share
         /// its commits.
-        const MAX_PUTS: f64 = 8.0;
+        const MAX_PUTS: f64 = 10.0;
         let (producers, commits) = (f64::from(self.producers), least.entries.objects);
         let gets_full =
             1.1 * least.messages * self.commit_seconds / producers > self.messages_a_full_file;
@@ -460,7 +466,7 @@ mod tests {
     #[test]
     fn producers_with_full_batches_may_lose_commits() {
         for (flags, rate, lost) in [
-            ("--producers 3", "200000", 10.0),
+            ("--producers 3", "200000", 12.0),
             ("--producers 3", "10000", 0.0),
             ("--producers 3", "50000", 6.0),
             ("", "50000", 0.0),

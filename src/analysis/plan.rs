@@ -109,8 +109,11 @@ impl Replay {
 /// The time that a rate takes in addition to streaming, in seconds: starting the roles, emptying
 /// the tables.
 const SECONDS_BESIDE: f64 = 1.0;
-/// The latency that a plan allows for the store, in seconds.
+/// The latency that a plan allows for the store with small data files and with full ones, in
+/// seconds. On modelled S3 Standard, the p99 exceeds the commit interval by 0.2 s with small
+/// files, and by 0.7 s with full ones.
 const STORE_SECONDS: f64 = 0.5;
+const FULL_FILE_SECONDS: f64 = 1.0;
 /// The shortest interval at which a producer hands messages over, in microseconds.
 const HAND_OVER_US: i64 = 1_000;
 
@@ -213,8 +216,11 @@ impl Planner<'_> {
             retained.unwrap_or(cost).usd_per_month()
         });
         let objective = Vec::from_iter(info.objective.iter().filter_map(|one| one.parse().ok()));
-        let spare = spare_seconds(&objective, rate, |_, share| {
-            Some(share * deployment.commit_seconds + STORE_SECONDS)
+        let spare = spare_seconds(&objective, rate, |limit, share| {
+            // A longer interval makes larger files, so they count as large as the limit allows.
+            let fill = deployment.file_fill(rate, limit.max_seconds()? / share);
+            let store_seconds = STORE_SECONDS.max(fill * FULL_FILE_SECONDS);
+            Some(share * deployment.commit_seconds + store_seconds)
         });
         Ok(RatePlan {
             rate,

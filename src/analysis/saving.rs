@@ -307,6 +307,19 @@ mod tests {
     }
 
     #[test]
+    fn a_plan_allows_the_store_more_time_for_full_files() {
+        let info = RunInfo {
+            objective: vec!["p99<5s".to_owned()],
+            ..info_of("--autocommit-duration-ms 500 --message-size 1000")
+        };
+        let commit_interval_ms = 3_500;
+        assert_eq!(
+            planned(&info, "2000").map(|saving| saving.change),
+            Some(Change::LongerInterval { commit_interval_ms })
+        );
+    }
+
+    #[test]
     fn the_interval_grows_only_within_the_limits_of_the_latency() {
         for (objective, interval_ms) in [
             ("", None),
