@@ -76,6 +76,10 @@ struct Player<'a> {
 impl<'a> Player<'a> {
     /// Runs a bench and judges it. Returns the rates that it has measured to their end.
     async fn bench(&mut self, kind: BenchKind, interrupted_after: Option<f64>) -> Vec<Run<'a>> {
+        self.scenario
+            .store
+            .await_restart(self.store_started_us)
+            .await;
         let started_us = wall_us();
         if kind != BenchKind::Resumed {
             self.sweep_started_us = started_us;

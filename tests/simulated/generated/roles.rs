@@ -24,6 +24,7 @@ pub(super) async fn play(scenario: &Scenario, roles: &Roles) -> Vec<String> {
     let player = Player {
         scenario,
         roles,
+        store_started_us: wall_us(),
         store: scenario.store.start(workload).await,
         results: directory.path(),
     };
@@ -73,13 +74,23 @@ struct Player<'a> {
     scenario: &'a Scenario,
     roles: &'a Roles,
     store: TestStore,
+    store_started_us: i64,
     results: &'a Path,
 }
 
 impl Player<'_> {
+    /// Waits until a role may start that is to start after so many seconds.
+    async fn wait_until(&self, seconds: f64) {
+        sleep(Duration::from_secs_f64(seconds)).await;
+        self.scenario
+            .store
+            .await_restart(self.store_started_us)
+            .await;
+    }
+
     async fn producer(&self, number: u32) -> Finished {
         let workload = &self.scenario.workload;
-        sleep(Duration::from_secs_f64(self.roles.producers_start)).await;
+        self.wait_until(self.roles.producers_start).await;
         let command = format!(
             "producer --lake-path {TABLE} --rate {} --duration {}s {} --producer-id {number} \
              --schedule-share {number}/{}",
@@ -95,7 +106,7 @@ impl Player<'_> {
     async fn consumer(&self, index: usize) -> Option<Finished> {
         let workload = &self.scenario.workload;
         let start = self.roles.consumer_starts[index];
-        sleep(Duration::from_secs_f64(start)).await;
+        self.wait_until(start).await;
         let files = self.results.join(index.to_string());
         let files = files.display();
         let command = format!(

@@ -1,7 +1,10 @@
 //! The store of a scenario: its latency, its limit, and how it changes while it is in use.
 
+use std::time::Duration;
+
 use rand::prelude::*;
 use s3mq_server::{Config, Faults, Model};
+use tokio::time::sleep;
 
 use super::scenario::pick;
 use super::workload::Workload;
@@ -212,6 +215,19 @@ impl Store {
         let needed = commits * 3.0 + (4.0 * commits + 5.0) * f64::from(workload.consumers);
         let allowed = (needed / self.load).max(5.0);
         format!(r#"{{above={allowed:.0}, action="status", status=503, code="SlowDown"}}"#)
+    }
+
+    /// Waits for the end of a restart that is under way or about to begin, since a command that can't
+    /// connect ends at once. `started_us` is when the store was started.
+    pub(super) async fn await_restart(&self, started_us: i64) {
+        const CONNECTING_SECONDS: f64 = 3.0;
+        let now = (s3mq_clock::wall_us() - started_us) as f64 / 1e6;
+        if let Some(change) = self.change
+            && change.kind == ChangeKind::Restart
+            && (change.at - CONNECTING_SECONDS..change.end()).contains(&now)
+        {
+            sleep(Duration::from_secs_f64(change.end() - now)).await;
+        }
     }
 
     pub(super) async fn start(&self, workload: &Workload) -> TestStore {
