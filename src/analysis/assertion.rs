@@ -361,8 +361,13 @@ impl Assertion {
         if figure == Figure::Cost && relation.holds(value, limit) {
             let highest = value + uneven_excess_usd(step);
             let shown = unit.show_beside(highest, limit);
+            let polling = if step.polling_usd() > 0.0 {
+                "with polling, "
+            } else {
+                ""
+            };
             return (!relation.holds(highest, limit))
-                .then(|| format!("the dearest third of the run would cost {shown}"));
+                .then(|| format!("{polling}the dearest third of the run would cost {shown}"));
         }
         let margin = step
             .uncertainty_seconds()

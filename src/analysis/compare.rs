@@ -589,6 +589,11 @@ fn notes(before: &RunSet, after: &RunSet) -> Vec<String> {
                 .to_owned(),
         );
     }
+    let mut results = before.runs.iter().chain(&after.runs).flatten();
+    if results.any(|rate| rate.result.polling_usd() > 0.0) {
+        notes
+            .push("the cost includes an estimate of the polls that notifications saved".to_owned());
+    }
     if before.len().min(after.len()) < MIN_RUNS {
         notes.push(format!(
             "with fewer than {MIN_RUNS} runs a side, a difference can't be told from noise; use `s3mq bench --repeat {MIN_RUNS}`"

@@ -63,11 +63,12 @@ pub(super) fn uneven_excess_usd(step: &StepReport) -> f64 {
 }
 
 /// Whether the bill of a longer run may be on the other side of `usd`. A run's start and end can
-/// double a rough bill.
+/// double a rough bill, and polling can raise any.
 pub(super) fn cost_may_cross(step: &StepReport, usd: f64) -> bool {
     let measured = step.total_usd();
     let highest = (2.0 * measured).max(measured + uneven_excess_usd(step));
-    has_rough_cost(step) && (measured / 2.0..=highest + step.polling_usd()).contains(&usd)
+    let is_near = (measured / 2.0..=highest + step.polling_usd()).contains(&usd);
+    (has_rough_cost(step) && is_near) || step.polling_decides_against(usd)
 }
 
 /// `~` if the bill of a run is in doubt.

@@ -101,10 +101,7 @@ impl Answer {
         if self.table.rows.is_empty() {
             self.table = Table::from_sides(heading, sides);
         }
-        if sides
-            .iter()
-            .any(|side| side.met()[0].is_some_and(|step| side.context.bill_lacks_polls(step)))
-        {
+        if sides.iter().any(Side::relies_on_a_bill_without_polls) {
             // A comparison of costs already mentions the polls.
             match self.findings.costs {
                 Some(_) => self.findings.details.add(NO_POLLS),

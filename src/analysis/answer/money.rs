@@ -73,7 +73,7 @@ impl Costs {
             },
             broker_usd,
             is_embedded,
-            is_close: cost_may_cross(step, broker_usd) || step.polling_decides_against(broker_usd),
+            is_close: cost_may_cross(step, broker_usd),
         })
     }
 
@@ -452,6 +452,21 @@ mod tests {
             };
             let said = answer(&info, &notified()).to_string();
             assert!(said.contains(words), "{said}");
+        }
+    }
+
+    #[test]
+    fn a_limit_that_only_the_polls_may_exceed_is_undecided_and_does_not_pass() {
+        for (limit, mark) in [("cost<70", '✗'), ("cost<90", '?'), ("cost<110", '✓')] {
+            let info = RunInfo {
+                objective: vec![limit.to_owned()],
+                priced_store: Some(StoreKind::R2),
+                ..info_of("")
+            };
+            let answer = answer(&info, &notified());
+            assert_eq!(answer.mark(), mark, "{answer}");
+            assert_eq!(RunContext::new(&info).is_met(&notified()), mark == '✓');
+            assert!(answer.to_string().contains("--poll adaptive"), "{answer}");
         }
     }
 

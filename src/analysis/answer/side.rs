@@ -64,6 +64,14 @@ impl<'a> Side<'a> {
         ) && self.context.is_held_back(step)
     }
 
+    /// Whether the bill that passes, or the one that is too high, lacks the requests of polling.
+    pub(super) fn relies_on_a_bill_without_polls(&self) -> bool {
+        let [passed, failed] = self.met();
+        let too_expensive = failed.filter(|step| self.context.is_too_expensive(step));
+        let mut relied_on = passed.into_iter().chain(too_expensive);
+        relied_on.any(|step| self.context.bill_lacks_polls(step))
+    }
+
     /// Whether every committed message came, once and in order.
     pub(super) fn is_whole(&self) -> bool {
         self.steps.iter().all(|step| {
