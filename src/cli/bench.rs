@@ -61,7 +61,7 @@ pub(super) struct Args {
     repeat: u16,
 
     /// Continue an interrupted bench that had the same options: skip the rates that already have
-    /// results in --output-dir
+    /// results in --output-dir. A bench with --repeat can't be resumed
     #[arg(long, conflicts_with = "repeat")]
     resume: bool,
 

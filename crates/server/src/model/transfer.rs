@@ -4,7 +4,6 @@
 //! ones, and large bodies vary more than small ones.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 
 use super::times::P99;
 
@@ -14,6 +13,22 @@ const FIRST_SPEED: &str = "first_bytes_per_second";
 const P99_FACTOR: &str = "transfer_p99_factor";
 /// The keys of an operation's table that describe its transfer.
 pub(super) const KEYS: [&str; 4] = [SPEED, FIRST_BYTES, FIRST_SPEED, P99_FACTOR];
+
+/// The highest value of a key, and how an error shows it.
+#[derive(Clone, Copy)]
+struct Max {
+    value: f64,
+    text: &'static str,
+}
+
+const MAX_BYTES: Max = Max {
+    value: 1e12,
+    text: "1e12",
+};
+const MAX_FACTOR: Max = Max {
+    value: 100.0,
+    text: "100",
+};
 
 /// The speeds at which a body is transferred.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,15 +55,15 @@ impl Transfer {
                 return Err(format!("`{key}` needs `{needed}` too"));
             }
         }
-        let Some(bytes_per_second) = number(table, SPEED, 1.0..=1e12)? else {
+        let Some(bytes_per_second) = number(table, SPEED, MAX_BYTES)? else {
             return Ok(None);
         };
-        let first_speed = number(table, FIRST_SPEED, 1.0..=1e12)?;
+        let first_speed = number(table, FIRST_SPEED, MAX_BYTES)?;
         Ok(Some(Self {
-            first_bytes: number(table, FIRST_BYTES, 1.0..=1e12)?.unwrap_or(0.0),
+            first_bytes: number(table, FIRST_BYTES, MAX_BYTES)?.unwrap_or(0.0),
             first_bytes_per_second: first_speed.unwrap_or(bytes_per_second),
             bytes_per_second,
-            p99_factor: number(table, P99_FACTOR, 1.0..=1e2)?.unwrap_or(1.0),
+            p99_factor: number(table, P99_FACTOR, MAX_FACTOR)?.unwrap_or(1.0),
         }))
     }
 
@@ -62,17 +77,10 @@ impl Transfer {
 }
 
 /// The value of a key, if the table has it.
-fn number(
-    table: &BTreeMap<String, f64>,
-    key: &str,
-    allowed: RangeInclusive<f64>,
-) -> Result<Option<f64>, String> {
-    match table.get(key) {
-        Some(value) if !allowed.contains(value) => Err(format!(
-            "`{key}` must be a number from {} to {:e}",
-            allowed.start(),
-            allowed.end()
-        )),
-        value => Ok(value.copied()),
+fn number(table: &BTreeMap<String, f64>, key: &str, max: Max) -> Result<Option<f64>, String> {
+    let value = table.get(key).copied();
+    if value.is_some_and(|value| !(1.0..=max.value).contains(&value)) {
+        return Err(format!("`{key}` must be a number from 1 to {}", max.text));
     }
+    Ok(value)
 }
