@@ -31,6 +31,7 @@ use_python() {
 run_steps() {
   case ${1:-} in
     --list) list_steps ;;
+    --help | -h) printf 'usage: %s [STEP...]\nRuns all of these steps, or only the given ones:\n%s\n' "$0" "$(list_steps)" ;;
     --one-step) run_one_step "$2" "$3" ;;
     *) run_chosen_steps "$@" ;;
   esac
