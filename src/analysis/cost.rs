@@ -187,8 +187,9 @@ mod tests {
         assert!((cost.requests_usd_per_million_messages.unwrap() - 0.011).abs() < 1e-12);
         // 100 GETs and a fifth of a LIST a second.
         assert!((cost.idle_usd_per_month - (40e-6 + 5e-6 / 60.0) * 730.0 * 3600.0).abs() < 1e-9);
-        let checkpoint_requests =
+        let mut checkpoint_requests =
             requests(&[(Purpose::Checkpoint, 2), (Purpose::CommitGetHit, 25)]);
+        checkpoint_requests.rows[0].bytes_sent = 1_000;
         let with_checkpoints = of(&ProducerSummary {
             checkpoint_requests,
             ..producer.clone()

@@ -353,6 +353,9 @@ impl Load {
             let billed = row.attempts.saturating_sub(row.failed) as f64;
             *match row.purpose {
                 Purpose::DataPut | Purpose::HedgedPut | Purpose::CommitPut => &mut load.puts,
+                // A producer with a long commit interval reads `_last_checkpoint` for each commit.
+                // Attempts that sent no body were all reads.
+                Purpose::Checkpoint if row.bytes_sent == 0 => &mut load.gets,
                 // These purposes mix reads and writes, and get the higher price.
                 Purpose::Checkpoint | Purpose::Other => &mut load.puts,
                 Purpose::CommitGetHit

@@ -174,6 +174,15 @@ fn a_stall_with_a_limit_on_the_cost() {
 }
 
 #[test]
+fn a_long_commit_interval() {
+    let mut scenario = plain();
+    scenario.workload.rate = 1.0;
+    scenario.workload.seconds = 120.0;
+    scenario.workload.interval = 5.0;
+    assert_right(&scenario);
+}
+
+#[test]
 fn uploads_that_get_slower_once() {
     let mut scenario = plain();
     scenario.workload.seconds = 30.0;

@@ -11,6 +11,8 @@ use crate::support::common::TestStore;
 const MONTH_SECONDS: f64 = 730.0 * 3600.0;
 /// S3 Standard's prices for a million requests, in dollars.
 const PRICES: [(&str, f64); 4] = [("PUT", 5.0), ("LIST", 5.0), ("GET", 0.4), ("HEAD", 0.4)];
+/// The bench renews its lock, which a queue in production doesn't have.
+const BENCH_LOCK: &str = "*.s3mq-bench.lock";
 /// The roles have settled after this many seconds.
 const SETTLING_SECONDS: f64 = 30.0;
 
@@ -24,10 +26,12 @@ pub(super) async fn requests_usd(scenario: &Scenario, rate: f64) -> f64 {
     };
     // These rules never fire, but count the requests that they match.
     let mut rules = Vec::new();
-    for (method, _) in PRICES {
-        rules.push(format!(
-            r#"{{method="{method}", nth=[999999999], action="delay", delay_ms=1}}"#
-        ));
+    for key in ["*", BENCH_LOCK] {
+        for (method, _) in PRICES {
+            rules.push(format!(
+                r#"{{method="{method}", key="{key}", nth=[999999999], action="delay", delay_ms=1}}"#
+            ));
+        }
     }
     let store = start_with(&undisturbed.model(workload), &rules).await;
 
@@ -56,9 +60,11 @@ pub(super) async fn requests_usd(scenario: &Scenario, rate: f64) -> f64 {
 
 fn spent_usd(store: &TestStore) -> f64 {
     let counts = store.server.as_ref().unwrap().fault_counts();
+    let (all, of_the_lock) = counts.split_at(PRICES.len());
     let mut usd = 0.0;
-    for (count, (_, price)) in counts.iter().zip(PRICES) {
-        usd += count.matched as f64 * price / 1e6;
+    for (index, (_, price)) in PRICES.into_iter().enumerate() {
+        let requests = all[index].matched - of_the_lock[index].matched;
+        usd += requests as f64 * price / 1e6;
     }
     usd
 }
