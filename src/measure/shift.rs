@@ -16,8 +16,8 @@ const BETTER_FIT: f64 = 0.5;
 const CERTAIN_FIT: f64 = 0.2;
 const MIN_CERTAIN_SIDE: usize = 4;
 
-/// The points after a shift rise by at most this share of its height. Otherwise they are the start
-/// of a backlog, which two levels fit well too.
+/// From their first half to their second, the points after a shift rise by at most this share of
+/// its height. Otherwise they are the start of a backlog, which two levels fit well too.
 const MAX_LATER_RISE: f64 = 0.2;
 
 /// A change from one level of lateness to another. Times are seconds since the clock anchor.
@@ -44,7 +44,9 @@ impl Shift {
             return None;
         }
         let height = best.after.mean - best.before.mean;
-        let later_rise = points[points.len() - 1].lateness() - points[best.index + 1].lateness();
+        let later = &points[best.index + 1..];
+        let (first_half, second_half) = later.split_at(later.len() / 2);
+        let later_rise = Level::new(second_half).mean - Level::new(first_half).mean;
         if later_rise > MAX_LATER_RISE * height.abs() {
             return None;
         }
