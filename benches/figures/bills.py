@@ -6,7 +6,8 @@ from .markdown import command, release, table
 from .run import Json, Run
 
 MESSAGE_BYTES = 1000
-RATES = (100, 1_000, 10_000, 50_000, 200_000)
+# At 200 MB/s, two processors are the limit of the bench, and not the model.
+RATES = (100, 1_000, 10_000, 50_000)
 HEADLINE_RATES = (100, 50_000)
 # The latencies that one can afford, each with the commit intervals that are tried for it, the cheapest first.
 INTERVALS_MS = {600: (100,), 1_000: (500, 250), 5_000: (4_500, 4_000)}
