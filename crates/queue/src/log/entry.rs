@@ -43,22 +43,26 @@ pub struct ProducerEpoch {
     pub epoch: Uuid,
 }
 
+/// The bits of an epoch's id that hold a time.
+const TIME_BITS: u128 = (1 << 48) - 1;
+
 impl ProducerEpoch {
     /// A new epoch of a producer, which begins at `now_us` in Unix microseconds. Its id is a UUID of
-    /// version 7, which has that time beside its random bits.
+    /// version 8 that ends with that time in milliseconds. The start stays random, since file names
+    /// and scripts use it to tell epochs apart.
     pub(crate) fn begin(producer: i32, now_us: i64) -> Self {
-        let [_, _, _, _, _, _, random @ ..] = s3mq_seam::random::id().into_bytes();
-        let now_ms = u64::try_from(now_us / 1_000).unwrap_or(0);
-        let epoch = uuid::Builder::from_unix_timestamp_millis(now_ms, &random).into_uuid();
+        let now_ms = u128::try_from(now_us / 1_000).unwrap_or(0);
+        let random = s3mq_seam::random::id().as_u128();
+        let bits = (random & !TIME_BITS) | (now_ms & TIME_BITS);
+        let epoch = uuid::Builder::from_custom_bytes(bits.to_be_bytes()).into_uuid();
         Self { producer, epoch }
     }
 
     /// When the epoch began, in Unix microseconds; `None` if its id doesn't say.
     #[doc(hidden)]
     pub fn began_us(&self) -> Option<i64> {
-        let (seconds, nanos) = self.epoch.get_timestamp()?.to_unix();
-        let began = std::time::Duration::new(seconds, nanos);
-        i64::try_from(began.as_micros()).ok()
+        let began_ms = (self.epoch.as_u128() & TIME_BITS) as i64;
+        (self.epoch.get_version() == Some(uuid::Version::Custom)).then_some(began_ms * 1_000)
     }
 }
 
