@@ -288,7 +288,8 @@ def check_cost(check: Check, run: Run) -> None:
         total = 0.0
         for row in (row for row in rows if row["purpose"] != "delete"):
             billed = row["attempts"] - row["failed"]
-            gets = billed if "get" in row["purpose"] or row["purpose"] == "listen" else 0
+            reads_checkpoint = row["purpose"] == "checkpoint" and row["bytes_sent"] == 0
+            gets = billed if "get" in row["purpose"] or row["purpose"] == "listen" or reads_checkpoint else 0
             total += usd(billed - gets, gets, 0, row["bytes_sent"] * billed / row["attempts"], row["bytes_received"])
         return total / seconds
 
