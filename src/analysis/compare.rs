@@ -36,7 +36,7 @@ pub(crate) struct RunSet {
     runs: Vec<Vec<RateResult>>,
     /// The number of further runs that have no results.
     unfinished: usize,
-    /// Whether a later bench than that of some run began, and finished no rate.
+    /// Whether some run is outdated: a later bench began there, but finished no rate.
     is_outdated: bool,
     /// Notes on the results that were left out of the set.
     notes: Vec<String>,

@@ -250,7 +250,7 @@ pub(crate) struct RunDirectories {
     pub(crate) directories: Vec<PathBuf>,
     /// The number of further runs that were planned or begun, and have no results.
     pub(super) unfinished: usize,
-    /// Whether a later bench than that of some run began, and finished no rate.
+    /// Whether some run is outdated: a later bench began there, but finished no rate.
     pub(super) is_outdated: bool,
     /// Which subdirectories are left out, and which results are outdated.
     pub(super) notes: Vec<String>,

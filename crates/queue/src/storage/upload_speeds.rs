@@ -11,8 +11,8 @@ use std::time::Duration;
 const MIN_TIME: Duration = Duration::from_secs(1);
 /// Two uploads are compared only if one had at least this many times the concurrency of the other.
 const MIN_CONCURRENCY_RATIO: f64 = 1.5;
-/// On a full line, the speed falls with the first power of the concurrency. Two speeds count as
-/// equal if they differ by less than this power.
+/// Two speeds count as equal if their ratio is below the ratio of their concurrencies, raised to
+/// this exponent. On a full line the exponent would be 1: twice the uploads get half the speed each.
 const MAX_EXPONENT: f64 = 0.3;
 
 /// A finished upload.
