@@ -3,20 +3,21 @@
 
 /// The delimiter, if the line is evidently a CSV header: two or more names, and nothing else.
 pub(super) fn delimiter_of_header(line: &[u8]) -> Option<u8> {
-    let is_name = |field: &[u8]| {
-        let name = field
-            .strip_prefix(b"\"")
-            .and_then(|name| name.strip_suffix(b"\""))
-            .unwrap_or(field);
-        let is_letter = |byte: &u8| byte.is_ascii_alphabetic() || !byte.is_ascii();
-        name.first().is_some_and(is_letter)
-            && name
-                .iter()
-                .all(|byte| is_letter(byte) || byte.is_ascii_digit() || b"_-. ".contains(byte))
+    [b',', b';'].into_iter().find(|delimiter| {
+        let mut fields = line.split(|byte| byte == delimiter);
+        line.contains(delimiter) && fields.all(is_column_name)
+    })
+}
+
+/// Whether a field, with or without quotes, looks like the name of a column.
+fn is_column_name(field: &[u8]) -> bool {
+    let name = match field {
+        [b'"', quoted @ .., b'"'] => quoted,
+        _ => field,
     };
-    let is_delimiter =
-        |mark: &u8| line.contains(mark) && line.split(|byte| byte == mark).all(is_name);
-    [b',', b';'].into_iter().find(is_delimiter)
+    let is_letter = |byte: &u8| byte.is_ascii_alphabetic() || !byte.is_ascii();
+    let is_allowed = |byte: &u8| is_letter(byte) || byte.is_ascii_digit() || b"_-. ".contains(byte);
+    name.first().is_some_and(is_letter) && name.iter().all(is_allowed)
 }
 
 /// Whether a row ends within a quoted field (RFC 4180). A quote in the middle of a field is text.
@@ -24,12 +25,16 @@ pub(super) fn ends_within_quotes(row: &[u8], delimiter: u8) -> bool {
     if !row.contains(&b'"') {
         return false;
     }
-    let (mut is_quoted, mut may_open) = (false, true);
+
+    let mut is_quoted = false;
+    let mut quote_may_open = true;
     for &byte in row {
-        let is_mark = byte == b'"' && (is_quoted || may_open);
-        is_quoted ^= is_mark;
+        let opens_or_closes = byte == b'"' && (is_quoted || quote_may_open);
+        if opens_or_closes {
+            is_quoted = !is_quoted;
+        }
         // A doubled quote closes the field and opens it again.
-        may_open = is_mark || byte == delimiter;
+        quote_may_open = opens_or_closes || byte == delimiter;
     }
     is_quoted
 }

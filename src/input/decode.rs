@@ -11,6 +11,7 @@ use super::{PayloadFormat, invalid};
 enum Encoding {
     Gzip,
     Utf8,
+    /// UTF-16, with the function that reads a code unit in its byte order.
     Utf16(fn([u8; 2]) -> u16),
     /// A format that is refused. The text says what it is, and what to do about it.
     Refused(&'static str),
@@ -83,10 +84,13 @@ pub(crate) fn decoded<'a>(
     source: impl Read + 'a,
     format: PayloadFormat,
 ) -> io::Result<Box<dyn Read + 'a>> {
-    let (encoding, source) = match sniff(Box::new(source))? {
-        (Some(Encoding::Gzip), source) => sniff(Box::new(Gzip(MultiGzDecoder::new(source))))?,
-        plain => plain,
-    };
+    let mut sniffed = sniff(Box::new(source))?;
+    if let Some(Encoding::Gzip) = sniffed.encoding {
+        let decompressed = Gzip(MultiGzDecoder::new(sniffed.source));
+        sniffed = sniff(Box::new(decompressed))?;
+    }
+
+    let Sniffed { encoding, source } = sniffed;
     match encoding {
         None if format == PayloadFormat::Lines => refuse_unmarked_utf16(source),
         None => Ok(source),
@@ -98,56 +102,79 @@ pub(crate) fn decoded<'a>(
             Err(invalid("it is text; use the format `lines`"))
         }
         Some(Encoding::Utf8) => Ok(source),
-        Some(Encoding::Utf16(unit)) => Ok(Box::new(Utf16 {
+        Some(Encoding::Utf16(read_unit)) => Ok(Box::new(Utf16 {
             source,
-            unit,
+            read_unit,
             raw: Vec::new(),
             text: VecDeque::new(),
         })),
     }
 }
 
-/// The encoding of `source`, and its bytes after the byte order mark. Reads only while a signature
-/// can still match, so that a short first message in a pipe isn't held back.
-fn sniff<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<(Option<Encoding>, Box<dyn Read + 'a>)> {
+/// A stream whose first bytes have been compared with the [`SIGNATURES`].
+struct Sniffed<'a> {
+    encoding: Option<Encoding>,
+    /// The whole stream, except for a byte order mark.
+    source: Box<dyn Read + 'a>,
+}
+
+/// Detects the encoding of `source`. Reads only while a signature can still match, so that a short
+/// first message in a pipe isn't held back.
+fn sniff<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<Sniffed<'a>> {
     let mut head = Vec::new();
-    while SIGNATURES
-        .iter()
-        .any(|(bytes, _)| bytes.len() > head.len() && bytes.starts_with(&head))
-    {
-        if source.by_ref().take(1).read_to_end(&mut head)? == 0 {
-            // A terminal would wait for a second end of input.
+    while is_incomplete_signature(&head) {
+        if read_one_byte(&mut source, &mut head)? == 0 {
+            // The source isn't read again, since a terminal would wait for a second end of input.
             source = Box::new(io::empty());
             break;
         }
     }
+
     let found = SIGNATURES
         .into_iter()
         .find(|(bytes, _)| head.starts_with(bytes));
     if let Some((mark, Encoding::Utf8 | Encoding::Utf16(_))) = found {
         head.drain(..mark.len());
     }
-    Ok((
-        found.map(|(_, encoding)| encoding),
-        Box::new(Cursor::new(head).chain(source)),
-    ))
+    Ok(Sniffed {
+        encoding: found.map(|(_, encoding)| encoding),
+        source: Box::new(Cursor::new(head).chain(source)),
+    })
+}
+
+/// Whether more bytes could make `head` one of the [`SIGNATURES`].
+fn is_incomplete_signature(head: &[u8]) -> bool {
+    SIGNATURES
+        .iter()
+        .any(|(bytes, _)| bytes.len() > head.len() && bytes.starts_with(head))
+}
+
+/// Appends the next byte of `source` to `bytes`. Like a read, it returns 0 at the end.
+fn read_one_byte(source: &mut impl Read, bytes: &mut Vec<u8>) -> io::Result<usize> {
+    source.take(1).read_to_end(bytes)
 }
 
 /// Refuses lines that begin with two ASCII characters in UTF-16. Like [`sniff`], it reads only
 /// while a match is still possible.
 fn refuse_unmarked_utf16<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<Box<dyn Read + 'a>> {
     let mut head = Vec::new();
-    while head.is_ascii() && head.windows(2).all(|two| (two[0] == 0) != (two[1] == 0)) {
+    while may_be_ascii_in_utf16(&head) {
         if head.len() == 4 {
             return Err(invalid(
                 "it is UTF-16 text without a byte order mark; save it as UTF-8",
             ));
         }
-        if source.by_ref().take(1).read_to_end(&mut head)? == 0 {
+        if read_one_byte(&mut source, &mut head)? == 0 {
             return Ok(Box::new(Cursor::new(head)));
         }
     }
     Ok(Box::new(Cursor::new(head).chain(source)))
+}
+
+/// Whether `bytes` alternate between an ASCII character and zero.
+fn may_be_ascii_in_utf16(bytes: &[u8]) -> bool {
+    let has_one_zero = |pair: &[u8]| (pair[0] == 0) != (pair[1] == 0);
+    bytes.is_ascii() && bytes.windows(2).all(has_one_zero)
 }
 
 /// Names gzip in the decoder's errors.
@@ -164,39 +191,44 @@ impl<R: Read> Read for Gzip<R> {
 /// Converts UTF-16 to UTF-8.
 struct Utf16<R> {
     source: R,
-    unit: fn([u8; 2]) -> u16,
+    read_unit: fn([u8; 2]) -> u16,
     /// The beginning of a character whose end isn't read yet.
     raw: Vec<u8>,
+    /// UTF-8 that the caller hasn't read yet.
     text: VecDeque<u8>,
+}
+
+impl<R> Utf16<R> {
+    /// Converts the whole characters of `raw`, and moves them to `text`.
+    fn decode_whole_characters(&mut self) -> io::Result<()> {
+        let (byte_pairs, _) = self.raw.as_chunks();
+        let mut units: Vec<u16> = byte_pairs.iter().copied().map(self.read_unit).collect();
+        // The first half of a surrogate pair waits for the second.
+        units.pop_if(|last| (0xd800..0xdc00).contains(last));
+        self.raw.drain(..2 * units.len());
+
+        let text = String::from_utf16(&units).map_err(|_| damaged_utf16())?;
+        self.text = text.into_bytes().into();
+        Ok(())
+    }
 }
 
 impl<R: Read> Read for Utf16<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let damaged = || invalid("it is damaged UTF-16 text; save it as UTF-8");
         while self.text.is_empty() && !buffer.is_empty() {
             match self.source.read(buffer)? {
                 0 if self.raw.is_empty() => break,
-                0 => return Err(damaged()),
+                0 => return Err(damaged_utf16()),
                 count => self.raw.extend_from_slice(&buffer[..count]),
             }
-            let mut units: Vec<_> = self
-                .raw
-                .as_chunks()
-                .0
-                .iter()
-                .copied()
-                .map(self.unit)
-                .collect();
-            // The first half of a surrogate pair waits for the second.
-            units.pop_if(|last| (0xd800..0xdc00).contains(last));
-            self.raw.drain(..2 * units.len());
-            self.text = String::from_utf16(&units)
-                .map_err(|_| damaged())?
-                .into_bytes()
-                .into();
+            self.decode_whole_characters()?;
         }
         self.text.read(buffer)
     }
+}
+
+fn damaged_utf16() -> io::Error {
+    invalid("it is damaged UTF-16 text; save it as UTF-8")
 }
 
 #[cfg(test)]
@@ -207,8 +239,9 @@ mod tests {
 
     /// Reads a byte at a time, which cuts every character in two.
     fn text_of(file: &[u8]) -> io::Result<Vec<u8>> {
-        let (mut source, mut text) = (decoded(file, PayloadFormat::Lines)?, Vec::new());
-        while source.by_ref().take(1).read_to_end(&mut text)? > 0 {}
+        let mut source = decoded(file, PayloadFormat::Lines)?;
+        let mut text = Vec::new();
+        while read_one_byte(&mut source, &mut text)? > 0 {}
         Ok(text)
     }
 

@@ -10,27 +10,32 @@ use super::invalid;
 /// Converts a JSON array or pretty-printed records to one record per line; `None` for any other
 /// file. Numbers, escapes and the order of keys are kept.
 pub(crate) fn as_json_lines(file: &[u8]) -> io::Result<Option<Vec<u8>>> {
-    let first_line = file
-        .trim_ascii_start()
-        .split(|byte| *byte == b'\n')
-        .next()
-        .unwrap_or_default();
-    let as_lines = |records: Vec<&RawValue>| {
-        records
-            .iter()
-            .flat_map(|record| compact(record.get()).chain(*b"\n"))
-            .collect()
-    };
-    match records(file) {
-        Ok(records) => Ok(records.map(as_lines)),
-        Err(error) if matches!(first_line.trim_ascii_end(), b"[" | b"{") => {
-            Err(invalid(format!("it is invalid JSON: {error}")))
+    let records = match parse_records(file) {
+        Ok(Some(records)) => records,
+        Err(error) if begins_with_lone_bracket(file) => {
+            return Err(invalid(format!("it is invalid JSON: {error}")));
         }
-        Err(_) => Ok(None),
+        Ok(None) | Err(_) => return Ok(None),
+    };
+
+    let mut lines = Vec::new();
+    for record in records {
+        push_compact(record.get(), &mut lines);
+        lines.push(b'\n');
     }
+    Ok(Some(lines))
 }
 
-fn records(file: &[u8]) -> serde_json::Result<Option<Vec<&RawValue>>> {
+/// Whether the first line is only `[` or `{`. Such a file is evidently meant to be JSON.
+fn begins_with_lone_bracket(file: &[u8]) -> bool {
+    let mut lines = file.trim_ascii_start().split(|byte| *byte == b'\n');
+    let first_line = lines.next().unwrap_or_default();
+    matches!(first_line.trim_ascii_end(), b"[" | b"{")
+}
+
+/// The elements of a file that is one array, or the values of a file whose first value takes
+/// several lines; `None` for other JSON.
+fn parse_records(file: &[u8]) -> serde_json::Result<Option<Vec<&RawValue>>> {
     let mut values = Deserializer::from_slice(file)
         .into_iter::<&RawValue>()
         .peekable();
@@ -38,24 +43,32 @@ fn records(file: &[u8]) -> serde_json::Result<Option<Vec<&RawValue>>> {
         return Ok(None);
     };
     if first.get().starts_with('[') && values.peek().is_none() {
-        serde_json::from_str(first.get())
-    } else {
-        first
-            .get()
-            .contains('\n')
-            .then(|| std::iter::once(Ok(first)).chain(values).collect())
-            .transpose()
+        return serde_json::from_str(first.get());
     }
+    if !first.get().contains('\n') {
+        return Ok(None);
+    }
+
+    let mut records = vec![first];
+    for value in values {
+        records.push(value?);
+    }
+    Ok(Some(records))
 }
 
-/// Valid JSON without the whitespace between its tokens.
-fn compact(json: &str) -> impl Iterator<Item = u8> {
-    let (mut in_string, mut is_escaped) = (false, false);
-    json.bytes().filter(move |byte| {
-        in_string ^= *byte == b'"' && !is_escaped;
-        is_escaped = *byte == b'\\' && !is_escaped;
-        in_string || !byte.is_ascii_whitespace()
-    })
+/// Appends valid JSON to `output`, without the whitespace between its tokens.
+fn push_compact(json: &str, output: &mut Vec<u8>) {
+    let mut in_string = false;
+    let mut is_escaped = false;
+    for byte in json.bytes() {
+        if byte == b'"' && !is_escaped {
+            in_string = !in_string;
+        }
+        is_escaped = byte == b'\\' && !is_escaped;
+        if in_string || !byte.is_ascii_whitespace() {
+            output.push(byte);
+        }
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 mod csv;
 mod decode;
 mod json;
+mod line_shapes;
 mod rereadable;
 mod split;
 
@@ -32,16 +33,16 @@ pub(crate) fn read(path: &Path, format: PayloadFormat, max_bytes: u64) -> io::Re
     if size > max_bytes {
         return Err(too_large(max_bytes));
     }
+
     // The size of a pipe or of compressed content is only known once it is read.
     let mut content = Vec::with_capacity(size as usize);
     decoded(file, format)?
         .take(max_bytes + 1)
         .read_to_end(&mut content)?;
     if content.len() as u64 > max_bytes {
-        Err(too_large(max_bytes))
-    } else {
-        Ok(content)
+        return Err(too_large(max_bytes));
     }
+    Ok(content)
 }
 
 pub(crate) fn too_large(max_bytes: u64) -> io::Error {
@@ -53,7 +54,8 @@ pub(crate) fn too_large(max_bytes: u64) -> io::Error {
 
 /// Reads a file of settings.
 pub(crate) fn read_text(path: &Path) -> io::Result<String> {
-    String::from_utf8(read(path, PayloadFormat::Lines, MAX_TEXT_BYTES)?).map_err(|error| {
+    let content = read(path, PayloadFormat::Lines, MAX_TEXT_BYTES)?;
+    String::from_utf8(content).map_err(|error| {
         let line = line_at(error.as_bytes(), error.utf8_error().valid_up_to());
         invalid(format!("line {line} is not UTF-8; save the file as UTF-8"))
     })
@@ -61,11 +63,9 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
 
 /// The number of the line that has the byte at `offset`, counted from 1.
 pub(crate) fn line_at(text: &[u8], offset: usize) -> usize {
-    text.iter()
-        .take(offset)
-        .filter(|byte| **byte == b'\n')
-        .count()
-        + 1
+    let bytes_before = text.iter().take(offset);
+    let line_feeds = bytes_before.filter(|byte| **byte == b'\n').count();
+    line_feeds + 1
 }
 
 /// The error for content that can't be used.

@@ -15,16 +15,16 @@ pub(crate) enum Rereadable {
 }
 
 impl Rereadable {
-    /// The file at `path`, or a temporary copy. A copy is cut off just beyond `max_bytes`, for its
-    /// reader to refuse.
+    /// The file at `path`, or a temporary copy. A copy is cut off just beyond `max_bytes`, so that
+    /// its reader still finds it too large.
     pub(crate) fn new(path: &Path, max_bytes: u64) -> io::Result<Self> {
-        if let Some(real) = path
-            .canonicalize()
-            .ok()
-            .filter(|real| real.is_file() && !real.starts_with("/dev/fd"))
+        if let Ok(real_path) = path.canonicalize()
+            && real_path.is_file()
+            && !real_path.starts_with("/dev/fd")
         {
-            return Ok(Self::Original(real));
+            return Ok(Self::Original(real_path));
         }
+
         // Read first, so that Ctrl-C while the pipe is waited for leaves no file behind.
         let mut content = Vec::new();
         File::open(path)?
@@ -35,12 +35,10 @@ impl Rereadable {
 
     /// A temporary file with this content.
     pub(crate) fn copy(content: &[u8]) -> io::Result<Self> {
-        let copy = NamedTempFile::with_prefix("s3mq-")
-            .and_then(|mut copy| copy.write_all(content).map(|()| copy));
-        let copy = copy.map_err(|error| {
+        let path = write_temporary_file(content).map_err(|error| {
             io::Error::other(format!("cannot make a temporary copy: {error}; set TMPDIR"))
         })?;
-        Ok(Self::Copy(copy.into_temp_path()))
+        Ok(Self::Copy(path))
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -49,4 +47,10 @@ impl Rereadable {
             Self::Copy(path) => path,
         }
     }
+}
+
+fn write_temporary_file(content: &[u8]) -> io::Result<TempPath> {
+    let mut file = NamedTempFile::with_prefix("s3mq-")?;
+    file.write_all(content)?;
+    Ok(file.into_temp_path())
 }

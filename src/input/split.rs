@@ -7,6 +7,7 @@ use memchr::memchr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::line_shapes::{begins_longer_record, first_line_problem, may_be_cut_object};
 use super::{csv, invalid};
 
 /// How records are delimited.
@@ -25,6 +26,13 @@ pub enum PayloadFormat {
 
 const LENGTH_BYTES: usize = size_of::<u32>();
 
+/// What follows a buffer in the stream.
+#[derive(Clone, Copy, PartialEq)]
+enum FollowedBy {
+    MoreInput,
+    EndOfStream,
+}
+
 /// Takes a stream in chunks of any size, and holds no more of it than a chunk and a record.
 #[derive(Debug)]
 pub(crate) struct Splitter {
@@ -32,6 +40,7 @@ pub(crate) struct Splitter {
     max_bytes: usize,
     /// The beginning of a record whose end hasn't come yet.
     pending: Vec<u8>,
+    /// How many records were taken.
     records: u64,
     blank_lines: u64,
     /// For each blank line of the last chunk, how many records came before it.
@@ -64,13 +73,9 @@ impl Splitter {
         }
     }
 
-    /// Sets whether lines begin with a key. If they do, the key's delimiter isn't taken as a sign
-    /// of CSV.
-    pub(crate) fn with_keys(self, has_keys: bool) -> Self {
-        Self {
-            may_be_csv: !has_keys,
-            ..self
-        }
+    /// Declares that lines begin with a key, so that its delimiter isn't taken as a sign of CSV.
+    pub(crate) fn expect_keys(&mut self) {
+        self.may_be_csv = false;
     }
 
     /// How many blank lines were skipped.
@@ -78,25 +83,28 @@ impl Splitter {
         self.blank_lines
     }
 
-    /// The place of a record of the last chunk, such as "line 7". `later` records were taken after
-    /// it.
-    pub(crate) fn place(&self, later: usize) -> String {
-        let unit = if self.format == PayloadFormat::Lines {
-            "line"
-        } else {
-            "record"
-        };
-        format!("{unit} {}", self.number(later))
+    /// The place of a record of the last chunk, such as "line 7". The record is identified by how
+    /// many records were taken after it.
+    pub(crate) fn place(&self, records_after: usize) -> String {
+        format!("{} {}", self.record_noun(), self.number(records_after))
     }
 
-    /// The number in [`Self::place`].
-    pub(crate) fn number(&self, later: usize) -> u64 {
-        let number = self.records - later as u64;
-        let later_blanks = self.recent_blanks.len()
-            - self
-                .recent_blanks
-                .partition_point(|before| *before < number);
-        number + self.blank_lines - later_blanks as u64
+    /// The number in [`Self::place`]. It counts from 1, and includes blank lines.
+    pub(crate) fn number(&self, records_after: usize) -> u64 {
+        let record_number = self.records - records_after as u64;
+        let first_blank_after = self
+            .recent_blanks
+            .partition_point(|records_before| *records_before < record_number);
+        let blanks_after = self.recent_blanks.len() - first_blank_after;
+        record_number + self.blank_lines - blanks_after as u64
+    }
+
+    /// What errors call a record of this format.
+    fn record_noun(&self) -> &'static str {
+        match self.format {
+            PayloadFormat::Lines => "line",
+            PayloadFormat::LengthPrefixed => "record",
+        }
     }
 
     /// Takes a first line that seems to be an object which was cut short, instead of refusing the
@@ -118,54 +126,69 @@ impl Splitter {
         mut take: impl FnMut(&[u8]) -> Result<(), String>,
     ) -> io::Result<()> {
         self.recent_blanks.clear();
-        // Only the first and the last line of a chunk are copied.
-        let (head, rest) = match (self.format, memchr(b'\n', chunk)) {
-            (PayloadFormat::Lines, Some(at)) => chunk.split_at(at + 1),
-            _ => (chunk, &[][..]),
+        let followed_by = if chunk.is_empty() {
+            FollowedBy::EndOfStream
+        } else {
+            FollowedBy::MoreInput
         };
+
+        // The head is copied, to complete the pending record. It is the first line of the chunk, or
+        // else the whole chunk.
+        let head_bytes = match (self.format, memchr(b'\n', chunk)) {
+            (PayloadFormat::Lines, Some(line_feed)) => line_feed + 1,
+            _ => chunk.len(),
+        };
+        let (head, rest) = chunk.split_at(head_bytes);
         let mut buffer = std::mem::take(&mut self.pending);
-        let searched = buffer.len();
+        let searched_bytes = buffer.len();
         buffer.extend_from_slice(head);
-        buffer.drain(..self.whole_records(&buffer, searched, chunk.is_empty(), &mut take)?);
-        buffer.extend_from_slice(&rest[self.whole_records(rest, 0, false, &mut take)?..]);
+        let taken_bytes = self.take_records(&buffer, searched_bytes, followed_by, &mut take)?;
+        buffer.drain(..taken_bytes);
+
+        // The other lines are taken in place. Only an unfinished last line is copied.
+        let taken_bytes = self.take_records(rest, 0, FollowedBy::MoreInput, &mut take)?;
+        buffer.extend_from_slice(&rest[taken_bytes..]);
         self.pending = buffer;
         Ok(())
     }
 
-    /// Takes the whole records of `buffer`, and returns their length.
-    fn whole_records(
+    /// Takes the whole records of `buffer`, and returns their length. An error names its record.
+    fn take_records(
         &mut self,
         buffer: &[u8],
-        searched: usize,
-        is_last: bool,
+        searched_bytes: usize,
+        followed_by: FollowedBy,
         take: &mut impl FnMut(&[u8]) -> Result<(), String>,
     ) -> io::Result<usize> {
-        let (unit, used) = match self.format {
-            PayloadFormat::Lines => ("line", self.lines(buffer, searched, is_last, take)),
-            PayloadFormat::LengthPrefixed => ("record", self.prefixed(buffer, is_last, take)),
+        let result = match self.format {
+            PayloadFormat::Lines => self.take_lines(buffer, searched_bytes, followed_by, take),
+            PayloadFormat::LengthPrefixed => self.take_length_prefixed(buffer, followed_by, take),
         };
-        used.map_err(|problem| {
-            invalid(format!(
-                "{unit} {} {problem}",
-                self.records + self.blank_lines + 1
-            ))
+        result.map_err(|problem| {
+            let number = self.records + self.blank_lines + 1;
+            invalid(format!("{} {number} {problem}", self.record_noun()))
         })
     }
 
-    /// Takes the whole lines of `buffer`, and returns their length. There is no line feed before
-    /// `end`.
-    fn lines(
+    /// Takes the whole lines of `buffer`, and returns their length. The first `searched_bytes` are
+    /// known to have no line feed.
+    fn take_lines(
         &mut self,
         buffer: &[u8],
-        mut end: usize,
-        is_last: bool,
+        searched_bytes: usize,
+        followed_by: FollowedBy,
         take: &mut impl FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<usize, String> {
         let mut start = 0;
+        let mut end = searched_bytes;
         while start < buffer.len() {
-            end = memchr(b'\n', &buffer[end..]).map_or(buffer.len(), |at| end + at + 1);
-            let ended = buffer[start..end].strip_suffix(b"\n");
-            let line = ended.unwrap_or(&buffer[start..end]);
+            end = match memchr(b'\n', &buffer[end..]) {
+                Some(offset) => end + offset + 1,
+                None => buffer.len(),
+            };
+            let raw_line = &buffer[start..end];
+            let has_line_feed = raw_line.ends_with(b"\n");
+            let line = raw_line.strip_suffix(b"\n").unwrap_or(raw_line);
             let line = line.strip_suffix(b"\r").unwrap_or(line);
             if line.len() > self.max_bytes {
                 return Err(format!(
@@ -173,35 +196,22 @@ impl Splitter {
                     self.max_bytes
                 ));
             }
-            if ended.is_none() && !is_last {
+            if !has_line_feed && followed_by == FollowedBy::MoreInput {
                 break;
             }
+
             if line.iter().all(u8::is_ascii_whitespace) {
                 self.blank_lines += 1;
                 self.recent_blanks.push(self.records);
             } else {
-                self.is_recognized |= self.allows_cut_first_line && may_be_cut_object(line);
                 if !self.is_recognized {
-                    check_first_line(line, ended.is_some())?;
-                    self.is_recognized = !line.starts_with(b"//");
-                    self.csv_delimiter = csv::delimiter_of_header(line).filter(|_| self.may_be_csv);
+                    self.recognize_input(line, has_line_feed)?;
                 }
-                if self
-                    .csv_delimiter
-                    .is_some_and(|delimiter| csv::ends_within_quotes(line, delimiter))
-                {
-                    return Err(
-                        "ends within a quoted CSV field; write one record a line, as JSON for example"
-                            .to_owned(),
-                    );
-                }
+                self.check_csv_quotes(line)?;
                 take(line)?;
                 self.records += 1;
                 if self.first_fragment.is_none() && begins_longer_record(line) {
-                    let number = self.first_fragment.insert(self.records + self.blank_lines);
-                    tracing::warn!(
-                        "line {number} seems to begin a record of several lines, but each line is a message; write one record a line"
-                    );
+                    self.warn_of_fragment();
                 }
             }
             start = end;
@@ -209,89 +219,80 @@ impl Splitter {
         Ok(start)
     }
 
-    /// Takes the whole records of `buffer`, and returns their length.
-    fn prefixed(
+    /// Tells from the first line what kind of input this is, and refuses input whose lines aren't
+    /// its records. After a comment, the next line counts as a first line too.
+    fn recognize_input(&mut self, line: &[u8], has_line_feed: bool) -> Result<(), &'static str> {
+        if self.allows_cut_first_line && may_be_cut_object(line) {
+            self.is_recognized = true;
+            return Ok(());
+        }
+        if let Some(problem) = first_line_problem(line) {
+            return Err(problem);
+        }
+        if !has_line_feed && line.trim_ascii().contains(&b'\r') {
+            return Err("ends with CR alone; save it with LF or CRLF line endings");
+        }
+
+        self.is_recognized = !line.starts_with(b"//");
+        if self.may_be_csv {
+            self.csv_delimiter = csv::delimiter_of_header(line);
+        }
+        Ok(())
+    }
+
+    /// Refuses a CSV row that goes on in the next line.
+    #[inline]
+    fn check_csv_quotes(&self, line: &[u8]) -> Result<(), &'static str> {
+        if let Some(delimiter) = self.csv_delimiter
+            && csv::ends_within_quotes(line, delimiter)
+        {
+            return Err(
+                "ends within a quoted CSV field; write one record a line, as JSON for example",
+            );
+        }
+        Ok(())
+    }
+
+    /// Warns that the line which was just taken seems to be only the beginning of a record.
+    fn warn_of_fragment(&mut self) {
+        let number = self.records + self.blank_lines;
+        self.first_fragment = Some(number);
+        tracing::warn!(
+            "line {number} seems to begin a record of several lines, but each line is a message; \
+             write one record a line"
+        );
+    }
+
+    /// Takes the whole length-prefixed records of `buffer`, and returns their length.
+    fn take_length_prefixed(
         &mut self,
         buffer: &[u8],
-        is_last: bool,
+        followed_by: FollowedBy,
         take: &mut impl FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<usize, String> {
         const HINT: &str = "does each record begin with its length in four bytes, big-endian?";
         let mut rest = buffer;
-        while let Some((length, after)) = rest.split_first_chunk::<LENGTH_BYTES>() {
-            let length = u32::from_be_bytes(*length) as usize;
+        while let Some((prefix, after_prefix)) = rest.split_first_chunk::<LENGTH_BYTES>() {
+            let length = u32::from_be_bytes(*prefix) as usize;
             if length > self.max_bytes {
                 return Err(format!(
                     "has {length} bytes, and a message may have {} at most; {HINT}",
                     self.max_bytes
                 ));
             }
-            let Some((record, after)) = after.split_at_checked(length) else {
+            let Some((record, after_record)) = after_prefix.split_at_checked(length) else {
                 break;
             };
             take(record)?;
             self.records += 1;
-            rest = after;
+            rest = after_record;
         }
-        if is_last && !rest.is_empty() {
-            Err(format!("is cut off; {HINT}"))
-        } else {
-            Ok(buffer.len() - rest.len())
+
+        if followed_by == FollowedBy::EndOfStream && !rest.is_empty() {
+            return Err(format!("is cut off; {HINT}"));
         }
+        Ok(buffer.len() - rest.len())
     }
-}
-
-/// Refuses input whose lines evidently aren't its records.
-fn check_first_line(line: &[u8], has_line_feed: bool) -> Result<(), &'static str> {
-    match line.trim_ascii() {
-        start @ [b'[', ..] if is_unfinished_json(start) => {
-            Err("begins a JSON array; write one record a line, as `jq -c '.[]'` does")
-        }
-        start @ [b'{', ..] if is_unfinished_json(start) => {
-            Err("begins pretty-printed JSON; write one record a line, as `jq -c .` does")
-        }
-        start if start.starts_with(b"<?xml") && start.ends_with(b"?>") => Err(
-            "begins an XML document; write one record a line, or use the format `length-prefixed`",
-        ),
-        [b' '..=b'~', 0, b' '..=b'~', 0, ..] | [0, b' '..=b'~', 0, b' '..=b'~', ..] => {
-            Err("looks like UTF-16 without a byte order mark; save it as UTF-8")
-        }
-        [b'`', b'`', b'`', ..] => Err("is a Markdown code fence; remove it"),
-        line if line.contains(&0) => {
-            Err("is not text; binary records need the format `length-prefixed`")
-        }
-        line if !has_line_feed && line.contains(&b'\r') => {
-            Err("ends with CR alone; save it with LF or CRLF line endings")
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Whether a line opens JSON or an XML element, and ends where a formatter would break it.
-#[inline]
-fn begins_longer_record(line: &[u8]) -> bool {
-    match line.trim_ascii() {
-        [b'{' | b'['] => true,
-        line @ [b'{' | b'[', .., b'{' | b'[' | b','] => is_unfinished_json(line),
-        [b'<', tag @ .., b'>'] => {
-            tag.first().is_some_and(u8::is_ascii_alphabetic)
-                && !tag.contains(&b'>')
-                && !tag.ends_with(b"/")
-        }
-        _ => false,
-    }
-}
-
-/// Whether a line begins an object, and doesn't end where a formatter would break it.
-fn may_be_cut_object(line: &[u8]) -> bool {
-    matches!(line.trim_ascii(), [b'{', b'"' | b' ', .., last] if !b"{[,".contains(last))
-}
-
-/// Whether a line is JSON that goes on in the next one.
-fn is_unfinished_json(line: &[u8]) -> bool {
-    // A line that ends within a string is a record that was cut short.
-    let with_end = [line, b"\n"].concat();
-    serde_json::from_slice::<serde::de::IgnoredAny>(&with_end).is_err_and(|error| error.is_eof())
 }
 
 #[cfg(test)]
@@ -305,15 +306,15 @@ mod tests {
         format: PayloadFormat,
         chunk_bytes: usize,
     ) -> Result<Vec<Vec<u8>>, String> {
-        let (mut splitter, mut records) = (Splitter::new(format, 5), Vec::new());
-        for chunk in stream.chunks(chunk_bytes).chain([&[][..]]) {
-            let take = |record: &[u8]| {
+        let mut splitter = Splitter::new(format, 5);
+        let mut records = Vec::new();
+        let end_of_stream: &[u8] = &[];
+        for chunk in stream.chunks(chunk_bytes).chain([end_of_stream]) {
+            let result = splitter.feed(chunk, |record| {
                 records.push(record.to_vec());
                 Ok(())
-            };
-            splitter
-                .feed(chunk, take)
-                .map_err(|error| error.to_string())?;
+            });
+            result.map_err(|error| error.to_string())?;
         }
         Ok(records)
     }

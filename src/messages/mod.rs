@@ -1,38 +1,44 @@
 //! Moves the user's own messages between a pipe and a table, and measures nothing. Both directions
 //! stream: their memory depends on the size of a data file, not on the number of messages.
 
-mod losses;
-mod output;
-mod print;
 mod receive;
-mod rejected;
 mod send;
 
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use crate::exit::{Exit, Failure};
+
 pub(crate) use receive::{ReceiveOptions, receive};
 pub(crate) use send::{SendOptions, send};
 
-/// How long the store is waited for after a signal.
+/// How long `send` and `receive` still wait for the store after a signal.
 const STOP_GRACE: Duration = Duration::from_secs(3);
 
-/// Runs `work`, and gives up on it `grace` after `stop`.
-async fn within<T>(
+/// Runs `work`. Returns `None` if it is still running `grace` after `stop` was cancelled.
+async fn run_with_grace<T>(
     grace: Duration,
     stop: &CancellationToken,
     work: impl Future<Output = T>,
 ) -> Option<T> {
-    let given_up = async {
+    let grace_expired = async {
         stop.cancelled().await;
         tokio::time::sleep(grace).await;
     };
     tokio::select! {
         biased;
-        done = work => Some(done),
-        () = given_up => None,
+        output = work => Some(output),
+        () = grace_expired => None,
     }
+}
+
+/// Gives `failure` the exit code of an interruption if a signal has cancelled `stop`.
+fn mark_if_interrupted(mut failure: Failure, stop: &CancellationToken) -> Failure {
+    if stop.is_cancelled() {
+        failure.exit = Exit::Interrupted;
+    }
+    failure
 }
 
 /// Parses what separates a key from its message. `\t` stands for a tab, which is hard to type in a

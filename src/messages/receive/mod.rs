@@ -1,6 +1,10 @@
 //! From a table to standard output. A subscription acknowledges messages after they were written,
 //! and a file synced, so a failure repeats messages and skips none.
 
+mod losses;
+mod output;
+mod print;
+
 use std::io;
 use std::time::Duration;
 
@@ -8,10 +12,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::interval;
 use tokio_util::sync::CancellationToken;
 
-use super::losses::Losses;
-use super::output::has_reader_left;
-use super::print::{Format, Printer};
-use super::{STOP_GRACE, parse_key_delimiter, within};
+use self::losses::Losses;
+use self::output::has_reader_left;
+use self::print::{Format, Printer};
+use super::{STOP_GRACE, mark_if_interrupted, parse_key_delimiter, run_with_grace};
 use crate::exit::{Exit, Failure};
 use crate::model::units::{Seconds, count, parse_ms};
 use crate::output::console::warn;
@@ -22,7 +26,8 @@ use s3mq_queue::{
     SubscriptionName, SubscriptionType,
 };
 
-/// How much of the data files is fetched ahead of the output, unless more raises the throughput.
+/// How many bytes of data files are fetched ahead of the output at first. The consumer fetches more
+/// if that raises its throughput.
 const INFLIGHT_BYTES: usize = 20 << 20;
 /// How often a subscription is checked for having reached the tip: the version that was the latest
 /// at the start.
@@ -81,7 +86,13 @@ pub(crate) struct ReceiveOptions {
 
     /// Longest time between two saves of acknowledgements; never more than a third of
     /// --lease-seconds
-    #[arg(long, value_name = "MS", default_value_t = 1000, value_parser = parse_ms, requires = "subscription")]
+    #[arg(
+        long,
+        value_name = "MS",
+        default_value_t = 1000,
+        value_parser = parse_ms,
+        requires = "subscription"
+    )]
     ack_interval_ms: u64,
 
     /// Pass over each version that deletes, updates or restores rows, with a warning, instead of
@@ -116,10 +127,9 @@ pub(crate) async fn receive(
     let queue = queue.bound();
     let printer =
         Printer::new(options.format, options.key_delimiter.clone()).map_err(cannot_write)?;
-    let Some(resolved) = stop
-        .run_until_cancelled(resolve_start(start, &queue, options.subscription.as_ref()))
-        .await
-    else {
+
+    let resolving = resolve_start(start, &queue, options.subscription.as_ref());
+    let Some(resolved) = stop.run_until_cancelled(resolving).await else {
         return Ok(Exit::Interrupted);
     };
     let start = if start == StartAt::Snapshot {
@@ -127,46 +137,53 @@ pub(crate) async fn receive(
     } else {
         resolved?.into()
     };
-    let left = options.count.map_or(usize::MAX, |count| count as usize);
+
+    let remaining = options.count.map_or(usize::MAX, |count| count as usize);
     options.metrics.serve(&queue).map_err(Failure::usage)?;
     let mut receiver = Receiver {
         queue,
         options,
         stop,
         printer: Some(printer),
-        written: Vec::new(),
-        left,
+        unacknowledged: Vec::new(),
+        remaining,
         losses: Losses::default(),
     };
-    let read = match &options.subscription {
+    let result = match &options.subscription {
         None => receiver.read_table(start).await,
         Some(name) => receiver.read_subscription(name, start).await,
     };
-    let losses = receiver.losses.summary();
-    if !stop.is_cancelled() && read.is_ok() {
-        return losses.map_or(Ok(Exit::Ok), |message| {
-            Err(Failure {
-                exit: Exit::Lossy,
-                message,
-            })
-        });
-    }
-    // Another exit code takes precedence over losses. Still sum them up, since their warnings may
-    // be days old.
-    losses.iter().for_each(|summary| warn(summary));
-    let exit = |failure: &Failure| {
-        if stop.is_cancelled() {
-            Exit::Interrupted
-        } else {
-            failure.exit
-        }
-    };
-    read.map(|()| Exit::Interrupted).map_err(|failure| Failure {
-        exit: exit(&failure),
-        ..failure
-    })
+    choose_exit(result, &receiver.losses, stop)
 }
 
+/// Decides how `receive` exits. A signal takes precedence over a failure, and both over losses.
+fn choose_exit(
+    result: Result<(), Failure>,
+    losses: &Losses,
+    stop: &CancellationToken,
+) -> Result<Exit, Failure> {
+    let loss_summary = losses.summary();
+    if !stop.is_cancelled() && result.is_ok() {
+        return match loss_summary {
+            None => Ok(Exit::Ok),
+            Some(message) => Err(Failure {
+                exit: Exit::Lossy,
+                message,
+            }),
+        };
+    }
+
+    // The losses are still summed up, since their warnings may be days old.
+    if let Some(summary) = &loss_summary {
+        warn(summary);
+    }
+    match result {
+        Ok(()) => Ok(Exit::Interrupted),
+        Err(failure) => Err(mark_if_interrupted(failure, stop)),
+    }
+}
+
+/// Takes batches from a table or a subscription, and hands them to the printer.
 struct Receiver<'a> {
     queue: Queue,
     options: &'a ReceiveOptions,
@@ -174,23 +191,49 @@ struct Receiver<'a> {
     /// The printer; `None` once a write was given up.
     printer: Option<Printer>,
     /// Messages of the subscription that are written and not acknowledged yet.
-    written: Vec<Receipt>,
+    unacknowledged: Vec<Receipt>,
     /// How many messages are still wanted.
-    left: usize,
+    remaining: usize,
     losses: Losses,
 }
 
-fn warn_of_retractions(has_some: bool) {
+fn warn_once_of_retractions() {
     static WARNED: std::sync::Once = std::sync::Once::new();
-    if has_some {
-        WARNED.call_once(|| {
-            warn("the table has retractions (rows with diff < 0), which are not printed")
-        });
-    }
+    WARNED.call_once(|| {
+        warn("the table has retractions (rows with diff < 0), which are not printed")
+    });
 }
 
 impl Receiver<'_> {
+    /// Prints the table's messages without a subscription, so nothing is acknowledged.
     async fn read_table(&mut self, start: StartAt) -> Result<(), Failure> {
+        let opening = self.open_consumer(start);
+        let Some(opened) = self.stop.run_until_cancelled(opening).await else {
+            return Ok(());
+        };
+        let mut consumer = opened?;
+
+        while self.wants_more() {
+            let receiving = consumer.receive_batch(self.remaining);
+            let Some(next) = self.stop.run_until_cancelled(receiving).await else {
+                break;
+            };
+            if consumer.has_retractions() {
+                warn_once_of_retractions();
+            }
+            match next {
+                Ok(batch) => {
+                    self.write(batch).await?;
+                }
+                Err(error) if error.kind() == ErrorKind::Closed => break,
+                Err(error) => self.losses.report(error).map_err(queue_failure)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Opens a consumer of the table. Without `--follow`, the consumer ends at the tip.
+    async fn open_consumer(&self, start: StartAt) -> Result<QueueConsumer, Failure> {
         let mut builder = self
             .queue
             .consumer()
@@ -203,15 +246,13 @@ impl Receiver<'_> {
         if let Some(column) = &self.options.key {
             builder = builder.key(column);
         }
-        let Some(opened) = self.stop.run_until_cancelled(builder.open()).await else {
-            return Ok(());
-        };
-        let mut consumer = opened.map_err(failure)?;
-        if let Some(gone) = consumer.missing_history() {
+        let mut consumer = builder.open().await.map_err(queue_failure)?;
+
+        if let Some(expired) = consumer.missing_history() {
             warn(&format!(
                 "versions {} to {} have expired",
-                gone.start(),
-                gone.end()
+                expired.start(),
+                expired.end()
             ));
         }
         if !self.options.follow {
@@ -223,62 +264,51 @@ impl Receiver<'_> {
             }
             consumer.end_after(tip);
         }
-        while self.wants_more()
-            && let Some(next) = self
-                .stop
-                .run_until_cancelled(consumer.receive_batch(self.left))
-                .await
-        {
-            warn_of_retractions(consumer.has_retractions());
-            match next {
-                Ok(batch) => drop(self.write(batch).await?),
-                Err(error) if error.kind() == ErrorKind::Closed => break,
-                Err(error) => self.losses.report(error).map_err(failure)?,
-            }
-        }
-        Ok(())
+        Ok(consumer)
     }
 
+    /// Prints and acknowledges a subscription's messages, and then closes the subscription.
     async fn read_subscription(
         &mut self,
         name: &SubscriptionName,
         start: StartAt,
     ) -> Result<(), Failure> {
         self.with_printer(Printer::resume).await?;
-        let Some(opened) = self
-            .stop
-            .run_until_cancelled(self.subscribe(name, start))
-            .await
-        else {
+        let opening = self.subscribe(name, start);
+        let Some(opened) = self.stop.run_until_cancelled(opening).await else {
             return Ok(());
         };
         let (mut subscription, tip) = opened?;
         let delivered = self.deliver(&mut subscription, tip).await;
+
         // What was written is acknowledged and saved, also after a failure.
         let acknowledged = self.acknowledge().await;
-        let closed = match within(STOP_GRACE, self.stop, subscription.close()).await {
-            Some(closed) => closed.map_err(failure),
+        let closed = match run_with_grace(STOP_GRACE, self.stop, subscription.close()).await {
+            Some(closed) => closed.map_err(queue_failure),
             None => Err(Failure::runtime(
-                "interrupted while the store didn't answer; the next run may repeat the last messages",
+                "interrupted while the store didn't answer; \
+                 the next run may repeat the last messages",
             )),
         };
         delivered.and(acknowledged).and(closed)
     }
 
-    /// Opens the subscription, and also returns the version to stop after.
+    /// Opens the subscription, and also returns the version to stop after, unless `--follow` was
+    /// given.
     async fn subscribe(
         &self,
         name: &SubscriptionName,
         start: StartAt,
     ) -> Result<(QueueSubscription, Option<u64>), Failure> {
         let Self { queue, options, .. } = self;
-        let tip = match options.follow {
-            true => None,
-            false => {
-                let at_tip = queue.consumer().start(StartAt::Latest).rows(options.rows);
-                Some(self.tip(&at_tip.open().await.map_err(failure)?)?)
-            }
+        let tip = if options.follow {
+            None
+        } else {
+            let builder = queue.consumer().start(StartAt::Latest).rows(options.rows);
+            let consumer = builder.open().await.map_err(queue_failure)?;
+            Some(self.tip(&consumer)?)
         };
+
         let mut builder = queue
             .subscription(&name.to_string())
             .start(start)
@@ -295,69 +325,90 @@ impl Receiver<'_> {
         if let Some(column) = &options.key {
             builder = builder.key(column);
         }
-        Ok((builder.open().await.map_err(failure)?, tip))
+        let subscription = builder.open().await.map_err(queue_failure)?;
+        Ok((subscription, tip))
     }
 
+    /// Prints batches until no more are wanted, a signal comes, or the subscription reaches `tip`.
     async fn deliver(
         &mut self,
         subscription: &mut QueueSubscription,
         tip: Option<u64>,
     ) -> Result<(), Failure> {
-        // Versions without messages move the cursor and deliver nothing, so the tip is checked by
-        // time.
-        let mut checks = interval(TIP_CHECK_INTERVAL);
+        // Versions without messages move the cursor and deliver nothing, so the tip is checked on
+        // a timer.
+        let mut tip_checks = interval(TIP_CHECK_INTERVAL);
         while self.wants_more() {
             let next = tokio::select! {
                 biased;
                 () = self.stop.cancelled() => break,
-                _ = checks.tick() => {
+                _ = tip_checks.tick() => {
                     self.acknowledge().await?;
-                    if let Some(tip) = tip {
-                        let is_reached = self.stop.run_until_cancelled(subscription.is_acknowledged_through(tip));
-                        if is_reached.await.unwrap_or(Ok(true)).map_err(failure)? {
-                            break;
-                        }
+                    if self.is_finished(subscription, tip).await? {
+                        break;
                     }
-                    checks.reset();
+                    tip_checks.reset();
                     continue;
                 }
-                next = subscription.receive_batch(self.left) => next,
-                // One sync serves all deliveries that were ready.
-                () = std::future::ready(()), if !self.written.is_empty() => {
+                next = subscription.receive_batch(self.remaining) => next,
+                // This branch runs only when no batch is ready, so that one sync of the file serves
+                // all batches that were.
+                () = std::future::ready(()), if !self.unacknowledged.is_empty() => {
                     self.acknowledge().await?;
                     continue;
                 }
             };
             match next {
                 Ok(batch) => {
-                    warn_of_retractions(batch.has_retractions());
+                    if batch.has_retractions() {
+                        warn_once_of_retractions();
+                    }
                     let receipt = self.write(batch).await?;
-                    self.written.extend(receipt);
-                    if !self.is_to_a_file() {
+                    self.unacknowledged.extend(receipt);
+                    if !self.needs_sync() {
                         self.acknowledge().await?;
                     }
                 }
-                Err(error) => self.losses.report(error).map_err(failure)?,
+                Err(error) => self.losses.report(error).map_err(queue_failure)?,
             }
         }
         Ok(())
     }
 
+    /// Whether all messages up to `tip` are acknowledged, or a signal has interrupted this check.
+    /// Without a tip, a subscription is never finished.
+    async fn is_finished(
+        &self,
+        subscription: &mut QueueSubscription,
+        tip: Option<u64>,
+    ) -> Result<bool, Failure> {
+        let Some(tip) = tip else {
+            return Ok(false);
+        };
+        let checking = subscription.is_acknowledged_through(tip);
+        match self.stop.run_until_cancelled(checking).await {
+            Some(is_acknowledged) => is_acknowledged.map_err(queue_failure),
+            None => Ok(true),
+        }
+    }
+
     /// The latest version when `consumer` was opened.
     fn tip(&self, consumer: &QueueConsumer) -> Result<u64, Failure> {
         consumer.latest_version().ok_or_else(|| {
-            let place = self.queue.url();
+            let url = self.queue.url();
             Failure::runtime(format!(
-                "there is no table at {place}; check --lake-path, or wait for it with --follow"
+                "there is no table at {url}; check --lake-path, or wait for it with --follow"
             ))
         })
     }
 
     fn wants_more(&self) -> bool {
-        self.left > 0 && self.printer.is_some()
+        self.remaining > 0 && self.printer.is_some()
     }
 
-    fn is_to_a_file(&self) -> bool {
+    /// Whether the output must be synced before messages are acknowledged. Without the printer,
+    /// the output is assumed to be a file.
+    fn needs_sync(&self) -> bool {
         self.printer
             .as_ref()
             .is_none_or(|printer| printer.output.is_file())
@@ -367,15 +418,15 @@ impl Receiver<'_> {
     async fn acknowledge(&mut self) -> Result<(), Failure> {
         // Take the receipts first: after a failed sync, the next sync may succeed without the
         // bytes.
-        let written = std::mem::take(&mut self.written);
-        let needs_sync = !written.is_empty() && self.is_to_a_file();
-        if !needs_sync
-            || self
-                .with_printer(|printer| printer.output.sync())
-                .await?
-                .is_some()
-        {
-            written.iter().for_each(Receipt::ack);
+        let receipts = std::mem::take(&mut self.unacknowledged);
+        if !receipts.is_empty() && self.needs_sync() {
+            let synced = self.with_printer(|printer| printer.output.sync()).await?;
+            if synced.is_none() {
+                return Ok(());
+            }
+        }
+        for receipt in &receipts {
+            receipt.ack();
         }
         Ok(())
     }
@@ -385,19 +436,22 @@ impl Receiver<'_> {
     async fn write(&mut self, batch: MessageBatch) -> Result<Option<Receipt>, Failure> {
         let count = batch.len();
         let receipt = self
-            .with_printer(move |printer| printer.print(&batch).map(|()| batch.into_receipt()))
+            .with_printer(move |printer| {
+                printer.print(&batch)?;
+                Ok(batch.into_receipt())
+            })
             .await?;
-        self.left = if receipt.is_some() {
-            self.left - count
+        if receipt.is_some() {
+            self.remaining -= count;
         } else {
-            0
-        };
+            self.remaining = 0;
+        }
         Ok(receipt)
     }
 
     /// Runs `work` on another thread, so that a slow reader or disk holds up neither leases nor
-    /// signals. Returns `None` if it wasn't done. A reader that has seen enough, such as `head`, is
-    /// no failure.
+    /// signals. Returns `None` if the work was given up after a signal, or if the reader has left.
+    /// A reader that has seen enough, such as `head`, is no failure.
     async fn with_printer<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&mut Printer) -> io::Result<T> + Send + 'static,
@@ -405,14 +459,18 @@ impl Receiver<'_> {
         let Some(mut printer) = self.printer.take() else {
             return Ok(None);
         };
-        let working = spawn_blocking(move || (work(&mut printer), printer));
-        let Some(ended) = within(WRITE_GRACE, self.stop, working).await else {
+        let working = spawn_blocking(move || {
+            let result = work(&mut printer);
+            (result, printer)
+        });
+        let Some(joined) = run_with_grace(WRITE_GRACE, self.stop, working).await else {
             return Ok(None);
         };
-        let (done, printer) = ended.map_err(|error| cannot_write(error.into()))?;
+        let (result, printer) = joined.map_err(|error| cannot_write(error.into()))?;
         self.printer = Some(printer);
-        match done {
-            Ok(done) => Ok(Some(done)),
+
+        match result {
+            Ok(value) => Ok(Some(value)),
             Err(error) if has_reader_left(&error) => Ok(None),
             Err(error) => Err(cannot_write(error)),
         }
@@ -423,7 +481,8 @@ fn cannot_write(error: io::Error) -> Failure {
     Failure::runtime(format!("standard output could not be written: {error}"))
 }
 
-fn failure(error: Error) -> Failure {
+/// Converts an error of the queue. A broken table gets the same exit code as lost messages.
+fn queue_failure(error: Error) -> Failure {
     if error.kind() == ErrorKind::Broken {
         Failure {
             exit: Exit::Lossy,

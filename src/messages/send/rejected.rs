@@ -1,6 +1,6 @@
 //! The file of `send --rejected`: a JSON object for each line that was not sent.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use tokio::task::spawn_blocking;
 
 use crate::exit::Failure;
 
-/// A rejected line. The line has the same fields as a message of `receive --format json`.
+/// A rejected line. Its content is in `data` or `data_base64`, as in `receive --format json`.
 #[derive(Serialize)]
 pub(super) struct Rejection<'a> {
     line: u64,
@@ -26,13 +26,17 @@ pub(super) struct Rejection<'a> {
 
 impl<'a> Rejection<'a> {
     pub(super) fn new(line: u64, reason: &'a str, bytes: &'a [u8]) -> Self {
-        let data = str::from_utf8(bytes).ok();
-        Self {
+        let mut rejection = Self {
             line,
             reason,
-            data,
-            data_base64: data.is_none().then(|| BASE64_STANDARD.encode(bytes)),
+            data: None,
+            data_base64: None,
+        };
+        match str::from_utf8(bytes) {
+            Ok(text) => rejection.data = Some(text),
+            Err(_) => rejection.data_base64 = Some(BASE64_STANDARD.encode(bytes)),
         }
+        rejection
     }
 }
 
@@ -45,9 +49,9 @@ pub(super) struct RejectedFile {
 
 impl RejectedFile {
     pub(super) async fn open(path: &Path) -> Result<Self, Failure> {
-        // A named pipe waits for its reader.
-        let owned = path.to_owned();
-        match blocking(move || open(&owned)).await {
+        // Another thread opens the file, because opening a named pipe blocks until it has a reader.
+        let owned_path = path.to_owned();
+        match run_blocking(move || open_for_appending(&owned_path)).await {
             Ok(file) => Ok(Self {
                 path: path.to_owned(),
                 file: Arc::new(file),
@@ -63,18 +67,19 @@ impl RejectedFile {
     /// Returns once the lines are on disk. They take one write, so that several senders can share
     /// the file.
     pub(super) async fn save(&mut self, rejections: &[Rejection<'_>]) -> io::Result<()> {
-        let (mut file, mut text) = (self.file.clone(), Vec::new());
+        let mut text = Vec::new();
         for rejection in rejections {
             serde_json::to_writer(&mut text, rejection)?;
             text.push(b'\n');
         }
-        blocking(move || {
+
+        let mut file = self.file.clone();
+        run_blocking(move || {
             file.write_all(&text)?;
             if file.metadata()?.is_file() {
-                file.sync_data()
-            } else {
-                Ok(())
+                file.sync_data()?;
             }
+            Ok(())
         })
         .await?;
         self.lines += rejections.len() as u64;
@@ -82,42 +87,58 @@ impl RejectedFile {
     }
 }
 
-async fn blocking<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     spawn_blocking(work).await?
 }
 
-fn open(path: &Path) -> io::Result<File> {
+/// Opens or creates the file, and makes sure that the next write begins a line.
+fn open_for_appending(path: &Path) -> io::Result<File> {
     let mut file = File::options().append(true).create(true).open(path)?;
     let metadata = file.metadata()?;
     if !metadata.is_file() {
         return Ok(file);
     }
-    let input = Stream::input()
-        .ok()
-        .and_then(|stdin| stdin.regular_file()?.metadata().ok());
-    if input.is_some_and(|input| (input.dev(), input.ino()) == (metadata.dev(), metadata.ino())) {
+    if is_standard_input(&metadata) {
         return Err(io::Error::other(
             "it is also standard input; give another file",
         ));
     }
-    if let Some(last) = metadata.len().checked_sub(1) {
-        // A crash or a full disk may have left half a line.
-        let mut end = [0];
-        if File::open(path)
-            .and_then(|file| file.read_exact_at(&mut end, last))
-            .is_ok()
-            && end != *b"\n"
-        {
-            file.write_all(b"\n")?;
-        }
-    } else if let Ok(path) = path.canonicalize()
-        && let Some(directory) = path.parent()
+
+    if metadata.len() == 0 {
+        // The name of a new file has to reach the disk too. An error is ignored, because not every
+        // file system can sync a directory.
+        let _ = sync_parent_directory(path);
+    } else if let Ok(last_byte) = read_byte_at(path, metadata.len() - 1)
+        && last_byte != b'\n'
     {
-        // The name of a new file has to reach the disk too. Not every file system can sync a
-        // directory.
-        let _ = File::open(directory).and_then(|directory| directory.sync_all());
+        // A crash or a full disk may have left half a line.
+        file.write_all(b"\n")?;
     }
     Ok(file)
+}
+
+/// Whether standard input is redirected from the file that has this metadata.
+fn is_standard_input(file: &Metadata) -> bool {
+    let Ok(stdin) = Stream::input() else {
+        return false;
+    };
+    let Some(Ok(input)) = stdin.regular_file().map(File::metadata) else {
+        return false;
+    };
+    input.dev() == file.dev() && input.ino() == file.ino()
+}
+
+fn read_byte_at(path: &Path, offset: u64) -> io::Result<u8> {
+    let mut byte = [0];
+    File::open(path)?.read_exact_at(&mut byte, offset)?;
+    Ok(byte[0])
+}
+
+fn sync_parent_directory(path: &Path) -> io::Result<()> {
+    if let Some(directory) = path.canonicalize()?.parent() {
+        File::open(directory)?.sync_all()?;
+    }
+    Ok(())
 }

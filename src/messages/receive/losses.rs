@@ -1,0 +1,64 @@
+//! The losses that `receive` meets: a warning for each, and their summary.
+
+use crate::model::units::grouped;
+use crate::output::console::warn;
+use s3mq_queue::{Error, Loss};
+
+#[derive(Default)]
+pub(super) struct Losses {
+    files: u64,
+    /// The number of lost messages, in the files whose count is known.
+    messages: u64,
+    /// Whether a file was lost whose number of messages is unknown.
+    has_uncounted_files: bool,
+    versions: u64,
+}
+
+impl Losses {
+    /// Counts the loss that `error` reports and warns of it, so that the consumer can go on.
+    /// Returns any other error.
+    pub(super) fn report(&mut self, error: Error) -> Result<(), Error> {
+        match error.loss() {
+            None => return Err(error),
+            Some(Loss::Versions(versions)) => self.versions += versions,
+            Some(Loss::File { messages }) => {
+                self.files += 1;
+                self.messages = self.messages.saturating_add(messages.unwrap_or(0));
+                self.has_uncounted_files |= messages.is_none();
+            }
+        }
+        warn(&error.to_string());
+        Ok(())
+    }
+
+    /// A line that sums up the losses; `None` if nothing was lost.
+    pub(super) fn summary(&self) -> Option<String> {
+        let mut counts = Vec::new();
+        if self.files > 0 {
+            counts.push(format!("data files: {}", grouped(self.files)));
+            counts.push(format!("their messages: {}", self.message_count()));
+        }
+        if self.versions > 0 {
+            counts.push(format!("expired versions: {}", grouped(self.versions)));
+        }
+        if counts.is_empty() {
+            return None;
+        }
+
+        let counts = counts.join(", ");
+        Some(format!(
+            "committed messages are lost ({counts}); the warnings above say which"
+        ))
+    }
+
+    /// The number of messages in the lost files, as far as it is known.
+    fn message_count(&self) -> String {
+        if !self.has_uncounted_files {
+            grouped(self.messages)
+        } else if self.messages == 0 {
+            "unknown".to_owned()
+        } else {
+            format!("at least {}", grouped(self.messages))
+        }
+    }
+}

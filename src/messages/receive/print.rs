@@ -1,0 +1,230 @@
+//! The formats in which messages are printed.
+
+use std::io;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use chrono::{DateTime, Datelike, SecondsFormat};
+use serde::Serialize;
+
+use super::output::Output;
+use crate::output::console::warn;
+use s3mq_queue::rows::write_json;
+use s3mq_queue::{DeadLetter, MessageBatch, Position};
+
+/// The buffer is written out once it holds this many bytes.
+const WRITE_BYTES: usize = 128 << 10;
+
+/// How messages are printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Format {
+    /// Each message is followed by a line feed
+    Lines,
+    /// Each message is preceded by its length in four bytes, big-endian
+    #[value(alias = "length_prefixed")]
+    LengthPrefixed,
+    /// One object per line, with position, commit_time, key, data (data_base64 if it is not UTF-8)
+    /// or row, and dead_letter for a dead letter
+    Json,
+}
+
+/// What the bytes of a message are.
+#[derive(Clone, Copy)]
+enum Content {
+    /// The value of the column `data`.
+    Data,
+    /// A whole row, converted to JSON.
+    Row,
+}
+
+/// The object that `--format json` prints for a message. Other formats use only its key.
+#[derive(Serialize)]
+struct Envelope<'a> {
+    position: Position,
+    commit_time: Option<&'a str>,
+    key: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data_base64: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dead_letter: Option<DeadLetter>,
+}
+
+/// Formats a time in UTC and always with milliseconds, so that times sort as text. `None` beyond
+/// the years 1970 to 9999.
+fn rfc3339(time: SystemTime) -> Option<String> {
+    let ms = time.duration_since(UNIX_EPOCH).ok()?.as_millis();
+    let time = DateTime::from_timestamp_millis(ms.try_into().ok()?)?;
+    if time.year() > 9999 {
+        return None;
+    }
+    Some(time.to_rfc3339_opts(SecondsFormat::Millis, true))
+}
+
+/// Writes messages to standard output. It blocks while the reader is behind.
+pub(super) struct Printer {
+    pub(super) output: Output,
+    /// Whole messages that are still to be written.
+    buffer: Vec<u8>,
+    format: Format,
+    key_delimiter: Option<String>,
+    has_warned_of_line_feeds: bool,
+}
+
+impl Printer {
+    pub(super) fn new(format: Format, key_delimiter: Option<String>) -> io::Result<Self> {
+        Ok(Self {
+            output: Output::open()?,
+            buffer: Vec::new(),
+            format,
+            key_delimiter,
+            has_warned_of_line_feeds: false,
+        })
+    }
+
+    /// Makes sure that new messages don't merge with one that an earlier process left incomplete.
+    pub(super) fn resume(&mut self) -> io::Result<()> {
+        match self.format {
+            Format::Lines | Format::Json => self.output.end_torn_line(),
+            Format::LengthPrefixed => self.output.refuse_torn_record(),
+        }
+    }
+
+    /// Returns once the operating system has taken all of the messages.
+    pub(super) fn print(&mut self, batch: &MessageBatch) -> io::Result<()> {
+        let is_json = self.format == Format::Json;
+        let commit_time = match batch.commit_time() {
+            Some(time) if is_json => rfc3339(time),
+            _ => None,
+        };
+        let keys_and_positions = batch.keys().zip(batch.positions()).enumerate();
+        let envelopes = keys_and_positions.map(|(index, (key, position))| Envelope {
+            position,
+            commit_time: commit_time.as_deref(),
+            key,
+            data: None,
+            data_base64: None,
+            dead_letter: if is_json {
+                batch.dead_letter(index)
+            } else {
+                None
+            },
+        });
+
+        let Some(rows) = batch.rows() else {
+            for (message, envelope) in batch.data().zip(envelopes) {
+                self.push(message, envelope, Content::Data)?;
+            }
+            return self.flush();
+        };
+
+        // Convert one row at a time, since the JSON of all rows may be many times as large as the
+        // batch.
+        let mut json = Vec::new();
+        for (row, envelope) in envelopes.enumerate() {
+            json.clear();
+            write_json(&rows, row, &mut json);
+            self.push(&json, envelope, Content::Row)?;
+        }
+        self.flush()
+    }
+
+    /// Adds a message to the buffer, and writes the buffer out if it is full.
+    #[inline]
+    fn push(&mut self, message: &[u8], envelope: Envelope<'_>, content: Content) -> io::Result<()> {
+        match (self.format, content) {
+            (Format::Lines, _) => self.push_line(envelope.key, message),
+            (Format::LengthPrefixed, _) => self.push_length_prefixed(envelope.key, message),
+            (Format::Json, Content::Row) => self.push_json_row(&envelope, message)?,
+            (Format::Json, Content::Data) => self.push_json_data(envelope, message)?,
+        }
+        if self.buffer.len() >= WRITE_BYTES {
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn push_line(&mut self, key: Option<&str>, message: &[u8]) {
+        let pieces = record_pieces(key, self.key_delimiter.as_deref(), message);
+        let has_line_feed = |piece: &&[u8]| memchr::memchr(b'\n', piece).is_some();
+        if !self.has_warned_of_line_feeds && pieces.iter().any(has_line_feed) {
+            self.has_warned_of_line_feeds = true;
+            warn(
+                "a message has several lines; \
+                 --format json or length-prefixed keeps messages apart",
+            );
+        }
+
+        for piece in pieces {
+            self.buffer.extend_from_slice(piece);
+        }
+        self.buffer.push(b'\n');
+    }
+
+    #[inline]
+    fn push_length_prefixed(&mut self, key: Option<&str>, message: &[u8]) {
+        let pieces = record_pieces(key, self.key_delimiter.as_deref(), message);
+        let length: usize = pieces.iter().map(|piece| piece.len()).sum();
+        self.buffer.extend((length as u32).to_be_bytes());
+        for piece in pieces {
+            self.buffer.extend_from_slice(piece);
+        }
+    }
+
+    fn push_json_row(&mut self, envelope: &Envelope<'_>, row: &[u8]) -> io::Result<()> {
+        serde_json::to_writer(&mut self.buffer, envelope)?;
+        // The row is JSON already, and goes before the closing brace.
+        self.buffer.pop();
+        self.buffer.extend_from_slice(br#","row":"#);
+        self.buffer.extend_from_slice(row);
+        self.buffer.extend_from_slice(b"}\n");
+        Ok(())
+    }
+
+    fn push_json_data<'a>(&mut self, mut envelope: Envelope<'a>, data: &'a [u8]) -> io::Result<()> {
+        match str::from_utf8(data) {
+            Ok(text) => envelope.data = Some(text),
+            Err(_) => envelope.data_base64 = Some(BASE64_STANDARD.encode(data)),
+        }
+        serde_json::to_writer(&mut self.buffer, &envelope)?;
+        self.buffer.push(b'\n');
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        let written = self.output.write(&self.buffer);
+        self.buffer.clear();
+        written
+    }
+}
+
+/// The byte strings that make up a printed record, in order. The key is printed only if there is a
+/// delimiter.
+#[inline]
+fn record_pieces<'a>(
+    key: Option<&'a str>,
+    delimiter: Option<&'a str>,
+    message: &'a [u8],
+) -> [&'a [u8]; 3] {
+    let Some(delimiter) = delimiter else {
+        return [b"", b"", message];
+    };
+    let key = key.unwrap_or_default();
+    [key.as_bytes(), delimiter.as_bytes(), message]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_have_one_width() {
+        let at = |ms| rfc3339(UNIX_EPOCH + std::time::Duration::from_millis(ms));
+        assert_eq!(at(1_767_323_045_060).unwrap(), "2026-01-02T03:04:05.060Z");
+        assert_eq!(at(253_402_300_799_999).unwrap(), "9999-12-31T23:59:59.999Z");
+        assert_eq!(at(253_402_300_800_000), None);
+        assert_eq!(at(1 << 60), None);
+    }
+}

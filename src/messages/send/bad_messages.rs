@@ -1,0 +1,82 @@
+//! Finds the messages of a chunk that don't fit the table.
+
+use std::error::Error as _;
+
+use s3mq_queue::rows::{RowBuilder, RowError};
+use s3mq_queue::{Batch, Error, QueueProducer};
+
+/// A message that can't be sent. Lists of bad messages are sorted by index.
+pub(super) struct BadMessage {
+    /// The message's index in its chunk.
+    pub(super) index: usize,
+    pub(super) reason: String,
+}
+
+/// Sends the messages whose indexes are in `unsent`. If the producer refuses a row, returns that
+/// row, and removes the messages that were sent from `unsent`.
+pub(super) async fn send_until_refused(
+    producer: &QueueProducer,
+    messages: &Batch,
+    unsent: &mut Vec<usize>,
+) -> Result<Option<BadMessage>, Error> {
+    let key_and_message = |at: usize| (messages.key(unsent[at]), messages.message(unsent[at]));
+    if producer.schema().is_none() {
+        let all = (0..unsent.len()).map(key_and_message);
+        producer.send_all(all).await?;
+        return Ok(None);
+    }
+
+    let mut sent = 0;
+    while sent < unsent.len() {
+        let remaining = (sent..unsent.len()).map(key_and_message);
+        let result = producer.send_some(remaining).await;
+        match result {
+            Ok((count, _)) => sent += count,
+            Err(error) => {
+                if let Some(row) = error.row()
+                    && let Some(problem) = error.source()
+                {
+                    unsent.drain(..sent);
+                    return Ok(Some(BadMessage {
+                        index: unsent[row],
+                        reason: problem.to_string(),
+                    }));
+                }
+                return Err(error);
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// The rows among `indexes` that the producer would refuse.
+pub(super) async fn find_bad_rows(
+    producer: &QueueProducer,
+    messages: &Batch,
+    indexes: &[usize],
+) -> Vec<BadMessage> {
+    let Some(schema) = producer.current_schema() else {
+        return Vec::new();
+    };
+    let mut rows = RowBuilder::new(&schema);
+    let mut bad_rows = Vec::new();
+    for &index in indexes {
+        // A refused row is checked again if the table has got new columns in the meantime.
+        while let Err(refusal) = check_row(&mut rows, messages.message(index)) {
+            let Some(newer_schema) = producer.newer_schema(rows.schema(), &refusal).await else {
+                let reason = refusal.to_string();
+                bad_rows.push(BadMessage { index, reason });
+                break;
+            };
+            rows = RowBuilder::new(&newer_schema);
+        }
+    }
+    bad_rows
+}
+
+/// Checks that `json` fits the schema of `rows`, which serves as scratch space.
+pub(super) fn check_row(rows: &mut RowBuilder, json: &[u8]) -> Result<(), RowError> {
+    rows.truncate(0);
+    rows.set_room(QueueProducer::MAX_SEND_BYTES);
+    rows.push_json(json)
+}

@@ -1,0 +1,176 @@
+//! From standard input to a table. A thread reads chunks, which are split into messages here while
+//! the library's producer commits earlier ones. Every queue between them is bounded, so a slow
+//! store slows the reading down.
+
+mod bad_messages;
+mod rejected;
+mod sender;
+mod stdin;
+
+use std::path::PathBuf;
+
+use tokio_util::sync::CancellationToken;
+
+use self::sender::{SendError, Sender};
+use super::{STOP_GRACE, mark_if_interrupted, parse_key_delimiter, run_with_grace};
+use crate::exit::{Failure, interrupted};
+use crate::input::PayloadFormat;
+use crate::model::config::{CommitArgs, GroupCommitArgs, WriteArgs};
+use crate::model::units::grouped;
+use crate::model::workload::UNSTAMPED_PRODUCER;
+use crate::output::metrics::MetricsArgs;
+use s3mq_queue::command::MakeCheckpoint;
+use s3mq_queue::{DataCompression, ErrorKind, ProducerBuilder, Queue, Schema};
+
+/// How input becomes messages.
+#[derive(Debug, clap::Args)]
+pub(crate) struct SendOptions {
+    /// How messages are delimited
+    #[arg(long, value_enum, default_value = "lines")]
+    format: PayloadFormat,
+
+    /// Take what precedes the first DELIMITER in each message as its key; \t is a tab. A table that
+    /// `send` creates has the column `key` only with this option
+    #[arg(long, short = 'K', value_name = "DELIMITER", value_parser = parse_key_delimiter)]
+    key_delimiter: Option<String>,
+
+    /// The column of --schema that holds each row's key
+    #[arg(long, value_name = "COLUMN", conflicts_with = "key_delimiter")]
+    key: Option<String>,
+
+    /// Add the nullable columns and struct fields that --schema has and the table lacks
+    #[arg(long, requires = "schema")]
+    add_columns: bool,
+
+    /// If a line doesn't fit the table, append it to this file with its line number and the reason,
+    /// and go on
+    #[arg(long, value_name = "FILE")]
+    rejected: Option<PathBuf>,
+
+    #[command(flatten)]
+    commit: CommitArgs,
+
+    #[command(flatten)]
+    group_commit: GroupCommitArgs,
+
+    /// Compression of the data files
+    #[arg(long, value_enum, default_value = "none")]
+    data_compression: DataCompression,
+
+    #[command(flatten)]
+    write: WriteArgs,
+
+    #[command(flatten)]
+    metrics: MetricsArgs,
+}
+
+/// What became of the input.
+pub(crate) struct SendSummary {
+    messages: u64,
+    pub(crate) blank_lines: u64,
+    /// The number of rejected lines; `None` without `--rejected`.
+    rejected_lines: Option<u64>,
+}
+
+impl SendSummary {
+    /// The number of committed messages, followed by the number of rejected lines.
+    pub(crate) fn counts(&self) -> String {
+        let messages = grouped(self.messages);
+        match self.rejected_lines {
+            Some(lines) => format!("{messages}, lines rejected: {}", grouped(lines)),
+            None => messages,
+        }
+    }
+}
+
+impl SendOptions {
+    /// Refuses options that can't be combined.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        if let Some(path) = &self.rejected
+            && path.as_os_str() == "-"
+        {
+            return Err(Failure::usage(
+                "--rejected can't write to standard output; give it a file's name",
+            ));
+        }
+        self.group_commit
+            .check(&self.commit)
+            .map_err(Failure::usage)
+    }
+}
+
+/// Commits all of standard input. After bad input or `stop`, commits the messages before it and
+/// fails. The failure says how many messages are committed, unless the table couldn't be opened or
+/// is broken.
+pub(crate) async fn send(
+    queue: &Queue,
+    options: &SendOptions,
+    schema: Option<Schema>,
+    checkpoints: MakeCheckpoint,
+    stop: &CancellationToken,
+) -> Result<SendSummary, Failure> {
+    // The producer is opened late, so this guard puts its series on the metrics page at once.
+    let _producer_series = queue.expect_producer();
+    options.metrics.serve(queue).map_err(Failure::usage)?;
+
+    let builder = producer_builder(queue, options, schema.as_ref(), checkpoints);
+    let mut sender = Sender::new(queue, options, schema, builder, stop);
+    let result = run_with_grace(STOP_GRACE, stop, sender.run()).await;
+
+    let summary = sender.summary();
+    let exact_counts = summary.counts();
+    // After a failure of the store, a commit that got no answer may have been made too.
+    let minimum_counts = format!("at least {exact_counts}");
+    let failure = match result {
+        // The signal may have ended the input too, and been noticed later.
+        Some(Ok(()) | Err(SendError::Input(_))) if stop.is_cancelled() => {
+            with_counts(interrupted(), &exact_counts)
+        }
+        Some(Ok(())) => return Ok(summary),
+        Some(Err(SendError::Input(failure))) => with_counts(failure, &exact_counts),
+        Some(Err(SendError::Queue(error))) => {
+            if sender.has_producer() && error.kind() != ErrorKind::Broken {
+                with_counts(error.into(), &minimum_counts)
+            } else {
+                error.into()
+            }
+        }
+        None => {
+            let failure = Failure::runtime("interrupted, and the store didn't finish in time");
+            with_counts(failure, &minimum_counts)
+        }
+    };
+    Err(mark_if_interrupted(failure, stop))
+}
+
+/// Configures the producer as the options say.
+fn producer_builder(
+    queue: &Queue,
+    options: &SendOptions,
+    schema: Option<&Schema>,
+    checkpoints: MakeCheckpoint,
+) -> ProducerBuilder {
+    let mut builder = queue
+        .producer()
+        .id(UNSTAMPED_PRODUCER)
+        .commit_interval(options.commit.interval())
+        .group_commit(options.group_commit.is_on())
+        .keys(options.key_delimiter.is_some())
+        .add_columns(options.add_columns)
+        .compression(options.data_compression)
+        .append_to_existing(options.write.append_to_existing)
+        .checkpoints_by(checkpoints);
+    if let Some(schema) = schema {
+        builder = builder.schema(schema.clone());
+    }
+    if let Some(column) = &options.key {
+        builder = builder.key(column);
+    }
+    builder
+}
+
+/// Adds to a failure's message how many messages are committed.
+fn with_counts(failure: Failure, counts: &str) -> Failure {
+    let message = format!("{} (messages committed: {counts})", failure.message);
+    Failure { message, ..failure }
+}

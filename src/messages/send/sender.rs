@@ -1,0 +1,363 @@
+//! The loop of `send`: takes a chunk of input, splits it into messages, and sends or rejects them.
+
+use std::io;
+use std::time::Duration;
+
+use s3mq_system::Stream;
+use tokio_util::sync::CancellationToken;
+
+use super::bad_messages::{BadMessage, check_row, find_bad_rows, send_until_refused};
+use super::rejected::{RejectedFile, Rejection};
+use super::stdin::{Chunks, read_chunks};
+use super::{SendOptions, SendSummary};
+use crate::exit::{Failure, interrupted};
+use crate::input::{MAX_MESSAGE_BYTES, Splitter};
+use crate::output::console::warn;
+use s3mq_queue::rows::RowBuilder;
+use s3mq_queue::{Batch, Error, ProducerBuilder, Queue, QueueProducer, Schema};
+
+/// How long a signal is waited for when a pipe ends within a line. The wait is split into several
+/// short ones, so that a process which gets no processor for a while still notices the signal.
+const SIGNAL_WAITS: [Duration; 5] = [Duration::from_millis(50); 5];
+/// How long a checkpoint or a round of retention may go on after a signal.
+const UPKEEP_GRACE: Duration = Duration::from_secs(1);
+const REJECTED_HINT: &str = "--rejected FILE saves such lines and goes on";
+
+/// Why not all of the input was committed.
+pub(super) enum SendError {
+    /// The input was bad or interrupted, or the file of `--rejected` failed. The messages before
+    /// that point are still committed.
+    Input(Failure),
+    /// The queue failed, so nothing more can be committed.
+    Queue(Error),
+}
+
+impl SendError {
+    /// The error for input that can't be read or split.
+    fn bad_input(error: io::Error) -> Self {
+        Self::Input(Failure::usage(format!("standard input: {error}")))
+    }
+}
+
+impl From<Error> for SendError {
+    fn from(error: Error) -> Self {
+        Self::Queue(error)
+    }
+}
+
+pub(super) struct Sender<'a> {
+    options: &'a SendOptions,
+    stop: &'a CancellationToken,
+    splitter: Splitter,
+    queue: &'a Queue,
+    /// The schema for a new table, until the first row has been checked against it.
+    schema: Option<Schema>,
+    builder: ProducerBuilder,
+    /// The producer is opened only for the first message, so that input which ends `send` at once
+    /// leaves no table.
+    producer: Option<QueueProducer>,
+    rejected: Option<RejectedFile>,
+}
+
+impl<'a> Sender<'a> {
+    pub(super) fn new(
+        queue: &'a Queue,
+        options: &'a SendOptions,
+        schema: Option<Schema>,
+        builder: ProducerBuilder,
+        stop: &'a CancellationToken,
+    ) -> Self {
+        let mut splitter = Splitter::new(options.format, MAX_MESSAGE_BYTES);
+        if options.key_delimiter.is_some() {
+            splitter.expect_keys();
+        }
+        Self {
+            options,
+            stop,
+            splitter,
+            queue,
+            schema,
+            builder,
+            producer: None,
+            rejected: None,
+        }
+    }
+
+    /// Sends the input and closes the producer.
+    pub(super) async fn run(&mut self) -> Result<(), SendError> {
+        self.open_rejected_file().await?;
+
+        let result = self.send_input().await;
+        let must_close = match &result {
+            // Closing opens the producer if necessary, so an empty input creates the table too.
+            Ok(()) => true,
+            Err(SendError::Input(_)) => self.has_producer(),
+            Err(SendError::Queue(_)) => false,
+        };
+        if must_close {
+            self.close_producer().await?;
+        }
+        result
+    }
+
+    /// What has become of the input so far.
+    pub(super) fn summary(&self) -> SendSummary {
+        let producer = self.producer.as_ref();
+        SendSummary {
+            messages: producer.map_or(0, QueueProducer::committed_messages),
+            blank_lines: self.splitter.blank_lines(),
+            rejected_lines: self.rejected.as_ref().map(|file| file.lines),
+        }
+    }
+
+    pub(super) fn has_producer(&self) -> bool {
+        self.producer.is_some()
+    }
+
+    /// Opens the file of `--rejected`, if that option was given.
+    async fn open_rejected_file(&mut self) -> Result<(), SendError> {
+        let Some(path) = &self.options.rejected else {
+            return Ok(());
+        };
+        let file = RejectedFile::open(path).await.map_err(SendError::Input)?;
+        self.rejected = Some(file);
+        // Counting zero lines puts the counter on the metrics page.
+        self.queue.count_rejected(0);
+
+        // Each row is checked, so a first line that was cut short is only one more to reject.
+        if self.schema.is_some() || self.queue.schema().await?.is_some() {
+            self.splitter.allow_cut_first_line();
+        }
+        Ok(())
+    }
+
+    /// Returns the producer, which the first call opens.
+    async fn producer(&mut self) -> Result<&QueueProducer, Error> {
+        let producer = match self.producer.take() {
+            Some(producer) => producer,
+            None => self.builder.clone().open().await?,
+        };
+        Ok(self.producer.insert(producer))
+    }
+
+    /// Waits until all messages are committed. A signal shortens the wait for the table's upkeep.
+    async fn close_producer(&mut self) -> Result<(), Error> {
+        let stop = self.stop;
+        let producer = self.producer().await?;
+        if stop.run_until_cancelled(producer.close()).await.is_none() {
+            producer.end_upkeep_within(UPKEEP_GRACE);
+        }
+        producer.close().await
+    }
+
+    /// Sends standard input to its end, chunk by chunk.
+    async fn send_input(&mut self) -> Result<(), SendError> {
+        let stdin = Stream::input().map_err(SendError::bad_input)?;
+        let is_file = stdin.regular_file().is_some();
+        let mut chunks = read_chunks(stdin, self.options.format);
+        loop {
+            let chunk = self.next_chunk(&mut chunks).await?;
+            if chunk.is_empty() {
+                break;
+            }
+            self.send_chunk(&chunk).await?;
+        }
+
+        // Ctrl-C also ends the writer of a pipe, maybe within a line. The end of the pipe can
+        // arrive before the signal does, and half a line must not become a message.
+        if !is_file && self.splitter.is_within_a_record() {
+            for wait in SIGNAL_WAITS {
+                let sleep = tokio::time::sleep(wait);
+                self.stop.run_until_cancelled(sleep).await;
+            }
+        }
+        if self.stop.is_cancelled() {
+            return Err(SendError::Input(interrupted()));
+        }
+
+        // An empty chunk makes the splitter hand over a last line that has no line feed.
+        self.send_chunk(&[]).await
+    }
+
+    /// Waits for the next chunk, which is empty at the end of the input.
+    async fn next_chunk(&self, chunks: &mut Chunks) -> Result<Vec<u8>, SendError> {
+        loop {
+            tokio::select! {
+                biased;
+                // After a signal, the chunks that were read ahead are still sent.
+                () = self.stop.cancelled(), if !chunks.is_closed() => chunks.close(),
+                Some(error) = self.producer_error() => return Err(SendError::Queue(error)),
+                chunk = chunks.recv() => {
+                    let Some(chunk) = chunk else {
+                        return Err(SendError::Input(interrupted()));
+                    };
+                    return chunk.map_err(SendError::bad_input);
+                }
+            }
+        }
+    }
+
+    /// Waits until the producer fails. Returns `None` at once if it isn't open yet.
+    async fn producer_error(&self) -> Option<Error> {
+        let producer = self.producer.as_ref()?;
+        Some(producer.failed().await)
+    }
+
+    /// Sends the messages that end in `chunk`. If splitting fails, the messages before the error
+    /// are still sent.
+    async fn send_chunk(&mut self, chunk: &[u8]) -> Result<(), SendError> {
+        let mut messages = Batch::with_capacity(0, chunk.len());
+        let mut bad_messages = Vec::new();
+        let split_result = self.split(chunk, &mut messages, &mut bad_messages);
+        if let Some(first_row) = self.check_first_row(&messages).await? {
+            bad_messages.push(first_row);
+        }
+        self.send_messages(&messages, bad_messages).await?;
+        split_result.map_err(SendError::bad_input)
+    }
+
+    /// Returns the first row of the input if it doesn't fit `--schema`, so that `send` can fail
+    /// before it creates a table. With `--rejected`, such a row doesn't end `send`.
+    async fn check_first_row(&mut self, messages: &Batch) -> Result<Option<BadMessage>, Error> {
+        if messages.is_empty() || self.rejected.is_some() {
+            return Ok(None);
+        }
+        let Some(schema) = self.schema.take() else {
+            return Ok(None);
+        };
+        let Err(problem) = check_row(&mut RowBuilder::new(&schema), messages.message(0)) else {
+            return Ok(None);
+        };
+        // An existing table may have more columns, and its schema takes precedence.
+        if self.queue.schema().await?.is_some() {
+            return Ok(None);
+        }
+        Ok(Some(BadMessage {
+            index: 0,
+            reason: problem.to_string(),
+        }))
+    }
+
+    /// Sends the messages of a chunk. Rejects `bad_messages`, and any that the producer refuses. If
+    /// a bad message can't be saved, sends only the messages before it, and then fails.
+    async fn send_messages(
+        &mut self,
+        messages: &Batch,
+        mut bad_messages: Vec<BadMessage>,
+    ) -> Result<(), SendError> {
+        let saves_rejections = self.rejected.is_some();
+        let mut unsent: Vec<usize> = (0..messages.len()).collect();
+        let mut outcome = Ok(());
+        loop {
+            if let Err(failure) = self.reject(messages, &bad_messages).await {
+                unsent.retain(|index| *index < bad_messages[0].index);
+                outcome = Err(SendError::Input(failure));
+            }
+            unsent.retain(|index| {
+                bad_messages
+                    .binary_search_by_key(index, |bad| bad.index)
+                    .is_err()
+            });
+            if unsent.is_empty() {
+                return outcome;
+            }
+
+            let producer = self.producer().await?;
+            let Some(refused) = send_until_refused(producer, messages, &mut unsent).await? else {
+                return outcome;
+            };
+
+            let refused_index = refused.index;
+            bad_messages = vec![refused];
+            if saves_rejections {
+                // Finding all bad rows of the chunk now saves waiting for the disk after each.
+                let next = unsent.partition_point(|index| *index <= refused_index);
+                bad_messages.extend(find_bad_rows(producer, messages, &unsent[next..]).await);
+            }
+        }
+    }
+
+    /// Saves the bad messages of the last chunk to the file of `--rejected`. Fails if there are any
+    /// and that option wasn't given.
+    async fn reject(
+        &mut self,
+        messages: &Batch,
+        bad_messages: &[BadMessage],
+    ) -> Result<(), Failure> {
+        let Some(first) = bad_messages.first() else {
+            return Ok(());
+        };
+        let records_after = |index| messages.len() - 1 - index;
+        let place = self.splitter.place(records_after(first.index));
+        let problem = format!("standard input: {place}: {}", first.reason);
+        let Some(file) = &mut self.rejected else {
+            return Err(Failure::usage(format!("{problem}; {REJECTED_HINT}")));
+        };
+
+        let mut rejections = Vec::with_capacity(bad_messages.len());
+        for BadMessage { index, reason } in bad_messages {
+            let line = self.splitter.number(records_after(*index));
+            rejections.push(Rejection::new(line, reason, messages.message(*index)));
+        }
+
+        let is_first_rejection = file.lines == 0;
+        let path = file.path.display().to_string();
+        if let Err(error) = file.save(&rejections).await {
+            return Err(Failure::runtime(format!(
+                "cannot save {place} to --rejected {path}: {error}"
+            )));
+        }
+        self.queue.count_rejected(bad_messages.len() as u64);
+        if is_first_rejection {
+            warn(&format!(
+                "{problem}; it is saved in {path}, as later ones will be"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Adds the messages that end in `chunk`. With `--rejected`, a message that lacks its key is
+    /// added whole, and noted in `keyless`.
+    fn split(
+        &mut self,
+        chunk: &[u8],
+        messages: &mut Batch,
+        keyless: &mut Vec<BadMessage>,
+    ) -> io::Result<()> {
+        self.splitter.feed(chunk, |record| {
+            let Some(delimiter) = &self.options.key_delimiter else {
+                messages.push(record);
+                return Ok(());
+            };
+            let (key, message) = match split_key(record, delimiter) {
+                Ok(split) => split,
+                Err(problem) if self.rejected.is_none() => {
+                    return Err(format!("{problem}; {REJECTED_HINT}"));
+                }
+                Err(problem) => {
+                    keyless.push(BadMessage {
+                        index: messages.len(),
+                        reason: format!("it {problem}"),
+                    });
+                    ("", record)
+                }
+            };
+            messages.push(message);
+            messages.push_key(key);
+            Ok(())
+        })
+    }
+}
+
+/// Splits a record into its key and its message. An error completes the sentence "line 7 ...".
+fn split_key<'a>(record: &'a [u8], delimiter: &str) -> Result<(&'a str, &'a [u8]), String> {
+    let mut windows = record.windows(delimiter.len());
+    let Some(key_end) = windows.position(|window| window == delimiter.as_bytes()) else {
+        return Err(format!(
+            "has no {delimiter:?}; with --key-delimiter, every message needs a key"
+        ));
+    };
+    let key = str::from_utf8(&record[..key_end]).map_err(|_| "has a key that is not UTF-8")?;
+    let message = &record[key_end + delimiter.len()..];
+    Ok((key, message))
+}
