@@ -1,13 +1,13 @@
 //! The resource usage of this process, and a description of its machine.
 
-use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
+use std::sync::OnceLock;
 
 use rustix::time::{ClockId, clock_gettime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::pauses;
+pub(crate) use super::pauses::paused_within;
 use s3mq_clock::monotonic_ns;
 use s3mq_limits::{CpuQuota, cpu_quota};
 pub use s3mq_system::reuse_memory;
@@ -31,62 +31,8 @@ pub struct ResourceUsage {
     pub throttled_share: Option<f64>,
 }
 
+/// The CPU quota and its counters when [`watch_pauses`] was called.
 static QUOTA_AT_START: OnceLock<Option<CpuQuota>> = OnceLock::new();
-static PAUSES: Mutex<Pauses> = Mutex::new(Pauses::NONE);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-
-/// The times in which a process did not run. Times are those of the monotonic clock.
-struct Pauses {
-    /// When the thread that watches was last awake.
-    looked_ns: Option<u64>,
-    longest_ns: u64,
-    /// The end and the length of the latest pauses.
-    latest: VecDeque<(u64, u64)>,
-}
-
-impl Pauses {
-    const NONE: Self = Self {
-        looked_ns: None,
-        longest_ns: 0,
-        latest: VecDeque::new(),
-    };
-    /// Enough samples for at least a minute.
-    const KEPT: usize = 600;
-
-    fn late_ns(&self, now_ns: u64) -> u64 {
-        self.looked_ns.map_or(0, |looked_ns| {
-            now_ns.saturating_sub(looked_ns + LOOK_EVERY.as_nanos() as u64)
-        })
-    }
-
-    fn sample(&mut self, now_ns: u64) {
-        let late_ns = self.late_ns(now_ns);
-        if self.latest.len() == Self::KEPT {
-            self.latest.pop_front();
-        }
-        self.latest.push_back((now_ns, late_ns));
-        (self.looked_ns, self.longest_ns) = (Some(now_ns), self.longest_ns.max(late_ns));
-    }
-
-    fn within(&self, now_ns: u64, time: Duration) -> Duration {
-        let recent = self
-            .latest
-            .iter()
-            .filter(|(end_ns, _)| Duration::from_nanos(now_ns.saturating_sub(*end_ns)) <= time);
-        // After a pause, the caller may run before the thread that watches.
-        Duration::from_nanos(recent.map(|(_, ns)| ns).sum::<u64>() + self.late_ns(now_ns))
-    }
-}
-
-fn pauses() -> MutexGuard<'static, Pauses> {
-    PAUSES.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// The sum of this process's pauses that ended within the last `time`. Zero without
-/// [`watch_pauses`].
-pub(crate) fn paused_within(time: Duration) -> Duration {
-    pauses().within(monotonic_ns(), time)
-}
 
 /// Starts to measure pauses of this process: a thread wakes ten times a second and notes how late
 /// it was woken. If the thread can't be started, nothing is measured.
@@ -97,22 +43,20 @@ pub fn watch_pauses() {
     let _ = QUOTA_AT_START.set(cpu_quota());
     let _ = std::thread::Builder::new()
         .name("pauses".to_owned())
-        .spawn(|| {
-            loop {
-                pauses().sample(monotonic_ns());
-                std::thread::sleep(LOOK_EVERY);
-            }
-        });
+        .spawn(pauses::sample_forever);
 }
 
 impl ResourceUsage {
     /// The resource usage of this process so far.
     pub fn so_far() -> Self {
-        let quota = cpu_quota().filter(|_| !s3mq_seam::is_simulated());
+        let mut quota = cpu_quota();
+        if s3mq_seam::is_simulated() {
+            quota = None;
+        }
         Self {
             cpu_seconds: cpu_seconds(),
             peak_rss_bytes: s3mq_system::peak_rss_bytes().unwrap_or(0),
-            longest_pause_seconds: pauses().longest_ns as f64 / 1e9,
+            longest_pause_seconds: pauses::longest_pause_ns() as f64 / 1e9,
             cpu_quota: quota.map(|quota| quota.processors),
             throttled_share: quota.map(throttled_share),
         }
@@ -121,10 +65,13 @@ impl ResourceUsage {
 
 /// The share of the periods since [`watch_pauses`] in which the quota was used up.
 fn throttled_share(now: CpuQuota) -> f64 {
-    let before = QUOTA_AT_START.get().copied().flatten();
-    let since =
-        |count: fn(&CpuQuota) -> u64| count(&now).saturating_sub(before.as_ref().map_or(0, count));
-    since(|quota| quota.throttled_periods) as f64 / since(|quota| quota.periods).max(1) as f64
+    let mut periods = now.periods;
+    let mut throttled_periods = now.throttled_periods;
+    if let Some(Some(at_start)) = QUOTA_AT_START.get() {
+        periods = periods.saturating_sub(at_start.periods);
+        throttled_periods = throttled_periods.saturating_sub(at_start.throttled_periods);
+    }
+    throttled_periods as f64 / periods.max(1) as f64
 }
 
 /// Resident memory of this process, in bytes; 0 if the system doesn't report it.
@@ -152,13 +99,13 @@ pub(crate) struct MachineLoad {
 }
 
 impl MachineLoad {
-    /// Whether there was hardly any time left, and others took most of it.
+    /// Whether the processors were almost always busy, mostly with other programs.
     pub(crate) fn is_overloaded_by_others(self) -> bool {
         self.busy_share >= 0.9 && self.others_share >= 0.5
     }
 
-    /// Whether there was little time left, and the bench took most of it. The share includes the
-    /// idle start and end.
+    /// Whether the processors were busy most of the time, mostly with the bench. The threshold is
+    /// lower, because the share includes the bench's idle start and end.
     pub(crate) fn is_overloaded_by_us(self) -> bool {
         self.busy_share >= 0.8 && self.busy_share - self.others_share > 0.5
     }
@@ -168,7 +115,7 @@ impl MachineLoad {
 pub(crate) struct LoadMeter {
     machine: s3mq_system::CpuMeter,
     started_ns: u64,
-    own_seconds: f64,
+    cpu_seconds_at_start: f64,
 }
 
 impl LoadMeter {
@@ -176,7 +123,7 @@ impl LoadMeter {
         Self {
             machine: s3mq_system::CpuMeter::start(),
             started_ns: monotonic_ns(),
-            own_seconds: cpu_seconds(),
+            cpu_seconds_at_start: cpu_seconds(),
         }
     }
 
@@ -185,16 +132,21 @@ impl LoadMeter {
     pub(crate) fn stop(self, children_seconds: f64) -> Option<MachineLoad> {
         let seconds = monotonic_ns().saturating_sub(self.started_ns) as f64 / 1e9;
         let (processors, busy_share) = self.machine.stop();
-        let own_share =
-            (cpu_seconds() - self.own_seconds + children_seconds) / seconds / processors as f64;
-        (seconds >= 0.5 && busy_share > 0.0 && processors > 0).then(|| MachineLoad {
+        let own_seconds = cpu_seconds() - self.cpu_seconds_at_start + children_seconds;
+        let is_measured = seconds >= 0.5 && busy_share > 0.0 && processors > 0;
+        if !is_measured {
+            return None;
+        }
+
+        let own_share = own_seconds / seconds / processors as f64;
+        Some(MachineLoad {
             busy_share,
             others_share: (busy_share - own_share).max(0.0),
         })
     }
 }
 
-/// For amounts of memory, where 0 stands for unknown: files have `null` instead.
+/// Serializes an unknown amount of memory, which is 0 in Rust, as `null`.
 mod zero_as_null {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -242,26 +194,6 @@ impl Machine {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn recent_pauses_add_up_and_one_that_just_ended_counts() {
-        const MS: u64 = 1_000_000;
-        let mut pauses = Pauses::NONE;
-        [0, 5_100, 5_200, 20_000, 20_100, 21_200, 22_300]
-            .into_iter()
-            .for_each(|ms| pauses.sample(ms * MS));
-        assert_eq!(pauses.longest_ns, 14_700 * MS);
-        let within = |now_ms, ms| {
-            pauses
-                .within(now_ms * MS, Duration::from_millis(ms))
-                .as_millis()
-        };
-        assert_eq!(
-            (within(22_350, 2_000), within(22_350, 3_000)),
-            (2_000, 16_700)
-        );
-        assert_eq!(within(26_400, 1_000), 4_000);
-    }
 
     #[test]
     fn a_machine_is_overloaded_by_others_only_if_it_is_full_and_they_took_most() {

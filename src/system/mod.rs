@@ -2,4 +2,6 @@
 
 pub(crate) mod first_process;
 pub mod machine;
+mod pauses;
 pub mod signals;
+mod stop_signals;

@@ -12,18 +12,19 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::stop_signals::StopSignals;
 use crate::exit::{Exit, Failure};
 use crate::output::console::complain;
 
 /// How long a role that has lost its parent may take to end in good order.
 const ORPHAN_GRACE: Duration = Duration::from_secs(3);
 
-/// Signals within this time are one request to stop. `timeout` signals its child, and then the
-/// child's process group.
-const ONE_REQUEST: Duration = Duration::from_millis(500);
+/// Signals within this time count as one request to stop, because the command `timeout` signals
+/// twice: first its child, and then the child's process group.
+const SAME_REQUEST_WINDOW: Duration = Duration::from_millis(500);
 
 /// How long writing the last message may take when the process ends at once.
-const LAST_WORDS: Duration = Duration::from_millis(200);
+const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Returns a token that the first SIGINT or SIGTERM cancels. A later one ends the process at once.
 /// SIGHUP (the terminal was closed) cancels the token too, unless the process was started with
@@ -32,7 +33,7 @@ const LAST_WORDS: Duration = Duration::from_millis(200);
 /// With `exit_on_stdin_eof`, the end of standard input cancels the token too. A bench holds the
 /// other end of its children's standard input, which is closed however the bench ends.
 pub fn watch(exit_on_stdin_eof: bool) -> Result<CancellationToken, Failure> {
-    watch_and_read(exit_on_stdin_eof, None)
+    watch_and_read(exit_on_stdin_eof, std::iter::empty())
 }
 
 /// Like [`watch`], and sends the first lines of standard input to `lines`, one to each.
@@ -40,43 +41,47 @@ pub(crate) fn watch_and_read(
     exit_on_stdin_eof: bool,
     lines: impl IntoIterator<Item = oneshot::Sender<String>>,
 ) -> Result<CancellationToken, Failure> {
+    let lines: Vec<_> = lines.into_iter().collect();
     if let Some(process) = s3mq_seam::process() {
-        return Ok(watch_simulated(process, Vec::from_iter(lines)));
+        return Ok(watch_simulated(process, lines));
     }
-    let cannot =
-        |error: std::io::Error| Failure::runtime(format!("cannot watch for signals: {error}"));
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(cannot)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(cannot)?;
-    let mut hangup = match s3mq_system::hangup_is_ignored() {
-        true => None,
-        false => Some(signal(SignalKind::hangup()).map_err(cannot)?),
-    };
+
+    let signals = StopSignals::listen().map_err(cannot_watch)?;
     // With a handler for SIGXFSZ, writing to a file that may not grow any further (`ulimit -f`) is
     // an error, as with a full disk, and doesn't end the process.
-    let _ignored = signal(SignalKind::from_raw(Signal::XFSZ.as_raw())).map_err(cannot)?;
+    let _ignored = signal(SignalKind::from_raw(Signal::XFSZ.as_raw())).map_err(cannot_watch)?;
+
     let stop = CancellationToken::new();
-    let lines = Vec::from_iter(lines);
     if exit_on_stdin_eof || !lines.is_empty() {
-        watch_stdin(exit_on_stdin_eof.then(|| stop.clone()), lines).map_err(cannot)?;
+        let stop_at_eof = exit_on_stdin_eof.then(|| stop.clone());
+        // Standard input gets a thread and not a task, because it must be watched even when the
+        // runtime is busy or stuck.
+        std::thread::Builder::new()
+            .name("stdin-watch".to_owned())
+            .spawn(move || watch_stdin(stop_at_eof, lines))
+            .map_err(cannot_watch)?;
     }
-    let token = stop.clone();
-    tokio::spawn(async move {
-        let mut requests = StopRequests::default();
-        loop {
-            let may_hurry = tokio::select! {
-                _ = interrupt.recv() => true,
-                _ = terminate.recv() => true,
-                // The system may send SIGHUP after the parent has ended, so it never ends the
-                // process at once.
-                Some(_) = async { hangup.as_mut()?.recv().await } => false,
-            };
-            if requests.is_repeated(Instant::now()) && may_hurry {
-                exit_now();
-            }
-            stop.cancel();
+    tokio::spawn(handle_signals(signals, stop.clone()));
+    Ok(stop)
+}
+
+fn cannot_watch(error: std::io::Error) -> Failure {
+    Failure::runtime(format!("cannot watch for signals: {error}"))
+}
+
+/// Cancels `stop` at the first request to stop, and ends the process at the second.
+async fn handle_signals(mut signals: StopSignals, stop: CancellationToken) {
+    let mut requests = StopRequests::default();
+    loop {
+        let received = signals.recv().await;
+        let is_repeated = requests.is_repeated(Instant::now());
+        // SIGHUP never ends the process at once, because the system may send it after the parent
+        // has ended.
+        if is_repeated && received != Signal::HUP {
+            exit_now();
         }
-    });
-    Ok(token)
+        stop.cancel();
+    }
 }
 
 /// Watches only for SIGTERM. A simulated process is killed when its parent ends, so it can't become
@@ -88,12 +93,13 @@ fn watch_simulated(
     let stop = CancellationToken::new();
     let token = stop.clone();
     tokio::spawn(async move {
-        let read = async {
+        let forward_lines = async {
             for sender in lines {
                 let _ = sender.send(process.read_line().await);
             }
         };
-        tokio::join!(read, process.terminated().map(|()| stop.cancel()));
+        let stop_on_sigterm = process.terminated().map(|()| stop.cancel());
+        tokio::join!(forward_lines, stop_on_sigterm);
     });
     token
 }
@@ -106,56 +112,58 @@ struct StopRequests {
 impl StopRequests {
     /// Notes a signal, and returns whether it asks a second time.
     fn is_repeated(&mut self, now: Instant) -> bool {
-        now - *self.first.get_or_insert(now) > ONE_REQUEST
+        let first = *self.first.get_or_insert(now);
+        now - first > SAME_REQUEST_WINDOW
     }
 }
 
 /// The maximum length of a line, in bytes. The process that writes a checkpoint gets log entries in
 /// one line.
-const MAX_LINE: u64 = 64 << 20;
+const MAX_LINE_BYTES: u64 = 64 << 20;
 
-/// Reads standard input to its end, and then cancels `stop`.
-fn watch_stdin(
-    stop: Option<CancellationToken>,
-    lines: Vec<oneshot::Sender<String>>,
-) -> std::io::Result<()> {
-    // A thread, not a task: it must work when the runtime is busy or stuck.
-    std::thread::Builder::new()
-        .name("stdin-watch".to_owned())
-        .spawn(move || {
-            // A stopped process (SIGSTOP) can't notice the end of standard input.
-            if stop.is_some()
-                && let Err(error) = s3mq_system::continue_when_parent_ends()
-            {
-                tracing::debug!("stays stopped if it is stopped when its parent ends: {error}");
-            }
-            let mut stdin = std::io::stdin().lock();
-            for sender in lines {
-                let mut line = String::new();
-                // A line that isn't valid UTF-8 stays empty.
-                let _ = stdin.by_ref().take(MAX_LINE).read_line(&mut line);
-                let _ = sender.send(line);
-            }
-            let mut bytes = [0; 64];
-            while stdin.read(&mut bytes).is_ok_and(|read| read > 0) {}
-            let Some(stop) = stop else { return };
-            stop.cancel();
-            std::thread::sleep(ORPHAN_GRACE);
-            exit_now();
-        })?;
-    Ok(())
+/// Sends the first lines of standard input to `lines`, and discards the rest. With `stop_at_eof`,
+/// the end of the input cancels that token, and ends the process after [`ORPHAN_GRACE`].
+fn watch_stdin(stop_at_eof: Option<CancellationToken>, lines: Vec<oneshot::Sender<String>>) {
+    // The process asks to be continued when its parent ends, because a stopped process (SIGSTOP)
+    // can't notice the end of standard input.
+    if stop_at_eof.is_some()
+        && let Err(error) = s3mq_system::continue_when_parent_ends()
+    {
+        tracing::debug!("stays stopped if it is stopped when its parent ends: {error}");
+    }
+
+    let mut stdin = std::io::stdin().lock();
+    for sender in lines {
+        let mut line = String::new();
+        // A line that isn't valid UTF-8 stays empty.
+        let _ = stdin.by_ref().take(MAX_LINE_BYTES).read_line(&mut line);
+        let _ = sender.send(line);
+    }
+
+    let mut discarded = [0; 64];
+    while let Ok(count) = stdin.read(&mut discarded) {
+        if count == 0 {
+            break;
+        }
+    }
+
+    if let Some(stop) = stop_at_eof {
+        stop.cancel();
+        std::thread::sleep(ORPHAN_GRACE);
+        exit_now();
+    }
 }
 
 /// Ends the process at once. Only a second signal leads here, or the end of standard input if the
 /// process doesn't end in time after it.
 fn exit_now() -> ! {
     // The message is written by another thread, since writing to standard error may block.
-    let (said, heard) = mpsc::channel();
+    let (written_sender, written) = mpsc::channel();
     std::thread::spawn(move || {
         complain("interrupted a second time, and ended at once");
-        let _ = said.send(());
+        let _ = written_sender.send(());
     });
-    let _ = heard.recv_timeout(LAST_WORDS);
+    let _ = written.recv_timeout(LAST_MESSAGE_TIMEOUT);
     std::process::exit(i32::from(Exit::Interrupted.code()))
 }
 
