@@ -1,14 +1,11 @@
-//! When messages are due, and which of them a producer sends.
-
-use std::fmt;
-use std::str::FromStr;
+//! When a producer's messages are due.
 
 use clap::ValueEnum;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::keys::{Keys, producer_of};
 use super::poisson::Poisson;
+use super::share::Share;
 use super::spread::Spread;
 use crate::model::units::Rate;
 
@@ -25,114 +22,6 @@ pub enum Arrival {
     Poisson,
     /// All of a second's messages at once
     Burst,
-}
-
-/// A producer's share of a schedule: every `of`-th message, starting with the `number`-th, or all
-/// messages of some of the keys. The shares of `of` producers together are the schedule of a single
-/// one.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Share {
-    number: u64,
-    of: u64,
-    /// The keys, if they decide which producer sends a message.
-    keys: Option<Keys>,
-}
-
-impl Share {
-    /// The whole schedule.
-    pub const WHOLE: Self = Self {
-        number: 1,
-        of: 1,
-        keys: None,
-    };
-    /// The largest number of producers of one schedule; more are unlikely.
-    const MAX: u64 = 10_000;
-
-    /// The share of producer `number` of `of`, counted from 1.
-    pub(crate) fn new(number: u16, of: u16) -> Self {
-        Self {
-            number: number.into(),
-            of: of.into(),
-            keys: None,
-        }
-    }
-
-    /// The same share, but with the schedule divided by key: all messages of a key are sent by one
-    /// producer.
-    pub fn by_key(self, keys: Keys) -> Self {
-        // A single producer sends the messages of all keys anyway.
-        Self {
-            keys: (self.of > 1).then_some(keys),
-            ..self
-        }
-    }
-
-    /// The number of messages in this share, of a schedule with `messages`; `None` if keys decide,
-    /// since all of them would have to be drawn.
-    pub fn messages_of(self, messages: u64) -> Option<u64> {
-        let by_turns = messages / self.of + u64::from(messages % self.of >= self.number);
-        self.keys.is_none().then_some(by_turns)
-    }
-
-    /// Like `messages_of`, but draws all keys if necessary. This takes 5 ns a message, or 25 ns
-    /// with Zipf's distribution.
-    pub(crate) fn count_messages_of(self, messages: u64) -> u64 {
-        let is_own = |number: &u64| self.is_own(*number);
-        self.messages_of(messages)
-            .unwrap_or_else(|| (0..messages).filter(is_own).count() as u64)
-    }
-
-    /// How long before the schedule's start this producer's first commit interval begins, in
-    /// nanoseconds. The offsets of all producers are spread evenly over `interval_ns`, so that few
-    /// commit at the same time.
-    pub(crate) fn commit_offset_ns(self, interval_ns: u64) -> u64 {
-        (u128::from(interval_ns) * u128::from(self.number - 1) / u128::from(self.of)) as u64
-    }
-
-    /// The number of the first message that may be in this share, and the distance to the next such
-    /// message.
-    fn first_and_step(self) -> (u64, u64) {
-        if self.keys.is_some() {
-            (0, 1)
-        } else {
-            (self.number - 1, self.of)
-        }
-    }
-
-    /// Whether a message that [`first_and_step`](Self::first_and_step) leads to is in this share.
-    #[inline]
-    fn is_own(&self, number: u64) -> bool {
-        self.keys
-            .as_ref()
-            .is_none_or(|keys| producer_of(keys.key_at(number), self.of) == self.number - 1)
-    }
-}
-
-impl FromStr for Share {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let numbers = text
-            .split_once('/')
-            .and_then(|(number, of)| number.parse().ok().zip(of.parse().ok()));
-        match numbers {
-            Some((number, of @ 1..=Self::MAX)) if (1..=of).contains(&number) => Ok(Self {
-                number,
-                of,
-                keys: None,
-            }),
-            _ => Err(format!(
-                "must be I/P, I from 1 to P and P at most {}, such as 2/3",
-                Self::MAX
-            )),
-        }
-    }
-}
-
-impl fmt::Display for Share {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.number, self.of)
-    }
 }
 
 /// A message of a schedule.
@@ -174,14 +63,14 @@ impl Arrivals {
         seed: u64,
         share: Share,
     ) -> Self {
-        let (first, step) = share.first_and_step();
+        let first = share.first_candidate();
         let mut arrivals = Self {
             rate,
             messages,
             length_us: rate.due_us(messages),
             arrival,
             share,
-            step,
+            step: share.candidate_step(),
             past: 0,
             next: Due {
                 number: first,
@@ -197,22 +86,27 @@ impl Arrivals {
     /// [Spreads](Spread) the messages over commit intervals that begin `ahead_ns` before the
     /// schedule. Returns whether they are sparse enough to need it.
     pub(crate) fn spread_over(&mut self, interval_ns: u64, ahead_ns: u64) -> bool {
-        let gap_seconds = self.step as f64 / self.rate.per_second();
-        let (gap_seconds, turns) = match self.arrival {
-            Arrival::Uniform => (gap_seconds, self.step),
-            Arrival::Burst => (gap_seconds.floor().max(1.0), 1),
+        let mut gap_seconds = self.step as f64 / self.rate.per_second();
+        let mut producers_in_turn = self.step;
+        match self.arrival {
+            Arrival::Uniform => {}
+            Arrival::Burst => {
+                // Bursts are whole seconds apart, and the producers send them at the same time.
+                gap_seconds = gap_seconds.floor().max(1.0);
+                producers_in_turn = 1;
+            }
             Arrival::Poisson => return false,
-        };
-        let shift = self.next.number as f64 / turns as f64;
-        let [interval_us, ahead_us] = [interval_ns, ahead_ns].map(|ns| (ns / 1_000) as i64);
-        self.spread = Some(Spread {
+        }
+
+        let spread = Spread {
             gap_us: 1e6 * gap_seconds,
-            interval_us,
-            ahead_us,
-            shift,
-        })
-        .filter(|spread| spread.is_needed(turns));
-        self.spread.is_some()
+            interval_us: (interval_ns / 1_000) as i64,
+            ahead_us: (ahead_ns / 1_000) as i64,
+            shift: self.next.number as f64 / producers_in_turn as f64,
+        };
+        let is_needed = spread.is_needed(producers_in_turn);
+        self.spread = is_needed.then_some(spread);
+        is_needed
     }
 
     /// Shortens the schedule to the time that `max` messages take at its rate. Returns its new
@@ -220,7 +114,7 @@ impl Arrivals {
     pub(crate) fn end_after(&mut self, max: u64) -> i64 {
         if max < self.messages {
             self.length_us = self.length_us.min(self.rate.due_us(max));
-            // Random arrivals may have more or fewer messages in that time.
+            // Poisson arrivals end by time alone, since more or fewer than `max` may be due in it.
             if self.arrival != Arrival::Poisson {
                 self.messages = max;
             }
@@ -246,7 +140,7 @@ impl Arrivals {
                 number,
                 us: self.due_us(number),
             };
-            if self.share.is_own(due.number) {
+            if self.share.owns_candidate(due.number) {
                 self.past += 1;
                 return Some(due);
             }
@@ -254,6 +148,7 @@ impl Arrivals {
         None
     }
 
+    /// When message `number` is due. The numbers must ascend from call to call.
     fn due_us(&mut self, number: u64) -> i64 {
         let us = match self.arrival {
             Arrival::Uniform => self.rate.due_us(number),
@@ -271,7 +166,7 @@ impl Arrivals {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::super::keys::KeyDistribution;
+    use super::super::keys::{KeyDistribution, Keys};
     use super::*;
     use proptest::prelude::*;
 
@@ -280,32 +175,12 @@ mod tests {
     }
 
     fn seeded_times(rate: &str, arrival: Arrival, seed: u64, count: usize) -> Vec<i64> {
-        times_of(Share::WHOLE, rate, arrival, seed, count)
-    }
-
-    fn times_of(share: Share, rate: &str, arrival: Arrival, seed: u64, count: usize) -> Vec<i64> {
+        let rate = rate.parse().unwrap();
         let messages = count as u64;
-        let mut arrivals = Arrivals::new(rate.parse().unwrap(), messages, arrival, seed, share);
+        let mut arrivals = Arrivals::new(rate, messages, arrival, seed, Share::WHOLE);
         (0..count)
             .map(|_| arrivals.take_due(i64::MAX).unwrap().us)
             .collect()
-    }
-
-    #[test]
-    fn producers_take_turns_to_commit() {
-        assert_eq!(
-            [1, 2, 3, 4].map(|number| Share::new(number, 4).commit_offset_ns(1_000)),
-            [0, 250, 500, 750]
-        );
-        assert_eq!(
-            (Share {
-                number: 3,
-                of: 3,
-                keys: None
-            })
-            .messages_of(u64::MAX),
-            Some(u64::MAX / 3)
-        );
     }
 
     #[test]
@@ -392,16 +267,6 @@ mod tests {
             together.sort_unstable();
             prop_assert_eq!(together, seeded_times(&rate, arrival, seed, messages as usize));
         }
-    }
-
-    #[test]
-    fn an_out_of_range_share_is_refused() {
-        for text in [
-            "", "1", "0/1", "2/1", "1/0", "-1/2", "1/2/3", "1/10001", "a/b", "1.5/2",
-        ] {
-            assert!(text.parse::<Share>().is_err(), "{text}");
-        }
-        assert_eq!("2/3".parse::<Share>().unwrap().to_string(), "2/3");
     }
 
     #[test]

@@ -62,18 +62,26 @@ impl Keys {
     /// The key of the schedule's message `number`, which counts from 0.
     #[inline]
     pub(crate) fn key_at(&self, number: u64) -> u32 {
-        let drawn = mix(self.seed.wrapping_add(number.wrapping_mul(GOLDEN_GAMMA)));
+        let random_bits = mix(self.seed.wrapping_add(number.wrapping_mul(GOLDEN_GAMMA)));
         match self.distribution {
-            KeyDistribution::Uniform => (((drawn >> 32) * u64::from(self.count)) >> 32) as u32 + 1,
-            KeyDistribution::Zipf => self.zipf.draw(drawn),
+            KeyDistribution::Uniform => {
+                // The upper 32 bits are a fraction of 2^32, which is scaled to the number of keys.
+                let index = ((random_bits >> 32) * u64::from(self.count)) >> 32;
+                index as u32 + 1
+            }
+            KeyDistribution::Zipf => self.zipf.draw(random_bits),
         }
     }
 
-    /// About the mean length of a key, in bytes.
+    /// The mean length of a key in bytes, estimated from the first messages.
     pub(crate) fn mean_bytes(&self) -> f64 {
         const SAMPLES: u32 = 1_000;
-        let digits = (0..SAMPLES).map(|number| self.key_at(number.into()).max(1).ilog10() + 1);
-        f64::from(digits.sum::<u32>()) / f64::from(SAMPLES)
+        let mut digits = 0;
+        for number in 0..SAMPLES {
+            let key = self.key_at(number.into());
+            digits += key.max(1).ilog10() + 1;
+        }
+        f64::from(digits) / f64::from(SAMPLES)
     }
 
     /// Sets the key of the message that was pushed last, as text. Not inlined, as that would slow
@@ -84,10 +92,10 @@ impl Keys {
     }
 }
 
-/// The producer of this key among `of` producers, counted from 0. It is the same in every run.
+/// The producer of this key among `producers`, counted from 0. It is the same in every run.
 #[inline]
-pub(crate) fn producer_of(key: u32, of: u64) -> u64 {
-    mix(u64::from(key)) % of
+pub(crate) fn producer_of(key: u32, producers: u64) -> u64 {
+    mix(u64::from(key)) % producers
 }
 
 /// 2^64 divided by the golden ratio, and odd.
@@ -115,35 +123,35 @@ struct Zipf {
     count: u32,
     /// The range of the integral that is drawn from. The interval of key 1 is cut to its
     /// probability.
-    from: f64,
-    to: f64,
+    min_integral: f64,
+    max_integral: f64,
     /// If x is at most this much less than k, k is accepted without computing a logarithm.
-    accepted: f64,
+    safe_distance: f64,
 }
 
 impl Zipf {
     fn new(count: u32) -> Self {
-        let (from, to) = (1.5f64.ln() - 1.0, (f64::from(count) + 0.5).ln());
         Self {
             count,
-            from,
-            to,
-            accepted: 2.0 - (2.5f64.ln() - 0.5).exp(),
+            min_integral: 1.5f64.ln() - 1.0,
+            max_integral: (f64::from(count) + 0.5).ln(),
+            safe_distance: 2.0 - (2.5f64.ln() - 0.5).exp(),
         }
     }
 
+    /// Turns random bits into a key. After a rejection, the bits are mixed for another try.
     #[inline]
-    fn draw(&self, mut drawn: u64) -> u32 {
+    fn draw(&self, mut random_bits: u64) -> u32 {
         loop {
-            // The 53 bits of a double's significand.
-            let share = (drawn >> 11) as f64 / (1u64 << 53) as f64;
-            let integral = self.to + share * (self.from - self.to);
+            // The share takes 53 bits, as many as a double's significand has.
+            let share = (random_bits >> 11) as f64 / (1u64 << 53) as f64;
+            let integral = self.max_integral + share * (self.min_integral - self.max_integral);
             let x = integral.exp();
             let key = x.round().clamp(1.0, self.count.into());
-            if key - x <= self.accepted || integral >= (key + 0.5).ln() - 1.0 / key {
+            if key - x <= self.safe_distance || integral >= (key + 0.5).ln() - 1.0 / key {
                 return key as u32;
             }
-            drawn = mix(drawn.wrapping_add(GOLDEN_GAMMA));
+            random_bits = mix(random_bits.wrapping_add(GOLDEN_GAMMA));
         }
     }
 }
@@ -158,7 +166,9 @@ mod tests {
     fn counts(count: u32, distribution: KeyDistribution, seed: u64) -> Vec<f64> {
         let keys = Keys::new(count, distribution, seed);
         let mut counts = vec![0.0; count as usize];
-        (0..DRAWN).for_each(|number| counts[keys.key_at(number) as usize - 1] += 1.0);
+        for number in 0..DRAWN {
+            counts[keys.key_at(number) as usize - 1] += 1.0;
+        }
         counts
     }
 

@@ -6,25 +6,27 @@ mod payload;
 mod poisson;
 mod records;
 mod rows;
+mod share;
 mod spread;
 mod stamp;
 
 use super::units::{Rate, Seconds};
 
+pub use arrivals::Arrival;
 pub(crate) use arrivals::Arrivals;
-pub use arrivals::{Arrival, Share};
 pub use keys::{KeyDistribution, Keys, PartitionBy};
 pub(crate) use payload::MAX_COMPRESSION_RATIO;
 pub use payload::{Padding, Payload, STAMP_BYTES};
 pub use records::{PayloadFormat, Records};
 pub(crate) use rows::{RowTable, RowsInfo};
+pub use share::Share;
 pub use stamp::due_us;
 pub(crate) use stamp::{UNSTAMPED_PRODUCER, own_stamp_us};
 
 /// The default limit of a batch, in bytes of messages; only a single message may be larger.
 pub const MAX_BATCH_BYTES: usize = s3mq_queue::Cadence::MAX_BATCH_BYTES;
 
-/// The most messages of a batch.
+/// The largest number of messages in a batch.
 pub(crate) const MAX_BATCH_MESSAGES: usize = s3mq_queue::Cadence::MAX_BATCH_MESSAGES;
 
 /// How many messages are sent, and when.
@@ -53,7 +55,7 @@ pub enum Schedule {
 }
 
 impl Schedule {
-    /// The same schedule with at most `max` messages of all producers together.
+    /// Limits a paced schedule to `max` messages of all producers together. A flood stays as it is.
     pub(crate) fn at_most(mut self, max: u64) -> Self {
         if let Self::Paced { messages, .. } = &mut self {
             *messages = max.min(*messages);

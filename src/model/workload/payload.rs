@@ -30,22 +30,28 @@ pub struct Payload {
     padding_bytes: usize,
     /// The bytes that padding is copied from; random padding starts at a random position.
     pool: Vec<u8>,
+    /// Draws the position in `pool`; `None` if padding always starts at its beginning.
     random: Option<SmallRng>,
-    /// How many bytes at the end of each message are drawn anew, so that they don't compress, and
-    /// what draws them.
-    noise: Option<(usize, SmallRng)>,
+    noise: Option<Noise>,
     /// The second that `stamp` begins with.
     second: i64,
     /// The last stamp that was written.
     stamp: [u8; STAMP_BYTES],
 }
 
+/// The end of each message, which is drawn anew so that it doesn't compress.
+#[derive(Debug)]
+struct Noise {
+    bytes: usize,
+    random: SmallRng,
+}
+
 /// The pool is larger than the window in which compressors usually look for repetitions.
 const RANDOM_POOL_BYTES: usize = 8 << 20;
 
-/// Compressors reach no higher ratio on messages that differ at all.
+/// The highest ratio that may be asked for. Compressors reach no more if messages differ at all.
 pub(crate) const MAX_COMPRESSION_RATIO: f64 = 1000.0;
-/// About what a compressor needs for a message's stamp, and for referring to the repeated part.
+/// The approximate compressed size of a message's stamp and its reference to the repeated part.
 const COMPRESSED_STAMP_BYTES: f64 = 6.0;
 /// Padding with a compression ratio repeats after so many bytes, well within every compressor's
 /// window.
@@ -58,20 +64,8 @@ impl Payload {
         let mut random = SmallRng::seed_from_u64(seed);
         let pool = match padding {
             Padding::Text => (b'a'..=b'z').cycle().take(padding_bytes).collect(),
-            Padding::Random => {
-                const SYMBOLS: &[u8; 64] =
-                    b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-                let pool_bytes = if padding_bytes == 0 {
-                    0
-                } else {
-                    RANDOM_POOL_BYTES + padding_bytes
-                };
-                let mut pool = vec![0; pool_bytes];
-                random.fill_bytes(&mut pool);
-                pool.iter_mut()
-                    .for_each(|byte| *byte = SYMBOLS[usize::from(*byte & 63)]);
-                pool
-            }
+            Padding::Random if padding_bytes == 0 => Vec::new(),
+            Padding::Random => random_symbols(&mut random, RANDOM_POOL_BYTES + padding_bytes),
         };
         Self {
             padding_bytes,
@@ -98,21 +92,23 @@ impl Payload {
             return Self::new(size, padding, seed);
         };
         let plain = Self::new(size, Padding::Text, seed);
-        let noise_bytes =
-            (plain.message_bytes() as f64 / ratio - COMPRESSED_STAMP_BYTES).round() as usize;
+
+        let compressed_bytes = plain.message_bytes() as f64 / ratio;
+        let wanted_noise_bytes = (compressed_bytes - COMPRESSED_STAMP_BYTES).round() as usize;
+        // The noise must not overwrite the space after the stamp.
+        let max_noise_bytes = plain.padding_bytes.saturating_sub(1);
+        let noise = Noise {
+            bytes: wanted_noise_bytes.min(max_noise_bytes),
+            random: SmallRng::seed_from_u64(!seed),
+        };
+
         // The shared part is the same for all producers, whose messages may meet in one file.
         let mut shared = [0; PERIOD_BYTES];
-        fill(&mut SmallRng::seed_from_u64(0), &mut shared);
+        fill_with_noise(&mut SmallRng::seed_from_u64(0), &mut shared);
+        let repeated = shared.into_iter().cycle();
         Self {
-            pool: shared
-                .into_iter()
-                .cycle()
-                .take(plain.padding_bytes)
-                .collect(),
-            noise: Some((
-                noise_bytes.min(plain.padding_bytes.saturating_sub(1)),
-                SmallRng::seed_from_u64(!seed),
-            )),
+            pool: repeated.take(plain.padding_bytes).collect(),
+            noise: Some(noise),
             ..plain
         }
     }
@@ -132,52 +128,77 @@ impl Payload {
 
     /// Appends a message that is due at `due_us` Unix microseconds.
     pub fn write(&mut self, due_us: i64, into: &mut Vec<u8>) {
-        let (second, micros) = (due_us.div_euclid(1_000_000), due_us.rem_euclid(1_000_000));
+        self.write_stamp(due_us, into);
+        if self.padding_bytes > 0 {
+            self.write_padding(into);
+        }
+    }
+
+    /// Appends the due time. The digits of the second are formatted only when it changes.
+    #[inline]
+    fn write_stamp(&mut self, due_us: i64, into: &mut Vec<u8>) {
+        let second = due_us.div_euclid(1_000_000);
+        let micros = due_us.rem_euclid(1_000_000);
         if !(1_000_000_000..10_000_000_000).contains(&second) {
             // Before 2001 and after 2286, Unix seconds don't have ten digits.
             into.extend_from_slice(format!("{second}.{micros:06}").as_bytes());
-        } else {
-            if second != self.second {
-                self.second = second;
-                self.stamp[..10].copy_from_slice(second.to_string().as_bytes());
-            }
-            self.stamp[11..].copy_from_slice(&six_digits(micros as u32));
-            into.extend_from_slice(&self.stamp);
+            return;
         }
-        if self.padding_bytes > 0 {
-            into.push(b' ');
-            let length = self.padding_bytes - 1;
-            let from = match &mut self.random {
-                Some(random) if length > 0 => random.random_range(0..RANDOM_POOL_BYTES),
-                _ => 0,
-            };
-            into.extend_from_slice(&self.pool[from..from + length]);
-            if let Some((bytes, random)) = &mut self.noise {
-                let start = into.len() - *bytes;
-                fill(random, &mut into[start..]);
-            }
+
+        if second != self.second {
+            self.second = second;
+            self.stamp[..10].copy_from_slice(second.to_string().as_bytes());
+        }
+        self.stamp[11..].copy_from_slice(&six_digits(micros as u32));
+        into.extend_from_slice(&self.stamp);
+    }
+
+    /// Appends a space and a slice of the pool, whose end is overwritten with any noise.
+    #[inline]
+    fn write_padding(&mut self, into: &mut Vec<u8>) {
+        into.push(b' ');
+        let length = self.padding_bytes - 1;
+        let start = match &mut self.random {
+            Some(random) if length > 0 => random.random_range(0..RANDOM_POOL_BYTES),
+            _ => 0,
+        };
+        into.extend_from_slice(&self.pool[start..start + length]);
+
+        if let Some(noise) = &mut self.noise {
+            let noise_start = into.len() - noise.bytes;
+            fill_with_noise(&mut noise.random, &mut into[noise_start..]);
         }
     }
 }
 
+/// Draws `count` letters, digits, hyphens and underscores.
+fn random_symbols(random: &mut SmallRng, count: usize) -> Vec<u8> {
+    const SYMBOLS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    let mut symbols = vec![0; count];
+    random.fill_bytes(&mut symbols);
+    for byte in &mut symbols {
+        *byte = SYMBOLS[usize::from(*byte & 63)];
+    }
+    symbols
+}
+
 /// Fills with random bytes, but no line breaks: a message stays one line of `s3mq receive`.
 #[inline(never)]
-fn fill(random: &mut SmallRng, bytes: &mut [u8]) {
+fn fill_with_noise(random: &mut SmallRng, bytes: &mut [u8]) {
     random.fill_bytes(bytes);
-    bytes.iter_mut().for_each(|byte| {
-        *byte = if matches!(*byte, b'\n' | b'\r') {
-            b' '
-        } else {
-            *byte
-        }
-    });
+    for byte in bytes {
+        let is_line_break = matches!(*byte, b'\n' | b'\r');
+        *byte = if is_line_break { b' ' } else { *byte };
+    }
 }
 
 /// The six digits of a number below a million. Splitting it into pairs first gives divisions that
 /// depend less on each other.
 fn six_digits(value: u32) -> [u8; 6] {
-    let (first, rest) = (value / 10_000, value % 10_000);
-    let (second, third) = (rest / 100, rest % 100);
+    let first = value / 10_000;
+    let rest = value % 10_000;
+    let second = rest / 100;
+    let third = rest % 100;
     let digits = [
         first / 10,
         first % 10,

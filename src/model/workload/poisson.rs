@@ -39,9 +39,9 @@ impl Poisson {
         while self.drawn <= number && self.drawn < self.messages {
             // The earliest of n uniform times lies at the share 1 - u^(1/n) of their range. The
             // random number may be 0, which has no logarithm, but 1 minus it never is.
-            let left = (self.messages - self.drawn) as f64;
+            let remaining = (self.messages - self.drawn) as f64;
             let uniform = 1.0 - self.random.random::<f64>();
-            let share = -(uniform.ln() / left).exp_m1();
+            let share = -(uniform.ln() / remaining).exp_m1();
             self.last_us += share * (self.length_us - self.last_us);
             self.drawn += 1;
         }

@@ -28,22 +28,26 @@ impl Records {
     /// # Errors
     /// When the file can't be read, is empty or too large, or has an invalid record.
     pub fn read(path: &Path, format: PayloadFormat, max_bytes: usize) -> io::Result<Self> {
-        Self::parse(
-            input::read(path, format, Self::MAX_FILE_BYTES)?,
-            format,
-            max_bytes,
-        )
+        let content = input::read(path, format, Self::MAX_FILE_BYTES)?;
+        Self::parse(content, format, max_bytes)
     }
 
     fn parse(mut content: Vec<u8>, format: PayloadFormat, max_bytes: usize) -> io::Result<Self> {
-        if format == PayloadFormat::Lines {
-            content = input::as_json_lines(&content)?.unwrap_or(content);
+        if format == PayloadFormat::Lines
+            && let Some(lines) = input::as_json_lines(&content)?
+        {
+            content = lines;
         }
-        let (mut splitter, mut starts, mut end) = (Splitter::new(format, max_bytes), vec![0], 0);
+
+        let mut splitter = Splitter::new(format, max_bytes);
+        let mut starts = vec![0];
+        let mut end = 0;
         let size = content.len();
-        for from in (0..size).step_by(CHUNK_BYTES).chain([size]) {
+        // The last chunk starts at `size`. It is empty, which tells the splitter of the file's end.
+        for chunk_start in (0..size).step_by(CHUNK_BYTES).chain([size]) {
+            let chunk_end = size.min(chunk_start + CHUNK_BYTES);
+            let chunk = content[chunk_start..chunk_end].to_vec();
             // Records move to the front of the same buffer, so that a large file isn't held twice.
-            let chunk = content[from..size.min(from + CHUNK_BYTES)].to_vec();
             splitter.feed(&chunk, |record| {
                 content[end..][..record.len()].copy_from_slice(record);
                 end += record.len();
@@ -52,11 +56,11 @@ impl Records {
             })?;
         }
         content.truncate(end);
+
         if starts.len() == 1 {
-            Err(input::invalid("it is empty"))
-        } else {
-            Ok(Self { content, starts })
+            return Err(input::invalid("it is empty"));
         }
+        Ok(Self { content, starts })
     }
 
     /// The number of records; at least one.
@@ -72,22 +76,30 @@ impl Records {
             .starts
             .iter()
             .position(|&start| start >= SAMPLE_BYTES)?;
-        let file_bytes = |compression| {
-            let mut batch = rows.map_or_else(Batch::default, RowTable::batch);
-            for number in 0..count as u64 {
-                match rows {
-                    Some(table) => batch.try_push(&table.sample(self, number)).ok()?,
-                    None => batch.push(self.message_at(number)),
-                }
+        let compressed_bytes = self.data_file_bytes(count, rows, DataCompression::Zstd)?;
+        let plain_bytes = self.data_file_bytes(count, rows, DataCompression::None)?;
+        Some(compressed_bytes as f64 / plain_bytes as f64)
+    }
+
+    /// The size of a data file with the first `count` records; `None` if they can't be encoded.
+    fn data_file_bytes(
+        &self,
+        count: usize,
+        rows: Option<&RowTable>,
+        compression: DataCompression,
+    ) -> Option<u64> {
+        let mut batch = rows.map_or_else(Batch::default, RowTable::batch);
+        for number in 0..count as u64 {
+            match rows {
+                Some(table) => batch.try_push(&table.sample(self, number)).ok()?,
+                None => batch.push(self.message_at(number)),
             }
-            batch
-                .file_bytes(DataFormat {
-                    encoding: DataEncoding::Plain,
-                    compression,
-                })
-                .ok()
+        }
+        let format = DataFormat {
+            encoding: DataEncoding::Plain,
+            compression,
         };
-        Some(file_bytes(DataCompression::Zstd)? as f64 / file_bytes(DataCompression::None)? as f64)
+        batch.file_bytes(format).ok()
     }
 
     /// The mean size of a record, in bytes.
@@ -100,7 +112,9 @@ impl Records {
     #[inline(never)]
     pub(crate) fn message_at(&self, number: u64) -> &[u8] {
         let index = (number % self.count() as u64) as usize;
-        &self.content[self.starts[index] as usize..self.starts[index + 1] as usize]
+        let start = self.starts[index] as usize;
+        let end = self.starts[index + 1] as usize;
+        &self.content[start..end]
     }
 }
 

@@ -7,12 +7,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::{Value, json};
 
 use super::Records;
-use s3mq_queue::rows::{RowBuilder, RowError, Stats};
+use s3mq_queue::rows::{RowBuilder, RowError, SchemaError, Stats};
 use s3mq_queue::{Batch, DataFormat, Schema};
 
 const DUE_US: &str = "due_us";
 const KEY: &str = "key";
-/// A child gets its role in one variable, which Linux limits to 128 KiB.
+/// The largest schema. A child process gets its role, with the schema, in one environment variable,
+/// which Linux limits to 128 KiB.
 const MAX_SCHEMA_BYTES: usize = 96 << 10;
 
 /// A table whose messages are rows.
@@ -41,35 +42,47 @@ pub(crate) struct RowsInfo {
     pub(crate) statistics_bytes: u64,
 }
 
+/// Why a bench can't use a schema file, or can't make rows of a file of records.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RowTableError {
+    #[error(transparent)]
+    Schema(#[from] SchemaError),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("it has no fields")]
+    NoFields,
+    #[error("the column `{name}` is needed for {purpose}; rename it")]
+    ReservedColumn { name: String, purpose: &'static str },
+    #[error("it is larger than {} KiB; leave columns or comments out", MAX_SCHEMA_BYTES >> 10)]
+    SchemaTooLarge,
+    #[error("record {number} doesn't fit --schema: {error}")]
+    BadRecord { number: usize, error: RowError },
+    #[error("{0}")]
+    Encoding(String),
+}
+
 impl RowTable {
     /// The table with the columns of a user's schema file, and the same columns for due times and
     /// keys as a table of bytes.
-    pub(crate) fn new(schema: &str, has_keys: bool) -> Result<Self, String> {
-        let given =
-            Schema::from_json(schema).and_then(|given| given.check_new_table().map(|()| given));
-        let mut schema = as_value(&given.map_err(|error| error.to_string())?)
-            .map_err(|error| error.to_string())?;
-        let fields = schema["fields"].as_array_mut().ok_or("it has no fields")?;
-        let key = has_keys.then_some((KEY, "string", "--keys"));
-        for (name, kind, purpose) in [(DUE_US, "long", "due times")].into_iter().chain(key) {
-            let mut names = fields.iter().filter_map(|field| field["name"].as_str());
-            if let Some(taken) = names.find(|other| other.eq_ignore_ascii_case(name)) {
-                return Err(format!(
-                    "the column `{taken}` is needed for {purpose}; rename it"
-                ));
-            }
-            fields.push(json!({ "name": name, "type": kind, "nullable": true, "metadata": {} }));
+    pub(crate) fn new(schema: &str, has_keys: bool) -> Result<Self, RowTableError> {
+        let given = Schema::from_json(schema)?;
+        given.check_new_table()?;
+
+        let mut schema = as_value(&given)?;
+        let Some(fields) = schema["fields"].as_array_mut() else {
+            return Err(RowTableError::NoFields);
+        };
+        add_column(fields, DUE_US, "long", "due times")?;
+        if has_keys {
+            add_column(fields, KEY, "string", "--keys")?;
         }
+
         let json = schema.to_string();
         if json.len() > MAX_SCHEMA_BYTES {
-            return Err(format!(
-                "it is larger than {} KiB; leave columns or comments out",
-                MAX_SCHEMA_BYTES >> 10
-            ));
+            return Err(RowTableError::SchemaTooLarge);
         }
-        let schema = Schema::from_json(json).map_err(|error| error.to_string())?;
         Ok(Self {
-            schema,
+            schema: Schema::from_json(json)?,
             key: has_keys.then(|| KEY.to_owned()),
         })
     }
@@ -90,32 +103,41 @@ impl RowTable {
     }
 
     /// Checks that each record can be [pushed](Self::push), and measures the rows.
-    pub(crate) fn check(&self, records: &Records) -> Result<RowsInfo, String> {
+    pub(crate) fn check(&self, records: &Records) -> Result<RowsInfo, RowTableError> {
         const BATCH_BYTES: usize = 1 << 20;
-        let (mut rows, mut statistics, mut bytes) =
-            (RowBuilder::new(&self.schema), Stats::new(&self.schema), 0);
+        let mut rows = RowBuilder::new(&self.schema);
+        let mut statistics = Stats::new(&self.schema);
+        let mut bytes = 0;
         for number in 1..=records.count() {
             rows.set_room(Batch::MAX_BYTES);
-            rows.push_json(&self.sample(records, number as u64 - 1))
-                .map_err(|error| format!("record {number} doesn't fit --schema: {error}"))?;
+            let json = self.sample(records, number as u64 - 1);
+            rows.push_json(&json)
+                .map_err(|error| RowTableError::BadRecord { number, error })?;
             if rows.bytes() > BATCH_BYTES || number == records.count() {
                 bytes += rows.bytes();
                 statistics.add(&rows.finish());
             }
         }
-        let mut first = self.batch();
-        first
-            .try_push(&self.sample(records, 0))
-            .map_err(|error| error.to_string())?;
-        let first_bytes = first.bytes() as u64;
+
         Ok(RowsInfo {
             table: self.clone(),
             mean_bytes: bytes as f64 / records.count() as f64,
-            footer_bytes: first
-                .file_bytes(DataFormat::default())?
-                .saturating_sub(first_bytes),
+            footer_bytes: self.footer_bytes(records)?,
             statistics_bytes: statistics.to_json().len() as u64,
         })
+    }
+
+    /// Estimates the size of a data file without its rows, from a file with only the first record.
+    fn footer_bytes(&self, records: &Records) -> Result<u64, RowTableError> {
+        let mut batch = self.batch();
+        batch
+            .try_push(&self.sample(records, 0))
+            .map_err(|error| RowTableError::Encoding(error.to_string()))?;
+        let row_bytes = batch.bytes() as u64;
+        let file_bytes = batch
+            .file_bytes(DataFormat::default())
+            .map_err(RowTableError::Encoding)?;
+        Ok(file_bytes.saturating_sub(row_bytes))
     }
 
     /// Adds a record's JSON object as a row. It is parsed anew each time, as for a program that
@@ -127,33 +149,46 @@ impl RowTable {
         due_us: i64,
         key: Option<u32>,
     ) -> Result<(), RowError> {
-        batch.try_push(&row(record, due_us, key))
+        batch.try_push(&row_json(record, due_us, key))
     }
 
     /// The JSON of a row much like the one that a bench makes of message `number`.
     pub(super) fn sample(&self, records: &Records, number: u64) -> Vec<u8> {
         const START_US: i64 = 1_800_000_000_000_000;
-        row(
-            records.message_at(number),
-            START_US + 100 * number as i64,
-            self.key.as_ref().map(|_| 1),
-        )
+        let due_us = START_US + 100 * number as i64;
+        let key = if self.key.is_some() { Some(1) } else { None };
+        row_json(records.message_at(number), due_us, key)
     }
 }
 
+/// Adds a nullable column that a bench needs for `purpose`. Fails if the user has taken its name.
+fn add_column(
+    fields: &mut Vec<Value>,
+    name: &str,
+    data_type: &str,
+    purpose: &'static str,
+) -> Result<(), RowTableError> {
+    let mut names = fields.iter().filter_map(|field| field["name"].as_str());
+    if let Some(taken) = names.find(|other| other.eq_ignore_ascii_case(name)) {
+        return Err(RowTableError::ReservedColumn {
+            name: taken.to_owned(),
+            purpose,
+        });
+    }
+    fields.push(json!({ "name": name, "type": data_type, "nullable": true, "metadata": {} }));
+    Ok(())
+}
+
 /// A record's JSON object with the fields that a bench adds.
-fn row(record: &[u8], due_us: i64, key: Option<u32>) -> Vec<u8> {
+fn row_json(record: &[u8], due_us: i64, key: Option<u32>) -> Vec<u8> {
     let Some(fields) = record.trim_ascii_end().strip_suffix(b"}") else {
         // The record isn't a JSON object, and the parser will say so.
         return record.to_vec();
     };
     let mut row = Vec::with_capacity(record.len() + 64);
     row.extend_from_slice(fields);
-    let comma = if fields.trim_ascii_end().ends_with(b"{") {
-        ""
-    } else {
-        ","
-    };
+    let is_empty_object = fields.trim_ascii_end().ends_with(b"{");
+    let comma = if is_empty_object { "" } else { "," };
     // Writing to a `Vec` can't fail.
     let _ = match key {
         None => write!(row, r#"{comma}"{DUE_US}":{due_us}}}"#),
@@ -173,5 +208,6 @@ fn to_json<S: Serializer>(schema: &Schema, serializer: S) -> Result<S::Ok, S::Er
 }
 
 fn from_json<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Schema, D::Error> {
-    Schema::from_json(Value::deserialize(deserializer)?.to_string()).map_err(de::Error::custom)
+    let value = Value::deserialize(deserializer)?;
+    Schema::from_json(value.to_string()).map_err(de::Error::custom)
 }

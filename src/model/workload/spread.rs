@@ -7,14 +7,14 @@
 
 /// With this many messages in an interval, their phase changes no latency by more than 2 % of the
 /// interval.
-const DENSE: f64 = 50.0;
-/// The pacer's own tick blurs a smaller shift.
+const DENSE_MESSAGES: f64 = 50.0;
+/// The smallest shift that is worth making, since the pacer's own tick blurs a smaller one.
 const MIN_SHIFT_US: f64 = 2_000.0;
 /// The multiples of the golden ratio's fraction cover the range from 0 to 1 evenly, however few
 /// they are.
-const GOLDEN: f64 = 0.618_033_988_749_895;
+const GOLDEN_FRACTION: f64 = 0.618_033_988_749_895;
 
-/// Times are microseconds after the start of the schedule.
+/// Moves one producer's due times, which are microseconds after the start of the schedule.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Spread {
     /// The time between two messages or bursts of this producer.
@@ -28,32 +28,43 @@ pub(super) struct Spread {
 }
 
 impl Spread {
-    /// `turns` is the number of producers that take turns. They mostly fill each other's gaps.
-    pub(super) fn is_needed(&self, turns: u64) -> bool {
-        self.gap_us * DENSE / turns.min(5) as f64 > self.interval_us as f64
-            && self.gap_us.min(self.interval_us as f64) > MIN_SHIFT_US
+    /// Whether the messages are sparse enough to need moving. Producers that take turns mostly fill
+    /// each other's gaps, so up to five of them count towards a dense schedule.
+    pub(super) fn is_needed(&self, producers_in_turn: u64) -> bool {
+        let interval_us = self.interval_us as f64;
+        let producers = producers_in_turn.min(5) as f64;
+        let is_sparse = self.gap_us * DENSE_MESSAGES / producers > interval_us;
+        let max_shift_us = self.gap_us.min(interval_us);
+        is_sparse && max_shift_us > MIN_SHIFT_US
     }
 
     /// Moves a due time, unless the schedule begins or ends within its commit interval.
-    pub(super) fn moved(&self, us: i64, schedule_us: i64) -> i64 {
-        let Self {
-            gap_us,
-            interval_us,
-            ahead_us,
-            shift,
-        } = *self;
-        let (interval, into_us) = ((us + ahead_us) / interval_us, (us + ahead_us) % interval_us);
-        if interval == 0 || us - into_us + interval_us > schedule_us {
-            return us;
+    pub(super) fn moved(&self, due_us: i64, schedule_us: i64) -> i64 {
+        let interval_number = (due_us + self.ahead_us) / self.interval_us;
+        let offset_us = (due_us + self.ahead_us) % self.interval_us;
+        let interval_start_us = due_us - offset_us;
+        if interval_number == 0 || interval_start_us + self.interval_us > schedule_us {
+            return due_us;
         }
-        // Due times are rounded down to microseconds.
-        let gaps = |us: i64| ((us as f64 + 0.999) / gap_us).floor();
-        let (before, after) = (
-            gaps(into_us),
-            ((interval_us - 1 - into_us) as f64 / gap_us).floor(),
-        );
-        let phase = (gaps(us).min(interval as f64) * GOLDEN + shift).fract();
-        us - into_us + ((before + phase) / (before + 1.0 + after) * interval_us as f64) as i64
+
+        // The interval is divided into equal slots, one for each of its messages.
+        let remaining_us = self.interval_us - 1 - offset_us;
+        let slots_before = self.whole_gaps_in(offset_us);
+        let slots_after = (remaining_us as f64 / self.gap_us).floor();
+        let slots = slots_before + 1.0 + slots_after;
+
+        // The phase is the message's place in its slot. It advances with each interval, or with
+        // each message if messages are rarer than intervals.
+        let phase_steps = self.whole_gaps_in(due_us).min(interval_number as f64);
+        let phase = (phase_steps * GOLDEN_FRACTION + self.shift).fract();
+        let new_offset_us = (slots_before + phase) / slots * self.interval_us as f64;
+        interval_start_us + new_offset_us as i64
+    }
+
+    /// How many whole gaps fit in a time that ends at a due time. Almost a microsecond is added,
+    /// because due times are rounded down.
+    fn whole_gaps_in(&self, us: i64) -> f64 {
+        ((us as f64 + 0.999) / self.gap_us).floor()
     }
 }
 

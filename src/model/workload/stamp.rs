@@ -9,7 +9,7 @@ pub(crate) const UNSTAMPED_PRODUCER: i32 = -1;
 /// the microseconds exactly.
 #[inline]
 pub fn due_us(message: &[u8]) -> Option<i64> {
-    own_stamp_us(message).or_else(|| foreign(message))
+    own_stamp_us(message).or_else(|| any_stamp_us(message))
 }
 
 /// Parses a stamp as s3mq writes it: ten digits, a point, six digits.
@@ -22,6 +22,8 @@ pub(crate) fn own_stamp_us(message: &[u8]) -> Option<i64> {
     if !matches!(rest, [] | [b' ', ..]) {
         return None;
     }
+
+    // Without the point, the sixteen digits are the microseconds. They are parsed in two halves.
     let [i, j, k, l, m, n] = decimals;
     let high = eight_digits([*a, *b, *c, *d, *e, *f, *g, *h])?;
     let low = eight_digits([*tens, *ones, *i, *j, *k, *l, *m, *n])?;
@@ -32,22 +34,26 @@ pub(crate) fn own_stamp_us(message: &[u8]) -> Option<i64> {
 /// combined in parallel: first into pairs, then into groups of four.
 #[inline]
 fn eight_digits(digits: [u8; 8]) -> Option<u64> {
-    let text = u64::from_be_bytes(digits);
-    // A digit is 0x30 to 0x39: its upper four bits are 3, also after adding 6.
     const HIGH_HALVES: u64 = 0xf0f0_f0f0_f0f0_f0f0;
-    let threes = 0x3030_3030_3030_3030;
-    if text & HIGH_HALVES != threes || (text + 0x0606_0606_0606_0606) & HIGH_HALVES != threes {
+    const ASCII_ZEROS: u64 = 0x3030_3030_3030_3030;
+    const SIXES: u64 = 0x0606_0606_0606_0606;
+
+    // A digit is 0x30 to 0x39: its upper four bits are 3, also after adding 6.
+    let text = u64::from_be_bytes(digits);
+    if text & HIGH_HALVES != ASCII_ZEROS || (text + SIXES) & HIGH_HALVES != ASCII_ZEROS {
         return None;
     }
-    let ones = text - threes;
+
+    let ones = text - ASCII_ZEROS;
     let pairs = (ones & 0x000f_000f_000f_000f) + 10 * ((ones >> 8) & 0x000f_000f_000f_000f);
     let fours = (pairs & 0x0000_00ff_0000_00ff) + 100 * ((pairs >> 16) & 0x0000_00ff_0000_00ff);
     Some((fours & 0xffff) + 10_000 * (fours >> 32))
 }
 
 /// Parses a stamp of any writer, digit by digit.
-fn foreign(message: &[u8]) -> Option<i64> {
+fn any_stamp_us(message: &[u8]) -> Option<i64> {
     let mut value: i64 = 0;
+    // The number of decimals in `value` is `None` until the point has come.
     let mut decimals: Option<u32> = None;
     let mut digits = 0;
     for &byte in message {
@@ -69,7 +75,8 @@ fn foreign(message: &[u8]) -> Option<i64> {
     if digits == 0 {
         return None;
     }
-    value.checked_mul(10_i64.pow(6 - decimals.unwrap_or(0)))
+    let missing_decimals = 6 - decimals.unwrap_or(0);
+    value.checked_mul(10_i64.pow(missing_decimals))
 }
 
 #[cfg(test)]
@@ -116,8 +123,8 @@ mod tests {
             if let Some((index, byte)) = change {
                 text[index] = byte;
             }
-            prop_assert_eq!(due_us(&text), foreign(&text));
-            prop_assert_eq!(due_us(&text[..17]), foreign(&text[..17]));
+            prop_assert_eq!(due_us(&text), any_stamp_us(&text));
+            prop_assert_eq!(due_us(&text[..17]), any_stamp_us(&text[..17]));
         }
 
         #[test]
