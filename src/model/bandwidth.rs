@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Transfers {
     pub(crate) bytes: u64,
-    /// The time in which at least one of them was under way.
+    /// The time in which at least one transfer was under way.
     pub(crate) seconds: f64,
-    /// The time in which more of them at once might have been faster, and the role's window had no
-    /// room.
+    /// The time in which the role's window was full, although more transfers at once might have
+    /// been faster.
     pub(crate) held_back_seconds: f64,
     /// The bytes a second of a single transfer, if that speed is the same however many are under
     /// way.
@@ -44,18 +44,26 @@ impl BandwidthLimit {
     /// The limit, if one of the roles was busy with its transfers for clearly more than `seconds`.
     pub(crate) fn find(direction: Direction, roles: &[Transfers], seconds: f64) -> Option<Self> {
         let busy_seconds = roles.iter().map(|role| role.seconds).fold(0.0, f64::max);
-        let bytes_per_second =
-            roles.iter().map(|role| role.bytes).sum::<u64>() as f64 / busy_seconds;
-        // A role that shares a full line with others gains from more connections too, at their
-        // expense. So the connections are the limit only if all roles say so.
-        let speeds: Option<Vec<_>> = roles.iter().map(|role| role.connection_speed).collect();
-        let slowest = speeds.and_then(|speeds| speeds.into_iter().reduce(f64::min));
-        (busy_seconds > 1.05 * seconds).then_some(Self {
+        let is_too_slow = busy_seconds > 1.05 * seconds;
+        if !is_too_slow {
+            return None;
+        }
+
+        let bytes: u64 = roles.iter().map(|role| role.bytes).sum();
+        Some(Self {
             direction,
-            bytes_per_second,
-            connection_bytes_per_second: slowest,
+            bytes_per_second: bytes as f64 / busy_seconds,
+            connection_bytes_per_second: slowest_connection_speed(roles),
         })
     }
+}
+
+/// The speed of the slowest connection, if all roles report that their connections are the limit.
+/// One report isn't enough: a role that shares a saturated link also gains from more connections,
+/// at the expense of the other roles.
+fn slowest_connection_speed(roles: &[Transfers]) -> Option<f64> {
+    let speeds: Option<Vec<f64>> = roles.iter().map(|role| role.connection_speed).collect();
+    speeds?.into_iter().reduce(f64::min)
 }
 
 /// A limit of s3mq itself that kept a rate from being sustained.
@@ -79,19 +87,19 @@ impl fmt::Display for BandwidthLimit {
             Some(speed) => write!(
                 f,
                 "each upload carried only {}, however many ran at once",
-                speed_in_words(speed)
+                format_speed(speed)
             ),
             None => write!(
                 f,
                 "the {} reached a bandwidth of {}, which is too little for this rate",
                 self.direction,
-                speed_in_words(self.bytes_per_second)
+                format_speed(self.bytes_per_second)
             ),
         }
     }
 }
 
-fn speed_in_words(bytes_per_second: f64) -> String {
+fn format_speed(bytes_per_second: f64) -> String {
     if bytes_per_second < 1e6 {
         format!("{:.0} kB/s", bytes_per_second / 1e3)
     } else {

@@ -22,7 +22,12 @@ pub(crate) struct FleetArgs {
     pub(crate) run: Option<LakePath>,
 
     /// Number of workers to wait for
-    #[arg(long, value_name = "COUNT", requires = "run", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(
+        long,
+        value_name = "COUNT",
+        requires = "run",
+        value_parser = clap::value_parser!(u16).range(1..)
+    )]
     pub(crate) workers: Option<u16>,
 
     /// How long to wait for the workers

@@ -2,8 +2,9 @@
 
 use serde::de::DeserializeOwned;
 
-/// Parses `text` by way of a `Value`, as result files are read. serde compiles a type's
-/// deserializer once for each kind of input, which takes many seconds for a large type.
+/// Parses `text` by way of a `Value`, to reuse the deserializer that reads result files. serde
+/// compiles a deserializer for each kind of input, which takes many seconds for a large type.
 pub(crate) fn parse<T: DeserializeOwned>(text: &[u8]) -> serde_json::Result<T> {
-    serde_json::from_value(serde_json::from_slice(text)?)
+    let value = serde_json::from_slice(text)?;
+    serde_json::from_value(value)
 }

@@ -1,4 +1,5 @@
-//! What kind of store a run measured. Answers go by these facts, and descriptions are only shown.
+//! What kind of store a run measured. The analysis decides by these facts, and never by a store's
+//! description, which is only displayed.
 
 use std::net::IpAddr;
 
@@ -35,27 +36,33 @@ impl StoreKind {
 
     /// The store's name within a sentence. `header` is its `Server` header.
     pub(crate) fn name(self, header: Option<&str>) -> &'static str {
-        // Any other name may be that of a proxy.
-        let mut products = [
-            "MinIO",
-            "Silo",
-            "SeaweedFS",
-            "Ceph",
-            "Garage",
-            "RustFS",
-            "Tigris",
-        ]
-        .into_iter();
         match self {
             Self::Embedded => "the embedded store",
             Self::Aws => "S3",
             Self::Express => "S3 Express",
             Self::R2 => "R2",
-            Self::Other => products
-                .find(|name| header.unwrap_or_default().starts_with(name))
-                .unwrap_or("the store"),
+            Self::Other => header.and_then(known_product).unwrap_or("the store"),
         }
     }
+}
+
+/// The stores that are named after their `Server` header. Any other name in that header may be the
+/// name of a proxy.
+const KNOWN_PRODUCTS: [&str; 7] = [
+    "MinIO",
+    "Silo",
+    "SeaweedFS",
+    "Ceph",
+    "Garage",
+    "RustFS",
+    "Tigris",
+];
+
+/// The known store whose name begins a `Server` header.
+fn known_product(header: &str) -> Option<&'static str> {
+    KNOWN_PRODUCTS
+        .into_iter()
+        .find(|product| header.starts_with(product))
 }
 
 /// What a store is, and what was done to it.
@@ -76,22 +83,16 @@ pub(crate) struct StoreTraits {
 const OWN_PRODUCT: &str = "s3mq";
 
 impl StoreTraits {
-    /// What the address of a store says. `host` is `None` on AWS.
+    /// The traits that follow from a store's address. `host` is `None` on AWS.
     pub(crate) fn at(host: Option<&str>, is_directory_bucket: bool) -> Self {
-        let is_loopback = |host: &str| {
-            host == "localhost"
-                || host
-                    .trim_matches(['[', ']'])
-                    .parse::<IpAddr>()
-                    .is_ok_and(|ip| ip.is_loopback())
+        let kind = match host {
+            _ if is_directory_bucket => StoreKind::Express,
+            None => StoreKind::Aws,
+            Some(host) if host.ends_with(".r2.cloudflarestorage.com") => StoreKind::R2,
+            Some(_) => StoreKind::Other,
         };
         Self {
-            kind: match host {
-                _ if is_directory_bucket => StoreKind::Express,
-                None => StoreKind::Aws,
-                Some(host) if host.ends_with(".r2.cloudflarestorage.com") => StoreKind::R2,
-                Some(_) => StoreKind::Other,
-            },
+            kind,
             is_on_loopback: host.is_some_and(is_loopback),
             ..Self::default()
         }
@@ -101,23 +102,34 @@ impl StoreTraits {
     /// server or proxy a comment such as `(modelled: s3-express; faults injected)`.
     pub(crate) fn with_header(self, header: Option<&str>) -> Self {
         let header = header.unwrap_or_default();
-        let has_note = |name| {
-            header
-                .split(['(', ';', ':', ')'])
-                .skip(1)
-                .any(|note| note.trim() == name)
+        let product = header.split(['/', ' ']).next();
+        let kind = match product {
+            Some(OWN_PRODUCT) => StoreKind::Embedded,
+            Some("AmazonS3") if !self.kind.is_of_aws() => StoreKind::Aws,
+            _ => self.kind,
         };
         Self {
-            kind: match header.split(['/', ' ']).next() {
-                Some(OWN_PRODUCT) => StoreKind::Embedded,
-                Some("AmazonS3") if !self.kind.is_of_aws() => StoreKind::Aws,
-                _ => self.kind,
-            },
-            is_modelled: self.is_modelled || has_note("modelled"),
-            has_faults: self.has_faults || has_note("faults injected"),
+            kind,
+            is_modelled: self.is_modelled || has_note(header, "modelled"),
+            has_faults: self.has_faults || has_note(header, "faults injected"),
             ..self
         }
     }
+}
+
+/// Whether the host of a URL is this machine. A URL has an IPv6 address in brackets.
+fn is_loopback(host: &str) -> bool {
+    if host == "localhost" {
+        return true;
+    }
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    address.is_ok_and(|address| address.is_loopback())
+}
+
+/// Whether the comment of a `Server` header has a note with this name.
+fn has_note(header: &str, name: &str) -> bool {
+    let mut notes = header.split(['(', ';', ':', ')']).skip(1);
+    notes.any(|note| note.trim() == name)
 }
 
 /// The name of the latency model in the `Server` header of s3mq's own server.
@@ -126,24 +138,29 @@ pub(crate) fn model_in_header(header: &str) -> Option<&str> {
     name.split([';', ')']).next()
 }
 
-/// The name of the model in a `Server` header, if that is from a release before the models of S3
-/// were refitted.
+/// The name of the latency model in a `Server` header, if that model has been refitted since the
+/// server's release. Servers before 0.1.7 have other models of S3 under the same names.
 pub(crate) fn refitted_model(header: &str) -> Option<&str> {
     let (patch, _) = header.strip_prefix("s3mq/0.1.")?.split_once(' ')?;
-    let is_earlier = patch.parse::<u32>().is_ok_and(|patch| patch < 7);
-    model_in_header(header)
-        .filter(|name| is_earlier && ["s3-standard", "s3-express"].contains(name))
+    let patch: u32 = patch.parse().ok()?;
+    if patch >= 7 {
+        return None;
+    }
+    model_in_header(header).filter(|name| ["s3-standard", "s3-express"].contains(name))
 }
 
 /// A `Server` header in the form in which runs are compared. The version of s3mq's own server is
 /// left out, since it changes with the build, unless its model has been refitted since.
 pub(crate) fn comparable_header(header: &str) -> String {
-    match header.split_once('/') {
-        _ if refitted_model(header).is_some() => header.to_owned(),
-        Some((OWN_PRODUCT, rest)) => {
-            format!("{OWN_PRODUCT}{}", rest.trim_start_matches(|c| c != ' '))
-        }
-        _ => header.to_owned(),
+    if refitted_model(header).is_some() {
+        return header.to_owned();
+    }
+    let Some((OWN_PRODUCT, version_and_comment)) = header.split_once('/') else {
+        return header.to_owned();
+    };
+    match version_and_comment.split_once(' ') {
+        Some((_, comment)) => format!("{OWN_PRODUCT} {comment}"),
+        None => OWN_PRODUCT.to_owned(),
     }
 }
 

@@ -1,4 +1,5 @@
-//! Values that files hold as the text that a user types.
+//! Serializes a value as the text that a user would type, through `Display` and `FromStr`. This
+//! module is meant for `#[serde(with = ...)]`.
 
 use std::fmt::Display;
 use std::str::FromStr;

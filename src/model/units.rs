@@ -11,26 +11,43 @@ use serde::{Deserialize, Serialize};
 
 const MICROS: u64 = 1_000_000;
 
-/// Units: their spellings in lower case, and their factor to the unit of plain numbers.
-type Units = &'static [(&'static [&'static str], f64)];
+/// A unit that may follow a number.
+struct Unit {
+    /// The unit's spellings, in lower case.
+    names: &'static [&'static str],
+    /// The factor to the unit of plain numbers: 60 for minutes, as plain durations are seconds.
+    factor: f64,
+}
 
-const COUNTS: Units = &[(&["k"], 1e3), (&["m"], 1e6)];
-const DURATIONS: Units = &[
-    (&["ms", "msec"], 1e-3),
-    (&["s", "sec", "secs", "second", "seconds"], 1.0),
-    (&["m", "min", "mins", "minute", "minutes"], 60.0),
-    (&["h", "hr", "hour", "hours"], 3600.0),
-    (&["d", "day", "days"], 86400.0),
-    (&["w", "week", "weeks"], 604800.0),
+impl Unit {
+    const fn new(names: &'static [&'static str], factor: f64) -> Self {
+        Self { names, factor }
+    }
+}
+
+/// A number and the factor of its unit. `1.5 kB` is one term, and `1h30m` has two.
+struct Term {
+    number: f64,
+    factor: f64,
+}
+
+const COUNTS: &[Unit] = &[Unit::new(&["k"], 1e3), Unit::new(&["m"], 1e6)];
+const DURATIONS: &[Unit] = &[
+    Unit::new(&["ms", "msec"], 1e-3),
+    Unit::new(&["s", "sec", "secs", "second", "seconds"], 1.0),
+    Unit::new(&["m", "min", "mins", "minute", "minutes"], 60.0),
+    Unit::new(&["h", "hr", "hour", "hours"], 3600.0),
+    Unit::new(&["d", "day", "days"], 86400.0),
+    Unit::new(&["w", "week", "weeks"], 604800.0),
 ];
-const SIZES: Units = &[
-    (&["b", "bytes"], 1.0),
-    (&["k", "kb"], 1e3),
-    (&["m", "mb"], 1e6),
-    (&["g", "gb"], 1e9),
-    (&["ki", "kib"], 1024.0),
-    (&["mi", "mib"], 1048576.0),
-    (&["gi", "gib"], 1073741824.0),
+const SIZES: &[Unit] = &[
+    Unit::new(&["b", "bytes"], 1.0),
+    Unit::new(&["k", "kb"], 1e3),
+    Unit::new(&["m", "mb"], 1e6),
+    Unit::new(&["g", "gb"], 1e9),
+    Unit::new(&["ki", "kib"], 1024.0),
+    Unit::new(&["mi", "mib"], 1048576.0),
+    Unit::new(&["gi", "gib"], 1073741824.0),
 ];
 
 /// Describes the accepted units in the help of an option, by the name of its value.
@@ -48,34 +65,44 @@ pub(crate) fn unit(value_name: &str) -> Option<&'static str> {
 pub(crate) fn number(text: &str) -> Option<f64> {
     let text = text.trim();
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let is_digits =
-        |group: &str| !group.is_empty() && group.bytes().all(|byte| byte.is_ascii_digit());
-    let is_clear = match whole.split_once(',') {
-        Some((first, rest)) => {
-            let are_thousands = first.len() <= 3
-                && !first.starts_with('0')
-                && whole.split(',').all(is_digits)
-                && rest.split(',').all(|group| group.len() == 3);
-            // `50,100` may be meant as a list, unlike `50,000` and `2,500`.
-            are_thousands && (first.len() == 1 || whole.contains(",0"))
-        }
-        None => !whole.contains('_') || whole.split('_').all(is_digits),
-    };
-    (is_clear && !fraction.contains(',')).then(|| text.replace([',', '_'], "").parse().ok())?
+    if fraction.contains(',') || !has_clear_grouping(whole) {
+        return None;
+    }
+    text.replace([',', '_'], "").parse().ok()
 }
 
-/// The number of a text such as `1.5 kB`, and the factor of its unit.
-fn with_unit(text: &str, units: Units) -> Option<(f64, f64)> {
+/// Whether any commas or underscores before a number's point can only be meant to group digits.
+fn has_clear_grouping(whole: &str) -> bool {
+    let Some((first_group, other_groups)) = whole.split_once(',') else {
+        return !whole.contains('_') || whole.split('_').all(is_digits);
+    };
+    let are_thousands = first_group.len() <= 3
+        && !first_group.starts_with('0')
+        && whole.split(',').all(is_digits)
+        && other_groups.split(',').all(|group| group.len() == 3);
+    // `50,100` may be meant as a list, unlike `50,000` and `2,500`.
+    let may_be_list = first_group.len() != 1 && !whole.contains(",0");
+    are_thousands && !may_be_list
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Parses a number that is followed by one of `units`.
+fn parse_term(text: &str, units: &[Unit]) -> Option<Term> {
     let text = text.trim().to_ascii_lowercase();
     let digits = text.trim_end_matches(char::is_alphabetic);
-    let (_, factor) = units
-        .iter()
-        .find(|(names, _)| names.contains(&&text[digits.len()..]))?;
-    Some((number(digits)?, *factor))
+    let unit_name = &text[digits.len()..];
+    let unit = units.iter().find(|unit| unit.names.contains(&unit_name))?;
+    Some(Term {
+        number: number(digits)?,
+        factor: unit.factor,
+    })
 }
 
 /// Removes the rounding error of a multiplication: 2.01 kB are 2010 bytes.
-fn to_a_millionth(value: f64) -> f64 {
+fn round_to_millionths(value: f64) -> f64 {
     if value.fract() == 0.0 {
         value
     } else {
@@ -84,31 +111,45 @@ fn to_a_millionth(value: f64) -> f64 {
 }
 
 /// Parses a number with or without a unit. The result is in the unit of plain numbers.
-fn parse(text: &str, units: Units) -> Option<f64> {
-    number(text)
-        .or_else(|| with_unit(text, units).map(|(number, factor)| to_a_millionth(number * factor)))
+fn parse_quantity(text: &str, units: &[Unit]) -> Option<f64> {
+    if let Some(plain) = number(text) {
+        return Some(plain);
+    }
+    let term = parse_term(text, units)?;
+    Some(round_to_millionths(term.number * term.factor))
 }
 
 /// Parses plain seconds, or terms with descending units: `90m`, `1h30m`.
-fn duration(text: &str) -> Option<f64> {
-    // On its own, `1M` may be a month.
-    if text.trim().strip_suffix('M').and_then(number).is_some() {
+fn parse_duration(text: &str) -> Option<f64> {
+    // `1M` on its own is refused, because it may be meant as a month.
+    if let Some(digits) = text.trim().strip_suffix('M')
+        && number(digits).is_some()
+    {
         return None;
     }
-    parse(text, DURATIONS).or_else(|| {
-        let (mut seconds, mut larger) = (0.0, f64::INFINITY);
-        let terms = text
-            .trim()
-            .as_bytes()
-            .chunk_by(|a, b| !a.is_ascii_alphabetic() || b.is_ascii_alphabetic());
-        for term in terms {
-            let term = with_unit(str::from_utf8(term).ok()?, DURATIONS);
-            let (number, factor) =
-                term.filter(|(number, factor)| number.is_sign_positive() && *factor < larger)?;
-            (seconds, larger) = (seconds + number * factor, factor);
+    parse_quantity(text, DURATIONS).or_else(|| sum_duration_terms(text))
+}
+
+/// Adds up the seconds of a text such as `1h30m`. Each unit must be smaller than the one before.
+fn sum_duration_terms(text: &str) -> Option<f64> {
+    let text = text.trim();
+    if text.is_empty() {
+        return None;
+    }
+
+    // A term ends with the last letter of its unit.
+    let is_same_term = |a: &u8, b: &u8| !a.is_ascii_alphabetic() || b.is_ascii_alphabetic();
+    let mut seconds = 0.0;
+    let mut previous_factor = f64::INFINITY;
+    for bytes in text.as_bytes().chunk_by(is_same_term) {
+        let term = parse_term(str::from_utf8(bytes).ok()?, DURATIONS)?;
+        if term.number.is_sign_negative() || term.factor >= previous_factor {
+            return None;
         }
-        larger.is_finite().then(|| to_a_millionth(seconds))
-    })
+        seconds += term.number * term.factor;
+        previous_factor = term.factor;
+    }
+    Some(round_to_millionths(seconds))
 }
 
 /// The error for a text that is not `what`.
@@ -126,23 +167,38 @@ pub(crate) fn count<T: TryFrom<u64>>(
     range: impl RangeBounds<u64> + Clone,
 ) -> impl Fn(&str) -> Result<T, String> + Clone {
     move |text| {
-        let count = text.parse().ok().or_else(|| whole(parse(text, COUNTS)?));
-        let count = count.ok_or_else(|| parse_error(text, "a count, such as 3 or 10k"))?;
-        match (range.start_bound(), range.end_bound()) {
-            (Bound::Included(least), _) if count < *least => {
-                Err(format!("must be at least {least}"))
-            }
-            (_, Bound::Included(most)) if count > *most => Err(format!("must be at most {most}")),
-            _ => T::try_from(count)
-                .ok()
-                .filter(|_| range.contains(&count))
-                .ok_or("is too large".to_owned()),
+        let Some(count) = parse_count(text) else {
+            return Err(parse_error(text, "a count, such as 3 or 10k"));
+        };
+        if let Bound::Included(&min) = range.start_bound()
+            && count < min
+        {
+            return Err(format!("must be at least {min}"));
+        }
+        if let Bound::Included(&max) = range.end_bound()
+            && count > max
+        {
+            return Err(format!("must be at most {max}"));
+        }
+        match T::try_from(count) {
+            Ok(value) if range.contains(&count) => Ok(value),
+            _ => Err("is too large".to_owned()),
         }
     }
 }
 
-fn whole(value: f64) -> Option<u64> {
-    ((0.0..2f64.powi(53)).contains(&value) && value.fract() == 0.0).then_some(value as u64)
+fn parse_count(text: &str) -> Option<u64> {
+    // Plain digits are parsed as an integer, because a float can't hold every `u64`.
+    if let Ok(count) = text.parse() {
+        return Some(count);
+    }
+    parse_quantity(text, COUNTS).and_then(to_exact_integer)
+}
+
+/// Converts a whole number that isn't negative. From 2^53 on, a float may have been rounded.
+fn to_exact_integer(value: f64) -> Option<u64> {
+    let is_exact = (0.0..2f64.powi(53)).contains(&value) && value.fract() == 0.0;
+    is_exact.then_some(value as u64)
 }
 
 /// A size in bytes, such as `300`, `300B` or `1KiB`.
@@ -150,8 +206,8 @@ fn whole(value: f64) -> Option<u64> {
 /// # Errors
 /// When the text isn't a size, or not a whole number of bytes.
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
-    parse(text, SIZES)
-        .and_then(whole)
+    parse_quantity(text, SIZES)
+        .and_then(to_exact_integer)
         .ok_or_else(|| parse_error(text, "a number of bytes, such as 300, 300B or 1KiB"))
 }
 
@@ -161,7 +217,10 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
 /// When the text is anything else.
 pub fn parse_ms(text: &str) -> Result<u64, String> {
     const DAY_MS: f64 = 86_400_000.0;
-    let ms = number(text).or_else(|| Some(to_a_millionth(duration(text)? * 1e3)));
+    let ms = match number(text) {
+        Some(ms) => Some(ms),
+        None => parse_duration(text).map(|seconds| round_to_millionths(seconds * 1e3)),
+    };
     match ms {
         Some(ms) if (1.0..=DAY_MS).contains(&ms) && ms.fract() == 0.0 => Ok(ms as u64),
         _ => Err(
@@ -225,9 +284,10 @@ impl FromStr for Rate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        parse(text.strip_suffix("/s").unwrap_or(text), COUNTS)
-            .ok_or_else(|| parse_error(text, "a number of messages, such as 20000 or 20k"))?
-            .try_into()
+        let quantity = text.strip_suffix("/s").unwrap_or(text);
+        let per_second = parse_quantity(quantity, COUNTS)
+            .ok_or_else(|| parse_error(text, "a number of messages, such as 20000 or 20k"))?;
+        Self::try_from(per_second)
     }
 }
 
@@ -256,14 +316,12 @@ impl TryFrom<f64> for Rate {
 
 impl fmt::Display for Rate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (whole, rest) = (
-            self.per_second_micros / MICROS,
-            self.per_second_micros % MICROS,
-        );
-        if rest == 0 {
+        let whole = self.per_second_micros / MICROS;
+        let millionths = self.per_second_micros % MICROS;
+        if millionths == 0 {
             return write!(f, "{whole}");
         }
-        let digits = format!("{rest:06}");
+        let digits = format!("{millionths:06}");
         write!(f, "{whole}.{}", digits.trim_end_matches('0'))
     }
 }
@@ -278,7 +336,7 @@ pub struct Seconds(f64);
 /// # Errors
 /// When the text isn't such a duration.
 pub fn parse_seconds_or_none(text: &str) -> Result<f64, String> {
-    match duration(text) {
+    match parse_duration(text) {
         Some(seconds) if (0.0..=Seconds::MAX.0).contains(&seconds) => Ok(seconds),
         _ => Err("must be a number of seconds, 0 or more".to_owned()),
     }
@@ -308,8 +366,8 @@ impl TryFrom<f64> for Seconds {
     type Error = String;
 
     fn try_from(seconds: f64) -> Result<Self, String> {
-        let is_one = seconds > 0.0 && seconds <= Self::MAX.0;
-        if is_one {
+        let is_in_range = seconds > 0.0 && seconds <= Self::MAX.0;
+        if is_in_range {
             Ok(Self(seconds))
         } else {
             Err("must be above 0 and at most a year".to_owned())
@@ -321,7 +379,7 @@ impl FromStr for Seconds {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match duration(text) {
+        match parse_duration(text) {
             Some(value) => value.try_into(),
             None => Err(parse_error(
                 text,
@@ -342,7 +400,7 @@ pub fn grouped(count: u64) -> String {
     indicatif::HumanCount(count).to_string()
 }
 
-/// An address to listen on.
+/// Parses an address to listen on.
 pub(crate) fn parse_address(text: &str) -> Result<std::net::SocketAddr, &'static str> {
     text.parse()
         .map_err(|_| "give an IP address and a port, such as 127.0.0.1:9100 or [::1]:9100")
