@@ -223,6 +223,15 @@ mod tests {
     }
 
     #[test]
+    fn silo_is_named_by_its_server_header() {
+        let header = Some("Silo");
+        let traits = StoreTraits::default().with_header(header);
+        assert_eq!(traits.kind, Other);
+        assert_eq!(traits.kind.name(header), "Silo");
+        assert_eq!(traits.kind.name(Some("nginx")), "the store");
+    }
+
+    #[test]
     fn only_the_version_of_the_own_server_is_not_compared() {
         assert_eq!(comparable_header("s3mq/0.2.0"), "s3mq");
         assert_eq!(
