@@ -9,23 +9,23 @@ use crate::model::result::StepReport;
 use super::figure::latency;
 use super::floor::{overlapped_us, waiting_us};
 
-/// A mean or a p99 is far above its floor at this multiple of what an idle store takes without
-/// overlapping requests, and by at least this many microseconds.
-const FAR: f64 = 2.0;
+/// A latency is far above its floor if it exceeds that of an idle store both by this factor and by
+/// `MIN_EXCESS_US`. The idle store's requests are counted without any overlap.
+const MIN_EXCESS_FACTOR: f64 = 2.0;
 const MIN_EXCESS_US: f64 = 20_000.0;
 
 /// Whether enough messages and batches were measured to advise from their times.
 pub(super) fn has_enough_samples(step: &StepReport) -> bool {
-    step.consumer
-        .latency
-        .as_ref()
-        .is_some_and(|latency| latency.count >= 50)
-        && step.producer.files >= 5
+    let Some(latency) = &step.consumer.latency else {
+        return false;
+    };
+    latency.count >= 50 && step.producer.files >= 5
 }
 
+/// A cause of a rate's latency.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Blame {
-    /// A `figure` is far above its floor, and `stage` takes longest. In microseconds.
+    /// A `figure` is far above its floor, and `stage` takes longest.
     Stage {
         figure: &'static str,
         floor_us: f64,
@@ -41,58 +41,89 @@ pub(super) enum Blame {
 /// The causes of a rate's latency, with commits every `interval_us`, which is 0 for `auto`. The
 /// commit interval is named as a cause only if `may_shorten` is set.
 pub(super) fn blame(step: &StepReport, interval_us: f64, may_shorten: bool) -> Vec<Blame> {
+    if !has_enough_samples(step) {
+        return Vec::new();
+    }
     let stages = &step.consumer.stages;
-    let sealed = stages.iter().find(|stage| stage.stage == Stage::Sealed);
-    let Some(sealed) = sealed.filter(|_| has_enough_samples(step)) else {
+    let Some(sealed) = stages.iter().find(|stage| stage.stage == Stage::Sealed) else {
         return Vec::new();
     };
     let mean_us: f64 = stages.iter().map(|stage| stage.mean_us).sum();
     let waiting_us = waiting_us(step, interval_us).unwrap_or(0.0);
-    let interval =
-        (may_shorten && waiting_us > mean_us / 2.0).then(|| Blame::Interval(waiting_us / mean_us));
-    let Some((trips_us, whole)) = step.round_trips_us.zip(step.consumer.latency.as_ref()) else {
-        let held = (sealed.mean_us - waiting_us) / mean_us;
-        return (held > 0.5)
-            .then_some(Blame::HeldOpen(held))
-            .into_iter()
-            .chain(interval)
-            .collect();
-    };
-    let above = |figure, us: f64, of_interval_us: f64, of_stage: fn(&StageSummary) -> f64| {
-        let (floor_us, idle_us) = (
-            of_interval_us + overlapped_us(trips_us),
-            of_interval_us + trips_us as f64,
-        );
-        let own_us = |row: &StageSummary| {
-            of_stage(row)
-                - if row.stage == Stage::Sealed {
-                    of_interval_us
-                } else {
-                    0.0
-                }
+
+    let mut causes = Vec::new();
+    if let Some(round_trips_us) = step.round_trips_us
+        && let Some(latency) = &step.consumer.latency
+    {
+        let mean = Statistic {
+            name: "mean",
+            total_us: mean_us,
+            interval_wait_us: waiting_us,
+            of_stage: |stage| stage.mean_us,
         };
+        let p99 = Statistic {
+            name: "p99",
+            total_us: latency.p99_us as f64,
+            interval_wait_us: 0.99 * interval_us,
+            of_stage: |stage| stage.p99_us as f64,
+        };
+        let has_p99 = !latency.unsupported_percentiles.contains(&99);
+        if mean.is_far_above_floor(round_trips_us) {
+            causes.extend(mean.blame_longest_stage(stages, round_trips_us));
+        } else if has_p99 && p99.is_far_above_floor(round_trips_us) {
+            causes.extend(p99.blame_longest_stage(stages, round_trips_us));
+        }
+    } else {
+        // Without round trips there is no floor, but batches that stayed open too long still show.
+        let held_open_share = (sealed.mean_us - waiting_us) / mean_us;
+        if held_open_share > 0.5 {
+            causes.push(Blame::HeldOpen(held_open_share));
+        }
+    }
+
+    if may_shorten && waiting_us > mean_us / 2.0 {
+        causes.push(Blame::Interval(waiting_us / mean_us));
+    }
+    causes
+}
+
+/// The mean or the p99 of a rate's latency.
+struct Statistic {
+    name: &'static str,
+    total_us: f64,
+    /// The part of `total_us` that messages wait for the commit interval to end.
+    interval_wait_us: f64,
+    /// Gives the same statistic of a single stage, in microseconds.
+    of_stage: fn(&StageSummary) -> f64,
+}
+
+impl Statistic {
+    fn is_far_above_floor(&self, round_trips_us: u64) -> bool {
+        let idle_us = self.interval_wait_us + round_trips_us as f64;
+        self.total_us > MIN_EXCESS_FACTOR * idle_us && self.total_us > idle_us + MIN_EXCESS_US
+    }
+
+    /// The time that a stage takes, without the wait for the commit interval.
+    fn stage_us(&self, summary: &StageSummary) -> f64 {
+        let us = (self.of_stage)(summary);
+        if summary.stage == Stage::Sealed {
+            us - self.interval_wait_us
+        } else {
+            us
+        }
+    }
+
+    fn blame_longest_stage(&self, stages: &[StageSummary], round_trips_us: u64) -> Option<Blame> {
         let longest = stages
             .iter()
-            .max_by(|a, b| own_us(a).total_cmp(&own_us(b)))?;
-        (us > FAR * idle_us && us > idle_us + MIN_EXCESS_US).then(|| Blame::Stage {
-            figure,
-            floor_us,
+            .max_by(|a, b| self.stage_us(a).total_cmp(&self.stage_us(b)))?;
+        Some(Blame::Stage {
+            figure: self.name,
+            floor_us: self.interval_wait_us + overlapped_us(round_trips_us),
             stage: longest.stage,
-            stage_us: own_us(longest),
+            stage_us: self.stage_us(longest),
         })
-    };
-    let has_p99 = !whole.unsupported_percentiles.contains(&99);
-    let of_p99 = || {
-        above("p99", whole.p99_us as f64, 0.99 * interval_us, |row| {
-            row.p99_us as f64
-        })
-        .filter(|_| has_p99)
-    };
-    above("mean", mean_us, waiting_us, |row| row.mean_us)
-        .or_else(of_p99)
-        .into_iter()
-        .chain(interval)
-        .collect()
+    }
 }
 
 impl fmt::Display for Blame {
@@ -121,7 +152,8 @@ impl fmt::Display for Blame {
             }
             Self::Interval(share) => write!(
                 f,
-                "{:.0} % of the mean latency is waiting for the next commit; try a shorter --commit-interval",
+                "{:.0} % of the mean latency is waiting for the next commit; try a shorter \
+                 --commit-interval",
                 share * 100.0
             ),
         }
@@ -148,17 +180,20 @@ mod tests {
     use super::*;
     use crate::measure::{Latencies, Waterfall};
 
-    /// What is said of messages with these times in `sealed` and `discovered`, in milliseconds, and
-    /// their number.
-    fn said(interval_ms: f64, messages: &[(i64, i64, u64)]) -> String {
-        let (mut stages, mut whole) = (Waterfall::default(), Latencies::default());
+    /// The causes of a rate's latency, as text. Each entry of `messages` has the milliseconds in
+    /// the stages `sealed` and `discovered`, and the number of messages with those times.
+    fn causes_in_words(interval_ms: f64, messages: &[(i64, i64, u64)]) -> String {
+        let mut stages = Waterfall::default();
+        let mut whole = Latencies::default();
         for &(sealed, discovered, count) in messages {
             stages.record(Stage::Sealed, sealed * 1_000, count);
             stages.record(Stage::Discovered, discovered * 1_000, count);
             whole.record((sealed + discovered) * 1_000, count);
         }
+
         let mut step = crate::analysis::fixtures::nothing_measured();
-        (step.consumer.stages, step.consumer.latency) = (stages.summary(), whole.summary());
+        step.consumer.stages = stages.summary();
+        step.consumer.latency = whole.summary();
         step.round_trips_us = Some(6_000);
         step.producer.files = 10;
         blame(&step, interval_ms * 1e3, true)
@@ -169,31 +204,39 @@ mod tests {
 
     #[test]
     fn the_interval_is_blamed_for_its_own_share_alone() {
-        let healthy = said(100.0, &[(50, 5, 9_000)]);
+        let healthy = causes_in_words(100.0, &[(50, 5, 9_000)]);
         assert!(
             healthy.contains("91 % of the mean latency is waiting for the next")
                 && !healthy.contains("floor"),
             "{healthy}"
         );
-        let outage = said(100.0, &[(50, 5, 6_000), (3_000, 5, 3_000)]);
+        let outage = causes_in_words(100.0, &[(50, 5, 6_000), (3_000, 5, 3_000)]);
         assert!(
             outage.contains("slow or absent store") && !outage.contains("next commit"),
             "{outage}"
         );
-        assert_eq!(said(0.0, &[(6, 2, 9_000)]), "", "`auto` has no interval");
-        assert_eq!(said(100.0, &[(50, 500, 3)]), "", "too few messages");
+        assert_eq!(
+            causes_in_words(0.0, &[(6, 2, 9_000)]),
+            "",
+            "`auto` has no interval"
+        );
+        assert_eq!(
+            causes_in_words(100.0, &[(50, 500, 3)]),
+            "",
+            "too few messages"
+        );
     }
 
     #[test]
     fn the_stage_that_is_far_above_the_floor_is_named() {
-        let slow = said(100.0, &[(50, 120, 9_000)]);
+        let slow = causes_in_words(100.0, &[(50, 120, 9_000)]);
         assert!(
             slow.contains("the mean is")
                 && slow.contains("floor of 53")
                 && slow.contains("`discovered`"),
             "{slow}"
         );
-        let tail = said(100.0, &[(50, 5, 9_000), (50, 400, 300)]);
+        let tail = causes_in_words(100.0, &[(50, 5, 9_000), (50, 400, 300)]);
         assert!(
             tail.contains("the p99 is") && tail.contains("`discovered`"),
             "{tail}"

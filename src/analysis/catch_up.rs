@@ -22,25 +22,30 @@ pub(crate) struct CatchUp {
 impl CatchUp {
     /// `None` if no consumer paused, or it received nothing afterwards.
     pub(crate) fn new(step: &StepReport) -> Option<Self> {
-        let (table, pause) = step
+        let consumer = step
             .consumers
             .iter()
-            .find_map(|one| Some((one.table, one.account.summary.pause?)))?;
-        let producers = step
+            .find(|consumer| consumer.account.summary.pause.is_some())?;
+        let pause = consumer.account.summary.pause?;
+
+        let receive_rate = pause.messages_per_second?;
+        let send_rate: f64 = step
             .producers
             .iter()
-            .filter(|producer| producer.table == table);
-        let sent: f64 = producers
+            .filter(|producer| producer.table == consumer.table)
             .filter_map(|producer| producer.account.summary.achieved_rate)
             .sum();
-        let received = pause.messages_per_second?;
+        let factor = receive_rate / send_rate;
+        if !factor.is_finite() {
+            return None;
+        }
+
+        let catch_up_seconds = pause.messages as f64 / receive_rate;
         let min_seconds = MIN_SECONDS.max(MIN_LATENCIES * pause.usual_latency_us as f64 / 1e6);
-        let is_full_speed = pause.messages as f64 / received >= min_seconds;
         Some(Self {
-            factor: received / sent,
-            is_full_speed,
+            factor,
+            is_full_speed: catch_up_seconds >= min_seconds,
         })
-        .filter(|catch_up| catch_up.factor.is_finite())
     }
 }
 

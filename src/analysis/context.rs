@@ -50,45 +50,41 @@ pub(crate) struct RunContext {
     /// Whether the answer may suggest `--duration auto`: it wasn't given, and no option rules it
     /// out.
     pub(super) may_run_auto: bool,
-    /// How to get these figures in production; `None` for Kafka.
+    /// Example programs with the run's options; `None` for Kafka.
     pub(super) production: Option<Production>,
 }
 
 impl RunContext {
     pub(crate) fn new(info: &RunInfo) -> Self {
         let kind = info.store_traits.kind;
-        let has_its_prices = info.priced_store == Some(kind);
-        let is_elsewhere =
-            has_its_prices && kind.is_of_aws() && info.region.as_deref() != Some(PRICED_REGION);
-        let records = info
-            .payload_file
-            .as_ref()
-            .map(|file| (file.records, file.mean_bytes));
+        let has_own_prices = info.priced_store == Some(kind);
+        let is_in_other_region =
+            has_own_prices && kind.is_of_aws() && info.region.as_deref() != Some(PRICED_REGION);
+        let other_region = if is_in_other_region {
+            info.region.clone()
+        } else {
+            None
+        };
+
         Self {
             objective: info
                 .objective
                 .iter()
-                .filter_map(|one| one.parse().ok())
+                .filter_map(|text| text.parse().ok())
                 .collect(),
             broker_usd: info.broker_usd_per_month,
             kafka: info.kafka.clone(),
             prices: info.prices.name.clone(),
-            is_billed: info.priced_store.is_none() || (has_its_prices && !is_elsewhere),
+            is_billed: info.priced_store.is_none() || (has_own_prices && !is_in_other_region),
             store: info.store_traits,
             region: info.region.clone(),
-            other_region: info.region.clone().filter(|_| is_elsewhere),
+            other_region,
             topic: KafkaTopic::new(info),
             workload: Workload::new(info),
             key_bytes: info.mean_key_bytes(),
             json_bytes: info.rows.as_ref().map(|_| info.mean_message_bytes()),
             compresses: compresses(info),
-            compression_warning: match &info.kafka {
-                Some(kafka) => codec(kafka).and_then(|codec| {
-                    info.message
-                        .compression_warning(&format!("Kafka's compression.type={codec}"), records)
-                }),
-                None => info.message.data_file_warning(records),
-            },
+            compression_warning: compression_warning(info),
             retention_seconds: info.run.retention.retention.map(|kept| kept.as_f64()),
             deployment: Deployment::new(info),
             interval_ms: match info.run.commit.autocommit_duration_ms {
@@ -102,12 +98,12 @@ impl RunContext {
         }
     }
 
-    /// The name of the prices, without their region unless the store has another.
+    /// The name of the prices. It includes their region only if the store is in another region.
     pub(super) fn price_list(&self) -> &str {
-        self.prices
-            .split_once(',')
-            .filter(|_| self.other_region.is_none())
-            .map_or(&self.prices, |(name, _)| name)
+        match self.prices.split_once(',') {
+            Some((name, _region)) if self.other_region.is_none() => name,
+            _ => &self.prices,
+        }
     }
 
     /// The name of what carried the messages, within a sentence.
@@ -127,47 +123,54 @@ impl RunContext {
     /// brokers Kafka has.
     pub(super) fn place(&self, step: &StepReport) -> String {
         let name = self.name(step);
-        match (&self.kafka, &self.region) {
-            (Some(KafkaInfo { brokers: 1, .. }), _) => format!("{name} with one broker"),
-            (Some(KafkaInfo { brokers, .. }), _) => format!("{name} with {brokers} brokers"),
-            _ if self.store.is_on_loopback => format!("{name} over loopback"),
-            (None, Some(region)) => format!("{name} in {region}"),
-            (None, None) => name.to_owned(),
+        if let Some(kafka) = &self.kafka {
+            return match kafka.brokers {
+                1 => format!("{name} with one broker"),
+                brokers => format!("{name} with {brokers} brokers"),
+            };
+        }
+        if self.store.is_on_loopback {
+            return format!("{name} over loopback");
+        }
+        match &self.region {
+            Some(region) => format!("{name} in {region}"),
+            None => name.to_owned(),
         }
     }
 
-    /// The end of a note on storage or cost. It names the average rate if they were calculated for
-    /// that rate.
+    /// The end of a note on storage or cost. It names the average rate if the note's figures were
+    /// calculated for that rate, and is empty otherwise.
     pub(super) fn on_average(&self, step: &StepReport) -> String {
-        let average = self
-            .deployment
-            .average_rate
-            .filter(|&average| average < step.rate);
-        average
-            .map(|average| format!(", at {}/s on average", average.grouped()))
-            .unwrap_or_default()
+        match self.deployment.average_rate {
+            Some(average) if average < step.rate => {
+                format!(", at {}/s on average", average.grouped())
+            }
+            _ => String::new(),
+        }
     }
 
-    /// How to get the figures of a rate in production; nothing if it doesn't meet the objective.
+    /// The example programs for a rate; `None` for Kafka, or if the rate misses the objective.
     pub(super) fn production(&self, step: &StepReport) -> Option<Production> {
-        self.production.clone().filter(|_| self.is_met(step))
+        let programs = self.production.as_ref()?;
+        self.is_met(step).then(|| programs.clone())
     }
 
-    /// Whether the bill is too low for the store whose prices it has: consumers were notified, and
-    /// there they would poll.
+    /// Whether the bill lacks the cost of polling. That is so if the measured store notified the
+    /// consumers, but the prices are those of another store, where consumers would have to poll.
     pub(super) fn bill_lacks_polls(&self, step: &StepReport) -> bool {
-        !self.is_billed
-            && step
-                .consumer
-                .discovery
-                .as_ref()
-                .is_some_and(|found| found.notified > 0)
+        let Some(discovery) = &step.consumer.discovery else {
+            return false;
+        };
+        !self.is_billed && discovery.notified > 0
     }
 
-    /// The value of [`StepReport::polling_usd_per_month`].
+    /// Estimates what the polls that the bill lacks would cost a month, for
+    /// [`StepReport::polling_usd_per_month`].
     pub(crate) fn polling_usd(&self, step: &StepReport) -> Option<f64> {
-        let has_traffic = step.producer.files > 0;
-        (self.bill_lacks_polls(step) && has_traffic).then(|| self.deployment.polling_usd(step))
+        if !self.bill_lacks_polls(step) || step.producer.files == 0 {
+            return None;
+        }
+        Some(self.deployment.polling_usd(step))
     }
 
     pub(crate) fn commit_interval(&self) -> CommitInterval {
@@ -179,14 +182,13 @@ impl RunContext {
         self.deployment.is_group
     }
 
-    /// What `tune` varies: `500 ms`, `500 ms with group commit`.
+    /// Names the commit settings, which `tune` varies: `500 ms`, `500 ms with group commit`.
     pub(crate) fn commits_name(&self) -> String {
-        let group = if self.has_group_commit() {
-            " with group commit"
-        } else {
-            ""
-        };
-        interval_name(self.commit_interval()) + group
+        let mut name = interval_name(self.commit_interval());
+        if self.has_group_commit() {
+            name += " with group commit";
+        }
+        name
     }
 }
 
@@ -196,6 +198,19 @@ pub(super) fn compresses(info: &RunInfo) -> bool {
         Some(kafka) => codec(kafka).is_some(),
         None => info.message.data_compression != DataCompression::None,
     }
+}
+
+/// Returns a warning if the run compresses messages that compress better than real ones.
+fn compression_warning(info: &RunInfo) -> Option<String> {
+    let records = info
+        .payload_file
+        .as_ref()
+        .map(|file| (file.records, file.mean_bytes));
+    let Some(kafka) = &info.kafka else {
+        return info.message.data_file_warning(records);
+    };
+    let setting = format!("Kafka's compression.type={}", codec(kafka)?);
+    info.message.compression_warning(&setting, records)
 }
 
 /// How Kafka's client compresses, if it does.

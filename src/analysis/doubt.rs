@@ -1,6 +1,7 @@
 //! How sure the figures of a rate are, in words.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use super::figure::{Figure, Unit, dollars, latency};
 use super::{Decision, RunContext, decision};
@@ -24,34 +25,42 @@ fn pays_for_requests(step: &StepReport) -> bool {
     step.verdict.outcome == Outcome::Sustained && step.cost.requests_usd_per_month > 0.0
 }
 
-/// Older results have no steady state however long they ran, so only their files count.
+/// Whether a run wrote too few files for a reliable bill, or never reached a steady state.
 fn is_too_short_for_a_bill(step: &StepReport) -> bool {
-    let has_few = step.producer.files < FILES_FOR_A_BILL * step.producers.len() as u64;
+    let has_few_files = step.producer.files < FILES_FOR_A_BILL * step.producers.len() as u64;
+    // Older results, which have no `bill`, record no steady state however long they ran.
     let lacks_steady_state = step.bill.is_some() && !step.has_steady_state();
-    pays_for_requests(step) && (has_few || lacks_steady_state)
+    pays_for_requests(step) && (has_few_files || lacks_steady_state)
 }
 
 /// Whether a stall, a change of the store or random arrivals have moved the bill.
 fn has_uneven_cost(step: &StepReport) -> bool {
     let is_off = |value: f64, expected: f64| (value / expected - 1.0).abs() > STEADY_SHARE;
-    let mut thirds = step.thirds_usd_per_month.into_iter().flatten();
+    let has_uneven_third = step
+        .thirds_usd_per_month
+        .is_some_and(|thirds| thirds.iter().any(|&usd| is_off(usd, step.total_usd())));
     // Random arrivals miss their rate in a run that ends early.
-    let achieved = step.producer.achieved_rate;
-    let is_uneven = thirds.any(|usd| is_off(usd, step.total_usd()))
-        || achieved.is_some_and(|achieved| is_off(achieved, step.rate.per_second()));
-    pays_for_requests(step) && is_uneven
+    let misses_rate = step
+        .producer
+        .achieved_rate
+        .is_some_and(|achieved| is_off(achieved, step.rate.per_second()));
+    pays_for_requests(step) && (has_uneven_third || misses_rate)
 }
 
 /// The lowest and the highest bill of a run's thirds, if their difference is why its bill is rough.
 pub(super) fn uneven_bills(step: &StepReport) -> Option<[f64; 2]> {
+    if !has_uneven_cost(step) || is_too_short_for_a_bill(step) {
+        return None;
+    }
     let mut thirds = step.thirds_usd_per_month?;
     thirds.sort_by(f64::total_cmp);
     let [lowest, _, highest] = thirds;
-    (has_uneven_cost(step) && !is_too_short_for_a_bill(step)).then_some([lowest, highest])
+    Some([lowest, highest])
 }
 
 /// By how many dollars a month the dearest third of an uneven run exceeds its bill; 0 for a steady
-/// run. A store that stalls gets fewer requests, so that third is the one to hold against a limit.
+/// run. A limit is checked against that third, because a store that stalls gets fewer requests and
+/// so seems cheaper.
 pub(super) fn uneven_excess_usd(step: &StepReport) -> f64 {
     match step.thirds_usd_per_month {
         Some(thirds) if has_uneven_cost(step) => {
@@ -62,8 +71,8 @@ pub(super) fn uneven_excess_usd(step: &StepReport) -> f64 {
     }
 }
 
-/// Whether the bill of a longer run may be on the other side of `usd`. A run's start and end can
-/// double a rough bill, and polling can raise any.
+/// Whether the real cost may be on the other side of `usd` than the measured bill. A run's start
+/// and end can double a rough bill, and polling can raise any bill.
 pub(super) fn cost_may_cross(step: &StepReport, usd: f64) -> bool {
     let measured = step.total_usd();
     let highest = (2.0 * measured).max(measured + uneven_excess_usd(step));
@@ -76,18 +85,25 @@ pub(crate) fn cost_mark(step: &StepReport) -> &'static str {
     if has_rough_cost(step) { "~" } else { "" }
 }
 
-/// `~` if a percentile of the latency is in doubt: it has no upper bound, too few messages lie beyond
-/// it, or an interruption has cut off the slowest messages.
+/// Whether too few messages lie beyond a percentile to rely on it.
+fn has_too_few_messages(step: &StepReport, percentile: f64) -> bool {
+    let Some(latency) = &step.consumer.latency else {
+        return false;
+    };
+    latency
+        .unsupported_percentiles
+        .iter()
+        .any(|&unsupported| f64::from(unsupported) == percentile)
+}
+
+/// `~` if a percentile of the latency is in doubt: it has no upper bound, too few messages lie
+/// beyond it, or an interruption has cut off the slowest messages.
 pub(crate) fn latency_mark(step: &StepReport, percentile: f64) -> &'static str {
     let is_unbounded = step
         .bounds(percentile)
         .is_some_and(|bounds| bounds.high_us.is_none());
-    let has_few = step.consumer.latency.as_ref().is_some_and(|latency| {
-        let mut unsupported = latency.unsupported_percentiles.iter();
-        unsupported.any(|one| f64::from(*one) == percentile)
-    });
     let is_cut_off = step.producer.interrupted && step.consumer.received < step.to_receive();
-    if is_unbounded || has_few || is_cut_off {
+    if is_unbounded || has_too_few_messages(step, percentile) || is_cut_off {
         "~"
     } else {
         ""
@@ -115,121 +131,174 @@ pub(super) fn marked_cost(step: &StepReport) -> String {
     format!("{}{}", cost_mark(step), dollars(step.total_usd()))
 }
 
-/// What a run is too short for.
+/// The questions that a run was too short to answer.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Doubt {
-    /// The highest percentile that has no upper bound, and the length of a run that would give one,
-    /// in seconds.
-    rough: Option<(f64, Option<u64>)>,
-    /// A percentile whose limit lies within its interval, with the bounds in microseconds.
-    close: Option<(f64, u64, u64)>,
-    has_rough_cost: bool,
+    rough_percentile: Option<RoughPercentile>,
+    undecided_percentile: Option<UndecidedPercentile>,
+    is_too_short_for_a_bill: bool,
+    /// Whether the run was too short to show if the backlog grows.
     is_tentative: bool,
+    /// Whether `--duration auto` is possible, and could decide the rate.
     may_run_auto: bool,
 }
 
+/// A percentile that has no upper bound, or too few messages beyond it.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct RoughPercentile {
+    percentile: f64,
+    /// The length of a run that would give an upper bound, if that length is known.
+    suggested_seconds: Option<u64>,
+}
+
+/// A percentile whose limit lies within its confidence interval.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct UndecidedPercentile {
+    percentile: f64,
+    low_us: u64,
+    high_us: u64,
+}
+
 impl RunContext {
-    /// What the run of a rate leaves open; `None` if nothing.
+    /// What the run of a rate leaves open; `None` if the run was long enough.
     pub(super) fn doubt(&self, step: &StepReport) -> Option<Doubt> {
-        let asked = self
+        let doubt = Doubt {
+            rough_percentile: self.rough_percentile(step),
+            undecided_percentile: self.undecided_percentile(step),
+            is_too_short_for_a_bill: is_too_short_for_a_bill(step),
+            is_tentative: step.tentative,
+            may_run_auto: self.may_run_auto && self.can_be_decided(step, MAX_UNTIL_DECIDED),
+        };
+        if doubt.open_questions().is_empty() {
+            return None;
+        }
+        Some(doubt)
+    }
+
+    /// The highest rough percentile among p99 and the percentiles of the objective.
+    fn rough_percentile(&self, step: &StepReport) -> Option<RoughPercentile> {
+        let highest_unbounded = self
             .percentiles(step)
             .into_iter()
             .chain([99.0])
-            .filter_map(|percentile| step.bounds(percentile));
-        let unbounded = asked
+            .filter_map(|percentile| step.bounds(percentile))
             .filter(|bounds| bounds.high_us.is_none())
             .max_by(|a, b| a.percentile.total_cmp(&b.percentile));
-        let rough = unbounded.map(
-            |Bounds {
-                 percentile,
-                 needs_seconds,
-                 ..
-             }| {
-                // The default warm-up is a tenth of the run, and at most 30 s.
-                let seconds = (needs_seconds
-                    + self.warmup_seconds.max((needs_seconds / 9.0).min(30.0)))
-                    as u64
-                    + 1;
-                (
-                    *percentile,
-                    Some(seconds.next_multiple_of(if seconds > 120 { 60 } else { 10 })),
-                )
-            },
-        );
-        let has_few = step
-            .consumer
-            .latency
-            .as_ref()
-            .is_some_and(|all| all.unsupported_percentiles.contains(&99));
-        let rough = rough
-            .or((has_few && step.verdict.outcome != Outcome::Collapsed).then_some((99.0, None)));
-        let is_open = decision(&self.objective, step) == Decision::Undecided;
-        let close = self
-            .objective
-            .iter()
-            .filter(|one| is_open && one.is_undecided(step))
-            .find_map(|one| {
-                let bounds = step.bounds(one.bounded_percentile()?)?;
-                Some((bounds.percentile, bounds.low_us, bounds.high_us?))
+        if let Some(bounds) = highest_unbounded {
+            return Some(RoughPercentile {
+                percentile: bounds.percentile,
+                suggested_seconds: Some(self.duration_to_measure(bounds.needs_seconds)),
             });
-        let may_run_auto = self.may_run_auto && self.can_be_decided(step, MAX_UNTIL_DECIDED);
-        let has_rough_cost = is_too_short_for_a_bill(step);
-        (rough.is_some() || close.is_some() || has_rough_cost || step.tentative).then_some(Doubt {
-            rough,
-            close,
-            has_rough_cost,
-            is_tentative: step.tentative,
-            may_run_auto,
-        })
+        }
+
+        if has_too_few_messages(step, 99.0) && step.verdict.outcome != Outcome::Collapsed {
+            return Some(RoughPercentile {
+                percentile: 99.0,
+                suggested_seconds: None,
+            });
+        }
+        None
+    }
+
+    /// A round `--duration`, in seconds, that leaves `measured_seconds` after the warm-up.
+    fn duration_to_measure(&self, measured_seconds: f64) -> u64 {
+        // The default warm-up is a tenth of the run, and at most 30 s.
+        let default_warmup = (measured_seconds / 9.0).min(30.0);
+        let warmup = self.warmup_seconds.max(default_warmup);
+        let seconds = (measured_seconds + warmup) as u64 + 1;
+        if seconds > 120 {
+            seconds.next_multiple_of(60)
+        } else {
+            seconds.next_multiple_of(10)
+        }
+    }
+
+    /// The first percentile that leaves the rate undecided although both of its bounds are known.
+    fn undecided_percentile(&self, step: &StepReport) -> Option<UndecidedPercentile> {
+        if decision(&self.objective, step) != Decision::Undecided {
+            return None;
+        }
+        for assertion in &self.objective {
+            if assertion.is_undecided(step)
+                && let Some(percentile) = assertion.bounded_percentile()
+                && let Some(bounds) = step.bounds(percentile)
+                && let Some(high_us) = bounds.high_us
+            {
+                return Some(UndecidedPercentile {
+                    percentile: bounds.percentile,
+                    low_us: bounds.low_us,
+                    high_us,
+                });
+            }
+        }
+        None
+    }
+}
+
+impl Doubt {
+    /// A clause for each open question. Each clause continues "the run is too short".
+    fn open_questions(&self) -> Vec<String> {
+        let mut clauses = Vec::new();
+        if let Some(undecided) = self.undecided_percentile {
+            clauses.push(format!(
+                "to place p{} ({}) against its limit",
+                undecided.percentile,
+                range(undecided.low_us, undecided.high_us)
+            ));
+        }
+
+        let mut rough_figures = Vec::new();
+        if let Some(rough) = self.rough_percentile {
+            rough_figures.push(format!("p{}", rough.percentile));
+        }
+        if self.is_too_short_for_a_bill {
+            rough_figures.push("the cost".to_owned());
+        }
+        if !rough_figures.is_empty() {
+            clauses.push(format!("to be sure of {} (~)", rough_figures.join(" and ")));
+        }
+
+        if self.is_tentative {
+            clauses.push("to show whether the backlog grows".to_owned());
+        }
+        clauses
+    }
+
+    /// The duration to suggest. There is none while a percentile is undecided, because nobody knows
+    /// how long it takes to decide it.
+    fn suggested_seconds(&self) -> Option<u64> {
+        if self.undecided_percentile.is_some() {
+            return None;
+        }
+        self.rough_percentile?.suggested_seconds
     }
 }
 
 /// The text continues "the run is too short", and ends with advice.
 impl fmt::Display for Doubt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let open = [
-            self.close.map(|(percentile, low, high)| {
-                format!(
-                    "to place p{percentile} ({}) against its limit",
-                    range(low, high)
-                )
-            }),
-            match (self.rough, self.has_rough_cost) {
-                (Some((percentile, _)), true) => {
-                    Some(format!("to be sure of p{percentile} and the cost (~)"))
-                }
-                (Some((percentile, _)), false) => Some(format!("to be sure of p{percentile} (~)")),
-                (None, is_rough) => is_rough.then(|| "to be sure of the cost (~)".to_owned()),
-            },
-            self.is_tentative
-                .then(|| "to show whether the backlog grows".to_owned()),
-        ];
-        let advice = match self
-            .rough
-            .and_then(|(_, seconds)| seconds)
-            .filter(|_| self.close.is_none())
-        {
-            Some(seconds @ ..=120) => format!("; try --duration {seconds}s"),
-            Some(seconds) => format!("; try --duration {}m", seconds / 60),
-            None if self.has_rough_cost => "; raise --duration".to_owned(),
-            None if self.may_run_auto => "; a bench with --duration auto can tell".to_owned(),
-            None => String::new(),
-        };
-        write!(
-            f,
-            "{}{advice}",
-            Vec::from_iter(open.into_iter().flatten()).join(" or ")
-        )
+        f.write_str(&self.open_questions().join(" or "))?;
+        match self.suggested_seconds() {
+            Some(seconds) if seconds <= 120 => write!(f, "; try --duration {seconds}s"),
+            Some(seconds) => write!(f, "; try --duration {}m", seconds / 60),
+            None if self.is_too_short_for_a_bill => f.write_str("; raise --duration"),
+            None if self.may_run_auto => f.write_str("; a bench with --duration auto can tell"),
+            None => Ok(()),
+        }
     }
 }
 
-/// Two latencies in microseconds: `231-282 ms`, `950 ms-1.20 s`.
+/// A range of latencies as text: `231-282 ms`, `950 ms-1.20 s`.
 pub(super) fn range(low_us: u64, high_us: u64) -> String {
-    let [low, high] = [low_us, high_us].map(|us| latency(us as f64 / 1e6));
-    match low.split_once(' ').zip(high.split_once(' ')) {
-        Some(((number, unit), (_, same))) if unit == same => format!("{number}-{high}"),
-        _ => format!("{low}-{high}"),
+    let low = latency(low_us as f64 / 1e6);
+    let high = latency(high_us as f64 / 1e6);
+    if let Some((low_number, low_unit)) = low.split_once(' ')
+        && let Some((_, high_unit)) = high.split_once(' ')
+        && low_unit == high_unit
+    {
+        return format!("{low_number}-{high}");
     }
+    format!("{low}-{high}")
 }
 
 /// A confidence interval, as far as it is known.
@@ -251,20 +320,31 @@ pub(crate) fn interval_in_words(bounds: &Bounds) -> String {
 }
 
 /// Whether two runs' confidence intervals of a percentile overlap, so that their difference may be
-/// chance. A missing upper end is estimated by mirroring the lower end at the measured value.
-/// Otherwise a short run would overlap every slower run.
+/// chance.
 pub(super) fn intervals_overlap(a: &StepReport, b: &StepReport, percentile: f64) -> bool {
-    let ends = |step: &StepReport| {
-        let (bounds, seconds) = (
-            step.bounds(percentile)?,
-            Figure::Percentile(percentile).value(step).ok()?,
-        );
-        let mirrored_us = || ((seconds * 1e6).powi(2) / bounds.low_us as f64) as u64;
-        (bounds.low_us > 0).then(|| (bounds.low_us, bounds.high_us.unwrap_or_else(mirrored_us)))
+    let Some(a) = closed_interval_us(a, percentile) else {
+        return false;
     };
-    ends(a)
-        .zip(ends(b))
-        .is_some_and(|(a, b)| a.0 <= b.1 && b.0 <= a.1)
+    let Some(b) = closed_interval_us(b, percentile) else {
+        return false;
+    };
+    a.start() <= b.end() && b.start() <= a.end()
+}
+
+/// The confidence interval of a percentile; `None` if its lower end is unknown. A missing upper end
+/// is estimated by mirroring the lower end at the measured value, on a logarithmic scale. Otherwise
+/// a short run would overlap every slower run.
+fn closed_interval_us(step: &StepReport, percentile: f64) -> Option<RangeInclusive<u64>> {
+    let bounds = step.bounds(percentile)?;
+    let seconds = Figure::Percentile(percentile).value(step).ok()?;
+    if bounds.low_us == 0 {
+        return None;
+    }
+    let high_us = match bounds.high_us {
+        Some(high_us) => high_us,
+        None => ((seconds * 1e6).powi(2) / bounds.low_us as f64) as u64,
+    };
+    Some(bounds.low_us..=high_us)
 }
 
 #[cfg(test)]

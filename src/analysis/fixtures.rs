@@ -1,4 +1,4 @@
-//! A result for tests to start from.
+//! Results for tests to start from.
 
 use std::time::Duration;
 
@@ -17,18 +17,14 @@ impl Default for Integrity<ProducerEpoch> {
     }
 }
 
+/// A collapsed rate, whose only planned message was never sent.
 pub(crate) fn nothing_measured() -> StepReport {
-    let (requests, prices) = (
-        Requests::default(),
-        Prices::named("s3-standard").unwrap().unwrap(),
-    );
-    let (producer, consumer) = (
-        ProducerSummary {
-            planned: 1,
-            ..Default::default()
-        },
-        ConsumerSummary::default(),
-    );
+    let requests = Requests::default();
+    let prices = Prices::named("s3-standard").unwrap().unwrap();
+    let producer = ProducerSummary {
+        planned: 1,
+        ..Default::default()
+    };
     StepReport {
         rate: "1".parse().unwrap(),
         transport: TransportKind::Delta,
@@ -65,48 +61,50 @@ pub(crate) fn nothing_measured() -> StepReport {
         lost_leases: Vec::new(),
         kafka_limits: Default::default(),
         producer,
-        consumer,
+        consumer: ConsumerSummary::default(),
         subscriptions: Vec::new(),
         producers: Vec::new(),
         consumers: Vec::new(),
     }
 }
 
-/// A sustained rate with this p99 between the ends of its interval, in milliseconds.
-pub(crate) fn with_p99(low_ms: u64, ms: u64, high_ms: Option<u64>) -> StepReport {
-    let (mut step, mut latencies) = (nothing_measured(), Latencies::default());
-    latencies.record(1_000 * ms as i64, 5_000);
-    (step.consumer.percentiles, step.consumer.latency) =
-        (Percentiles::default().of(&latencies), latencies.summary());
-    (step.verdict.outcome, step.unsent) = (Outcome::Sustained, 0);
-    let (low_us, high_us) = (1_000 * low_ms, high_ms.map(|ms| 1_000 * ms));
+/// A sustained rate whose p99 has a confidence interval from `low_ms` to `high_ms`.
+pub(crate) fn with_p99(low_ms: u64, p99_ms: u64, high_ms: Option<u64>) -> StepReport {
+    let mut latencies = Latencies::default();
+    latencies.record(1_000 * p99_ms as i64, 5_000);
+
+    let mut step = nothing_measured();
+    step.consumer.percentiles = Percentiles::default().of(&latencies);
+    step.consumer.latency = latencies.summary();
+    step.verdict.outcome = Outcome::Sustained;
+    step.unsent = 0;
     step.confidence_intervals = vec![Bounds {
         percentile: 99.0,
-        low_us,
-        high_us,
+        low_us: 1_000 * low_ms,
+        high_us: high_ms.map(|ms| 1_000 * ms),
         needs_seconds: 25.0,
     }];
     step
 }
 
-/// A sustained 1 MiB a second for 30 s on MinIO, which costs so much a month.
+/// A sustained 1 MiB a second for 30 s on MinIO, which costs `usd` a month.
 pub(crate) fn costing(usd: f64) -> StepReport {
     let mut step = with_p99(200, 250, Some(300));
-    (step.rate, step.cost) = (
-        "1024".parse().unwrap(),
-        Cost {
-            machines_usd_per_month: usd,
-            ..Cost::default()
-        },
-    );
-    let producer = &mut step.producer;
-    (producer.committed, producer.data_bytes, producer.file_bytes) = (30 << 10, 30 << 20, 31 << 20);
-    (producer.sending_seconds, producer.store_server) = (30.0, Some("MinIO".to_owned()));
+    step.rate = "1024".parse().unwrap();
+    step.cost = Cost {
+        machines_usd_per_month: usd,
+        ..Cost::default()
+    };
+    step.producer.committed = 30 * 1_024;
+    step.producer.data_bytes = 30 << 20;
+    step.producer.file_bytes = 31 << 20;
+    step.producer.sending_seconds = 30.0;
+    step.producer.store_server = Some("MinIO".to_owned());
     step
 }
 
 /// A sustained rate on two tables of 1,000 and 3,000 messages a second. After its pause, the
-/// consumer of the first received `messages` in `seconds`.
+/// consumer of the first table received `messages` in `seconds`.
 pub(crate) fn paused(messages: u64, seconds: f64, usual_latency_ms: u64) -> StepReport {
     let mut step = nothing_measured();
     step.verdict.outcome = Outcome::Sustained;
@@ -121,6 +119,7 @@ pub(crate) fn paused(messages: u64, seconds: f64, usual_latency_ms: u64) -> Step
         caught_up_seconds: Some(seconds),
         peak_rss_bytes: 0,
     });
+
     let account = Consumed {
         summary: step.consumer.clone(),
         sample: None,
@@ -131,6 +130,7 @@ pub(crate) fn paused(messages: u64, seconds: f64, usual_latency_ms: u64) -> Step
         table: 1,
         account,
     });
+
     for (table, rate) in [(1, 1e3), (2, 3e3)] {
         let summary = ProducerSummary {
             achieved_rate: Some(rate),

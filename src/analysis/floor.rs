@@ -1,5 +1,5 @@
-//! The floor of a rate's latency: what the commit interval and the store's round trips take at
-//! least.
+//! The floor of a rate's latency: the lowest latency that the commit interval and the store's round
+//! trips allow.
 
 use super::RunContext;
 use crate::measure::Stage;
@@ -13,18 +13,22 @@ pub(super) fn waiting_us(step: &StepReport, interval_us: f64) -> Option<f64> {
         .stages
         .iter()
         .find(|stage| stage.stage == Stage::Sealed)?;
-    // A batch stays open beyond its interval while the store hasn't taken the ones before it.
+
+    // A batch stays open beyond its interval until the store has taken the earlier batches. The
+    // interval doesn't cause that wait, so only the usual half of an interval counts then.
     let was_held_open =
         sealed.p99_us as f64 > 1.1 * interval_us || step.producer.store_stalls.count > 0;
-    Some(sealed.mean_us.min(if was_held_open {
+    let max_wait_us = if was_held_open {
         interval_us / 2.0
     } else {
         interval_us
-    }))
+    };
+    Some(sealed.mean_us.min(max_wait_us))
 }
 
-/// The least that a message's four requests take together. They overlap: a consumer may fetch the
-/// data file during the commit, and its GET may reach the store just as the log entry does.
+/// The shortest time that a message's four requests take together. It is less than the sum of their
+/// round trips, because they overlap: a consumer may fetch the data file during the commit, and its
+/// GET may reach the store just as the log entry does.
 pub(super) fn overlapped_us(round_trips_us: u64) -> f64 {
     round_trips_us as f64 / 2.0
 }
@@ -34,30 +38,36 @@ impl RunContext {
     /// files were full earlier.
     pub(crate) fn file_interval_seconds(&self, step: &StepReport) -> f64 {
         let producers = step.producers.len() as u64;
-        // A producer's first and last file may share one interval.
+        // One file of each producer isn't counted, since its first and last may share an interval.
         let files = step.producer.files.saturating_sub(producers).max(1);
         let measured = step.producer.sending_seconds * producers as f64 / files as f64;
-        self.interval_ms
-            .map_or(measured, |ms| measured.min(ms as f64 / 1e3))
+        match self.interval_ms {
+            Some(interval_ms) => measured.min(interval_ms as f64 / 1e3),
+            None => measured,
+        }
     }
 
     /// About the lowest value of a percentile that the commit interval and the store's round trips
     /// allow, in seconds. `None` if the round trips weren't measured, or messages aren't spread
     /// over the interval.
     pub(crate) fn floor_seconds(&self, step: &StepReport, percentile: f64) -> Option<f64> {
-        let trips = overlapped_us(step.round_trips_us?) / 1e6;
+        let requests_seconds = overlapped_us(step.round_trips_us?) / 1e6;
         if self.interval_ms.is_none() {
-            return Some(trips);
+            return Some(requests_seconds);
         }
+
         let is_spread = !self.has_bursts && step.producer.committed >= 10 * step.producer.files;
-        is_spread.then(|| percentile / 100.0 * self.file_interval_seconds(step) + trips)
+        if !is_spread {
+            return None;
+        }
+        Some(percentile / 100.0 * self.file_interval_seconds(step) + requests_seconds)
     }
 
     /// The floor of the mean latency, in microseconds.
     pub(crate) fn mean_floor_us(&self, step: &StepReport) -> Option<f64> {
-        Some(
-            waiting_us(step, self.interval_ms.unwrap_or(0) as f64 * 1e3)?
-                + overlapped_us(step.round_trips_us?),
-        )
+        let interval_us = self.interval_ms.unwrap_or(0) as f64 * 1e3;
+        let wait_us = waiting_us(step, interval_us)?;
+        let requests_us = overlapped_us(step.round_trips_us?);
+        Some(wait_us + requests_us)
     }
 }

@@ -1,4 +1,4 @@
-//! What went wrong in a rate and what held it up, a clause each.
+//! Notes on what went wrong in a rate, and on what held it up. Each note is one clause.
 
 use s3mq_queue::WaitReason;
 use s3mq_queue::storage::advice_on_slow_gets;
@@ -13,147 +13,161 @@ use crate::model::units::grouped;
 /// All notes on a rate.
 pub(crate) fn notes(step: &StepReport) -> Vec<String> {
     let mut notes = step.verdict.reasons.clone();
-    notes.extend(step.uncertainty_seconds().map(|seconds| {
-        format!(
+    if let Some(seconds) = step.uncertainty_seconds() {
+        notes.push(format!(
             "latencies are ± {:.1} ms, the uncertainty of the hosts' clocks",
             seconds * 1e3
-        )
-    }));
+        ));
+    }
     notes.extend(counted(step.unsent, "messages were planned and not sent"));
-    notes.extend(
-        losses(step)
-            .chain(step.kafka_limits.quota())
-            .chain(obstacles(step)),
-    );
-    notes.extend(per_group(step, |consumer| {
-        Vec::from_iter(waiting(consumer, true))
-    }));
+    notes.extend(losses(step));
+    notes.extend(step.kafka_limits.quota());
+    notes.extend(obstacles(step));
+    notes.extend(per_subscription(step, idle_wait));
     notes
 }
 
 /// The messages that were lost, duplicated, reordered or unreadable.
 pub(super) fn losses(step: &StepReport) -> impl Iterator<Item = String> {
-    per_group(step, |consumer| {
-        let counts = [
-            counted(consumer.lost(), "committed messages were lost"),
-            counted(consumer.lost_files, "data files could not be read"),
-            counted(
-                consumer.integrity.duplicated(),
-                "messages came more than once",
-            ),
-            counted(
-                consumer.integrity.out_of_order(),
-                "messages came out of order",
-            ),
-            counted(
-                consumer.integrity.beyond_end(),
-                "messages came beyond their stream's end",
-            ),
-            counted(consumer.unreadable, "messages had no readable timestamp"),
-        ];
-        let first_lost = consumer.integrity.streams.iter().filter_map(|stream| {
-            let (first, last) = stream.first_lost.first()?;
-            Some(format!(
-                "producer {} lost {first}-{last} first",
-                stream.stream.producer
-            ))
-        });
-        counts.into_iter().flatten().chain(first_lost).collect()
-    })
+    per_subscription(step, consumer_losses).into_iter()
+}
+
+fn consumer_losses(consumer: &ConsumerSummary) -> Vec<String> {
+    let counts = [
+        counted(consumer.lost(), "committed messages were lost"),
+        counted(consumer.lost_files, "data files could not be read"),
+        counted(
+            consumer.integrity.duplicated(),
+            "messages came more than once",
+        ),
+        counted(
+            consumer.integrity.out_of_order(),
+            "messages came out of order",
+        ),
+        counted(
+            consumer.integrity.beyond_end(),
+            "messages came beyond their stream's end",
+        ),
+        counted(consumer.unreadable, "messages had no readable timestamp"),
+    ];
+    let mut notes: Vec<_> = counts.into_iter().flatten().collect();
+
+    for stream in &consumer.integrity.streams {
+        if let Some((first, last)) = stream.first_lost.first() {
+            let producer = stream.stream.producer;
+            notes.push(format!("producer {producer} lost {first}-{last} first"));
+        }
+    }
+    notes
 }
 
 /// What added to the latency, or distorts it.
 pub(super) fn obstacles(step: &StepReport) -> impl Iterator<Item = String> {
-    let of_consumers = per_group(step, |consumer| {
-        let early = counted(
-            consumer.negative_latencies,
-            "messages seem to have come before they were due (clock)",
-        );
-        early.into_iter().chain(waiting(consumer, false)).collect()
-    });
-    let p50_us = |stage| {
-        step.consumer
-            .stages
-            .iter()
-            .find(|row| row.stage == stage)
-            .map(|row| row.p50_us)
-    };
-    let fetched_and_stored = p50_us(Stage::Fetched)
-        .zip(p50_us(Stage::Stored))
-        .filter(|_| has_enough_samples(step));
-    let slow_gets = fetched_and_stored
-        .and_then(|(get, put)| advice_on_slow_gets(get, put))
-        .map(str::to_owned);
-    stalls(step)
-        .into_iter()
-        .chain(step.latency_shift.map(shift_in_words))
-        .chain(throttling(step))
-        .chain(of_consumers)
-        .chain(slow_gets)
+    let mut notes = Vec::new();
+    notes.extend(stalls(step));
+    notes.extend(step.latency_shift.map(shift_in_words));
+    notes.extend(throttling(step));
+    notes.extend(per_subscription(step, consumer_obstacles));
+    notes.extend(slow_gets(step));
+    notes.into_iter()
 }
 
-/// What a subscription's consumers waited for most. A wait for new messages is no obstacle, so it
-/// is returned only if `idle` is set, and any other wait only if `idle` is not set.
-fn waiting(consumer: &ConsumerSummary, idle: bool) -> Option<String> {
+fn consumer_obstacles(consumer: &ConsumerSummary) -> Vec<String> {
+    let mut notes = Vec::new();
+    notes.extend(counted(
+        consumer.negative_latencies,
+        "messages seem to have come before they were due (clock)",
+    ));
+    // Waiting for new messages is no obstacle, so `idle_wait` reports that wait.
+    if let Some(subscription) = &consumer.subscription
+        && subscription.longest_wait() != Some(WaitReason::Data)
+    {
+        notes.extend(subscription.diagnosis());
+    }
+    notes
+}
+
+/// Returns a note if a subscription's consumers waited mostly for new messages.
+fn idle_wait(consumer: &ConsumerSummary) -> Option<String> {
     let subscription = consumer.subscription.as_ref()?;
-    subscription
-        .diagnosis()
-        .filter(|_| (subscription.longest_wait() == Some(WaitReason::Data)) == idle)
+    if subscription.longest_wait() != Some(WaitReason::Data) {
+        return None;
+    }
+    subscription.diagnosis()
+}
+
+/// Returns advice if fetching a data file is suspiciously slow, compared with storing it.
+fn slow_gets(step: &StepReport) -> Option<String> {
+    if !has_enough_samples(step) {
+        return None;
+    }
+    let stages = &step.consumer.stages;
+    let fetched = stages.iter().find(|row| row.stage == Stage::Fetched)?;
+    let stored = stages.iter().find(|row| row.stage == Stage::Stored)?;
+    advice_on_slow_gets(fetched.p50_us, stored.p50_us).map(str::to_owned)
 }
 
 /// The notes on all consumers together or, if there are several subscriptions, on each
 /// subscription.
-fn per_group(
+fn per_subscription<Notes: IntoIterator<Item = String>>(
     step: &StepReport,
-    notes: fn(&ConsumerSummary) -> Vec<String>,
-) -> std::vec::IntoIter<String> {
-    match &step.subscriptions[..] {
-        [] | [_] => notes(&step.consumer),
-        several => Vec::from_iter(several.iter().flat_map(|one| {
-            notes(&one.summary)
-                .into_iter()
-                .map(|note| format!("subscription `{}`: {note}", one.name))
-        })),
+    notes_on: fn(&ConsumerSummary) -> Notes,
+) -> Vec<String> {
+    if step.subscriptions.len() <= 1 {
+        return notes_on(&step.consumer).into_iter().collect();
     }
-    .into_iter()
+
+    let mut notes = Vec::new();
+    for subscription in &step.subscriptions {
+        for note in notes_on(&subscription.summary) {
+            notes.push(format!("subscription `{}`: {note}", subscription.name));
+        }
+    }
+    notes
 }
 
-/// The stalls of the store, as seen by the role with the longest one.
+/// The stalls of the store, as seen by the role that had the longest stall.
 fn stalls(step: &StepReport) -> Option<String> {
-    let (producer, consumer) = (step.producer.store_stalls, step.consumer.store_stalls);
+    let producer = step.producer.store_stalls;
+    let consumer = step.consumer.store_stalls;
     let stalls = if producer.longest_seconds > consumer.longest_seconds {
         producer
     } else {
         consumer
     };
-    let (count, total, longest) = (stalls.count, stalls.total_seconds, stalls.longest_seconds);
-    let bench = match step.bench_pause_seconds {
-        // A much shorter pause of the bench doesn't explain the stall.
-        pause if pause >= longest / 2.0 => {
-            format!(", while the bench itself (and an embedded store) stood still for {pause:.1} s")
-        }
-        _ => String::new(),
-    };
-    let caught_up = match step.consumer.recovery_seconds {
-        Some(seconds) => format!("; caught up {seconds:.1} s after its answer"),
-        // Only a consumer that noticed the stall and got everything can tell.
-        None if consumer.count == 0 || !step.consumer.ended.has_all() => String::new(),
-        None => "; nothing was due after its answer".to_owned(),
-    };
-    let times = match count {
-        0 => return None,
-        1 => format!("for {longest:.1} s"),
-        _ => format!(
-            "{} times, for {total:.1} s together and {longest:.1} s at the longest",
-            grouped(count)
-        ),
-    };
-    let who = if step.has_store() {
+    let longest = stalls.longest_seconds;
+
+    let server = if step.has_store() {
         "the store"
     } else {
         "Kafka"
     };
-    Some(format!("{who} did not answer {times}{bench}{caught_up}"))
+    let how_long = match stalls.count {
+        0 => return None,
+        1 => format!("for {longest:.1} s"),
+        count => format!(
+            "{} times, for {:.1} s together and {longest:.1} s at the longest",
+            grouped(count),
+            stalls.total_seconds
+        ),
+    };
+    let mut note = format!("{server} did not answer {how_long}");
+
+    // A pause of the bench is mentioned only if it is long enough to explain the stall.
+    let pause = step.bench_pause_seconds;
+    if pause >= longest / 2.0 {
+        note += &format!(
+            ", while the bench itself (and an embedded store) stood still for {pause:.1} s"
+        );
+    }
+
+    if let Some(seconds) = step.consumer.recovery_seconds {
+        note += &format!("; caught up {seconds:.1} s after its answer");
+    } else if consumer.count > 0 && step.consumer.ended.has_all() {
+        // Only a consumer that noticed the stall and got everything can tell that nothing was due.
+        note += "; nothing was due after its answer";
+    }
+    Some(note)
 }
 
 fn shift_in_words(shift: LatencyShift) -> String {
@@ -171,27 +185,30 @@ fn shift_in_words(shift: LatencyShift) -> String {
 
 /// How many requests the store throttled.
 fn throttling(step: &StepReport) -> Option<String> {
-    let rows = || {
-        step.producer
-            .requests
-            .rows
-            .iter()
-            .chain(&step.consumer.requests.rows)
-    };
-    let (throttled, attempts) = (
-        rows().map(|row| row.throttled).sum::<u64>(),
-        rows().map(|row| row.attempts).sum::<u64>(),
-    );
-    (throttled > 0).then(|| {
-        let share = 100.0 * throttled as f64 / attempts as f64;
-        format!(
-            "the store is throttling: it refused {} of {} requests ({share:.1} %) as too many",
-            grouped(throttled),
-            grouped(attempts)
-        )
-    })
+    let mut throttled = 0;
+    let mut attempts = 0;
+    for requests in [&step.producer.requests, &step.consumer.requests] {
+        for row in &requests.rows {
+            throttled += row.throttled;
+            attempts += row.attempts;
+        }
+    }
+    if throttled == 0 {
+        return None;
+    }
+
+    let share = 100.0 * throttled as f64 / attempts as f64;
+    Some(format!(
+        "the store is throttling: it refused {} of {} requests ({share:.1} %) as too many",
+        grouped(throttled),
+        grouped(attempts)
+    ))
 }
 
+/// A note that begins with `count`; `None` if the count is 0.
 fn counted(count: u64, what: &str) -> Option<String> {
-    (count > 0).then(|| format!("{} {what}", grouped(count)))
+    if count == 0 {
+        return None;
+    }
+    Some(format!("{} {what}", grouped(count)))
 }

@@ -44,7 +44,7 @@ pub(crate) struct TimelineRow {
 }
 
 /// The index of the consumer that pauses: the first one.
-const PAUSING: usize = 0;
+const PAUSING_CONSUMER: usize = 0;
 
 /// The timeline of a rate that is running.
 pub(crate) struct Timeline {
@@ -53,9 +53,11 @@ pub(crate) struct Timeline {
     /// The intervals that are not closed yet, by index.
     open: BTreeMap<i64, Interval>,
     /// The index of the first closed interval.
-    first: Option<i64>,
+    first_index: Option<i64>,
+    /// The messages handed over in all closed intervals.
     sent: u64,
     consumers: Vec<ConsumerProgress>,
+    /// The latencies of all closed intervals.
     latencies: Latencies,
     /// The measured latencies over time.
     pub(crate) sections: Sections,
@@ -63,25 +65,32 @@ pub(crate) struct Timeline {
     /// interval.
     is_behind: bool,
     during_pause: PauseLatencies,
-    otherwise: PauseLatencies,
+    outside_pause: PauseLatencies,
     rows: Vec<TimelineRow>,
     cumulative: Vec<PercentileRow>,
 }
 
-/// What was reported for an interval. Histograms are merged when they arrive: otherwise, one late
-/// process would keep those of all others in memory.
+/// What was reported for an interval. Histograms are merged when they arrive. Otherwise, one late
+/// process would keep the histograms of all other processes in memory.
 #[derive(Default)]
 struct Interval {
     /// The row, without the values that are computed when the interval is closed.
     row: TimelineRow,
     send_delays: Latencies,
     latencies: Latencies,
-    beside: PauseLatencies,
+    pause_latencies: PauseLatencies,
     /// Whether the pausing consumer is paused or catching up; `None` if it has not reported.
     is_behind: Option<bool>,
-    has_sent: bool,
-    /// Each consumer's index, message count and lag in microseconds.
-    received: Vec<(usize, u64, Option<i64>)>,
+    has_producer_report: bool,
+    consumer_reports: Vec<ConsumerReport>,
+}
+
+/// What one consumer received in an interval.
+struct ConsumerReport {
+    /// The consumer's index.
+    consumer: usize,
+    messages: u64,
+    lag_us: Option<i64>,
 }
 
 /// Times that a consumer's pause may affect.
@@ -140,7 +149,7 @@ impl Timeline {
             interval_us: (interval.as_micros() as i64).max(1),
             percentiles,
             open: BTreeMap::new(),
-            first: None,
+            first_index: None,
             sent: 0,
             consumers: consumers
                 .map(|assignment| ConsumerProgress {
@@ -153,7 +162,7 @@ impl Timeline {
             latencies: Latencies::default(),
             is_behind: false,
             during_pause: PauseLatencies::default(),
-            otherwise: PauseLatencies::default(),
+            outside_pause: PauseLatencies::default(),
             rows: Vec::new(),
             cumulative: Vec::new(),
         }
@@ -169,11 +178,11 @@ impl Timeline {
             rss_bytes,
         } = interval;
         let open = self.open.entry(index).or_default();
-        open.has_sent = true;
+        open.has_producer_report = true;
         open.row.sent += messages;
         open.row.producer_rss_bytes = open.row.producer_rss_bytes.max(rss_bytes);
         open.send_delays.merge(&send_delays);
-        open.beside.commit_times.merge(&commit_times);
+        open.pause_latencies.commit_times.merge(&commit_times);
     }
 
     /// Adds an interval that a consumer reported. Consumers are counted from 0.
@@ -190,11 +199,16 @@ impl Timeline {
         open.row.received += messages;
         open.row.consumer_rss_bytes = open.row.consumer_rss_bytes.max(rss_bytes);
         open.latencies.merge(&latencies);
-        match consumer {
-            PAUSING => open.is_behind = Some(is_behind),
-            _ => open.beside.latencies.merge(&latencies),
+        if consumer == PAUSING_CONSUMER {
+            open.is_behind = Some(is_behind);
+        } else {
+            open.pause_latencies.latencies.merge(&latencies);
         }
-        open.received.push((consumer, messages, lag_us));
+        open.consumer_reports.push(ConsumerReport {
+            consumer,
+            messages,
+            lag_us,
+        });
     }
 
     /// The last closed interval.
@@ -211,108 +225,116 @@ impl Timeline {
             .is_some_and(|row| row.is_paused)
     }
 
-    /// Closes the intervals up to `index`, which all running processes have reported. Intervals
-    /// before the first one of a producer are dropped, as consumers start earlier.
-    pub(crate) fn close_through(&mut self, index: i64) {
-        while let Some(open) = self.open.first_entry().filter(|open| *open.key() <= index) {
-            let (index, interval) = open.remove_entry();
-            if self.first.is_none() && !interval.has_sent {
+    /// Closes the intervals up to `last_index`, which all running processes have reported.
+    /// Consumers start before producers, so intervals before a producer's first report are dropped.
+    pub(crate) fn close_through(&mut self, last_index: i64) {
+        while let Some(oldest) = self.open.first_entry()
+            && *oldest.key() <= last_index
+        {
+            let (index, interval) = oldest.remove_entry();
+            if self.first_index.is_none() && !interval.has_producer_report {
                 continue;
             }
-            let first = *self.first.get_or_insert(index);
-            // Add the intervals in between that no process reported.
-            while first + (self.rows.len() as i64) < index {
+
+            let first_index = *self.first_index.get_or_insert(index);
+            // An interval that no process reported still gets a row.
+            while first_index + (self.rows.len() as i64) < index {
                 self.close(Interval::default());
             }
             self.close(interval);
         }
     }
 
+    /// Completes the row of the next interval, and adds the interval to the totals.
     fn close(&mut self, interval: Interval) {
-        let seconds = (self.rows.len() + 1) as f64 * self.interval_us as f64 / 1e6;
-        let Interval {
-            row,
-            send_delays,
-            latencies,
-            beside,
-            is_behind,
-            received,
-            ..
-        } = interval;
-        let mut row = TimelineRow {
-            time_from_start_seconds: seconds,
-            ..row
-        };
-        // The lag grows while nothing is delivered.
-        for consumer in &mut self.consumers {
-            consumer.lag_us = consumer.lag_us.map(|lag_us| lag_us + self.interval_us);
-        }
-        for (consumer, messages, lag_us) in received {
-            let consumer = &mut self.consumers[consumer];
-            consumer.messages += messages;
-            consumer.lag_us = lag_us.or(consumer.lag_us);
-        }
+        let mut row = interval.row;
+        let end_seconds = (self.rows.len() + 1) as f64 * self.interval_us as f64 / 1e6;
+        row.time_from_start_seconds = end_seconds;
+
+        self.advance_consumers(&interval.consumer_reports);
         self.sent += row.sent;
-        let had = received_by_all(
-            self.consumers
-                .iter()
-                .map(|consumer| (consumer.assignment, consumer.messages)),
-        );
-        row.backlog = self.sent.saturating_sub(had);
+        row.backlog = self.backlog();
         row.lag_us = self
             .consumers
             .iter()
             .filter_map(|consumer| consumer.lag_us)
             .max();
-        row.send_delay = send_delays.summary();
-        row.latency = latencies.summary();
-        row.percentiles_us = self
-            .percentiles
-            .of(&latencies)
-            .iter()
-            .map(|chosen| chosen.us)
-            .collect();
-        let is_behind = is_behind.unwrap_or(self.is_behind);
-        row.is_paused = is_behind || self.is_behind;
-        self.is_behind = is_behind;
+
+        row.send_delay = interval.send_delays.summary();
+        row.latency = interval.latencies.summary();
+        let percentiles = self.percentiles.of(&interval.latencies);
+        row.percentiles_us = percentiles.iter().map(|chosen| chosen.us).collect();
+        // An interval of the warm-up has no latencies.
+        let is_measured = row.latency.is_some();
+
+        let was_behind = self.is_behind;
+        self.is_behind = interval.is_behind.unwrap_or(was_behind);
+        row.is_paused = was_behind || self.is_behind;
         if row.is_paused {
-            self.during_pause.merge(&beside);
-        } else if row.latency.is_some() {
-            // Within the warm-up nothing is measured.
-            self.otherwise.merge(&beside);
+            self.during_pause.merge(&interval.pause_latencies);
+        } else if is_measured {
+            self.outside_pause.merge(&interval.pause_latencies);
         }
-        if row.latency.is_some() {
+
+        if is_measured {
             let length = Duration::from_micros(self.interval_us as u64);
+            let start = length * self.rows.len() as u32;
             self.sections
-                .interval(length * self.rows.len() as u32, length)
-                .merge(&latencies);
+                .interval(start, length)
+                .merge(&interval.latencies);
         }
-        self.latencies.merge(&latencies);
-        self.cumulative
-            .extend(PercentileRow::of(&self.latencies, seconds));
+        self.latencies.merge(&interval.latencies);
+        if let Some(cumulative) = PercentileRow::of(&self.latencies, end_seconds) {
+            self.cumulative.push(cumulative);
+        }
         self.rows.push(row);
+    }
+
+    /// Moves the progress of every consumer on by one interval.
+    fn advance_consumers(&mut self, reports: &[ConsumerReport]) {
+        // A consumer's lag grows while nothing is delivered to it.
+        for consumer in &mut self.consumers {
+            if let Some(lag_us) = &mut consumer.lag_us {
+                *lag_us += self.interval_us;
+            }
+        }
+        for report in reports {
+            let consumer = &mut self.consumers[report.consumer];
+            consumer.messages += report.messages;
+            consumer.lag_us = report.lag_us.or(consumer.lag_us);
+        }
+    }
+
+    /// The messages handed over so far that not every group of consumers has received.
+    fn backlog(&self) -> u64 {
+        let received = self
+            .consumers
+            .iter()
+            .map(|consumer| (consumer.assignment, consumer.messages));
+        self.sent.saturating_sub(received_by_all(received))
     }
 
     /// Closes all intervals and returns the timeline. `checkpoints` has the start of each
     /// checkpoint, in microseconds since the anchor.
     pub(crate) fn end(mut self, checkpoints: impl Iterator<Item = i64>) -> WholeTimeline {
         self.close_through(i64::MAX);
-        let first = self.first.unwrap_or_default();
+
+        let first_index = self.first_index.unwrap_or_default();
         for began_us in checkpoints {
-            let index = usize::try_from(began_us.div_euclid(self.interval_us) - first);
-            if let Some(row) = index.ok().and_then(|index| self.rows.get_mut(index)) {
+            let index = began_us.div_euclid(self.interval_us);
+            if let Ok(position) = usize::try_from(index - first_index)
+                && let Some(row) = self.rows.get_mut(position)
+            {
                 row.checkpoints += 1;
             }
         }
-        let start_us = self.first.map(|index| index * self.interval_us);
-        let pause_effect = self
-            .rows
-            .iter()
-            .any(|row| row.is_paused)
-            .then(|| PauseEffect {
-                during_pause: self.during_pause.summary(),
-                otherwise: self.otherwise.summary(),
-            });
+
+        let start_us = self.first_index.map(|index| index * self.interval_us);
+        let has_pause = self.rows.iter().any(|row| row.is_paused);
+        let pause_effect = has_pause.then(|| PauseEffect {
+            during_pause: self.during_pause.summary(),
+            otherwise: self.outside_pause.summary(),
+        });
         WholeTimeline {
             rows: self.rows,
             cumulative: self.cumulative,
@@ -329,9 +351,11 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn latencies(us: &[i64]) -> Latencies {
+    fn latencies(values_us: &[i64]) -> Latencies {
         let mut latencies = Latencies::default();
-        us.iter().for_each(|&us| latencies.record(us, 1));
+        for &us in values_us {
+            latencies.record(us, 1);
+        }
         latencies
     }
 
@@ -356,18 +380,17 @@ mod tests {
         }
     }
 
+    /// A timeline with one consumer for each entry of `tables`, each in a group of its own.
     fn timeline(tables: &[u16]) -> Timeline {
-        Timeline::new(
-            SECOND,
-            Percentiles::default(),
-            tables
-                .iter()
-                .enumerate()
-                .map(|(group, &table)| Assignment { table, group }),
-            Sections::new(SECOND, false),
-        )
+        let consumers = tables
+            .iter()
+            .enumerate()
+            .map(|(group, &table)| Assignment { table, group });
+        let sections = Sections::new(SECOND, false);
+        Timeline::new(SECOND, Percentiles::default(), consumers, sections)
     }
 
+    /// The main columns of each row, so that a test can write what it expects as a table.
     fn flat(rows: &[TimelineRow]) -> Vec<(f64, u64, u64, u64, Option<i64>)> {
         rows.iter()
             .map(|row| {

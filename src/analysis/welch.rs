@@ -31,40 +31,43 @@ impl LogRatio {
     /// The ratio of `after` to `before`. `None` unless each has at least two values, all of them
     /// above 0.
     pub(crate) fn new(before: &[f64], after: &[f64]) -> Option<Self> {
-        let [(before, before_variance), (after, after_variance)] =
-            [moments(before)?, moments(after)?];
-        let variance = before_variance.of_mean + after_variance.of_mean;
-        let part = |one: &Variance| one.of_mean.powi(2) / one.degrees_of_freedom;
+        let before = LogMean::of(before)?;
+        let after = LogMean::of(after)?;
+        let variance = before.variance + after.variance;
+
+        // The degrees of freedom follow Satterthwaite's approximation.
+        let term = |set: &LogMean| set.variance.powi(2) / set.degrees_of_freedom;
+        let degrees_of_freedom = variance.powi(2) / (term(&before) + term(&after));
         Some(Self {
-            mean: after - before,
+            mean: after.mean - before.mean,
             standard_error: variance.sqrt(),
-            // By Satterthwaite's approximation.
-            degrees_of_freedom: variance.powi(2) / (part(&before_variance) + part(&after_variance)),
+            degrees_of_freedom,
         })
     }
 
-    /// The ratio.
     pub(crate) fn ratio(&self) -> f64 {
         self.mean.exp()
     }
 
-    /// The 95 % confidence interval of the ratio.
+    /// The lower and the upper end of the ratio's 95 % confidence interval.
     pub(crate) fn interval(&self) -> [f64; 2] {
-        let quantile = self
-            .distribution()
-            .map_or(f64::INFINITY, |t| t.inverse_cdf(1.0 - LEVEL / 2.0));
-        [-1.0, 1.0].map(|sign| (self.mean + sign * quantile * self.standard_error).exp())
+        let quantile = match self.distribution() {
+            Some(distribution) => distribution.inverse_cdf(1.0 - LEVEL / 2.0),
+            None => f64::INFINITY,
+        };
+        let margin = quantile * self.standard_error;
+        [(self.mean - margin).exp(), (self.mean + margin).exp()]
     }
 
     /// The two-sided p-value of the hypothesis that the true ratio differs from 1 by at most a
     /// factor of `1 + margin`.
     pub(crate) fn p_value(&self, margin: f64) -> f64 {
-        (2.0 * self.tail_probability(self.mean.abs() - margin.ln_1p())).min(1.0)
-    }
-
-    fn tail_probability(&self, distance: f64) -> f64 {
-        self.distribution()
-            .map_or(1.0, |t| t.sf(distance / self.standard_error))
+        let Some(distribution) = self.distribution() else {
+            return 1.0;
+        };
+        let distance = self.mean.abs() - margin.ln_1p();
+        let one_sided = distribution.sf(distance / self.standard_error);
+        (2.0 * one_sided).min(1.0)
     }
 
     fn distribution(&self) -> Option<StudentsT> {
@@ -72,41 +75,44 @@ impl LogRatio {
     }
 }
 
-struct Variance {
-    of_mean: f64,
+/// The mean of the logarithms of a set's values.
+struct LogMean {
+    mean: f64,
+    /// The variance of the mean, not of the single values.
+    variance: f64,
     degrees_of_freedom: f64,
 }
 
-/// The mean of the logarithms, and the variance of that mean.
-fn moments(values: &[f64]) -> Option<(f64, Variance)> {
-    if values.len() < 2 || !values.iter().all(|value| *value > 0.0 && value.is_finite()) {
-        return None;
-    }
-    let count = values.len() as f64;
-    let mean = values.iter().map(|value| value.ln()).sum::<f64>() / count;
-    let squares: f64 = values.iter().map(|value| (value.ln() - mean).powi(2)).sum();
-    // The variance is at least that of the rounding errors, which are distributed evenly over the
-    // resolution.
-    let variance = (squares / (count - 1.0)).max(RESOLUTION.powi(2) / 12.0);
-    Some((
-        mean,
-        Variance {
-            of_mean: variance / count,
+impl LogMean {
+    fn of(values: &[f64]) -> Option<Self> {
+        if values.len() < 2 || !values.iter().all(|value| *value > 0.0 && value.is_finite()) {
+            return None;
+        }
+
+        let count = values.len() as f64;
+        let mean = values.iter().map(|value| value.ln()).sum::<f64>() / count;
+        let squares: f64 = values.iter().map(|value| (value.ln() - mean).powi(2)).sum();
+        // The variance is at least that of the rounding errors, which are distributed evenly over
+        // the resolution.
+        let variance = (squares / (count - 1.0)).max(RESOLUTION.powi(2) / 12.0);
+        Some(Self {
+            mean,
+            variance: variance / count,
             degrees_of_freedom: count - 1.0,
-        },
-    ))
+        })
+    }
 }
 
 /// The p-values, adjusted for multiple comparisons by Holm's method.
 pub(crate) fn holm(p_values: &[f64]) -> Vec<f64> {
     let mut order: Vec<_> = (0..p_values.len()).collect();
     order.sort_by(|&a, &b| p_values[a].total_cmp(&p_values[b]));
+
     let mut adjusted = vec![0.0; p_values.len()];
     let mut highest = 0.0_f64;
     for (rank, index) in order.into_iter().enumerate() {
-        highest = highest
-            .max(p_values[index] * (p_values.len() - rank) as f64)
-            .min(1.0);
+        let remaining_tests = (p_values.len() - rank) as f64;
+        highest = highest.max(p_values[index] * remaining_tests).min(1.0);
         adjusted[index] = highest;
     }
     adjusted

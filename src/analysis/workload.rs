@@ -1,4 +1,5 @@
-//! The settings without which a quoted figure means nothing.
+//! The settings that every answer states, because its figures mean nothing without them: the size
+//! of the messages, and how long they are batched.
 
 use super::interval_name;
 use crate::model::config::CommitInterval;
@@ -10,51 +11,52 @@ pub(super) struct Workload {
     /// The mean size of a message, or of a row's JSON.
     bytes: u64,
     is_rows: bool,
-    /// Only a table has a commit interval, and only Kafka's client a linger.
+    /// The commit interval; `None` for Kafka.
     interval: Option<CommitInterval>,
+    /// The `linger.ms` of Kafka's client; `None` for a table.
     linger_ms: Option<String>,
 }
 
 impl Workload {
     pub(super) fn new(info: &RunInfo) -> Self {
-        Self {
+        let mut workload = Self {
             bytes: info.mean_message_bytes().round() as u64,
             is_rows: info.rows.is_some(),
-            interval: info
-                .kafka
-                .is_none()
-                .then_some(info.run.commit.autocommit_duration_ms),
-            linger_ms: info
-                .kafka
-                .as_ref()
-                .and_then(|kafka| kafka.settings.get("linger.ms").cloned()),
+            ..Self::default()
+        };
+        match &info.kafka {
+            Some(kafka) => workload.linger_ms = kafka.settings.get("linger.ms").cloned(),
+            None => workload.interval = Some(info.run.commit.autocommit_duration_ms),
         }
+        workload
     }
 
     /// The workloads of all sides, as a clause.
-    pub(super) fn in_words(all: &[&Self]) -> String {
-        let (what, json) = if all.iter().all(|one| one.is_rows) {
-            ("rows", " as JSON")
-        } else {
-            ("messages", "")
+    pub(super) fn in_words(sides: &[&Self]) -> String {
+        let are_rows = sides.iter().all(|side| side.is_rows);
+        let sizes = sides.iter().map(|side| grouped(side.bytes));
+        let mut clause = match one_or_two(sizes) {
+            Some(size) if are_rows => format!("rows of {size} bytes as JSON"),
+            Some(size) => format!("messages of {size} bytes"),
+            None if are_rows => "rows of several sizes".to_owned(),
+            None => "messages of several sizes".to_owned(),
         };
-        let sizes = either(all.iter().map(|one| grouped(one.bytes)));
-        let intervals = either(all.iter().filter_map(|one| one.interval.map(interval_name)));
-        let lingers = either(all.iter().filter_map(|one| one.linger_ms.clone()));
-        let parts = [
-            Some(sizes.map_or(format!("{what} of several sizes"), |size| {
-                format!("{what} of {size} bytes{json}")
-            })),
-            intervals.map(|interval| format!("commit interval {interval}")),
-            lingers.map(|ms| format!("Kafka's linger {ms} ms")),
-        ];
-        Vec::from_iter(parts.into_iter().flatten()).join(", ")
+
+        let intervals = sides.iter().filter_map(|side| side.interval);
+        if let Some(interval) = one_or_two(intervals.map(interval_name)) {
+            clause += &format!(", commit interval {interval}");
+        }
+        let lingers = sides.iter().filter_map(|side| side.linger_ms.clone());
+        if let Some(linger_ms) = one_or_two(lingers) {
+            clause += &format!(", Kafka's linger {linger_ms} ms");
+        }
+        clause
     }
 }
 
 /// The distinct values joined by "or"; `None` unless there are one or two. The table and the report
 /// show longer lists.
-fn either(values: impl Iterator<Item = String>) -> Option<String> {
+fn one_or_two(values: impl Iterator<Item = String>) -> Option<String> {
     let mut distinct = Vec::new();
     for value in values {
         if !distinct.contains(&value) {
