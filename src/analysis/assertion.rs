@@ -14,20 +14,25 @@ use crate::model::units::Rate;
 /// A condition for all rates, or for a single rate.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Assertion {
+    /// The rate to which the condition applies; `None` for all rates.
     rate: Option<Rate>,
-    wanted: Condition,
+    condition: Condition,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 enum Condition {
-    /// `sustained`, the verdict.
+    /// The rate's verdict must be `sustained`.
     Sustained,
-    /// A limit of a figure.
-    Limit {
-        figure: Figure,
-        relation: Relation,
-        limit: f64,
-    },
+    Limit(FigureLimit),
+}
+
+/// A limit on a figure, such as `p99<1s`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct FigureLimit {
+    figure: Figure,
+    relation: Relation,
+    /// The value with which the figure is compared, in the figure's unit.
+    threshold: f64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -40,84 +45,191 @@ enum Relation {
 }
 
 impl Relation {
-    fn holds(self, value: f64, limit: f64) -> bool {
+    /// Longer signs come first, so that `<=` isn't parsed as `<`.
+    const ALL: [Self; 5] = [
+        Self::AtMost,
+        Self::AtLeast,
+        Self::Below,
+        Self::Above,
+        Self::Equal,
+    ];
+
+    fn sign(self) -> &'static str {
         match self {
-            Self::Below => value < limit,
-            Self::AtMost => value <= limit,
-            Self::Above => value > limit,
-            Self::AtLeast => value >= limit,
-            Self::Equal => value == limit,
+            Self::Below => "<",
+            Self::AtMost => "<=",
+            Self::Above => ">",
+            Self::AtLeast => ">=",
+            Self::Equal => "=",
         }
     }
 }
 
-/// Longer signs come first, so that `<=` isn't parsed as `<`.
-const RELATIONS: [(&str, Relation); 5] = [
-    ("<=", Relation::AtMost),
-    (">=", Relation::AtLeast),
-    ("<", Relation::Below),
-    (">", Relation::Above),
-    ("=", Relation::Equal),
-];
+impl FigureLimit {
+    fn allows(self, value: f64) -> bool {
+        match self.relation {
+            Relation::Below => value < self.threshold,
+            Relation::AtMost => value <= self.threshold,
+            Relation::Above => value > self.threshold,
+            Relation::AtLeast => value >= self.threshold,
+            Relation::Equal => value == self.threshold,
+        }
+    }
+
+    /// Whether the limit allows a value that is only known to lie between `low` and `high`. `None`
+    /// if it allows one end and not the other.
+    fn allows_range(self, low: f64, high: f64) -> Option<bool> {
+        match (self.allows(low), self.allows(high)) {
+            (true, true) => Some(true),
+            (false, false) => Some(false),
+            _ => None,
+        }
+    }
+
+    /// A value of the figure as text, with enough digits to differ from the threshold.
+    fn show(self, value: f64) -> String {
+        self.figure.unit().show_beside(value, self.threshold)
+    }
+
+    /// Why a rate doesn't meet the limit; `None` if it does.
+    fn failure(self, step: &StepReport) -> Option<String> {
+        let figure = self.figure;
+        if let Some(gap) = figure.gap(step) {
+            return Some(format!(
+                "{gap}, so the figure covers only a part of the messages"
+            ));
+        }
+        if figure == Figure::Cost && step.verdict.outcome == Outcome::Degrading {
+            return Some(
+                "the rate isn't sustained, and a store that falls behind seems cheaper".to_owned(),
+            );
+        }
+
+        match figure.value(step) {
+            Ok(usd) if figure == Figure::Cost => self.cost_failure(step, usd),
+            Ok(value) => self.value_failure(step, value),
+            Err(no_value) => Some(no_value.to_string()),
+        }
+    }
+
+    /// Checks the monthly cost `usd`. If the run's cost was uneven, its dearest third has to meet
+    /// the limit too.
+    fn cost_failure(self, step: &StepReport, usd: f64) -> Option<String> {
+        let includes_polling = step.polling_usd() > 0.0;
+        if !self.allows(usd) {
+            let shown = self.show(usd);
+            if includes_polling {
+                return Some(format!("with polling, it is up to {shown}"));
+            }
+            return Some(format!("it is {shown}"));
+        }
+
+        let dearest_third_usd = usd + uneven_excess_usd(step);
+        if self.allows(dearest_third_usd) {
+            return None;
+        }
+        let polling = if includes_polling {
+            "with polling, "
+        } else {
+            ""
+        };
+        let shown = self.show(dearest_third_usd);
+        Some(format!(
+            "{polling}the dearest third of the run would cost {shown}"
+        ))
+    }
+
+    /// Checks any figure but the cost. A latency has to meet the limit even if the hosts' clocks
+    /// are off by their whole uncertainty.
+    fn value_failure(self, step: &StepReport, value: f64) -> Option<String> {
+        let margin = match self.figure.unit() {
+            Unit::Seconds => step.uncertainty_seconds().unwrap_or(0.0),
+            _ => 0.0,
+        };
+        match self.allows_range(value - margin, value + margin) {
+            Some(true) => None,
+            Some(false) => Some(format!("it is {}", self.show(value))),
+            None => Some(format!(
+                "it is {} ± {}, so the hosts' clocks leave it open",
+                self.show(value),
+                latency(margin)
+            )),
+        }
+    }
+}
+
+/// Why a rate isn't sustained; `None` if it is.
+fn why_not_sustained(step: &StepReport) -> Option<String> {
+    let verdict = &step.verdict;
+    if verdict.outcome == Outcome::Sustained {
+        return None;
+    }
+    match verdict.reasons.first() {
+        Some(reason) => Some(format!("it is {verdict}: {reason}")),
+        None => Some(format!("it is {verdict}")),
+    }
+}
+
+impl FromStr for Condition {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text.trim().eq_ignore_ascii_case("sustained") {
+            return Ok(Self::Sustained);
+        }
+
+        for relation in Relation::ALL {
+            let Some((figure, threshold)) = text.split_once(relation.sign()) else {
+                continue;
+            };
+            let figure = figure.trim().parse::<Figure>()?;
+            if relation == Relation::Equal && figure.unit() != Unit::Messages {
+                return Err(format!("{figure} is never exactly a value; use < or >"));
+            }
+            let threshold = figure.unit().parse(threshold.trim())?;
+            return Ok(Self::Limit(FigureLimit {
+                figure,
+                relation,
+                threshold,
+            }));
+        }
+
+        let expected = "must be a figure, a relation and a limit, such as p99<1s, lost=0 or \
+                        10k:p99<250ms; or sustained";
+        Err(expected.to_owned())
+    }
+}
 
 impl FromStr for Assertion {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (rate, rest) = match text.split_once(':') {
-            Some((rate, rest)) => (Some(rate.trim().parse::<Rate>()?), rest),
-            None => (None, text),
-        };
-        if rest.trim().eq_ignore_ascii_case("sustained") {
-            return Ok(Self {
-                rate,
-                wanted: Condition::Sustained,
-            });
+        match text.split_once(':') {
+            Some((rate, condition)) => Ok(Self {
+                rate: Some(rate.trim().parse()?),
+                condition: condition.parse()?,
+            }),
+            None => Ok(Self {
+                rate: None,
+                condition: text.parse()?,
+            }),
         }
-        let split = RELATIONS
-            .iter()
-            .find_map(|(sign, relation)| Some((rest.split_once(sign)?, *relation)));
-        let Some(((figure, limit), relation)) = split else {
-            return Err("must be a figure, a relation and a limit, such as p99<1s, lost=0 or 10k:p99<250ms; or sustained"
-                .to_owned());
-        };
-        let figure = figure.trim().parse::<Figure>()?;
-        if relation == Relation::Equal && figure.unit() != Unit::Messages {
-            return Err(format!("{figure} is never exactly a value; use < or >"));
-        }
-        let limit = figure.unit().parse(limit.trim())?;
-        Ok(Self {
-            rate,
-            wanted: Condition::Limit {
-                figure,
-                relation,
-                limit,
-            },
-        })
     }
 }
 
 /// Formats the assertion as results store it or, with `{:#}`, as people write it.
 impl fmt::Display for Assertion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Condition::Limit {
-            figure,
-            relation,
-            limit,
-        } = &self.wanted
-        else {
+        let Condition::Limit(limit) = self.condition else {
             return f.write_str("sustained");
         };
-        let sign = RELATIONS
-            .iter()
-            .find(|(_, other)| other == relation)
-            .map_or("", |(sign, _)| sign);
-        let limit = if f.alternate() {
-            figure.unit().show_limit(*limit)
+        let unit = limit.figure.unit();
+        let threshold = if f.alternate() {
+            unit.show_limit(limit.threshold)
         } else {
-            figure.unit().show(*limit)
+            unit.show(limit.threshold)
         };
-        write!(f, "{figure} {sign} {limit}")
+        write!(f, "{} {} {threshold}", limit.figure, limit.relation.sign())
     }
 }
 
@@ -136,7 +248,7 @@ pub(crate) fn parse_objective(text: &str) -> Result<Assertion, String> {
 impl Assertion {
     pub(crate) const SUSTAINED: Self = Self {
         rate: None,
-        wanted: Condition::Sustained,
+        condition: Condition::Sustained,
     };
 
     /// Whether the assertion applies to this rate or, with `None`, to all rates.
@@ -145,92 +257,87 @@ impl Assertion {
     }
 
     pub(super) fn is_limit(&self) -> bool {
-        self.wanted != Condition::Sustained
+        self.condition != Condition::Sustained
     }
 
-    fn upper_limit(&self) -> Option<(Figure, f64)> {
-        match self.wanted {
-            Condition::Limit {
-                figure,
-                relation: Relation::Below | Relation::AtMost,
-                limit,
-            } => Some((figure, limit)),
-            _ => None,
+    fn limit(&self) -> Option<FigureLimit> {
+        match self.condition {
+            Condition::Limit(limit) => Some(limit),
+            Condition::Sustained => None,
         }
+    }
+
+    fn upper_limit(&self) -> Option<FigureLimit> {
+        self.limit()
+            .filter(|limit| matches!(limit.relation, Relation::Below | Relation::AtMost))
     }
 
     /// The highest latency that the assertion allows, in seconds.
     pub(crate) fn max_seconds(&self) -> Option<f64> {
-        self.upper_limit()
-            .and_then(|(figure, limit)| (figure.unit() == Unit::Seconds).then_some(limit))
+        let limit = self.upper_limit()?;
+        match limit.figure.unit() {
+            Unit::Seconds => Some(limit.threshold),
+            _ => None,
+        }
     }
 
     /// The highest cost that the assertion allows, in dollars a month.
     pub(crate) fn max_usd(&self) -> Option<f64> {
-        self.upper_limit()
-            .and_then(|(figure, limit)| (figure == Figure::Cost).then_some(limit))
+        let limit = self.upper_limit()?;
+        match limit.figure {
+            Figure::Cost => Some(limit.threshold),
+            _ => None,
+        }
     }
 
     /// The percentile for which the assertion sets an upper limit.
     pub(crate) fn percentile(&self) -> Option<f64> {
-        let (Figure::Percentile(percentile), _) = self.upper_limit()? else {
-            return None;
-        };
-        Some(percentile)
+        match self.upper_limit()?.figure {
+            Figure::Percentile(percentile) => Some(percentile),
+            _ => None,
+        }
     }
 
     /// The percentile whose confidence interval decides the assertion.
     pub(crate) fn bounded_percentile(&self) -> Option<f64> {
-        let Condition::Limit {
-            figure: Figure::Percentile(percentile),
-            ..
-        } = self.wanted
-        else {
-            return None;
-        };
-        Some(percentile)
+        match self.limit()?.figure {
+            Figure::Percentile(percentile) => Some(percentile),
+            _ => None,
+        }
     }
 
     /// Whether the assertion is met. `None` unless its percentile's confidence interval, widened by
     /// `margin` seconds, lies entirely on one side of the limit.
     pub(crate) fn is_surely_met(&self, bounds: &[Bounds], margin: f64) -> Option<bool> {
-        let Condition::Limit {
-            relation, limit, ..
-        } = self.wanted
-        else {
-            return None;
-        };
+        let percentile = self.bounded_percentile()?;
         let bounds = bounds
             .iter()
-            .find(|bounds| Some(bounds.percentile) == self.bounded_percentile())?;
+            .find(|bounds| bounds.percentile == percentile)?;
+        let low = bounds.low_us as f64 / 1e6;
         let high = bounds.high_us.map_or(f64::INFINITY, |us| us as f64 / 1e6);
-        let [low, high] = [bounds.low_us as f64 / 1e6 - margin, high + margin]
-            .map(|end| relation.holds(end, limit));
-        (low == high).then_some(low)
+        self.limit()?.allows_range(low - margin, high + margin)
     }
 
     /// Whether a longer run might judge the assertion differently. Figures without a confidence
     /// interval count as decided.
     pub(super) fn is_undecided(&self, step: &StepReport) -> bool {
-        let margin = step.uncertainty_seconds().unwrap_or(0.0);
-        let has_bounds = self
-            .bounded_percentile()
-            .and_then(|percentile| step.bounds(percentile))
-            .is_some();
-        self.applies_to(Some(step.rate))
-            && match self.wanted {
-                Condition::Sustained => step.tentative,
-                Condition::Limit {
-                    figure: Figure::Cost,
-                    ..
-                } => step.tentative && step.verdict.outcome == Outcome::Degrading,
-                Condition::Limit { .. } => {
-                    has_bounds
-                        && self
-                            .is_surely_met(&step.confidence_intervals, margin)
-                            .is_none()
-                }
+        if !self.applies_to(Some(step.rate)) {
+            return false;
+        }
+        let Condition::Limit(limit) = self.condition else {
+            return step.tentative;
+        };
+
+        match limit.figure {
+            // A degrading rate fails every limit on its cost, but a tentative verdict may change.
+            Figure::Cost => step.tentative && step.verdict.outcome == Outcome::Degrading,
+            Figure::Percentile(percentile) if step.bounds(percentile).is_some() => {
+                let margin = step.uncertainty_seconds().unwrap_or(0.0);
+                self.is_surely_met(&step.confidence_intervals, margin)
+                    .is_none()
             }
+            _ => false,
+        }
     }
 
     /// Whether the assertion limits the cost, and the measured cost is too rough to compare with
@@ -243,17 +350,26 @@ impl Assertion {
     /// The assertion's [failure](Self::failure) as a clause, which calls it "missed" or "undecided"
     /// as the answer does.
     fn failure_in_words(&self, step: &StepReport) -> Option<String> {
-        let is_open =
-            self.is_undecided(step) || self.lacks_messages(step) || self.is_near_rough_cost(step);
-        let word = if is_open { "undecided" } else { "missed" };
-        Some(format!("{self:#} is {word}: {}", self.failure(step)?))
+        let failure = self.failure(step)?;
+        if self.is_undecided(step) || self.lacks_messages(step) || self.is_near_rough_cost(step) {
+            Some(format!("{self:#} is undecided: {failure}"))
+        } else {
+            Some(format!("{self:#} is missed: {failure}"))
+        }
     }
 
     /// Whether the assertion limits a percentile that has too few messages beyond it.
     pub(super) fn lacks_messages(&self, step: &StepReport) -> bool {
-        let mut chosen = step.consumer.percentiles.iter();
-        self.applies_to(Some(step.rate))
-            && chosen.any(|one| Some(one.percentile) == self.bounded_percentile() && !one.supported)
+        if !self.applies_to(Some(step.rate)) {
+            return false;
+        }
+        let Some(percentile) = self.bounded_percentile() else {
+            return false;
+        };
+        step.consumer
+            .percentiles
+            .iter()
+            .any(|chosen| chosen.percentile == percentile && !chosen.supported)
     }
 
     /// Refuses an assertion that no run with these rates and percentiles can meet.
@@ -261,17 +377,14 @@ impl Assertion {
     /// # Errors
     /// What is missing, on one line.
     pub(crate) fn check(&self, rates: &[Rate], percentiles: &Percentiles) -> Result<(), String> {
-        if let Some(rate) = self.rate.filter(|rate| !rates.contains(rate)) {
+        if let Some(rate) = self.rate
+            && !rates.contains(&rate)
+        {
             return Err(format!("'{rate}:{self}': {rate} is none of the rates"));
         }
-        let Condition::Limit {
-            figure: Figure::Percentile(percentile),
-            ..
-        } = self.wanted
-        else {
-            return Ok(());
-        };
-        if !percentiles.iter().any(|chosen| chosen == percentile) {
+        if let Some(percentile) = self.bounded_percentile()
+            && !percentiles.iter().any(|chosen| chosen == percentile)
+        {
             return Err(format!(
                 "'{self}': choose it with --percentiles {percentiles},{percentile}"
             ));
@@ -281,26 +394,30 @@ impl Assertion {
 
     /// The assertion as text that can be parsed again.
     pub(crate) fn to_text(&self) -> String {
-        self.rate
-            .map_or_else(|| self.to_string(), |rate| format!("{rate}:{self}"))
+        match self.rate {
+            Some(rate) => format!("{rate}:{self}"),
+            None => self.to_string(),
+        }
     }
 
     /// Whether the commit interval alone takes up about all of the latency that the assertion
     /// allows: a message that is sent right after a commit waits for a whole interval.
     pub(crate) fn is_below_commit_wait(&self, commit_interval: Duration) -> bool {
-        // Leaves room for the time that the store takes.
-        const ROOM: f64 = 1.1;
-        let wait = self
-            .share_of_interval()
-            .map(|share| share * commit_interval.as_secs_f64() * ROOM);
-        self.max_seconds()
-            .zip(wait)
-            .is_some_and(|(limit, wait)| limit < wait)
+        /// This factor leaves room for the time that the store takes.
+        const HEADROOM: f64 = 1.1;
+
+        let Some(max_seconds) = self.max_seconds() else {
+            return false;
+        };
+        let Some(share) = self.share_of_interval() else {
+            return false;
+        };
+        max_seconds < share * commit_interval.as_secs_f64() * HEADROOM
     }
 
     /// The share of a commit interval that the limited figure includes, such as half for the mean.
     pub(super) fn share_of_interval(&self) -> Option<f64> {
-        match self.upper_limit()?.0 {
+        match self.upper_limit()?.figure {
             Figure::Percentile(percentile) => Some(percentile / 100.0),
             Figure::Mean => Some(0.5),
             Figure::Max => Some(1.0),
@@ -311,15 +428,11 @@ impl Assertion {
     /// The limited latency in seconds, at the upper end of its confidence interval if that end is
     /// known.
     pub(super) fn highest_seconds(&self, step: &StepReport) -> Option<f64> {
+        let measured = self.upper_limit()?.figure.value(step).ok()?;
         let high_us = self
             .percentile()
             .and_then(|percentile| step.bounds(percentile)?.high_us);
-        let seconds = self
-            .upper_limit()?
-            .0
-            .value(step)
-            .ok()?
-            .max(high_us.unwrap_or(0) as f64 / 1e6);
+        let seconds = measured.max(high_us.unwrap_or(0) as f64 / 1e6);
         Some(seconds + step.uncertainty_seconds().unwrap_or(0.0))
     }
 
@@ -329,72 +442,35 @@ impl Assertion {
         if !self.applies_to(Some(step.rate)) {
             return None;
         }
-        let Condition::Limit {
-            figure,
-            relation,
-            limit,
-        } = self.wanted
-        else {
-            let verdict = &step.verdict;
-            let why = verdict
-                .reasons
-                .first()
-                .map_or_else(String::new, |reason| format!(": {reason}"));
-            return (verdict.outcome != Outcome::Sustained)
-                .then(|| format!("it is {verdict}{why}"));
+        match self.condition {
+            Condition::Sustained => why_not_sustained(step),
+            Condition::Limit(limit) => limit.failure(step),
+        }
+    }
+
+    /// Whether this is an upper limit on a latency, which the rate would meet if that latency were
+    /// lower by `margin` seconds.
+    fn is_within_margin(&self, step: &StepReport, margin: f64) -> bool {
+        let Some(limit) = self.upper_limit() else {
+            return false;
         };
-        if let Some(gap) = figure.gap(step) {
-            return Some(format!(
-                "{gap}, so the figure covers only a part of the messages"
-            ));
+        if limit.figure.unit() != Unit::Seconds {
+            return false;
         }
-        if figure == Figure::Cost && step.verdict.outcome == Outcome::Degrading {
-            return Some(
-                "the rate isn't sustained, and a store that falls behind seems cheaper".to_owned(),
-            );
-        }
-        let value = match figure.value(step) {
-            Ok(value) => value,
-            Err(why) => return Some(why),
-        };
-        let unit = figure.unit();
-        if figure == Figure::Cost && relation.holds(value, limit) {
-            let highest = value + uneven_excess_usd(step);
-            let shown = unit.show_beside(highest, limit);
-            let polling = if step.polling_usd() > 0.0 {
-                "with polling, "
-            } else {
-                ""
-            };
-            return (!relation.holds(highest, limit))
-                .then(|| format!("{polling}the dearest third of the run would cost {shown}"));
-        }
-        let margin = step
-            .uncertainty_seconds()
-            .filter(|_| unit == Unit::Seconds)
-            .unwrap_or(0.0);
-        match [value - margin, value + margin].map(|value| relation.holds(value, limit)) {
-            [true, true] => None,
-            [false, false] if figure == Figure::Cost && step.polling_usd() > 0.0 => Some(format!(
-                "with polling, it is up to {}",
-                unit.show_beside(value, limit)
-            )),
-            [false, false] => Some(format!("it is {}", unit.show_beside(value, limit))),
-            _ => Some(format!(
-                "it is {} ± {}, so the hosts' clocks leave it open",
-                unit.show_beside(value, limit),
-                latency(margin)
-            )),
-        }
+        limit
+            .figure
+            .value(step)
+            .is_ok_and(|seconds| seconds - margin < limit.threshold)
     }
 }
 
 /// The objective as part of a sentence, without the assertions for single rates.
 pub(crate) fn in_words(objective: &[Assertion]) -> String {
-    let of_all = objective
+    let limits: Vec<_> = objective
         .iter()
-        .filter(|one| one.rate.is_none() && one.wanted != Condition::Sustained);
-    let limits: Vec<_> = of_all.map(|one| format!("{one:#}")).collect();
+        .filter(|assertion| assertion.rate.is_none() && assertion.is_limit())
+        .map(|assertion| format!("{assertion:#}"))
+        .collect();
     if limits.is_empty() {
         "sustained".to_owned()
     } else {
@@ -403,63 +479,59 @@ pub(crate) fn in_words(objective: &[Assertion]) -> String {
 }
 
 /// Whether a rate that fails the objective might meet it, if the hosts' clocks were known exactly.
-pub(super) fn is_open(objective: &[Assertion], step: &StepReport) -> bool {
+pub(super) fn may_pass_with_exact_clocks(objective: &[Assertion], step: &StepReport) -> bool {
     let Some(margin) = step.uncertainty_seconds() else {
         return false;
     };
-    let is_near = |one: &Assertion| {
-        one.upper_limit().is_some_and(|(figure, limit)| {
-            figure.unit() == Unit::Seconds
-                && figure.value(step).is_ok_and(|value| value - margin < limit)
-        })
-    };
-    step.verdict.outcome == Outcome::Sustained
-        && objective
-            .iter()
-            .all(|one| one.failure(step).is_none() || is_near(one))
+    if step.verdict.outcome != Outcome::Sustained {
+        return false;
+    }
+    objective.iter().all(|assertion| {
+        assertion.failure(step).is_none() || assertion.is_within_margin(step, margin)
+    })
 }
 
 /// Why a rate isn't sustained, or doesn't meet the objective; `None` if neither is the case.
 pub(crate) fn unmet(objective: &[Assertion], step: &StepReport) -> Option<String> {
-    Assertion::SUSTAINED
-        .failure(step)
-        .or_else(|| objective.iter().find_map(|one| one.failure_in_words(step)))
+    if let Some(reason) = why_not_sustained(step) {
+        return Some(reason);
+    }
+    objective
+        .iter()
+        .find_map(|assertion| assertion.failure_in_words(step))
 }
 
 /// The assertions that these rates don't meet, one line for each.
 pub(crate) fn failed(assertions: &[Assertion], steps: &[StepReport]) -> Vec<String> {
-    let of_step = |step: &StepReport| {
-        let failures = assertions
-            .iter()
-            .filter_map(|assertion| assertion.failure_in_words(step));
-        failures
-            .map(|failure| format!("rate {}: {failure}", step.rate))
-            .collect::<Vec<_>>()
-    };
-    steps.iter().flat_map(of_step).collect()
+    let mut lines = Vec::new();
+    for step in steps {
+        for assertion in assertions {
+            if let Some(failure) = assertion.failure_in_words(step) {
+                lines.push(format!("rate {}: {failure}", step.rate));
+            }
+        }
+    }
+    lines
 }
 
 /// A warning if a rate passes a limit of `achieved`, and the whole objective, although it isn't
 /// sustained.
 pub(crate) fn misleading_pass(objective: &[Assertion], step: &StepReport) -> Option<String> {
-    let limits_achieved = |one: &Assertion| {
-        one.applies_to(Some(step.rate))
-            && matches!(
-                one.wanted,
-                Condition::Limit {
-                    figure: Figure::Achieved,
-                    ..
-                }
-            )
-    };
-    let passes = objective.iter().all(|one| one.failure(step).is_none());
-    (passes && step.verdict.outcome != Outcome::Sustained && objective.iter().any(limits_achieved))
-        .then(|| {
-            format!(
-                "rate {} passes although it is {}: {SENT_NOT_CARRIED}; add --assert sustained",
-                step.rate, step.verdict
-            )
-        })
+    let limits_achieved = objective
+        .iter()
+        .filter(|assertion| assertion.applies_to(Some(step.rate)))
+        .filter_map(Assertion::limit)
+        .any(|limit| limit.figure == Figure::Achieved);
+    let passes = objective
+        .iter()
+        .all(|assertion| assertion.failure(step).is_none());
+    if !limits_achieved || !passes || step.verdict.outcome == Outcome::Sustained {
+        return None;
+    }
+    Some(format!(
+        "rate {} passes although it is {}: {SENT_NOT_CARRIED}; add --assert sustained",
+        step.rate, step.verdict
+    ))
 }
 
 #[cfg(test)]
@@ -474,7 +546,8 @@ mod tests {
         let mut step = nothing_measured();
         step.consumer.percentiles = Percentiles::default().of(&latencies);
         step.consumer.latency = latencies.summary();
-        (step.verdict.outcome, step.unsent) = (Outcome::Sustained, 0);
+        step.verdict.outcome = Outcome::Sustained;
+        step.unsent = 0;
         step
     }
 
@@ -551,7 +624,11 @@ mod tests {
                 open,
                 "{limit}"
             );
-            assert_eq!(is_open(&[limit.parse().unwrap()], &step), open, "{limit}");
+            assert_eq!(
+                may_pass_with_exact_clocks(&[limit.parse().unwrap()], &step),
+                open,
+                "{limit}"
+            );
         }
     }
 

@@ -1,7 +1,7 @@
 //! Whether a rate meets the objective, as far as its run can tell.
 
 use super::RunContext;
-use super::assertion::{Assertion, is_open, unmet};
+use super::assertion::{Assertion, may_pass_with_exact_clocks, unmet};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Seconds;
 
@@ -14,16 +14,30 @@ pub(crate) enum Decision {
     Met,
 }
 
+/// Decides a rate by its worst condition. Being sustained is always one of the conditions.
 pub(crate) fn decision(objective: &[Assertion], step: &StepReport) -> Decision {
-    let all = || objective.iter().chain([&Assertion::SUSTAINED]);
-    let is_open = |one: &Assertion| one.is_undecided(step) || one.lacks_messages(step);
-    if all().any(|one| one.failure(step).is_some() && !is_open(one)) {
-        Decision::Missed
-    } else if all().any(is_open) {
-        Decision::Undecided
-    } else {
-        Decision::Met
+    let mut decision = Decision::Met;
+    for assertion in objective.iter().chain([&Assertion::SUSTAINED]) {
+        if assertion.is_undecided(step) || assertion.lacks_messages(step) {
+            decision = Decision::Undecided;
+        } else if assertion.failure(step).is_some() {
+            return Decision::Missed;
+        }
     }
+    decision
+}
+
+/// A copy of a rate's result whose latencies are lower by `by_us`.
+fn with_lower_latency(step: &StepReport, by_us: u64) -> StepReport {
+    let mut faster = step.clone();
+    for percentile in &mut faster.consumer.percentiles {
+        percentile.us = percentile.us.saturating_sub(by_us);
+    }
+    if let Some(latency) = &mut faster.consumer.latency {
+        latency.max_us = latency.max_us.saturating_sub(by_us);
+        latency.mean_us -= by_us as f64;
+    }
+    faster
 }
 
 impl RunContext {
@@ -35,18 +49,24 @@ impl RunContext {
     /// Whether a rate passes, as far as its run can tell. A tentative verdict is undecided, with or
     /// without an objective.
     pub(crate) fn decision(&self, step: &StepReport) -> Decision {
-        let (near, others): (Vec<_>, Vec<_>) = self
+        if !self.is_met(step) {
+            if self.is_kafka_limited(step) || may_pass_with_exact_clocks(&self.objective, step) {
+                return Decision::Undecided;
+            }
+            if step.verdict.outcome == Outcome::Lossy {
+                return Decision::Missed;
+            }
+        }
+
+        // A limit that is near a rough cost can be neither met nor missed.
+        let (near_rough_cost, decidable): (Vec<_>, Vec<_>) = self
             .objective
             .iter()
             .cloned()
-            .partition(|one| one.is_near_rough_cost(step));
-        match self.is_met(step) {
-            false if self.is_kafka_limited(step) || is_open(&self.objective, step) => {
-                Decision::Undecided
-            }
-            false if step.verdict.outcome == Outcome::Lossy => Decision::Missed,
-            _ if near.is_empty() => decision(&others, step),
-            _ => decision(&others, step).min(Decision::Undecided),
+            .partition(|assertion| assertion.is_near_rough_cost(step));
+        match decision(&decidable, step) {
+            Decision::Met if !near_rough_cost.is_empty() => Decision::Undecided,
+            decision => decision,
         }
     }
 
@@ -59,18 +79,7 @@ impl RunContext {
         if step.verdict.outcome != Outcome::Sustained {
             return limits.may_bound_the_rate(step.producer.sending_seconds);
         }
-        let added_us = limits.max_added_us();
-        let mut without = step.clone();
-        for percentile in &mut without.consumer.percentiles {
-            percentile.us = percentile.us.saturating_sub(added_us);
-        }
-        if let Some(latency) = &mut without.consumer.latency {
-            (latency.max_us, latency.mean_us) = (
-                latency.max_us.saturating_sub(added_us),
-                latency.mean_us - added_us as f64,
-            );
-        }
-        self.is_met(&without)
+        self.is_met(&with_lower_latency(step, limits.max_added_us()))
     }
 
     /// Whether a rate may fail because of s3mq, its machine or a quota, and not because of the
@@ -82,18 +91,19 @@ impl RunContext {
 
     /// Whether a rate costs more than the objective allows.
     pub(super) fn is_too_expensive(&self, step: &StepReport) -> bool {
-        step.verdict.outcome == Outcome::Sustained
-            && self
-                .objective
-                .iter()
-                .any(|one| one.max_usd().is_some() && one.failure(step).is_some())
+        if step.verdict.outcome != Outcome::Sustained {
+            return false;
+        }
+        self.objective
+            .iter()
+            .any(|assertion| assertion.max_usd().is_some() && assertion.failure(step).is_some())
     }
 
     /// What a rate has to meet besides being sustained.
     pub(crate) fn limits(&self, step: &StepReport) -> Vec<&Assertion> {
         self.objective
             .iter()
-            .filter(|one| one.is_limit() && one.applies_to(Some(step.rate)))
+            .filter(|assertion| assertion.is_limit() && assertion.applies_to(Some(step.rate)))
             .collect()
     }
 
@@ -101,33 +111,34 @@ impl RunContext {
     pub(super) fn objective_name(&self, step: &StepReport) -> Option<String> {
         match self.limits(step)[..] {
             [] => None,
-            [one] => Some(format!("{one:#}")),
-            [one, other] => Some(format!("{one:#} and {other:#}")),
+            [limit] => Some(format!("{limit:#}")),
+            [first, second] => Some(format!("{first:#} and {second:#}")),
             _ => Some("the objective".to_owned()),
         }
     }
 
     /// The percentiles that the objective limits at a rate, each once, lowest first.
     pub(super) fn percentiles(&self, step: &StepReport) -> Vec<f64> {
-        let limits = self
+        let mut percentiles: Vec<_> = self
             .objective
             .iter()
-            .filter(|one| one.applies_to(Some(step.rate)));
-        let mut percentiles: Vec<_> = limits.filter_map(Assertion::bounded_percentile).collect();
+            .filter(|assertion| assertion.applies_to(Some(step.rate)))
+            .filter_map(Assertion::bounded_percentile)
+            .collect();
         percentiles.sort_by(f64::total_cmp);
         percentiles.dedup();
         percentiles
     }
 
-    /// Whether a run of length `max` could decide a rate. Meeting an objective takes the upper ends
-    /// of the confidence intervals, which may need a longer run.
-    pub(crate) fn can_be_decided(&self, step: &StepReport, max: Seconds) -> bool {
-        let mut bounds = self
-            .percentiles(step)
+    /// Whether a run of `max_duration` could decide a rate. To show that an objective is met, the
+    /// confidence intervals need their upper ends, and those may take a longer run.
+    pub(crate) fn can_be_decided(&self, step: &StepReport, max_duration: Seconds) -> bool {
+        if step.tentative || !self.is_met(step) {
+            return true;
+        }
+        self.percentiles(step)
             .into_iter()
-            .filter_map(|percentile| step.bounds(percentile));
-        step.tentative
-            || !self.is_met(step)
-            || bounds.all(|bounds| bounds.needs_seconds < max.as_f64())
+            .filter_map(|percentile| step.bounds(percentile))
+            .all(|bounds| bounds.needs_seconds < max_duration.as_f64())
     }
 }
