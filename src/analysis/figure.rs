@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::measure::ChosenPercentile;
+use crate::measure::LatencySummary;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::{Rate, Seconds, grouped};
 
@@ -33,7 +33,21 @@ pub(super) enum Figure {
     Unsent,
 }
 
-/// The unit of a figure.
+/// Why a figure of a rate has no meaningful value.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub(super) enum NoValue {
+    #[error("nothing was measured")]
+    NothingMeasured,
+    #[error("nothing was sent")]
+    NothingSent,
+    #[error("fewer than ten messages lie beyond it")]
+    TooFewMessages,
+    #[error("it isn't among --percentiles")]
+    PercentileNotChosen,
+    #[error("it is unknown without --broker-cost-per-month")]
+    UnknownBrokerCost,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unit {
     Seconds,
@@ -57,21 +71,22 @@ impl FromStr for Figure {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        if let Some((_, figure)) = NAMES
-            .iter()
-            .find(|(known, _)| known.eq_ignore_ascii_case(name))
-        {
-            return Ok(*figure);
-        }
-        match name.strip_prefix(['p', 'P']).map(str::parse) {
-            Some(Ok(percentile)) if percentile > 0.0 && percentile < 100.0 => {
-                Ok(Self::Percentile(percentile))
+        for (known, figure) in NAMES {
+            if known.eq_ignore_ascii_case(name) {
+                return Ok(figure);
             }
-            _ => Err(format!(
-                "`{name}` is no figure; there are p50, p99 and other percentiles, {}",
-                NAMES.map(|(known, _)| known).join(", ")
-            )),
         }
+        if let Some(number) = name.strip_prefix(['p', 'P'])
+            && let Ok(percentile) = number.parse::<f64>()
+            && percentile > 0.0
+            && percentile < 100.0
+        {
+            return Ok(Self::Percentile(percentile));
+        }
+        Err(format!(
+            "`{name}` is no figure; there are p50, p99 and other percentiles, {}",
+            NAMES.map(|(known, _)| known).join(", ")
+        ))
     }
 }
 
@@ -93,55 +108,73 @@ impl Figure {
     /// Why the figure leaves out some of a rate's messages. Such a figure may look too good, so it
     /// passes no limit.
     pub(super) fn gap(self, step: &StepReport) -> Option<&'static str> {
-        let is_behind = step
-            .consumer
-            .pause
-            .as_ref()
-            .is_some_and(|pause| pause.caught_up_seconds.is_none());
-        match step.verdict.outcome {
-            Outcome::Collapsed => Some("the rate collapsed"),
-            Outcome::Lossy if self.unit() != Unit::Messages => {
-                Some("messages were lost, duplicated or reordered")
-            }
-            _ if self.unit() != Unit::Seconds || step.producer.interrupted => None,
-            Outcome::Degrading if step.unsent > 0 => Some("a producer gave up"),
-            _ => is_behind.then_some("the paused consumer never caught up"),
+        let outcome = step.verdict.outcome;
+        if outcome == Outcome::Collapsed {
+            return Some("the rate collapsed");
         }
+        if outcome == Outcome::Lossy && self.unit() != Unit::Messages {
+            return Some("messages were lost, duplicated or reordered");
+        }
+
+        // The remaining gaps only concern the latencies of a run that wasn't interrupted.
+        if self.unit() != Unit::Seconds || step.producer.interrupted {
+            return None;
+        }
+        if outcome == Outcome::Degrading && step.unsent > 0 {
+            return Some("a producer gave up");
+        }
+        if let Some(pause) = &step.consumer.pause
+            && pause.caught_up_seconds.is_none()
+        {
+            return Some("the paused consumer never caught up");
+        }
+        None
     }
 
-    /// The figure's value in its unit, or why it has no meaningful value.
-    pub(super) fn value(self, step: &StepReport) -> Result<f64, String> {
-        let latency = || step.consumer.latency.as_ref().ok_or("nothing was measured");
-        let seconds = |us: f64| us / 1e6;
-        Ok(match self {
-            Self::Percentile(percentile) => {
-                latency()?;
-                let is_it = |chosen: &&ChosenPercentile| chosen.percentile == percentile;
-                match step.consumer.percentiles.iter().find(is_it) {
-                    Some(chosen) if chosen.supported => seconds(chosen.us as f64),
-                    Some(_) => return Err("fewer than ten messages lie beyond it".to_owned()),
-                    None => return Err("it isn't among --percentiles".to_owned()),
-                }
-            }
-            Self::Max => seconds(latency()?.max_us as f64),
-            Self::Mean => seconds(latency()?.mean_us),
-            Self::Achieved => step.producer.achieved_rate.ok_or("nothing was sent")?,
-            Self::Cost if step.usd_per_month().is_none() => {
-                return Err("it is unknown without --broker-cost-per-month".to_owned());
-            }
-            Self::Cost => step.usd_with_polling(),
-            Self::Lost => step.consumer.lost() as f64,
-            Self::Duplicated => step.consumer.integrity.duplicated() as f64,
-            Self::Unsent => step.unsent as f64,
-        })
+    /// The figure's value in its unit.
+    pub(super) fn value(self, step: &StepReport) -> Result<f64, NoValue> {
+        match self {
+            Self::Percentile(percentile) => percentile_seconds(step, percentile),
+            Self::Max => Ok(measured_latency(step)?.max_us as f64 / 1e6),
+            Self::Mean => Ok(measured_latency(step)?.mean_us / 1e6),
+            Self::Achieved => step.producer.achieved_rate.ok_or(NoValue::NothingSent),
+            Self::Cost if step.usd_per_month().is_none() => Err(NoValue::UnknownBrokerCost),
+            Self::Cost => Ok(step.usd_with_polling()),
+            Self::Lost => Ok(step.consumer.lost() as f64),
+            Self::Duplicated => Ok(step.consumer.integrity.duplicated() as f64),
+            Self::Unsent => Ok(step.unsent as f64),
+        }
     }
+}
+
+fn measured_latency(step: &StepReport) -> Result<&LatencySummary, NoValue> {
+    step.consumer
+        .latency
+        .as_ref()
+        .ok_or(NoValue::NothingMeasured)
+}
+
+fn percentile_seconds(step: &StepReport, percentile: f64) -> Result<f64, NoValue> {
+    if step.consumer.latency.is_none() {
+        return Err(NoValue::NothingMeasured);
+    }
+    let chosen = step
+        .consumer
+        .percentiles
+        .iter()
+        .find(|chosen| chosen.percentile == percentile)
+        .ok_or(NoValue::PercentileNotChosen)?;
+    if !chosen.supported {
+        return Err(NoValue::TooFewMessages);
+    }
+    Ok(chosen.us as f64 / 1e6)
 }
 
 impl Unit {
     /// Parses a value in this unit.
     pub(super) fn parse(self, text: &str) -> Result<f64, String> {
         match self {
-            // A latency of 100 could be in milliseconds or in seconds.
+            // A bare number is refused, because it could mean milliseconds or seconds.
             Self::Seconds if text.parse::<f64>().is_ok() => {
                 Err(format!("say the unit: {text}ms or {text}s"))
             }
@@ -156,11 +189,8 @@ impl Unit {
                 .parse::<Rate>()
                 .map(Rate::per_second),
             Self::DollarsPerMonth => {
-                match text
-                    .trim_start_matches('$')
-                    .trim_end_matches(" a month")
-                    .parse::<f64>()
-                {
+                let number = text.trim_start_matches('$').trim_end_matches(" a month");
+                match number.parse::<f64>() {
                     Ok(dollars) if dollars.is_finite() => Ok(dollars),
                     _ => Err(format!("`{text}` is no number of dollars")),
                 }
@@ -181,18 +211,23 @@ impl Unit {
 
     /// The value as text for a sentence, with no more digits than it takes to differ from `limit`.
     pub(super) fn show_beside(self, value: f64, limit: f64) -> String {
-        let short = |value| match self {
+        let short = self.show_short(value);
+        if value != limit && short == self.show_short(limit) {
+            self.show(value)
+        } else {
+            short
+        }
+    }
+
+    /// The value as text, rounded for a sentence.
+    fn show_short(self, value: f64) -> String {
+        match self {
             Self::Seconds => latency(value),
             Self::DollarsPerMonth => format!("{} a month", dollars(value)),
             Self::MessagesPerSecond if value >= 100.0 => {
                 format!("{}/s", grouped(value.round() as u64))
             }
             Self::MessagesPerSecond | Self::Messages => self.show(value),
-        };
-        if value != limit && short(value) == short(limit) {
-            self.show(value)
-        } else {
-            short(value)
         }
     }
 
@@ -238,9 +273,11 @@ pub(super) fn rounded_usd(usd: f64) -> f64 {
 
 /// US dollars as text: `$3.66`, `$5`, `$1,250`.
 pub(crate) fn dollars(usd: f64) -> String {
-    match rounded_usd(usd) {
-        usd if usd.fract() == 0.0 => format!("${}", grouped(usd as u64)),
-        usd => format!("${usd:.2}"),
+    let usd = rounded_usd(usd);
+    if usd.fract() == 0.0 {
+        format!("${}", grouped(usd as u64))
+    } else {
+        format!("${usd:.2}")
     }
 }
 
@@ -256,14 +293,14 @@ pub(super) fn dollars_between(ends: [f64; 2]) -> String {
 
 impl fmt::Display for Figure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Percentile(percentile) => write!(f, "p{percentile}"),
-            named => f.write_str(
-                NAMES
-                    .iter()
-                    .find(|(_, figure)| figure == named)
-                    .map_or("", |(name, _)| name),
-            ),
+        if let Self::Percentile(percentile) = self {
+            return write!(f, "p{percentile}");
         }
+        for (name, figure) in NAMES {
+            if figure == *self {
+                return f.write_str(name);
+            }
+        }
+        Ok(())
     }
 }

@@ -2,110 +2,143 @@
 //! includes the rate, but a comparison and `--resume` ignore it.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use super::{Attempt, RateFile, RateResult, RunDirectories, Upgrade, rates_in};
+use super::ownership::{InvocationKey, RateFile, RunDirectories, entries};
+use super::{Attempt, RateResult, ReadError, Upgrade, rates_in};
 use crate::model::json;
 
 impl RateResult {
     /// The latest interrupted rate in a directory. A partial file may be truncated, so unreadable
     /// files are skipped.
     fn interrupted_in(directory: &Path) -> Option<Self> {
-        let read = |RateFile { path, .. }| {
-            Some(Self {
-                file: path.with_extension(""),
-                ..json::parse(&fs::read(&path).ok()?).ok()?
-            })
-        };
-        let partial = RateFile::all_in(directory)
+        RateFile::all_in(directory)
             .into_iter()
-            .filter(|file| file.is_json && file.is_partial);
-        partial
-            .filter_map(read)
+            .filter(|file| file.is_json && file.is_partial)
+            .filter_map(|file| Self::read_partial(&file.path))
             .filter(|rate| rate.result.producer.interrupted)
-            .max_by_key(Self::origin)
+            .max_by_key(Self::invocation_key)
+    }
+
+    /// Reads a `{rate}.json.partial`.
+    fn read_partial(path: &Path) -> Option<Self> {
+        let bytes = fs::read(path).ok()?;
+        let mut rate: Self = json::parse(&bytes).ok()?;
+        rate.file = path.with_extension("");
+        Some(rate)
+    }
+
+    /// Whether this is a run of the same rate as `other` that sent for longer.
+    fn is_longer_run_than(&self, other: &Self) -> bool {
+        self.result.rate == other.result.rate
+            && self.result.producer.sending_seconds > other.result.producer.sending_seconds
     }
 }
 
-/// Which bench counts if one was interrupted before it had replaced the results of another.
+/// Which bench counts if a bench was interrupted before it had replaced an earlier bench's results.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Preference {
+    /// The earlier bench counts, because it has finished rates.
     Finished,
+    /// The interrupted bench counts.
     Latest,
 }
 
-/// Like [`RateResult::read_directory`], with the rate at which the bench was interrupted.
+/// Like [`RateResult::read_directory`], but includes the rate at which the bench was interrupted.
 pub(super) fn rates_and_notes(
     directory: &Path,
     upgrade: Upgrade,
-    prefers: Preference,
-) -> Result<(Vec<RateResult>, Vec<String>), String> {
+    preference: Preference,
+) -> Result<(Vec<RateResult>, Vec<String>), ReadError> {
     let finished = RateResult::read_directory(directory, upgrade);
-    let Some(cut) = RateResult::interrupted_in(directory) else {
+    let Some(interrupted) = RateResult::interrupted_in(directory) else {
         return finished;
     };
-    let is_of_its_bench =
-        |rates: &[RateResult]| rates.iter().any(|rate| rate.origin() == cut.origin());
-    let is_latest = |rates: &[RateResult]| {
-        prefers == Preference::Latest && rates.iter().all(|rate| rate.origin() < cut.origin())
-    };
     let (mut rates, mut notes) = match finished {
-        Ok((rates, notes)) if is_of_its_bench(&rates) => (rates, notes),
-        Ok((rates, notes)) if !is_latest(&rates) => return Ok((rates, notes)),
-        Err(error) if prefers == Preference::Finished && !rates_in(directory).is_empty() => {
+        Ok(finished) => finished,
+        Err(error) if preference == Preference::Finished && !rates_in(directory).is_empty() => {
             return Err(error);
         }
-        _ => return Ok((vec![cut], Vec::new())),
+        Err(_) => return Ok((vec![interrupted], Vec::new())),
     };
-    // Ignore the interrupted run in a search, which counts only whole runs, or if a longer run of
-    // its rate exists.
-    let attempts = Attempt::read_all(directory)?;
-    let outweighs = |RateResult { result, .. }: &RateResult| {
-        attempts.iter().any(|attempt| attempt.is_of(result))
-            || (result.rate == cut.result.rate
-                && result.producer.sending_seconds > cut.result.producer.sending_seconds)
-    };
-    if !rates.iter().any(outweighs) {
-        rates.retain(|rate| rate.result.rate != cut.result.rate);
-        notes.retain(|note| !note.starts_with(cut.file.to_string_lossy().trim_end_matches("json")));
-        rates.push(cut);
-        rates.sort_by_key(|rate| rate.result.rate);
+
+    let invocation = interrupted.invocation_key();
+    let is_same_bench = rates.iter().any(|rate| rate.invocation_key() == invocation);
+    if !is_same_bench {
+        let is_latest = rates.iter().all(|rate| rate.invocation_key() < invocation);
+        if preference == Preference::Latest && is_latest {
+            return Ok((vec![interrupted], Vec::new()));
+        }
+        return Ok((rates, notes));
     }
+
+    // The interrupted run is ignored in a search, which counts only whole runs, and if a longer run
+    // of its rate exists.
+    let attempts = Attempt::read_all(directory)?;
+    let is_search = rates
+        .iter()
+        .any(|rate| attempts.iter().any(|attempt| attempt.is_of(&rate.result)));
+    let has_longer_run = rates
+        .iter()
+        .any(|rate| rate.is_longer_run_than(&interrupted));
+    if is_search || has_longer_run {
+        return Ok((rates, notes));
+    }
+
+    // The interrupted rate is included, so its partial files need no notes.
+    let json_path = interrupted.file.to_string_lossy();
+    let path_prefix = json_path.trim_end_matches("json");
+    notes.retain(|note| !note.starts_with(path_prefix));
+
+    rates.retain(|rate| rate.result.rate != interrupted.result.rate);
+    rates.push(interrupted);
+    rates.sort_by_key(|rate| rate.result.rate);
     Ok((rates, notes))
 }
 
-/// Like [`RunDirectories::find`], with the run in which the same bench was interrupted before it
-/// had finished a rate.
-pub(super) fn with_interrupted(
+/// A run that was interrupted before it had finished a rate. Later invocations sort last.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct InterruptedRun {
+    invocation: InvocationKey,
+    directory: PathBuf,
+}
+
+impl InterruptedRun {
+    fn read(directory: PathBuf) -> Option<Self> {
+        if !rates_in(&directory).is_empty() {
+            return None;
+        }
+        let invocation = RateResult::interrupted_in(&directory)?.invocation_key();
+        Some(Self {
+            invocation,
+            directory,
+        })
+    }
+}
+
+/// Like [`RunDirectories::locate`], but includes a run of the same bench that was interrupted
+/// before it had finished a rate.
+pub(super) fn runs_with_interrupted(
     directory: &Path,
     upgrade: Upgrade,
-) -> Result<RunDirectories, String> {
-    let below = fs::read_dir(directory)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.path());
-    let unfinished = below
-        .chain([directory.to_owned()])
-        .filter(|path| rates_in(path).is_empty());
-    let latest = unfinished
-        .filter_map(|path| Some((RateResult::interrupted_in(&path)?.origin(), path)))
-        .max();
-    let Some((origin, interrupted)) = latest else {
-        return RunDirectories::find(directory);
+) -> Result<RunDirectories, ReadError> {
+    let candidates = entries(directory).chain([directory.to_owned()]);
+    let Some(interrupted) = candidates.filter_map(InterruptedRun::read).max() else {
+        return RunDirectories::locate(directory);
     };
-    let Ok(mut runs) = RunDirectories::find(directory) else {
+    let Ok(mut runs) = RunDirectories::locate(directory) else {
         return Ok(RunDirectories {
-            directories: vec![interrupted],
+            directories: vec![interrupted.directory],
             ..RunDirectories::default()
         });
     };
-    if RateResult::read_directory(&runs.directories[0], upgrade)?
-        .0
+
+    let (first_run, _notes) = RateResult::read_directory(&runs.directories[0], upgrade)?;
+    let is_same_bench = first_run
         .iter()
-        .any(|rate| rate.origin() == origin)
-    {
-        runs.directories.push(interrupted);
+        .any(|rate| rate.invocation_key() == interrupted.invocation);
+    if is_same_bench {
+        runs.directories.push(interrupted.directory);
     }
     Ok(runs)
 }

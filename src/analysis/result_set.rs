@@ -1,14 +1,14 @@
-//! The results that one report is about. Their kind is found from their files, and picks the answer
-//! and the main chart.
+//! The results that one report is about. Their files show which [`Kind`] of results they are, and
+//! the kind selects the answer and the main chart.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::answer::Side;
-use super::interrupted::{Preference, rates_and_notes, with_interrupted};
+use super::interrupted::{Preference, rates_and_notes, runs_with_interrupted};
 use super::search::{Attempt, Found, Search};
-use super::settings::{Settings, differing, is_same_workload};
-use super::{Answer, Comparison, RateResult, RunContext, RunSet, Upgrade};
+use super::settings::{Settings, differing_settings, is_same_workload};
+use super::{Answer, Comparison, RateResult, ReadError, RunContext, RunSet, Upgrade};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
@@ -34,23 +34,28 @@ impl Sweep {
         name: String,
         set: String,
         upgrade: Upgrade,
-        prefers: Preference,
-    ) -> Result<Self, String> {
-        let (rates, mut notes) = rates_and_notes(directory, upgrade, prefers)?;
-        // The oldest results don't name their build.
-        if rates
+        preference: Preference,
+    ) -> Result<Self, ReadError> {
+        let (rates, mut notes) = rates_and_notes(directory, upgrade, preference)?;
+
+        // An empty profile is accepted, because the oldest results don't name their build.
+        let is_optimized = rates
             .iter()
-            .any(|rate| !matches!(rate.run.build_profile.as_str(), "release" | ""))
-        {
+            .all(|rate| matches!(rate.run.build_profile.as_str(), "release" | ""));
+        if !is_optimized {
             notes.push(format!(
-                "{} was measured by a build that isn't fully optimized; measure again with `cargo run --release`",
+                "{} was measured by a build that isn't fully optimized; measure again with \
+                 `cargo run --release`",
                 directory.display()
             ));
         }
-        // If a sweep was resumed with another objective, its highest rate has the later one.
-        let context = rates.last().map(|rate| RunContext::new(&rate.run));
-        let context = context
-            .ok_or_else(|| format!("{} has no results of `s3mq bench`", directory.display()))?;
+
+        // The context comes from the highest rate. If the sweep was resumed with another
+        // objective, that rate has the later objective.
+        let Some(highest) = rates.last() else {
+            return Err(ReadError::NoResults(directory.to_owned()));
+        };
+        let context = RunContext::new(&highest.run);
         Ok(Self {
             name,
             set,
@@ -75,22 +80,21 @@ impl Sweep {
     }
 
     /// Whether these results on their own are a plain sweep, or a search for the capacity.
-    fn kind(&self) -> Result<Kind, String> {
-        let attempts = self.rates[0]
-            .file
-            .parent()
-            .map(Attempt::read_all)
-            .transpose()?
-            .unwrap_or_default();
-        // A later bench may have replaced the results of a search.
+    fn kind(&self) -> Result<Kind, ReadError> {
+        let attempts = match self.rates[0].file.parent() {
+            Some(directory) => Attempt::read_all(directory)?,
+            None => Vec::new(),
+        };
+        // Every result must match an attempt, because a later bench may have replaced the results
+        // of a search.
         let is_search = self
             .steps()
             .all(|step| attempts.iter().any(|attempt| attempt.is_of(step)));
-        Ok(if is_search {
-            Kind::Capacity(Search::replay(&attempts))
+        if is_search {
+            Ok(Kind::Capacity(Search::replay(&attempts)))
         } else {
-            Kind::Sweep
-        })
+            Ok(Kind::Sweep)
+        }
     }
 
     pub(super) fn side(&self, name: Option<String>) -> Side<'_> {
@@ -111,6 +115,7 @@ impl Sweep {
     }
 }
 
+/// How the sweeps of a result set relate to each other.
 pub(crate) enum Kind {
     /// One rate or several.
     Sweep,
@@ -129,57 +134,82 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// `sets` has the directories of `sweeps`, grouped as they were given.
-    fn detect(sets: &[Vec<PathBuf>], sweeps: &[Sweep]) -> Result<Self, String> {
-        let are_alike = |sweeps: &[Sweep], reduce| {
-            differing(
-                &Vec::from_iter(sweeps.iter().map(|sweep| sweep.rates[0].settings())),
-                reduce,
-            )
-            .is_empty()
-        };
-        let are_runs =
-            |sweeps: &[Sweep]| sweeps.len() > 1 && are_alike(sweeps, Settings::retain_comparable);
-        let intervals: BTreeSet<_> = sweeps
-            .iter()
-            .map(|sweep| sweep.context.commits_name())
-            .collect();
-        let rates: BTreeSet<_> = sweeps
-            .iter()
-            .flat_map(Sweep::steps)
-            .map(|step| step.rate)
-            .collect();
+    /// Detects the kind of `sweeps`. `sets` has their directories, grouped as the user gave them.
+    fn detect(sets: &[Vec<PathBuf>], sweeps: &[Sweep]) -> Result<Self, ReadError> {
+        if let [sweep] = sweeps {
+            return sweep.kind();
+        }
+
         let has_one_objective = sweeps
             .windows(2)
-            .all(|two| two[0].context.objective == two[1].context.objective);
-        let is_tuning = rates.len() == 1
-            && intervals.len() == sweeps.len()
-            && are_alike(sweeps, Settings::retain_untuned);
-        Ok(match (sets, sweeps) {
-            (_, [sweep]) => sweep.kind()?,
-            (_, [a, b])
-                if a.first().transport != b.first().transport
-                    && has_one_objective
-                    && is_same_workload(&a.rates[0].run, &b.rates[0].run) =>
-            {
-                Self::Transports
+            .all(|pair| pair[0].context.objective == pair[1].context.objective);
+        if has_one_objective {
+            if are_two_transports(sweeps) {
+                return Ok(Self::Transports);
             }
-            _ if is_tuning && has_one_objective => Self::Tuning,
-            ([_], _) if are_runs(sweeps) && has_one_objective => Self::Runs,
-            ([before, _], _)
-                if are_runs(&sweeps[..before.len()]) && are_runs(&sweeps[before.len()..]) =>
-            {
-                let (before, after) = sweeps.split_at(before.len());
-                Comparison::new(
-                    &RunSet::from_sweeps(before),
-                    &RunSet::from_sweeps(after),
-                    &[],
-                )
-                .map_or(Self::SideBySide, Self::Comparison)
+            if are_tuning_candidates(sweeps) {
+                return Ok(Self::Tuning);
             }
-            _ => Self::SideBySide,
-        })
+            if sets.len() == 1 && are_repeated_runs(sweeps) {
+                return Ok(Self::Runs);
+            }
+        }
+
+        if let [first_set, _] = sets {
+            let (before, after) = sweeps.split_at(first_set.len());
+            if let Some(comparison) = compare_runs(before, after) {
+                return Ok(Self::Comparison(comparison));
+            }
+        }
+        Ok(Self::SideBySide)
     }
+}
+
+/// Whether the sweeps are the same workload on two transports.
+fn are_two_transports(sweeps: &[Sweep]) -> bool {
+    let [a, b] = sweeps else {
+        return false;
+    };
+    a.first().transport != b.first().transport && is_same_workload(&a.rates[0].run, &b.rates[0].run)
+}
+
+/// Whether the sweeps all ran the same single rate, and differ only in how they commit.
+fn are_tuning_candidates(sweeps: &[Sweep]) -> bool {
+    let intervals: BTreeSet<_> = sweeps
+        .iter()
+        .map(|sweep| sweep.context.commits_name())
+        .collect();
+    let rates: BTreeSet<_> = sweeps
+        .iter()
+        .flat_map(Sweep::steps)
+        .map(|step| step.rate)
+        .collect();
+    rates.len() == 1
+        && intervals.len() == sweeps.len()
+        && have_same_settings(sweeps, Settings::retain_untuned)
+}
+
+fn are_repeated_runs(sweeps: &[Sweep]) -> bool {
+    sweeps.len() > 1 && have_same_settings(sweeps, Settings::retain_comparable)
+}
+
+/// Whether the sweeps agree in all settings that `retain` keeps.
+fn have_same_settings(sweeps: &[Sweep], retain: fn(&mut Settings)) -> bool {
+    let settings: Vec<_> = sweeps
+        .iter()
+        .map(|sweep| sweep.rates[0].settings())
+        .collect();
+    differing_settings(&settings, retain).is_empty()
+}
+
+/// Compares two sets of sweeps, if each consists of repeated runs and they have a rate in common.
+fn compare_runs(before: &[Sweep], after: &[Sweep]) -> Option<Comparison> {
+    if !are_repeated_runs(before) || !are_repeated_runs(after) {
+        return None;
+    }
+    let before = RunSet::from_sweeps(before);
+    let after = RunSet::from_sweeps(after);
+    Comparison::new(&before, &after, &[]).ok()
 }
 
 pub(crate) struct ResultSet {
@@ -193,21 +223,22 @@ impl ResultSet {
     /// Reads the results in these directories, or in their subdirectories.
     ///
     /// # Errors
-    /// One line, if a directory has no results or they can't be read.
-    pub(crate) fn read(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, String> {
+    /// If a directory has no results, or they can't be read.
+    pub(crate) fn read(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, ReadError> {
         let found = given
             .iter()
-            .map(|directory| with_interrupted(directory, upgrade))
+            .map(|directory| runs_with_interrupted(directory, upgrade))
             .collect::<Result<Vec<_>, _>>()?;
-        let sets = Vec::from_iter(found.iter().map(|runs| runs.directories.clone()));
-        let mut study = Self::from_sets(given, &sets, upgrade, Preference::Finished)?;
-        study.is_partial |= found.iter().any(|runs| runs.unfinished > 0);
-        if let Some(first) = study.sweeps.first_mut() {
-            first
-                .notes
-                .extend(found.into_iter().flat_map(|runs| runs.notes));
+        let sets: Vec<_> = found.iter().map(|runs| runs.directories.clone()).collect();
+
+        let mut results = Self::from_sets(given, &sets, upgrade, Preference::Finished)?;
+        for runs in found {
+            results.is_partial |= runs.unfinished > 0;
+            if let Some(first_sweep) = results.sweeps.first_mut() {
+                first_sweep.notes.extend(runs.notes);
+            }
         }
-        Ok(study)
+        Ok(results)
     }
 
     /// Reads the results that one command wrote to `directories`, in or below `output_dir`.
@@ -220,55 +251,48 @@ impl ResultSet {
         upgrade: Upgrade,
         is_partial: bool,
     ) -> Result<Self, String> {
-        let prefers = if is_partial {
+        let preference = if is_partial {
             Preference::Latest
         } else {
             Preference::Finished
         };
-        let study = Self::from_sets(
-            &[output_dir.to_owned()],
-            &[directories.to_vec()],
-            upgrade,
-            prefers,
-        )?;
-        Ok(Self {
-            is_partial: is_partial || study.is_partial,
-            ..study
-        })
+        let given = [output_dir.to_owned()];
+        let sets = [directories.to_vec()];
+
+        let mut results = Self::from_sets(&given, &sets, upgrade, preference)?;
+        results.is_partial |= is_partial;
+        Ok(results)
     }
 
+    /// Reads the sweeps in `sets`, which has the directories of the runs for each path in `given`.
     fn from_sets(
         given: &[PathBuf],
         sets: &[Vec<PathBuf>],
         upgrade: Upgrade,
-        prefers: Preference,
-    ) -> Result<Self, String> {
-        let mut own_names = names(&sets.concat()).into_iter();
+        preference: Preference,
+    ) -> Result<Self, ReadError> {
+        let mut sweep_names = distinct_names(&sets.concat()).into_iter();
         let mut sweeps = Vec::new();
-        for (directories, set) in sets.iter().zip(names(given)) {
-            for (directory, name) in directories.iter().zip(&mut own_names) {
-                sweeps.push(Sweep::read(directory, name, set.clone(), upgrade, prefers)?);
+        for (directories, set_name) in sets.iter().zip(distinct_names(given)) {
+            for (directory, name) in directories.iter().zip(&mut sweep_names) {
+                let sweep = Sweep::read(directory, name, set_name.clone(), upgrade, preference)?;
+                sweeps.push(sweep);
             }
         }
+
         let kind = Kind::detect(sets, &sweeps)?;
-        if let (Kind::Transports, [store, kafka]) = (&kind, sweeps.as_mut_slice()) {
-            if kafka.first().has_store() {
-                std::mem::swap(store, kafka);
-            }
-            // Older results have the retention on the store's side alone.
-            let kept = &mut kafka.context.topic.retention_seconds;
-            *kept = kept.or(store.context.retention_seconds);
-            for sweep in [store, kafka] {
-                sweep.name = sweep.context.label(sweep.first()).to_owned();
-            }
+        if matches!(kind, Kind::Transports) {
+            arrange_transports(&mut sweeps);
         }
         for (index, sweep) in sweeps.iter_mut().enumerate() {
             sweep.colour = match kind {
-                Kind::Comparison(_) => usize::from(index >= sets[0].len()),
+                Kind::Comparison(_) if index < sets[0].len() => 0,
+                Kind::Comparison(_) => 1,
                 Kind::Tuning | Kind::Runs => 0,
                 _ => index,
             };
         }
+
         let is_partial = sweeps
             .iter()
             .flat_map(Sweep::steps)
@@ -280,63 +304,104 @@ impl ResultSet {
         })
     }
 
+    /// Evaluates the results. If messages were lost, the answer is about that loss.
+    ///
     /// # Errors
     /// When there are no results, on one line.
     pub(crate) fn answer(&self) -> Result<Answer, String> {
-        let sweeps = &self.sweeps;
-        let (heading, name): (_, fn(&Sweep) -> String) = match self.kind {
-            Kind::Tuning => ("commit interval", |sweep| sweep.context.commits_name()),
-            Kind::Runs => ("", |sweep| format!("run {}", sweep.name)),
-            _ => ("", |sweep| sweep.name.clone()),
-        };
-        let is_named = sweeps.len() > 1 || matches!(self.kind, Kind::Tuning);
-        let sides = Vec::from_iter(
-            sweeps
-                .iter()
-                .map(|sweep| sweep.side(is_named.then(|| name(sweep)))),
-        );
-        let answer = sides.iter().find_map(Answer::from_loss).or_else(|| match &self.kind {
-            Kind::Sweep => Answer::from_sweep(sides.first()?),
-            Kind::Capacity(found) => Answer::from_capacity(sides.first()?, *found),
-            Kind::Tuning => Answer::from_tuning(sweeps, &sides),
-            Kind::Runs => Answer::from_runs(sweeps),
-            Kind::Comparison(comparison) => Answer::from_comparison(sweeps, comparison),
-            Kind::Transports => {
-                let kafka = sweeps.last()?.kind();
-                let is_at_least =
-                    matches!(kafka, Ok(Kind::Capacity(Some(found))) if found.at_least.is_some());
-                Answer::from_transports(sides.first()?, sides.last()?, is_at_least)
-                    .or_else(|| Answer::side_by_side(sweeps, &sides))
-            }
-            Kind::SideBySide => Answer::side_by_side(sweeps, &sides),
-        });
-        let mut answer = answer.ok_or("there are no results of `s3mq bench`")?;
-        for (sweep, side) in sweeps.iter().zip(&sides).filter(|_| is_named) {
-            if let Kind::Capacity(Some(found)) = sweep.kind()? {
+        let sides: Vec<_> = self
+            .sweeps
+            .iter()
+            .map(|sweep| sweep.side(self.side_name(sweep)))
+            .collect();
+        let mut answer = sides
+            .iter()
+            .find_map(Answer::from_loss)
+            .or_else(|| self.answer_by_kind(&sides))
+            .ok_or("there are no results of `s3mq bench`")?;
+
+        for (sweep, side) in self.sweeps.iter().zip(&sides) {
+            if side.name.is_some()
+                && let Kind::Capacity(Some(found)) = sweep.kind()?
+            {
                 answer.add_capacity(side, found);
             }
         }
+
+        let heading = match self.kind {
+            Kind::Tuning => "commit interval",
+            _ => "",
+        };
         Ok(answer.completed(&sides, heading, self.is_partial))
+    }
+
+    /// What the answer calls a sweep. A single sweep needs no name, except in a tuning.
+    fn side_name(&self, sweep: &Sweep) -> Option<String> {
+        match self.kind {
+            Kind::Tuning => Some(sweep.context.commits_name()),
+            _ if self.sweeps.len() == 1 => None,
+            Kind::Runs => Some(format!("run {}", sweep.name)),
+            _ => Some(sweep.name.clone()),
+        }
+    }
+
+    fn answer_by_kind(&self, sides: &[Side]) -> Option<Answer> {
+        let sweeps = &self.sweeps;
+        match &self.kind {
+            Kind::Sweep => Answer::from_sweep(sides.first()?),
+            Kind::Capacity(found) => Answer::from_capacity(sides.first()?, *found),
+            Kind::Tuning => Answer::from_tuning(sweeps, sides),
+            Kind::Runs => Answer::from_runs(sweeps),
+            Kind::Comparison(comparison) => Answer::from_comparison(sweeps, comparison),
+            Kind::Transports => {
+                let kafka_may_carry_more = match sweeps.last()?.kind() {
+                    Ok(Kind::Capacity(Some(found))) => found.at_least.is_some(),
+                    _ => false,
+                };
+                Answer::from_transports(sides.first()?, sides.last()?, kafka_may_carry_more)
+                    .or_else(|| Answer::side_by_side(sweeps, sides))
+            }
+            Kind::SideBySide => Answer::side_by_side(sweeps, sides),
+        }
+    }
+}
+
+/// Puts the store's sweep before Kafka's, and names each sweep after what carried its messages.
+fn arrange_transports(sweeps: &mut [Sweep]) {
+    let [store, kafka] = sweeps else {
+        return;
+    };
+    if kafka.first().has_store() {
+        std::mem::swap(store, kafka);
+    }
+
+    // Older results record the retention only in the store's sweep.
+    if kafka.context.topic.retention_seconds.is_none() {
+        kafka.context.topic.retention_seconds = store.context.retention_seconds;
+    }
+    for sweep in [store, kafka] {
+        sweep.name = sweep.context.label(sweep.first()).to_owned();
     }
 }
 
 /// The last component of each path if that tells them apart, and otherwise the whole paths.
-fn names(directories: &[PathBuf]) -> Vec<String> {
-    let last = |directory| {
-        Some(
-            std::path::absolute(directory)
-                .ok()?
-                .file_name()?
-                .to_string_lossy()
-                .into_owned(),
-        )
-    };
-    let names: Vec<_> = directories.iter().filter_map(last).collect();
-    match names.iter().collect::<BTreeSet<_>>().len() == directories.len() {
-        true => names,
-        false => directories
-            .iter()
-            .map(|directory| directory.display().to_string())
-            .collect(),
+fn distinct_names(directories: &[PathBuf]) -> Vec<String> {
+    let short_names: Vec<_> = directories
+        .iter()
+        .filter_map(|directory| last_component(directory))
+        .collect();
+    let distinct: BTreeSet<_> = short_names.iter().collect();
+    if distinct.len() == directories.len() {
+        return short_names;
     }
+    directories
+        .iter()
+        .map(|directory| directory.display().to_string())
+        .collect()
+}
+
+/// The name of a directory, even if it was given as `.`.
+fn last_component(directory: &Path) -> Option<String> {
+    let absolute = std::path::absolute(directory).ok()?;
+    Some(absolute.file_name()?.to_string_lossy().into_owned())
 }

@@ -12,7 +12,9 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::RunContext;
+use super::ownership::is_ours;
+use super::rate_result::read_csv;
+use super::{ReadError, RunContext};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
@@ -21,18 +23,17 @@ const PRECISION: f64 = 1.05;
 /// The first step down from a rate that failed a long run. It stays within the precision after
 /// rounding.
 const STEP_DOWN: f64 = 1.04;
-/// A rate is beyond the capacity once it has failed so many long runs.
+/// A rate is beyond the capacity once it has failed this many long runs.
 const DECIDING_FAILURES: usize = 3;
 /// If the processors are at least this busy, the roles wait for CPU time. The share includes a
 /// run's idle start and end.
 const BUSY_MACHINE: f64 = 0.75;
 /// The lowest rate that is tried, in messages a second.
-const LOWEST: f64 = 1.0;
+const LOWEST_RATE: f64 = 1.0;
 
 /// What to run next.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Probe {
-    /// The rate to run.
     pub(crate) rate: Rate,
     /// Whether this is a long run, which confirms a rate.
     pub(crate) is_long: bool,
@@ -54,13 +55,21 @@ impl Probe {
     }
 }
 
+/// A probe that has run.
+#[derive(Clone, Copy, Debug)]
+struct ProbeResult {
+    probe: Probe,
+    /// Whether the run met the objective.
+    is_met: bool,
+}
+
 /// A search and the results of its probes.
 #[derive(Debug)]
 pub(crate) struct Search {
     first: Rate,
     max: Rate,
-    /// The probes in order, each with whether it met the objective.
-    probes: Vec<(Probe, bool)>,
+    /// The results, in the order in which the probes ran.
+    results: Vec<ProbeResult>,
 }
 
 /// The result of a search.
@@ -73,8 +82,8 @@ pub(crate) struct Found {
     /// The lowest higher rate that failed. `None` if `rate` is the highest rate allowed, or the
     /// search ended early.
     pub(crate) missed: Option<Rate>,
-    /// `None` if the search has shown that the transport carries no more, or if the rate may be too
-    /// high.
+    /// Why the capacity may be higher than `rate`. `None` if the search has shown that the
+    /// transport carries no more, or if `rate` may be too high.
     pub(crate) at_least: Option<AtLeast>,
 }
 
@@ -93,7 +102,7 @@ pub(crate) enum AtLeast {
 /// A run of a search, as a row of its file.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Attempt {
-    #[serde(serialize_with = "as_given")]
+    #[serde(serialize_with = "rate_as_text")]
     rate: Rate,
     seconds: f64,
     verdict: String,
@@ -109,15 +118,13 @@ pub(crate) struct Attempt {
     held_back: bool,
 }
 
-fn as_given<S: Serializer>(rate: &Rate, serializer: S) -> Result<S::Ok, S::Error> {
+fn rate_as_text<S: Serializer>(rate: &Rate, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(rate)
 }
 
 fn p99_seconds(step: &StepReport) -> Option<f64> {
-    step.consumer
-        .latency
-        .as_ref()
-        .map(|latency| latency.p99_us as f64 / 1e6)
+    let latency = step.consumer.latency.as_ref()?;
+    Some(latency.p99_us as f64 / 1e6)
 }
 
 impl Attempt {
@@ -148,19 +155,18 @@ impl Attempt {
     }
 
     /// The runs of the search that wrote to a directory; none if no search did.
-    pub(super) fn read_all(directory: &Path) -> Result<Vec<Self>, String> {
+    pub(super) fn read_all(directory: &Path) -> Result<Vec<Self>, ReadError> {
         let file = directory.join(Self::FILE);
-        if !super::ownership::is_ours(&file) {
+        if !is_ours(&file) {
             return Ok(Vec::new());
         }
-        let rows =
-            csv::Reader::from_path(&file).and_then(|reader| reader.into_deserialize().collect());
-        rows.map_err(|error| format!("cannot read {}: {error}", file.display()))
+        read_csv(&file)
     }
 
     /// Whether `step` is the result of this run.
     pub(super) fn is_of(&self, step: &StepReport) -> bool {
-        (self.rate, self.p99_seconds) == (step.rate, p99_seconds(step))
+        self.rate == step.rate
+            && self.p99_seconds == p99_seconds(step)
             && (self.usd_per_month - step.cost.usd_per_month()).abs() < 1e-6
     }
 }
@@ -171,23 +177,21 @@ impl Search {
         let first = attempts.first()?;
         let mut search = Self::new(first.rate, Rate::MAX);
         for attempt in attempts {
-            search.record(
-                Probe {
-                    rate: attempt.rate,
-                    is_long: attempt.seconds > first.seconds,
-                },
-                attempt.unmet.is_empty(),
-            );
+            let probe = Probe {
+                rate: attempt.rate,
+                is_long: attempt.seconds > first.seconds,
+            };
+            search.record(probe, attempt.unmet.is_empty());
         }
-        let found = search.found()?;
-        let is_held_back = found.is_confirmed
-            && attempts
-                .iter()
-                .any(|one| Some(one.rate) == found.missed && one.held_back);
-        Some(Found {
-            at_least: found.at_least.or(is_held_back.then_some(AtLeast::HeldBack)),
-            ..found
-        })
+
+        let mut found = search.found()?;
+        let missed_rate_was_held_back = attempts
+            .iter()
+            .any(|attempt| Some(attempt.rate) == found.missed && attempt.held_back);
+        if found.at_least.is_none() && found.is_confirmed && missed_rate_was_held_back {
+            found.at_least = Some(AtLeast::HeldBack);
+        }
+        Some(found)
     }
 
     /// A search that begins at `first` and tries no rate above `max`.
@@ -195,116 +199,141 @@ impl Search {
         Self {
             first: first.min(max),
             max,
-            probes: Vec::new(),
+            results: Vec::new(),
         }
     }
 
     /// Records the result of a probe.
     pub(crate) fn record(&mut self, probe: Probe, is_met: bool) {
-        self.probes.push((probe, is_met));
+        self.results.push(ProbeResult { probe, is_met });
     }
 
-    /// The last probe of each rate, with whether it met the objective.
-    fn latest(&self) -> impl Iterator<Item = (Probe, bool)> {
-        BTreeMap::from_iter(
-            self.probes
-                .iter()
-                .map(|&(probe, is_met)| (probe.rate, (probe, is_met))),
-        )
-        .into_values()
+    /// The latest result of each rate, lowest rate first.
+    fn latest_results(&self) -> impl Iterator<Item = ProbeResult> {
+        let mut by_rate = BTreeMap::new();
+        for result in &self.results {
+            by_rate.insert(result.probe.rate, *result);
+        }
+        by_rate.into_values()
     }
 
-    /// The last probes on both sides of the capacity: of the highest rate up to which all passed,
-    /// and of the next rate.
-    fn bracket(&self) -> (Option<Probe>, Option<Probe>) {
-        let passed = self.latest().take_while(|(_, is_met)| *is_met).last();
-        let failed = self.latest().find(|(_, is_met)| !is_met);
-        (
-            passed.map(|(probe, _)| probe),
-            failed.map(|(probe, _)| probe),
-        )
+    /// The latest probe of the highest rate up to which all rates pass.
+    fn highest_passed(&self) -> Option<Probe> {
+        self.latest_results()
+            .take_while(|result| result.is_met)
+            .last()
+            .map(|result| result.probe)
     }
 
-    fn failures(&self, probe: Probe) -> usize {
-        self.probes
+    /// The probes that failed and are the latest of their rate, lowest rate first.
+    fn failed_probes(&self) -> impl Iterator<Item = Probe> {
+        self.latest_results()
+            .filter(|result| !result.is_met)
+            .map(|result| result.probe)
+    }
+
+    fn lowest_failed(&self) -> Option<Probe> {
+        self.failed_probes().next()
+    }
+
+    fn failure_count(&self, probe: Probe) -> usize {
+        self.results
             .iter()
-            .filter(|one| **one == (probe, false))
+            .filter(|result| result.probe == probe && !result.is_met)
             .count()
     }
 
-    /// Whether the search looks below a probe that failed. A short run is first repeated, which
-    /// costs less.
+    /// Whether a failure counts, so that the search goes on below its rate. A short run has to fail
+    /// twice, because repeating it costs less than searching below it.
     fn is_missed(&self, failed: Probe) -> bool {
-        failed.is_long || self.failures(failed) > 1
+        failed.is_long || self.failure_count(failed) > 1
     }
 
+    /// Whether a rate has failed often enough to count as beyond the capacity.
     fn is_decided(&self, failed: Probe) -> bool {
-        failed.is_long && self.failures(failed) >= DECIDING_FAILURES
+        failed.is_long && self.failure_count(failed) >= DECIDING_FAILURES
     }
 
     /// The result so far; `None` if no rate has met the objective.
     fn found(&self) -> Option<Found> {
-        let (passed, failed) = self.bracket();
-        let Probe {
-            rate,
-            is_long: is_confirmed,
-        } = passed?;
-        let missed = self
-            .latest()
-            .find(|&(probe, is_met)| !is_met && self.is_missed(probe));
-        let at_least = match failed {
+        let passed = self.highest_passed()?;
+        let is_confirmed = passed.is_long;
+        let missed = self.failed_probes().find(|&probe| self.is_missed(probe));
+        let at_least = match self.lowest_failed() {
             None => Some(AtLeast::Untried),
             // The search was stepping down from a long run that failed, so the capacity may be
             // lower too.
             Some(failed) if failed.is_long && !is_confirmed => None,
-            Some(failed) => (!self.is_decided(failed)).then_some(AtLeast::Undecided),
+            Some(failed) if self.is_decided(failed) => None,
+            Some(_) => Some(AtLeast::Undecided),
         };
         Some(Found {
-            rate,
+            rate: passed.rate,
             is_confirmed,
-            missed: missed.map(|(probe, _)| probe.rate),
+            missed: missed.map(|probe| probe.rate),
             at_least,
         })
     }
 
     /// What to run next; `None` at the end of the search.
     pub(crate) fn next(&self) -> Option<Probe> {
-        match self.bracket() {
+        match (self.highest_passed(), self.lowest_failed()) {
             (None, None) => Some(Probe::short(self.first)),
-            (Some(Probe { rate, .. }), None) if rate < self.max => Some(Probe::short(
-                scaled(rate, 2.0).map_or(self.max, |doubled| doubled.min(self.max)),
-            )),
-            (Some(passed), None) => (!passed.is_long).then_some(Probe::long(passed.rate)),
+            (Some(passed), None) => self.double(passed),
             (_, Some(failed)) if !self.is_missed(failed) => Some(failed),
-            (None, Some(failed)) => {
-                let lower = rounded((failed.rate.per_second() / 2.0).max(LOWEST));
-                lower
-                    .filter(|&lower| lower < failed.rate)
-                    .map(|rate| Probe { rate, ..failed })
-            }
+            (None, Some(failed)) => Self::halve(failed),
             (Some(passed), Some(failed)) => self.narrow(passed, failed),
         }
+    }
+
+    /// What to run next while no rate fails. The highest rate allowed is confirmed by a long run.
+    fn double(&self, passed: Probe) -> Option<Probe> {
+        if passed.rate < self.max {
+            let doubled = scaled(passed.rate, 2.0).unwrap_or(self.max);
+            Some(Probe::short(doubled.min(self.max)))
+        } else if passed.is_long {
+            None
+        } else {
+            Some(Probe::long(passed.rate))
+        }
+    }
+
+    /// What to run next while even the lowest rate so far fails.
+    fn halve(failed: Probe) -> Option<Probe> {
+        let rate = rounded((failed.rate.per_second() / 2.0).max(LOWEST_RATE))?;
+        if rate >= failed.rate {
+            return None;
+        }
+        Some(Probe { rate, ..failed })
     }
 
     /// What to run next once the capacity lies between two rates.
     fn narrow(&self, passed: Probe, failed: Probe) -> Option<Probe> {
         if failed.is_long && !passed.is_long {
-            // Short runs have promised too much, usually by little. The steps grow with each rate
-            // that fails.
-            let steps = self
-                .latest()
-                .filter(|&(probe, is_met)| probe.is_long && !is_met)
-                .count();
-            scaled(failed.rate, STEP_DOWN.powi(-(steps as i32)))
-                .max(Some(passed.rate))
-                .map(Probe::long)
-        } else if failed.rate.per_second() / passed.rate.per_second() > PRECISION {
-            between(passed.rate, failed.rate).map(|rate| Probe { rate, ..failed })
-        } else if !passed.is_long {
-            Some(Probe::long(passed.rate))
-        } else {
-            (!self.is_decided(failed)).then_some(Probe::long(failed.rate))
+            return Some(self.step_down(passed, failed));
         }
+        if failed.rate.per_second() / passed.rate.per_second() > PRECISION {
+            let rate = between(passed.rate, failed.rate)?;
+            return Some(Probe { rate, ..failed });
+        }
+
+        // The two rates are close enough. Long runs have to confirm both.
+        if !passed.is_long {
+            return Some(Probe::long(passed.rate));
+        }
+        if !self.is_decided(failed) {
+            return Some(Probe::long(failed.rate));
+        }
+        None
+    }
+
+    /// A long run a little below a rate that failed a long run. Short runs usually overestimate the
+    /// capacity only slightly, so the step begins small, and grows with each rate that fails.
+    fn step_down(&self, passed: Probe, failed: Probe) -> Probe {
+        let long_failures = self.failed_probes().filter(|probe| probe.is_long).count();
+        let factor = STEP_DOWN.powi(-(long_failures as i32));
+        let lower = scaled(failed.rate, factor).unwrap_or(passed.rate);
+        Probe::long(lower.max(passed.rate))
     }
 }
 
@@ -319,7 +348,7 @@ fn between(low: Rate, high: Rate) -> Option<Rate> {
 
 /// The rate rounded to three significant digits, for readability. `None` if it is out of range.
 fn rounded(per_second: f64) -> Option<Rate> {
-    if per_second < LOWEST {
+    if per_second < LOWEST_RATE {
         return None;
     }
     let unit = 10f64.powf(per_second.log10().floor() - 2.0);
@@ -339,20 +368,18 @@ mod tests {
         per_second.try_into().unwrap()
     }
 
-    /// Searches a store that carries up to `capacity`, where `is_stalled` says which of the probes
-    /// go wrong anyway.
+    /// Searches a store that carries up to `capacity`, and returns the search and its number of
+    /// probes. `is_stalled` says which probes fail whatever their rate.
     fn search(capacity: f64, max: f64, is_stalled: impl Fn(usize) -> bool) -> (Search, usize) {
         let mut search = Search::new(rate(1_000.0), rate(max));
         for number in 0..100 {
             let Some(probe) = search.next() else {
                 return (search, number);
             };
-            search.record(
-                probe,
-                probe.rate.per_second() <= capacity && !is_stalled(number),
-            );
+            let is_met = probe.rate.per_second() <= capacity && !is_stalled(number);
+            search.record(probe, is_met);
         }
-        panic!("it goes on for ever: {:?}", search.probes);
+        panic!("it goes on for ever: {:?}", search.results);
     }
 
     #[test]
@@ -468,21 +495,21 @@ mod tests {
     /// stall fails every run that it touches, and a backlog fails a run from half a second on.
     fn share_found_on_a_noisy_store(seed: u64) -> f64 {
         let mut random = SmallRng::seed_from_u64(seed);
-        let (capacity, warm_at) = (
-            10f64.powf(random.random_range(4.0..6.0)),
-            random.random_range(0..100),
-        );
-        let stalls = (0..600).map(|at| {
-            at..at
-                + if random.random_bool(1.0 / 90.0) {
-                    random.random_range(1..=5)
-                } else {
-                    0
-                }
-        });
-        let stalled: Vec<u32> = stalls.flatten().collect();
-        let (mut search, mut now) = (Search::new(rate(1_000.0), Rate::MAX), 0);
-        while let Some(probe) = search.next().filter(|_| now < 585) {
+        let capacity = 10f64.powf(random.random_range(4.0..6.0));
+        let warm_at = random.random_range(0..100);
+        let mut stalled: Vec<u32> = Vec::new();
+        for second in 0..600 {
+            if random.random_bool(1.0 / 90.0) {
+                let length: u32 = random.random_range(1..=5);
+                stalled.extend(second..second + length);
+            }
+        }
+
+        let mut search = Search::new(rate(1_000.0), Rate::MAX);
+        let mut now = 0;
+        while now < 585
+            && let Some(probe) = search.next()
+        {
             let seconds = if probe.is_long { 15 } else { 5 };
             let carried = if now < warm_at {
                 capacity / 2.0
@@ -516,23 +543,17 @@ mod tests {
         } else {
             with_p99(600, 700, Some(800))
         };
-        (step.rate, step.machine_load) = (
-            rate(per_second),
-            Some(MachineLoad {
-                busy_share,
-                others_share: 0.0,
-            }),
-        );
+        step.rate = rate(per_second);
+        step.machine_load = Some(MachineLoad {
+            busy_share,
+            others_share: 0.0,
+        });
         let context = RunContext {
             objective: vec!["p99<500ms".parse().unwrap()],
             ..RunContext::default()
         };
-        Attempt::new(
-            &step,
-            seconds,
-            crate::analysis::unmet(&context.objective, &step),
-            &context,
-        )
+        let unmet = crate::analysis::unmet(&context.objective, &step);
+        Attempt::new(&step, seconds, unmet, &context)
     }
 
     #[test]

@@ -14,8 +14,8 @@ use crate::model::result::{Deadlines, RunInfo};
 use crate::model::store::{comparable_header, refitted_model};
 use crate::model::units::Seconds;
 
-/// What an older result doesn't record. It has placeholders there, which are neither shown nor
-/// compared.
+/// The fields that an older result doesn't record. They hold placeholders, which are neither shown
+/// nor compared.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MissingFields {
     /// The missing settings, by their paths in `run` of `{rate}.json`.
@@ -26,7 +26,7 @@ pub(crate) struct MissingFields {
     pub(crate) rounded_warmup: bool,
 }
 
-/// What a rate was run with, or is about to be.
+/// The settings of a rate that has run, or that is planned.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(super) info: RunInfo,
@@ -47,50 +47,33 @@ impl Settings {
     /// The settings that have a value, as text, by their paths in `run` of `{rate}.json`, such as
     /// `machine.cpu`.
     pub(crate) fn by_name(&self) -> BTreeMap<String, String> {
-        fn add(path: String, value: Value, all: &mut BTreeMap<String, String>) {
-            match value {
-                Value::Object(fields) => {
-                    let dot = if path.is_empty() { "" } else { "." };
-                    fields
-                        .into_iter()
-                        .for_each(|(name, value)| add(format!("{path}{dot}{name}"), value, all));
-                }
-                Value::Null => {}
-                Value::String(text) => all.extend((!text.is_empty()).then_some((path, text))),
-                other => drop(all.insert(path, other.to_string())),
-            }
-        }
-        let mut all = BTreeMap::new();
-        // Which command made a result is no setting.
-        let mut info = serde_json::to_value(RunInfo {
-            invocation: None,
-            ..self.info.clone()
-        })
-        .unwrap_or_default();
-        if let Some(schema) = self.info.rows.as_ref().map(|rows| &rows.table.schema) {
-            // A schema is too long to show, and the sizes follow from it and the messages.
+        let mut info = self.info.clone();
+        // The invocation only identifies the command that made a result, so it isn't a setting.
+        info.invocation = None;
+        let mut json = serde_json::to_value(info).unwrap_or_default();
+
+        if let Some(rows) = &self.info.rows {
+            // A summary stands for the rows. Their schema is too long to show, and their sizes
+            // follow from the schema and the messages.
+            let schema = &rows.table.schema;
             let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(schema.to_json()) as u32;
-            info["rows"] = format!(
-                "{} columns (schema {hash:08x})",
-                schema.arrow().fields().len()
-            )
-            .into();
+            let columns = schema.arrow().fields().len();
+            json["rows"] = format!("{columns} columns (schema {hash:08x})").into();
         }
-        add(String::new(), info, &mut all);
-        add(
-            "store_server".to_owned(),
-            self.server.clone().into(),
-            &mut all,
-        );
-        all.retain(|name, _| !self.missing.settings.contains(&name.as_str()));
-        all
+
+        let mut settings = BTreeMap::new();
+        flatten_json(String::new(), json, &mut settings);
+        let server = Value::from(self.server.clone());
+        flatten_json("store_server".to_owned(), server, &mut settings);
+        settings.retain(|name, _| !self.missing.settings.contains(&name.as_str()));
+        settings
     }
 
     /// Leaves out the settings that may differ between the rates of a sweep, even of a resumed
     /// sweep.
     pub(super) fn retain_sweep_wide(&mut self) {
-        self.clear_build_details();
-        // An error may advise a longer timeout for the rates that are left.
+        self.clear_incidental();
+        // The timeouts may differ, because an error may advise the user to raise them and resume.
         self.info.deadlines = Deadlines {
             requests: defaults(),
             drain_timeout_seconds: Seconds::MAX,
@@ -102,113 +85,159 @@ impl Settings {
 
     /// Leaves out what has no effect on the figures.
     pub(super) fn retain_comparable(&mut self) {
-        self.clear_build_details();
+        self.clear_incidental();
         let info = &mut self.info;
-        (info.broker_usd_per_month, info.tags) = Default::default();
+        info.broker_usd_per_month = None;
+        info.tags.clear();
         info.run.percentiles = defaults();
         if let Some(faults) = &mut info.faults {
             // Only the fault rules count, not the file or flag that they came from.
-            (faults.file, info.delays) = Default::default();
+            faults.file = Default::default();
+            info.delays = Default::default();
         }
     }
 
-    /// Also leaves out the commit interval, and the settings that follow from it.
+    /// Like [`Self::retain_comparable`], but also leaves out what `tune` varies: how producers
+    /// commit, and the settings that follow from that.
     pub(super) fn retain_untuned(&mut self) {
         self.retain_comparable();
-        let RunInfo {
-            run,
-            poll_interval_ms,
-            until_decided,
-            ..
-        } = &mut self.info;
-        // The run that confirms an interval is longer.
-        (run.seconds_to_stream, *until_decided) = (MAX_UNTIL_DECIDED, false);
-        (run.commit, run.group_commit) = (defaults(), defaults());
-        (*poll_interval_ms, run.warmup_seconds, run.measured_seconds) = Default::default();
+        let info = &mut self.info;
+        info.run.commit = defaults();
+        info.run.group_commit = defaults();
+        info.poll_interval_ms = 0.0;
+        info.run.warmup_seconds = None;
+        info.run.measured_seconds = 0.0;
+
+        // The duration may differ, because the run that confirms an interval is longer.
+        info.run.seconds_to_stream = MAX_UNTIL_DECIDED;
+        info.until_decided = false;
     }
 
-    fn clear_build_details(&mut self) {
+    /// Leaves out what never counts as a difference, such as versions and derived values.
+    fn clear_incidental(&mut self) {
         let info = &mut self.info;
-        (
-            info.begun,
-            info.version,
-            info.deltalake_version,
-            info.objective,
-        ) = Default::default();
+        info.begun.clear();
+        info.version = Default::default();
+        info.deltalake_version = Default::default();
+        info.objective.clear();
         if let Some(kafka) = &mut info.kafka {
             kafka.librdkafka_version.clear();
             // This property follows from the linger and the build.
             kafka.settings.remove(STICKY_MS);
         }
-        // The share that zstd leaves follows from the messages.
+
+        // How well zstd compresses follows from the messages.
         info.zstd_share = None;
-        // The prices themselves count.
+        // The prices themselves are compared, so it doesn't matter which store they are for.
         info.priced_store = None;
-        // These follow from the store, and older results lack them. Kafka's estimate is in no
-        // figure of a rate.
-        (
-            info.region,
-            info.store_traits.is_on_loopback,
-            info.kms_per_million,
-            info.kafka_prices,
-        ) = Default::default();
+        // Kafka's prices only serve an estimate, which is in no figure of a rate.
+        info.kafka_prices = Default::default();
+
+        // These three settings follow from the store, and older results lack them.
+        info.region = None;
+        info.store_traits.is_on_loopback = false;
+        info.kms_per_million = Default::default();
+
         self.server = self.server.as_deref().map(comparable_header);
     }
-}
 
-/// The names of the settings that differ between the runs after `reduce` was applied. A setting
-/// that some run doesn't record is ignored, as a difference between the builds.
-pub(super) fn differing(runs: &[Settings], reduce: fn(&mut Settings)) -> BTreeSet<String> {
-    let unknown: Vec<_> = runs
-        .iter()
-        .flat_map(|run| run.missing.settings.iter().copied())
-        .collect();
-    let rounds_warmup = runs.iter().any(|run| run.missing.rounded_warmup);
-    let reduced = runs.iter().cloned().map(|mut settings| {
-        let run = &mut settings.info.run;
-        if rounds_warmup {
-            let interval = run.commit.interval().as_secs_f64();
-            run.warmup_seconds = run
-                .warmup_seconds
-                .map(|given| (given / interval - 1e-9).ceil() * interval);
+    /// Rounds the warm-up up to whole commit intervals.
+    fn round_warmup(&mut self) {
+        let interval = self.info.run.commit.interval().as_secs_f64();
+        if let Some(warmup) = &mut self.info.run.warmup_seconds {
+            *warmup = (*warmup / interval - 1e-9).ceil() * interval;
         }
-        if let Some(kafka) = &mut settings.info.kafka {
+    }
+
+    /// Adds the defaults of Kafka's client that only the builds of other `runs` have.
+    fn add_kafka_defaults_of(&mut self, runs: &[Self]) {
+        if let Some(kafka) = &mut self.info.kafka {
             for other in runs.iter().filter_map(|run| run.info.kafka.as_ref()) {
                 kafka.settings.extend(kafka.lacking_defaults_of(other));
             }
         }
-        settings.missing.settings.clone_from(&unknown);
-        reduce(&mut settings);
-        settings.by_name()
-    });
-    let runs: Vec<_> = reduced.collect();
-    let differs = |name: &&String| {
-        runs.windows(2)
-            .any(|two| two[0].get(*name) != two[1].get(*name))
-    };
-    runs.iter()
-        .flat_map(BTreeMap::keys)
-        .filter(differs)
-        .cloned()
-        .collect()
+    }
+
+    /// The name of the run's built-in store model, if that model has since been refitted.
+    fn outdated_model(&self) -> Option<&str> {
+        refitted_model(self.server.as_deref()?)
+    }
+
+    fn has_current_model(&self) -> bool {
+        if self.server.is_some() {
+            self.info.store_traits.is_modelled && self.outdated_model().is_none()
+        } else {
+            // A planned run has no header yet, so the model of a separate server isn't known.
+            self.info.store_model.is_some()
+        }
+    }
 }
 
-/// Says so if only some of these runs had a built-in model as it was before its refit.
-pub(super) fn refit_between(runs: &[Settings]) -> Option<String> {
-    let old_model = |run: &Settings| Some(refitted_model(run.server.as_deref()?)?.to_owned());
-    let name = runs.iter().find_map(old_model)?;
-    // A planned run has no header yet, so the model of a separate server isn't known for it.
-    let has_new_model = |run: &Settings| match &run.server {
-        Some(_) => run.info.store_traits.is_modelled && old_model(run).is_none(),
-        None => run.info.store_model.is_some(),
-    };
-    let has_both = runs.iter().any(has_new_model);
-    has_both.then(|| format!("the store model {name} was refitted in s3mq 0.1.7"))
+/// Adds each leaf of `value` to `leaves` under its dotted path. Nulls and empty texts are skipped.
+fn flatten_json(path: String, value: Value, leaves: &mut BTreeMap<String, String>) {
+    match value {
+        Value::Object(fields) => {
+            let dot = if path.is_empty() { "" } else { "." };
+            for (name, field) in fields {
+                flatten_json(format!("{path}{dot}{name}"), field, leaves);
+            }
+        }
+        Value::Null => {}
+        Value::String(text) => {
+            if !text.is_empty() {
+                leaves.insert(path, text);
+            }
+        }
+        other => {
+            leaves.insert(path, other.to_string());
+        }
+    }
+}
+
+/// The names of the settings that differ between the runs, among those that `retain` keeps. A
+/// setting that some run doesn't record is ignored, since that only shows that the builds differ.
+pub(super) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -> BTreeSet<String> {
+    let unrecorded: Vec<_> = runs
+        .iter()
+        .flat_map(|run| run.missing.settings.iter().copied())
+        .collect();
+    let has_unrounded_warmup = runs.iter().any(|run| run.missing.rounded_warmup);
+
+    let mut values_by_run = Vec::new();
+    for run in runs {
+        let mut settings = run.clone();
+        if has_unrounded_warmup {
+            settings.round_warmup();
+        }
+        settings.add_kafka_defaults_of(runs);
+        settings.missing.settings.clone_from(&unrecorded);
+        retain(&mut settings);
+        values_by_run.push(settings.by_name());
+    }
+
+    let mut differing = BTreeSet::new();
+    for name in values_by_run.iter().flat_map(BTreeMap::keys) {
+        let first_value = values_by_run[0].get(name);
+        if values_by_run.iter().any(|run| run.get(name) != first_value) {
+            differing.insert(name.clone());
+        }
+    }
+    differing
+}
+
+/// Returns a note if some runs used a built-in store model from before its refit, while other runs
+/// use a current model.
+pub(super) fn refit_note(runs: &[Settings]) -> Option<String> {
+    let name = runs.iter().find_map(Settings::outdated_model)?;
+    if !runs.iter().any(Settings::has_current_model) {
+        return None;
+    }
+    Some(format!("the store model {name} was refitted in s3mq 0.1.7"))
 }
 
 /// The name of a setting as a user knows it: by its option if that is spelled differently, and
 /// otherwise in words.
-pub(super) fn for_users(name: &str) -> String {
+pub(super) fn display_name(name: &str) -> String {
     match name {
         "autocommit_duration_ms" => "--commit-interval (ms)".to_owned(),
         "seconds_to_stream" => "--duration (s)".to_owned(),
@@ -223,31 +252,37 @@ pub(super) fn for_users(name: &str) -> String {
 
 /// The defaults of Kafka's client that only the builds of some runs have, as `KEY=VALUE`.
 pub(super) fn later_kafka_defaults(runs: &[Settings]) -> BTreeSet<String> {
-    let all = || runs.iter().filter_map(|run| run.info.kafka.as_ref());
-    let lacking = all().flat_map(|one| all().flat_map(|other| one.lacking_defaults_of(other)));
-    lacking
-        .map(|(key, value)| format!("{key}={value}"))
-        .collect()
+    let clients: Vec<_> = runs
+        .iter()
+        .filter_map(|run| run.info.kafka.as_ref())
+        .collect();
+    let mut defaults = BTreeSet::new();
+    for client in &clients {
+        for other in &clients {
+            for (key, value) in client.lacking_defaults_of(other) {
+                defaults.insert(format!("{key}={value}"));
+            }
+        }
+    }
+    defaults
 }
 
-/// Whether two transports were given the same work, so that they can be held against each other.
+/// Whether two transports were given the same work, so that their results can be compared.
 pub(super) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
-    let of = |info: &RunInfo| {
-        let (run, processes) = (&info.run, info.run.processes);
-        let messages = (
-            info.message.bytes(),
-            info.payload_file.as_ref().map(|file| file.records),
-        );
-        let roles = (processes.producers, processes.consumers, processes.tables);
-        (
-            messages,
-            roles,
-            run.arrival.arrival,
-            run.keys.keys,
-            BTreeSet::from_iter(run.subscription.names().cloned()),
-        )
-    };
-    of(a) == of(b) && (a.average_rate, a.compression_ratio) == (b.average_rate, b.compression_ratio)
+    let records = |info: &RunInfo| info.payload_file.as_ref().map(|file| file.records);
+    let same_messages = a.message.bytes() == b.message.bytes()
+        && records(a) == records(b)
+        && a.run.keys.keys == b.run.keys.keys
+        && a.compression_ratio == b.compression_ratio;
+    let same_schedule =
+        a.run.arrival.arrival == b.run.arrival.arrival && a.average_rate == b.average_rate;
+    let same_roles = a.run.processes.producers == b.run.processes.producers
+        && a.run.processes.consumers == b.run.processes.consumers
+        && a.run.processes.tables == b.run.processes.tables;
+    let subscriptions_of_a: BTreeSet<_> = a.run.subscription.names().collect();
+    let subscriptions_of_b: BTreeSet<_> = b.run.subscription.names().collect();
+
+    same_messages && same_schedule && same_roles && subscriptions_of_a == subscriptions_of_b
 }
 
 #[cfg(test)]
@@ -272,8 +307,9 @@ mod tests {
                 &[&crate::model::kafka::LATER_DEFAULTS[..], &[more]].concat(),
             )
         };
-        let differs =
-            |runs: &[Settings]| Vec::from_iter(differing(runs, Settings::retain_comparable));
+        let differs = |runs: &[Settings]| {
+            Vec::from_iter(differing_settings(runs, Settings::retain_comparable))
+        };
         let both = [of("2.16", &[]), later(("batch.size", "16384"))];
         assert_eq!(differs(&both), [""; 0]);
         assert_eq!(
@@ -304,7 +340,7 @@ mod tests {
         };
         let base = of("", "s3mq/0.1.0");
         let differs = |other: &Settings, reduce| {
-            Vec::from_iter(differing(&[base.clone(), other.clone()], reduce))
+            Vec::from_iter(differing_settings(&[base.clone(), other.clone()], reduce))
         };
         let mut later = of("--percentiles 50", "s3mq/0.2.0");
         later.info.version = "0.2.0".to_owned();

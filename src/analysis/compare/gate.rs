@@ -4,20 +4,29 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::{Comparison, Finding, RunSet, clock_share, geometric_mean, percent, ranks, values};
-use crate::analysis::RateResult;
+use super::samples::{NotComparable, RateRuns, all_sustained, count_sustained};
+use super::{Comparison, Finding, RunSet, percent, ranks};
 use crate::analysis::figure::{Figure, SENT_NOT_CARRIED, Unit};
 use crate::analysis::welch::{LEVEL, MIN_RUNS, holm};
 use crate::measure::Percentiles;
 use crate::model::result::Outcome;
+use crate::model::units::Rate;
 
 impl Comparison {
     /// A sentence that says that the limits hold; `None` if there are no limits, or a limit fails.
     pub(crate) fn pass(&self) -> Option<String> {
-        let limits =
-            Vec::from_iter(self.limits.iter().map(|limit| format!("'{limit}'"))).join(" or ");
-        (!limits.is_empty() && self.failures.is_empty())
-            .then(|| format!("The comparison passes: no rate significantly exceeds {limits}."))
+        if self.limits.is_empty() || !self.failures.is_empty() {
+            return None;
+        }
+        let limits: Vec<_> = self
+            .limits
+            .iter()
+            .map(|limit| format!("'{limit}'"))
+            .collect();
+        Some(format!(
+            "The comparison passes: no rate significantly exceeds {}.",
+            limits.join(" or ")
+        ))
     }
 
     /// Checks each limit at each rate of `before`. A limit that can't be checked fails.
@@ -27,6 +36,42 @@ impl Comparison {
         }
         self.limits = limits.to_vec();
         self.failures.clone_from(&self.losses);
+        self.check_all_runs_finished(after);
+
+        let mut tests = Vec::new();
+        for rate in before.rates() {
+            let runs = RateRuns::new(rate, before, after);
+            let missing = after.len() - runs.after.len();
+            if missing > 0 {
+                self.failures.push(format!(
+                    "rate {rate} was not run in {missing} of {} new runs",
+                    after.len()
+                ));
+                continue;
+            }
+
+            self.check_still_sustained(&runs);
+            for limit in limits {
+                match limit.test(&runs) {
+                    Ok(test) => tests.push(test),
+                    Err(reason) => {
+                        let failure = format!("rate {rate}: '{limit}' can't be checked: {reason}");
+                        self.failures.push(failure);
+                    }
+                }
+            }
+        }
+
+        let p_values: Vec<_> = tests.iter().map(|test| test.p_value).collect();
+        for (test, adjusted_p_value) in tests.into_iter().zip(holm(&p_values)) {
+            if adjusted_p_value < LEVEL {
+                self.record_failure(test);
+            }
+        }
+    }
+
+    /// Fails the comparison if new runs are outdated or have no results.
+    fn check_all_runs_finished(&mut self, after: &RunSet) {
         if after.is_outdated {
             let failure = "the latest bench of the new runs finished no rate; run it again";
             self.failures.push(failure.to_owned());
@@ -38,80 +83,71 @@ impl Comparison {
                 after.len()
             ));
         }
-        let (mut tested, mut p_values) = (Vec::new(), Vec::new());
-        for rate in before.rates() {
-            let sides = [before, after].map(|set| set.at_rate(rate));
-            if let missing @ 1.. = after.len() - sides[1].len() {
-                self.failures.push(format!(
-                    "rate {rate} was not run in {missing} of {} new runs",
-                    after.len()
-                ));
-                continue;
-            }
-            // Chance can do this only at the store's limit, so the number of other rates doesn't
-            // matter.
-            let [was, is] = sides
-                .each_ref()
-                .map(|runs| runs.iter().copied().filter(is_sustained).count());
-            if is == 0 && 4 * was > 3 * sides[0].len() {
-                self.failures
-                    .push(format!("rate {rate} is no longer sustained in any run"));
-            }
-            if limits.iter().any(|limit| limit.figure == Figure::Achieved)
-                && !sides[1].iter().all(is_sustained)
-            {
-                self.notes.push(format!(
-                    "rate {rate} is not sustained in every new run, and {SENT_NOT_CARRIED}"
-                ));
-            }
-            for limit in limits {
-                match limit.test(&sides) {
-                    Ok((p, excess)) => {
-                        tested.push((rate, limit, excess));
-                        p_values.push(p);
-                    }
-                    Err(why) => self
-                        .failures
-                        .push(format!("rate {rate}: '{limit}' can't be checked: {why}")),
-                }
-            }
-        }
-        for ((rate, limit, excess), _) in tested
-            .into_iter()
-            .zip(holm(&p_values))
-            .filter(|(_, p)| *p < LEVEL)
-        {
-            let why = match excess {
-                Excess::Measured(ratio) => {
-                    // Mark the row too, since one very slow run can hide the difference from the
-                    // table's own test.
-                    let rows = self
-                        .rows
-                        .iter_mut()
-                        .filter(|row| (row.rate, row.figure) == (rate, Some(limit.figure)));
-                    rows.for_each(|row| row.finding = Finding::Worse);
-                    format!("{} changed by {}", limit.figure, percent(ratio))
-                }
-                Excess::WithinClocks => "the hosts' clocks leave it open".to_owned(),
-                Excess::NotSustained => {
-                    "new runs don't sustain the rate, so their cost says too little".to_owned()
-                }
-            };
+    }
+
+    /// Fails the comparison if no new run sustains a rate that over three quarters of the old runs
+    /// sustained. Also notes if a limit on `achieved` may be misleading at this rate.
+    fn check_still_sustained(&mut self, runs: &RateRuns) {
+        let rate = runs.rate;
+        // This check isn't adjusted for the number of rates, because only a rate at the store's
+        // limit can fail it by chance.
+        let was_mostly_sustained = 4 * count_sustained(&runs.before) > 3 * runs.before.len();
+        if was_mostly_sustained && count_sustained(&runs.after) == 0 {
             self.failures
-                .push(format!("rate {rate}: '{limit}' fails: {why}"));
+                .push(format!("rate {rate} is no longer sustained in any run"));
         }
+
+        let limits_achieved = self
+            .limits
+            .iter()
+            .any(|limit| limit.figure == Figure::Achieved);
+        if limits_achieved && !all_sustained(&runs.after) {
+            self.notes.push(format!(
+                "rate {rate} is not sustained in every new run, and {SENT_NOT_CARRIED}"
+            ));
+        }
+    }
+
+    /// Records that a limit is significantly exceeded.
+    fn record_failure(&mut self, test: LimitTest) {
+        let LimitTest { rate, limit, .. } = test;
+        let reason = match test.excess {
+            Excess::Measured(ratio) => {
+                // The row is marked too, since one very slow run can hide the difference from the
+                // table's own test.
+                for row in &mut self.rows {
+                    if row.rate == rate && row.figure == Some(limit.figure) {
+                        row.finding = Finding::Worse;
+                    }
+                }
+                format!("{} changed by {}", limit.figure, percent(ratio))
+            }
+            Excess::WithinClocks => "the hosts' clocks leave it open".to_owned(),
+            Excess::NotSustained => {
+                "new runs don't sustain the rate, so their cost says too little".to_owned()
+            }
+        };
+        self.failures
+            .push(format!("rate {rate}: '{limit}' fails: {reason}"));
     }
 }
 
-fn is_sustained(run: &&RateResult) -> bool {
-    run.result.verdict.outcome == Outcome::Sustained
+/// The result of testing one limit at one rate.
+struct LimitTest {
+    rate: Rate,
+    limit: Limit,
+    /// The p-value of the hypothesis that the figure is no worse than the limit allows.
+    p_value: f64,
+    excess: Excess,
 }
 
 /// Why a limit is exceeded, if its test is significant.
 enum Excess {
     /// The ratio of the new runs to the baseline.
     Measured(f64),
+    /// The uncertainty of the hosts' clocks could account for the excess.
     WithinClocks,
+    /// New runs fell behind, so they count as exceeding a limit on the cost.
     NotSustained,
 }
 
@@ -119,6 +155,7 @@ enum Excess {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Limit {
     figure: Figure,
+    /// By how much the figure may be worse: 0.1 for 10 %.
     share: f64,
 }
 
@@ -135,17 +172,19 @@ impl FromStr for Limit {
                 "{figure} has no ratio to compare; limit it with --assert"
             ));
         }
+
         let percent = limit
             .trim()
             .strip_suffix('%')
             .and_then(|number| number.trim_end().parse::<f64>().ok());
-        let most = if figure.is_better_higher() {
+        // A figure can rise by any percentage, but can't fall by 100 % or more.
+        let max_percent = if figure.is_better_higher() {
             100.0
         } else {
             f64::MAX
         };
         match percent {
-            Some(percent) if (0.0..most).contains(&percent) => Ok(Self {
+            Some(percent) if (0.0..max_percent).contains(&percent) => Ok(Self {
                 figure,
                 share: percent / 100.0,
             }),
@@ -165,45 +204,57 @@ impl fmt::Display for Limit {
 }
 
 impl Limit {
-    /// The p-value of the hypothesis that the figure is no worse than allowed, or why it can't be
-    /// tested.
-    fn test(&self, sides: &[Vec<&RateResult>; 2]) -> Result<(f64, Excess), String> {
-        let values = values(self.figure, sides)?;
-        if sides.iter().any(|runs| runs.len() < MIN_RUNS) {
-            return Err("there are too few runs".to_owned());
+    /// Tests whether the new runs of a rate are worse than this limit allows.
+    fn test(self, runs: &RateRuns) -> Result<LimitTest, NotComparable> {
+        let samples = runs.samples(self.figure)?;
+        if !runs.are_enough() {
+            return Err(NotComparable::TooFewRuns);
         }
-        let ratio = geometric_mean(&values[1]) / geometric_mean(&values[0]);
-        // What the clocks could hide counts against the new runs.
-        let clocks = clock_share(self.figure, sides, &values);
+
+        let ratio = samples.ratio();
+        let clock_share = samples.clock_share;
+        let mut excess = if clock_share > 0.0 && ratio < 1.0 + self.share + clock_share {
+            Excess::WithinClocks
+        } else {
+            Excess::Measured(ratio)
+        };
+
+        // The test ranks logarithms, with a sign that makes the worse value the higher one.
         let sign = if self.figure.is_better_higher() {
             -1.0
         } else {
             1.0
         };
-        let allowed = (1.0 + sign * self.share - clocks).max(f64::EPSILON);
-        let before = Vec::from_iter(values[0].iter().map(|value| sign * (value * allowed).ln()));
+        let badness = |value: f64| sign * value.ln();
+
+        // The baseline is made as much worse as the limit allows. A difference that the clocks
+        // could hide counts against the new runs.
+        let allowed_ratio = (1.0 + sign * self.share - clock_share).max(f64::EPSILON);
+        let before: Vec<_> = samples
+            .before
+            .iter()
+            .map(|value| badness(value * allowed_ratio))
+            .collect();
+
         // A store that falls behind makes fewer commits, and so seems cheaper. Such a run ranks
         // last.
-        let must_be_sustained = self.figure == Figure::Cost && sides[0].iter().all(is_sustained);
-        let ranks_last = |run: &&RateResult| must_be_sustained && !is_sustained(run);
-        let after = values[1]
-            .iter()
-            .zip(&sides[1])
-            .map(|(&value, run)| if ranks_last(run) { f64::MAX } else { value });
-        let excess = if sides[1].iter().any(ranks_last) {
-            Excess::NotSustained
-        } else if clocks > 0.0 && ratio < 1.0 + self.share + clocks {
-            Excess::WithinClocks
-        } else {
-            Excess::Measured(ratio)
-        };
-        Ok((
-            ranks::p_value(
-                &before,
-                &Vec::from_iter(after.map(|value| sign * value.ln())),
-            ),
+        let must_be_sustained = self.figure == Figure::Cost && all_sustained(&runs.before);
+        let mut after = Vec::new();
+        for (run, &value) in runs.after.iter().zip(&samples.after) {
+            if must_be_sustained && run.verdict.outcome != Outcome::Sustained {
+                after.push(badness(f64::MAX));
+                excess = Excess::NotSustained;
+            } else {
+                after.push(badness(value));
+            }
+        }
+
+        Ok(LimitTest {
+            rate: runs.rate,
+            limit: self,
+            p_value: ranks::p_value(&before, &after),
             excess,
-        ))
+        })
     }
 
     /// Refuses limits if one of the named `sets` has too few runs to check them.
@@ -211,19 +262,26 @@ impl Limit {
     /// # Errors
     /// What is missing, on one line.
     pub(crate) fn check(limits: &[Self], sets: [(&str, usize); 2]) -> Result<(), String> {
-        let short = sets.iter().filter(|(_, runs)| *runs < MIN_RUNS);
-        let short =
-            Vec::from_iter(short.map(|(name, runs)| format!("{name} has {runs}"))).join(" and ");
-        if limits.is_empty() || short.is_empty() {
+        let mut shortfalls = Vec::new();
+        for (name, runs) in sets {
+            if runs < MIN_RUNS {
+                shortfalls.push(format!("{name} has {runs}"));
+            }
+        }
+        if limits.is_empty() || shortfalls.is_empty() {
             return Ok(());
         }
         Err(format!(
-            "--fail-on needs at least {MIN_RUNS} runs a side, but {short}; use --repeat {MIN_RUNS}"
+            "--fail-on needs at least {MIN_RUNS} runs a side, but {}; use --repeat {MIN_RUNS}",
+            shortfalls.join(" and ")
         ))
     }
 
     /// Whether the limit is for a percentile that isn't among `percentiles`.
     pub(crate) fn lacks(&self, percentiles: &Percentiles) -> bool {
-        matches!(self.figure, Figure::Percentile(one) if !percentiles.iter().any(|chosen| chosen == one))
+        let Figure::Percentile(percentile) = self.figure else {
+            return false;
+        };
+        !percentiles.iter().any(|chosen| chosen == percentile)
     }
 }

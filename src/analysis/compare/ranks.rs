@@ -1,4 +1,5 @@
-//! Whether new runs are worse than those of a baseline, by a test that no worse new run can weaken.
+//! Tests whether new runs are worse than those of a baseline. If a new run gets worse still, the
+//! result never becomes less significant.
 //!
 //! Welch's test doesn't suit a gate: one very slow run raises its set's variance by more than its
 //! mean, and so hides the difference. The Mann-Whitney test only counts the pairs of an old and a
@@ -18,8 +19,9 @@ pub(super) fn p_value(before: &[f64], after: &[f64]) -> f64 {
         .map(|new| before.iter().filter(|old| new <= *old).count())
         .sum();
     let by_ranks = chance_of_at_most(no_higher, before.len(), after.len());
-    // Ranks of five runs a side give 1 / 252 at best, so a gate of 13 checks could never fail by
-    // them alone.
+
+    // If every new run is worse, the distance between the sets counts too. The ranks of five runs a
+    // side give 1 / 252 at best, so a gate of 13 checks could never fail by ranks alone.
     if no_higher == 0 {
         by_ranks.min(by_distance(before, after))
     } else {
@@ -31,12 +33,15 @@ pub(super) fn p_value(before: &[f64], after: &[f64]) -> f64 {
 /// pairs in a given order.
 fn chance_of_at_most(pairs: usize, n: usize, m: usize) -> f64 {
     if n * m > MAX_EXACT_PAIRS {
-        let (all, runs) = ((n * m) as f64, (n + m) as f64);
-        return Normal::standard()
-            .cdf((pairs as f64 + 0.5 - all / 2.0) / (all * (runs + 1.0) / 12.0).sqrt());
+        let all_pairs = (n * m) as f64;
+        let runs = (n + m) as f64;
+        let mean = all_pairs / 2.0;
+        let standard_deviation = (all_pairs * (runs + 1.0) / 12.0).sqrt();
+        return Normal::standard().cdf((pairs as f64 + 0.5 - mean) / standard_deviation);
     }
-    // The orders with k such pairs are the coefficient of q^k in the product of (1 - q^(m + i)) /
-    // (1 - q^i).
+
+    // `orders[k]` counts the orders of the runs that have k such pairs. It is the coefficient of
+    // q^k in the product of (1 - q^(m + i)) / (1 - q^i), for i from 1 to n.
     let mut orders = vec![0_i128; n * m + 1];
     orders[0] = 1;
     for i in 1..=n {
@@ -47,16 +52,23 @@ fn chance_of_at_most(pairs: usize, n: usize, m: usize) -> f64 {
             orders[k] += orders[k - i];
         }
     }
-    orders[..=pairs].iter().sum::<i128>() as f64 / orders.iter().sum::<i128>() as f64
+
+    let matching_orders: i128 = orders[..=pairs].iter().sum();
+    let all_orders: i128 = orders.iter().sum();
+    matching_orders as f64 / all_orders as f64
 }
 
 /// A t-test of the median of `after` that takes the variance from `before` alone.
 fn by_distance(before: &[f64], after: &[f64]) -> f64 {
-    let [n, m] = [before, after].map(|values| values.len() as f64);
+    let n = before.len() as f64;
+    let m = after.len() as f64;
     // The variance of a median is π / 2 times that of a mean.
     let error = (before.variance() * (1.0 / n + std::f64::consts::FRAC_PI_2 / m)).sqrt();
     let distance = Data::new(after.to_vec()).median() - before.mean();
-    StudentsT::new(0.0, 1.0, n - 1.0).map_or(1.0, |t| t.sf(distance / error.max(f64::EPSILON)))
+    match StudentsT::new(0.0, 1.0, n - 1.0) {
+        Ok(distribution) => distribution.sf(distance / error.max(f64::EPSILON)),
+        Err(_) => 1.0,
+    }
 }
 
 #[cfg(test)]

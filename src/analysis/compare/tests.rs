@@ -1,6 +1,7 @@
-//! What all gates promise, on seeded results. With `--nocapture`, the tests print the rates of
-//! error in BENCHMARKS.md.
+//! Tests what all gates promise, on seeded results. With `--nocapture`, the tests print the error
+//! rates that BENCHMARKS.md quotes.
 
+use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use rand::rngs::SmallRng;
@@ -9,14 +10,14 @@ use statrs::distribution::{ContinuousCDF, Normal};
 
 use super::*;
 use crate::analysis::fixtures::{costing, paused};
-use crate::analysis::{failed, unmet};
+use crate::analysis::{RateResult, failed, unmet};
 use crate::model::bill::Bill;
 use crate::model::fleet::FleetReport;
-use crate::model::result::StepReport;
+use crate::model::result::Outcome;
 use crate::model::tests::info_of;
 use crate::output::findings::render_comparison;
 
-/// Every message takes 250 ms.
+/// A sustained rate in which every message takes 250 ms.
 static USUAL: LazyLock<RateResult> = LazyLock::new(|| {
     let mut result = costing(100.0);
     result.producer.achieved_rate = Some(1_000.0);
@@ -28,14 +29,14 @@ static USUAL: LazyLock<RateResult> = LazyLock::new(|| {
     }
 });
 
+/// Makes the latencies, the achieved rate and the cost worse by `factor`.
 fn slow_down(step: &mut StepReport, factor: f64) {
-    let longer = |us: &mut u64| *us = (*us as f64 * factor) as u64;
-    step.consumer
-        .percentiles
-        .iter_mut()
-        .for_each(|percentile| longer(&mut percentile.us));
+    let longer = |us: u64| (us as f64 * factor) as u64;
+    for percentile in &mut step.consumer.percentiles {
+        percentile.us = longer(percentile.us);
+    }
     let latency = step.consumer.latency.as_mut().unwrap();
-    longer(&mut latency.max_us);
+    latency.max_us = longer(latency.max_us);
     latency.mean_us *= factor;
     *step.producer.achieved_rate.as_mut().unwrap() /= factor;
     step.cost.machines_usd_per_month *= factor;
@@ -44,28 +45,26 @@ fn slow_down(step: &mut StepReport, factor: f64) {
 /// Runs of the rates from 1 to `rates`, each result slower than usual by what `factor` gives for
 /// its run.
 fn set(runs: usize, rates: u32, mut factor: impl FnMut(usize) -> f64) -> RunSet {
-    let mut result = |run, rate| {
-        let mut one = USUAL.clone();
-        one.result.rate = Rate::try_from(f64::from(rate)).unwrap();
-        slow_down(&mut one.result, factor(run));
-        one
-    };
-    let runs = (0..runs)
-        .map(|run| (1..=rates).map(|rate| result(run, rate)).collect())
-        .collect();
-    RunSet {
-        runs,
-        ..RunSet::default()
+    let mut set = RunSet::default();
+    for run in 0..runs {
+        let mut results = Vec::new();
+        for rate in 1..=rates {
+            let mut stored = USUAL.clone();
+            stored.result.rate = Rate::try_from(f64::from(rate)).unwrap();
+            slow_down(&mut stored.result, factor(run));
+            results.push(stored);
+        }
+        set.runs.push(results);
     }
+    set
 }
 
 /// Five runs that differ by a percent.
-fn five(rates: u32, factor: f64, outcome: Outcome) -> RunSet {
+fn five_runs(rates: u32, factor: f64, outcome: Outcome) -> RunSet {
     let mut set = set(5, rates, |run| factor * (1.0 + 0.01 * run as f64));
-    set.runs
-        .iter_mut()
-        .flatten()
-        .for_each(|rate| rate.result.verdict.outcome = outcome);
+    for rate in set.runs.iter_mut().flatten() {
+        rate.result.verdict.outcome = outcome;
+    }
     set
 }
 
@@ -73,7 +72,7 @@ fn compared(before: &RunSet, after: &RunSet, limit: &str) -> Comparison {
     Comparison::new(before, after, &[limit.parse().unwrap()]).unwrap()
 }
 
-/// The gate without the table, which takes far longer.
+/// Whether the gate fails. This skips the comparison's table, which takes far longer to calculate.
 fn fails(before: &RunSet, after: &RunSet, limit: &str) -> bool {
     let mut comparison = Comparison {
         losses: after.losses(),
@@ -86,8 +85,8 @@ fn fails(before: &RunSet, after: &RunSet, limit: &str) -> bool {
 #[test]
 fn a_loss_fails_and_is_named_first() {
     let (whole, lossy) = (
-        five(1, 1.0, Outcome::Sustained),
-        five(1, 0.5, Outcome::Lossy),
+        five_runs(1, 1.0, Outcome::Sustained),
+        five_runs(1, 0.5, Outcome::Lossy),
     );
     let comparison = compared(&whole, &lossy, "p99>10%");
     assert!(comparison.failures[0].starts_with("rate 1: 5 of 5 new runs lost"));
@@ -101,13 +100,13 @@ fn a_loss_fails_and_is_named_first() {
 
 #[test]
 fn a_baseline_that_fell_behind_is_still_a_baseline() {
-    let degrading = |factor| five(1, factor, Outcome::Degrading);
+    let degrading = |factor| five_runs(1, factor, Outcome::Degrading);
     assert_eq!(
         [1.0, 4.0].map(|factor| fails(&degrading(1.0), &degrading(factor), "p99>10%")),
         [false, true]
     );
     assert!(fails(
-        &five(1, 1.0, Outcome::Collapsed),
+        &five_runs(1, 1.0, Outcome::Collapsed),
         &degrading(1.0),
         "p99>10%"
     ));
@@ -116,7 +115,7 @@ fn a_baseline_that_fell_behind_is_still_a_baseline() {
 #[test]
 fn one_very_slow_run_hides_nothing_however_many_rates_there_are() {
     for rates in [1, 40] {
-        let before = five(rates, 1.0, Outcome::Sustained);
+        let before = five_runs(rates, 1.0, Outcome::Sustained);
         let mut after = before.clone();
         for (run, factor) in after.runs.iter_mut().zip([1.5, 1.5, 1.5, 1.5, 30.0]) {
             slow_down(&mut run[0].result, factor);
@@ -132,7 +131,7 @@ fn one_very_slow_run_hides_nothing_however_many_rates_there_are() {
 #[test]
 fn a_store_that_falls_behind_passes_no_limit_of_the_cost_and_that_of_achieved_with_a_warning() {
     let [before, mut after] =
-        [Outcome::Sustained, Outcome::Degrading].map(|outcome| five(1, 1.0, outcome));
+        [Outcome::Sustained, Outcome::Degrading].map(|outcome| five_runs(1, 1.0, outcome));
     assert!(fails(&before, &after, "cost>10%"));
     after.runs[0][0].result.verdict.outcome = Outcome::Sustained;
     let comparison = compared(&before, &after, "achieved>10%");
@@ -142,8 +141,8 @@ fn a_store_that_falls_behind_passes_no_limit_of_the_cost_and_that_of_achieved_wi
     );
 }
 
-/// Makes a rate slower, lossy or incomplete. The figures of the last two lack the late messages,
-/// and so look better.
+/// Makes a rate slower, lossy or incomplete. The latencies of a lossy or incomplete rate lack the
+/// late messages, and so look better.
 fn worsen(step: &mut StepReport, random: &mut SmallRng) {
     let outcome = match random.random_range(0..12) {
         0 => Outcome::Lossy,
@@ -157,17 +156,18 @@ fn worsen(step: &mut StepReport, random: &mut SmallRng) {
             step.consumer.pause.as_mut().unwrap().caught_up_seconds = None;
             Outcome::Degrading
         }
-        _ => return slow_down(step, 1.0 + 10_f64.powf(random.random_range(-2.0..2.0))),
+        _ => {
+            slow_down(step, 1.0 + 10_f64.powf(random.random_range(-2.0..2.0)));
+            return;
+        }
     };
-    let (achieved, cost) = (
-        step.producer.achieved_rate,
-        step.cost.machines_usd_per_month,
-    );
+
+    // Only the latencies improve, so the other figures are restored.
+    let achieved = step.producer.achieved_rate;
+    let cost = step.cost.machines_usd_per_month;
     slow_down(step, 0.1);
-    (
-        step.producer.achieved_rate,
-        step.cost.machines_usd_per_month,
-    ) = (achieved, cost);
+    step.producer.achieved_rate = achieved;
+    step.cost.machines_usd_per_month = cost;
     step.verdict.outcome = outcome;
 }
 
@@ -252,48 +252,70 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
     assert!(outcomes.iter().all(|&count| count > 50), "{outcomes:?}");
 }
 
-/// Checks in how many of `seeds` comparisons of five runs a side a gate fails. Runs scatter by 5 %.
-/// With stalls, each result has a chance of a tenth to be up to ten times slower.
-fn check_rates_of_error(seeds: u64, all_rates: &[u32]) {
-    for (&rates, stalls) in all_rates
-        .iter()
-        .flat_map(|rates| [(rates, 0.0), (rates, 0.1)])
-    {
-        let percent = [
-            ("p99>0%", 1.0),
-            ("p99>10%", 1.0),
-            ("p99>10%", 1.25),
-            ("p99>10%", 1.5),
-        ]
-        .map(|(limit, slower)| {
-            let is_failed = |&seed: &u64| {
-                let mut random = SmallRng::seed_from_u64(seed);
-                let [before, after] = [1.0, slower].map(|factor: f64| {
-                    set(5, rates, |_| {
-                        let stall = if random.random_bool(stalls) {
-                            random.random_range(1.0..10.0)
-                        } else {
-                            1.0
-                        };
-                        factor
-                            * stall
-                            * (0.05
-                                * Normal::standard().inverse_cdf(random.random_range(1e-9..1.0)))
-                            .exp()
-                    })
-                });
-                fails(&before, &after, limit)
+/// Seeded comparisons of five runs a side, whose results scatter by 5 %.
+struct NoisyComparisons {
+    seeds: u64,
+    rates: u32,
+    /// The chance of each result to be up to ten times slower.
+    stall_chance: f64,
+}
+
+impl NoisyComparisons {
+    /// Five runs that are slower than usual by `factor`, apart from their noise.
+    fn runs(&self, factor: f64, random: &mut SmallRng) -> RunSet {
+        set(5, self.rates, |_| {
+            let stall = if random.random_bool(self.stall_chance) {
+                random.random_range(1.0..10.0)
+            } else {
+                1.0
             };
-            100.0 * (0..seeds).filter(is_failed).count() as f64 / seeds as f64
-        });
-        println!("{rates} rates, stalls {stalls}: {percent:.1?} %");
-        // A sample may exceed the true rate by two standard errors.
-        let most = 100.0 * (LEVEL + 2.0 * (LEVEL * (1.0 - LEVEL) / seeds as f64).sqrt());
-        assert!(percent[0] <= most && percent[1] <= 1.0, "{percent:?}");
-        assert!(
-            percent[3] >= if stalls == 0.0 { 99.0 } else { 50.0 },
-            "{percent:?}"
-        );
+            let deviation = Normal::standard().inverse_cdf(random.random_range(1e-9..1.0));
+            factor * stall * (0.05 * deviation).exp()
+        })
+    }
+
+    /// The percentage of comparisons that fail `limit` if the new runs are slower by `factor`.
+    fn percent_failing(&self, limit: &str, factor: f64) -> f64 {
+        let mut failures = 0;
+        for seed in 0..self.seeds {
+            let mut random = SmallRng::seed_from_u64(seed);
+            let before = self.runs(1.0, &mut random);
+            let after = self.runs(factor, &mut random);
+            if fails(&before, &after, limit) {
+                failures += 1;
+            }
+        }
+        100.0 * f64::from(failures) / self.seeds as f64
+    }
+}
+
+/// Checks that a gate rarely fails equal sets and mostly fails slower ones, with and without
+/// stalls.
+fn check_rates_of_error(seeds: u64, rate_counts: &[u32]) {
+    // A sample may exceed the true rate by two standard errors.
+    let max_false_alarms = 100.0 * (LEVEL + 2.0 * (LEVEL * (1.0 - LEVEL) / seeds as f64).sqrt());
+
+    for &rates in rate_counts {
+        for stall_chance in [0.0, 0.1] {
+            let comparisons = NoisyComparisons {
+                seeds,
+                rates,
+                stall_chance,
+            };
+            let at_limit = comparisons.percent_failing("p99>0%", 1.0);
+            let within_limit = comparisons.percent_failing("p99>10%", 1.0);
+            let slower = comparisons.percent_failing("p99>10%", 1.25);
+            let much_slower = comparisons.percent_failing("p99>10%", 1.5);
+            let percent = [at_limit, within_limit, slower, much_slower];
+            println!("{rates} rates, stalls {stall_chance}: {percent:.1?} %");
+
+            assert!(
+                at_limit <= max_false_alarms && within_limit <= 1.0,
+                "{percent:?}"
+            );
+            let min_detected = if stall_chance == 0.0 { 99.0 } else { 50.0 };
+            assert!(much_slower >= min_detected, "{percent:?}");
+        }
     }
 }
 
@@ -351,8 +373,8 @@ fn runs_are_compared_by_the_costs_that_all_of_them_have() {
 #[test]
 fn a_rate_that_is_no_longer_sustained_fails_among_any_number_of_others() {
     let (before, mut after) = (
-        five(15, 1.0, Outcome::Sustained),
-        five(15, 1.0, Outcome::Sustained),
+        five_runs(15, 1.0, Outcome::Sustained),
+        five_runs(15, 1.0, Outcome::Sustained),
     );
     after
         .runs

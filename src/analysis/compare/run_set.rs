@@ -1,0 +1,223 @@
+//! One side of a comparison: several runs of the same sweep.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::is_mixed;
+use crate::analysis::ownership::RunDirectories;
+use crate::analysis::settings::{differing_settings, display_name, refit_note};
+use crate::analysis::{RateResult, ReadError, Settings, Sweep, Upgrade};
+use crate::model::result::{Outcome, RunInfo, StepReport};
+use crate::model::units::Rate;
+
+/// Runs of the same sweep.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RunSet {
+    /// The rates of each run.
+    pub(super) runs: Vec<Vec<RateResult>>,
+    /// The number of further runs that have no results.
+    pub(super) unfinished: usize,
+    /// Whether some run is outdated: a later bench began there, but finished no rate.
+    pub(super) is_outdated: bool,
+    /// Notes on the results that were left out of the set.
+    pub(super) notes: Vec<String>,
+}
+
+impl RunSet {
+    /// Reads the runs in `DIR,DIR,…`: directories with results, or those of `bench --repeat`, which
+    /// have a subdirectory for each run.
+    ///
+    /// # Errors
+    /// If a directory has no results, or they can't be read.
+    pub(crate) fn named(names: &str, upgrade: Upgrade) -> Result<Self, ReadError> {
+        Self::below(&Self::paths(names), upgrade)
+    }
+
+    /// Splits a list of paths at its commas, unless the whole text names an existing path.
+    pub(crate) fn paths(names: &str) -> Vec<PathBuf> {
+        if Path::new(names).exists() {
+            vec![names.into()]
+        } else {
+            names.split(',').map(PathBuf::from).collect()
+        }
+    }
+
+    /// Reads the runs in these directories, or in their subdirectories.
+    pub(crate) fn below(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, ReadError> {
+        let found = given
+            .iter()
+            .map(|directory| RunDirectories::locate(directory))
+            .collect::<Result<Vec<_>, _>>()?;
+        let directories: Vec<_> = found
+            .iter()
+            .flat_map(|runs| runs.directories.clone())
+            .collect();
+
+        let mut set = Self::read(&directories, upgrade)?;
+        for runs in found {
+            set.unfinished += runs.unfinished;
+            set.is_outdated |= runs.is_outdated;
+            set.notes.extend(runs.notes);
+        }
+
+        if is_mixed(set.steps().map(StepReport::has_store)) {
+            return Err(ReadError::MixedTransports);
+        }
+        Ok(set)
+    }
+
+    /// Reads the run in each of these directories.
+    ///
+    /// # Errors
+    /// If a directory is given twice, has no results, or can't be read.
+    pub(crate) fn read(directories: &[PathBuf], upgrade: Upgrade) -> Result<Self, ReadError> {
+        let mut seen = BTreeSet::new();
+        let mut runs = Vec::new();
+        for directory in directories {
+            let canonical = directory
+                .canonicalize()
+                .unwrap_or_else(|_| directory.clone());
+            let is_new = seen.insert(canonical);
+            if !is_new {
+                return Err(ReadError::GivenTwice(directory.clone()));
+            }
+            let (rates, _notes) = RateResult::read_directory(directory, upgrade)?;
+            runs.push(rates);
+        }
+        Ok(Self {
+            runs,
+            ..Self::default()
+        })
+    }
+
+    pub(crate) fn from_sweeps(sweeps: &[Sweep]) -> Self {
+        Self {
+            runs: sweeps.iter().map(|sweep| sweep.rates.clone()).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// The number of runs.
+    pub(crate) fn len(&self) -> usize {
+        self.runs.len()
+    }
+
+    /// The results of all rates in all runs.
+    pub(super) fn steps(&self) -> impl Iterator<Item = &StepReport> {
+        self.runs.iter().flatten().map(|rate| &rate.result)
+    }
+
+    /// The result of `rate` in each run that has this rate.
+    pub(super) fn at_rate(&self, rate: Rate) -> Vec<&StepReport> {
+        self.runs
+            .iter()
+            .filter_map(|run| run.iter().find(|stored| stored.result.rate == rate))
+            .map(|stored| &stored.result)
+            .collect()
+    }
+
+    pub(super) fn rates(&self) -> BTreeSet<Rate> {
+        self.steps().map(|step| step.rate).collect()
+    }
+
+    /// A line for each rate at which runs were lossy.
+    pub(super) fn losses(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for rate in self.rates() {
+            let runs = self.at_rate(rate);
+            let lossy = runs
+                .iter()
+                .filter(|run| run.verdict.outcome == Outcome::Lossy)
+                .count();
+            if lossy > 0 {
+                lines.push(format!(
+                    "rate {rate}: {lossy} of {} new runs lost, duplicated or reordered messages",
+                    runs.len()
+                ));
+            }
+        }
+        lines
+    }
+
+    /// Whether all runs of this set began before any run of `other`, as far as they record it.
+    pub(super) fn ran_before(&self, other: &Self) -> bool {
+        match (self.start_times().max(), other.start_times().min()) {
+            (Some(own_last), Some(other_first)) => own_last < other_first,
+            _ => false,
+        }
+    }
+
+    /// When the runs began, as texts that sort by time.
+    fn start_times(&self) -> impl Iterator<Item = &str> {
+        self.runs
+            .iter()
+            .flatten()
+            .map(|result| result.run.begun.as_str())
+            .filter(|time| !time.is_empty())
+    }
+
+    /// The settings of each run.
+    pub(super) fn settings(&self) -> Vec<Settings> {
+        self.runs
+            .iter()
+            .filter_map(|run| run.first())
+            .map(RateResult::settings)
+            .collect()
+    }
+
+    /// Why this set can't be compared with another one: the settings that differ, one line for
+    /// each.
+    pub(crate) fn differences_from(&self, other: &Self) -> Vec<String> {
+        differences(&self.settings(), &other.settings())
+    }
+
+    /// Why this set can't be compared with planned runs of these settings and rates, as far as that
+    /// is known before they are made.
+    pub(crate) fn differences_from_planned(&self, info: &RunInfo, rates: &[Rate]) -> Vec<String> {
+        let mut baseline = self.settings();
+        // Planned runs have no `Server` header yet, so the baseline's header isn't compared.
+        for settings in &mut baseline {
+            settings.missing.settings.push("store_server");
+        }
+
+        let mut lines = differences(&baseline, &[Settings::planned(info)]);
+        if !rates.iter().any(|rate| self.rates().contains(rate)) {
+            lines.push("they have no rate in common".to_owned());
+        }
+        lines
+    }
+}
+
+/// The settings that aren't the same in all runs of both sets, with their values.
+fn differences(before: &[Settings], after: &[Settings]) -> Vec<String> {
+    let all_runs = [before, after].concat();
+    let mut names = differing_settings(&all_runs, Settings::retain_comparable);
+
+    let mut lines = Vec::new();
+    if let Some(refit) = refit_note(&all_runs) {
+        // The note explains why the model's figures differ, so they aren't listed one by one.
+        lines.push(refit);
+        names.retain(|name| !name.starts_with("store_model.operations") && name != "store_server");
+    }
+    for name in names {
+        lines.push(format!(
+            "{}: {} before, {} after",
+            display_name(&name),
+            values_of(&name, before),
+            values_of(&name, after)
+        ));
+    }
+    lines
+}
+
+/// The distinct values that a setting has in these runs, joined by "or".
+fn values_of(setting: &str, runs: &[Settings]) -> String {
+    let mut values = Vec::new();
+    for run in runs {
+        let value = run.by_name().remove(setting);
+        values.push(value.unwrap_or_else(|| "not set".to_owned()));
+    }
+    values.sort();
+    values.dedup();
+    values.join(" or ")
+}

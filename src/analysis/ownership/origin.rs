@@ -1,0 +1,103 @@
+//! Tells which invocation of s3mq made a result, and which of two invocations came later.
+
+use std::fs;
+use std::path::Path;
+
+use serde::Deserialize;
+
+use super::{RateFile, entries, name_of};
+use crate::model::result::{Invocation, RunInfo};
+
+/// A key that is equal for the results of one invocation, and higher for a later invocation.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct InvocationKey {
+    pub(super) order: u64,
+    id: String,
+}
+
+/// What a result says about the command that made it.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Origin {
+    begun: String,
+    invocation: Option<Invocation>,
+}
+
+impl Origin {
+    pub(crate) fn of(info: &RunInfo) -> Self {
+        Self {
+            begun: info.begun.clone(),
+            invocation: info.invocation.clone(),
+        }
+    }
+
+    fn read(file: &RateFile) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct Stored {
+            run: Origin,
+        }
+
+        if !file.is_json || !file.path.is_file() {
+            return None;
+        }
+        let bytes = fs::read(&file.path).ok()?;
+        let stored: Stored = serde_json::from_slice(&bytes).ok()?;
+        Some(stored.run)
+    }
+
+    /// The origin of a directory's latest results; `None` if it has none that can be read.
+    pub(super) fn latest_in(directory: &Path) -> Option<Self> {
+        RateFile::all_in(directory)
+            .iter()
+            .filter(|file| file.is_result())
+            .filter_map(Self::read)
+            .max_by_key(Self::key)
+    }
+
+    pub(crate) fn key(&self) -> InvocationKey {
+        match &self.invocation {
+            Some(invocation) => InvocationKey {
+                order: invocation.order,
+                id: invocation.id.clone(),
+            },
+            None => InvocationKey {
+                order: time_as_number(&self.begun),
+                id: String::new(),
+            },
+        }
+    }
+
+    /// The result's invocation, if that invocation created `subdirectory`. A copy under another
+    /// name belongs to the user, and so does a directory that was itself a bench's `--output-dir`.
+    pub(super) fn creator_of(&self, subdirectory: &Path) -> Option<&Invocation> {
+        let invocation = self.invocation.as_ref()?;
+        let created = invocation.subdirectory.as_deref()?;
+        (created == name_of(subdirectory)).then_some(invocation)
+    }
+}
+
+/// Turns an RFC 3339 time into the number YYYYMMDDhhmmss, and an empty text into 0.
+fn time_as_number(time: &str) -> u64 {
+    let digits: String = time.chars().filter(char::is_ascii_digit).take(14).collect();
+    digits.parse().unwrap_or(0)
+}
+
+/// Creates an invocation that is ordered after all invocations that have written to `output_dir`,
+/// even if the clock was set back.
+pub(crate) fn next_invocation(output_dir: &Path, begun: &str) -> Invocation {
+    let mut order = time_as_number(begun);
+    for directory in entries(output_dir).chain([output_dir.to_owned()]) {
+        for file in RateFile::all_in(&directory) {
+            if let Some(earlier) = Origin::read(&file) {
+                order = order.max(earlier.key().order.saturating_add(1));
+            }
+        }
+    }
+
+    Invocation {
+        id: uuid::Uuid::new_v4().to_string(),
+        order,
+        subdirectory: None,
+        repeat: None,
+    }
+}

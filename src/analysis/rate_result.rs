@@ -1,0 +1,234 @@
+//! Reads the results of a sweep's rates back from their files.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::ownership::{InvocationKey, Origin, RateFile, why_no_results};
+use super::settings::{differing_settings, refit_note};
+use super::{MissingFields, ReadError, RunContext, Settings};
+use crate::model::result::{RunInfo, StepReport};
+
+/// Gives the content of a `{rate}.json` the shape that this build writes, or says why it can't be
+/// read. A command passes in the one function that knows earlier formats.
+pub(crate) type Upgrade = fn(&mut Value) -> Result<MissingFields, String>;
+
+/// A rate of a finished sweep, as read from `{rate}.json`.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct RateResult {
+    pub(crate) run: RunInfo,
+    pub(crate) result: StepReport,
+    #[serde(skip)]
+    pub(crate) missing: MissingFields,
+    /// The path of `{rate}.json`. The other files of the rate differ only in their extension.
+    #[serde(skip)]
+    pub(super) file: PathBuf,
+}
+
+/// An interval of a rate's timeline, as read from `{rate}.intervals.csv`.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(crate) struct Interval {
+    /// The end of the interval, in seconds after the beginning of the first interval.
+    pub(crate) time_from_start: f64,
+    /// Messages delivered in the interval.
+    pub(crate) received: u64,
+    /// The median latency of these messages, in seconds; `None` if nothing was measured, or the
+    /// percentile was not chosen.
+    pub(crate) p50: Option<f64>,
+    /// The 99th percentile of the latency, with the same unit and meaning of `None` as `p50`.
+    pub(crate) p99: Option<f64>,
+    /// The highest latency, in seconds; `None` if nothing was measured.
+    pub(crate) max: Option<f64>,
+    /// The messages that some consumer had yet to receive at the end of the interval. If consumers
+    /// share the messages, a message counts until one consumer has received it.
+    pub(crate) backlog: u64,
+    /// At the end of the interval: how long ago the last delivered message had been due, in
+    /// seconds.
+    pub(crate) lag: Option<f64>,
+    /// Checkpoints that began in the interval.
+    pub(crate) checkpoints: u64,
+}
+
+impl RateResult {
+    /// Returns the rates of the last sweep that wrote to a directory, lowest first, and notes about
+    /// the directory's other results.
+    ///
+    /// # Errors
+    /// If there are no results, or a file can't be read.
+    pub(crate) fn read_directory(
+        directory: &Path,
+        upgrade: Upgrade,
+    ) -> Result<(Vec<Self>, Vec<String>), ReadError> {
+        let mut notes = Vec::new();
+        let mut sweeps: BTreeMap<InvocationKey, Vec<ResultJson>> = BTreeMap::new();
+        for file in RateFile::all_in(directory) {
+            if file.is_partial {
+                notes.push(format!(
+                    "{} is of a rate that was not finished",
+                    file.path.display()
+                ));
+            }
+            if file.is_result() {
+                let json = ResultJson::read(file.path, upgrade)?;
+                sweeps.entry(json.origin.key()).or_default().push(json);
+            }
+        }
+
+        // Only the last sweep is deserialized. A bench replaces just the files of its own rates, so
+        // the other files may even be from an earlier version of s3mq.
+        let Some((_, last_sweep)) = sweeps.pop_last() else {
+            return Err(why_no_results(directory));
+        };
+        let mut results = last_sweep
+            .into_iter()
+            .map(ResultJson::into_result)
+            .collect::<Result<Vec<_>, _>>()?;
+        results.sort_by_key(|result| result.result.rate);
+
+        if let Some(setting) = mixed_setting(&results) {
+            notes.push(format!(
+                "the rates in {} differ in `{setting}`; the lowest rate's value is shown",
+                directory.display()
+            ));
+        }
+        if !sweeps.is_empty() {
+            let others: usize = sweeps.values().map(Vec::len).sum();
+            notes.push(format!(
+                "{others} other rates in {} are of earlier benches and left out",
+                directory.display()
+            ));
+        }
+        Ok((results, notes))
+    }
+
+    pub(super) fn invocation_key(&self) -> InvocationKey {
+        Origin::of(&self.run).key()
+    }
+
+    /// Reads the rate's timeline.
+    ///
+    /// # Errors
+    /// When the file can't be read, on one line.
+    pub(crate) fn timeline(&self) -> Result<Vec<Interval>, String> {
+        Ok(read_csv(&self.beside("intervals.csv"))?)
+    }
+
+    pub(crate) fn settings(&self) -> Settings {
+        let server = self.result.producer.store_server.clone();
+        Settings {
+            info: self.run.clone(),
+            server,
+            missing: self.missing.clone(),
+        }
+    }
+
+    /// The first setting in which `info` differs from this result. If there is such a setting, the
+    /// two can't belong to one sweep.
+    pub(crate) fn differs_from(&self, info: &RunInfo) -> Option<String> {
+        let both = [self.settings(), Settings::planned(info)];
+        differing_settings(&both, Settings::retain_sweep_wide).pop_first()
+    }
+
+    /// Returns a note if this result was measured on a store model that has since been refitted,
+    /// and the planned run `info` uses a store model too.
+    pub(crate) fn refit_since(&self, info: &RunInfo) -> Option<String> {
+        refit_note(&[self.settings(), Settings::planned(info)])
+    }
+
+    /// Whether the files that a report needs exist. With `needs_raw_csv`, the CSV file of all
+    /// messages must exist too.
+    pub(crate) fn has_its_files(&self, needs_raw_csv: bool) -> bool {
+        let mut extensions = vec!["hlog", "intervals.csv"];
+        if needs_raw_csv {
+            if self.result.consumers.len() > 1 {
+                extensions.push("consumer-1.raw.csv");
+            } else {
+                extensions.push("raw.csv");
+            }
+        }
+        extensions
+            .into_iter()
+            .all(|extension| self.beside(extension).exists())
+    }
+
+    /// The file of this rate with another extension.
+    pub(crate) fn beside(&self, extension: &str) -> PathBuf {
+        let suffix = if self.result.producer.interrupted {
+            ".partial"
+        } else {
+            ""
+        };
+        self.file.with_extension(format!("{extension}{suffix}"))
+    }
+}
+
+/// The content of a `{rate}.json`, upgraded to the current format but not yet deserialized.
+struct ResultJson {
+    path: PathBuf,
+    content: Value,
+    missing: MissingFields,
+    origin: Origin,
+}
+
+impl ResultJson {
+    fn read(path: PathBuf, upgrade: Upgrade) -> Result<Self, ReadError> {
+        let bytes = fs::read(&path).map_err(|error| ReadError::unreadable(&path, error))?;
+        let mut content: Value =
+            serde_json::from_slice(&bytes).map_err(|error| ReadError::unreadable(&path, error))?;
+        let missing = upgrade(&mut content).map_err(|error| ReadError::unreadable(&path, error))?;
+        let origin = Origin::deserialize(&content["run"])
+            .map_err(|error| ReadError::unreadable(&path, error))?;
+        Ok(Self {
+            path,
+            content,
+            missing,
+            origin,
+        })
+    }
+
+    fn into_result(self) -> Result<RateResult, ReadError> {
+        let path = self.path;
+        let mut rate: RateResult = match serde_json::from_value(self.content) {
+            Ok(rate) => rate,
+            Err(error) => return Err(ReadError::Malformed { path, error }),
+        };
+        rate.missing = self.missing;
+        rate.file = path;
+
+        // Older results lack the estimated cost of polling, but have everything to calculate it.
+        if rate.result.polling_usd_per_month.is_none() {
+            let context = RunContext::new(&rate.run);
+            rate.result.polling_usd_per_month = context.polling_usd(&rate.result);
+        }
+        Ok(rate)
+    }
+}
+
+/// Reads all rows of a CSV file that has a header.
+pub(super) fn read_csv<Row: DeserializeOwned>(path: &Path) -> Result<Vec<Row>, ReadError> {
+    csv::Reader::from_path(path)
+        .and_then(|reader| reader.into_deserialize().collect())
+        .map_err(|error| ReadError::unreadable(path, error))
+}
+
+/// A setting that differs between the rates of a sweep. That happens if another version resumed the
+/// sweep, or if the files record no start time and come from several benches.
+fn mixed_setting(results: &[RateResult]) -> Option<String> {
+    let undated: Vec<_> = results
+        .iter()
+        .filter(|result| result.run.begun.is_empty())
+        .map(RateResult::settings)
+        .collect();
+    if let Some(setting) = differing_settings(&undated, Settings::retain_sweep_wide).pop_first() {
+        return Some(setting);
+    }
+
+    let versions_differ = results
+        .windows(2)
+        .any(|pair| pair[0].run.version != pair[1].run.version);
+    versions_differ.then(|| "version".to_owned())
+}
