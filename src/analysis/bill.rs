@@ -11,11 +11,22 @@ use crate::model::result::StepReport;
 use crate::model::units::{Rate, Seconds};
 use s3mq_queue::{IDLE_LIST_INTERVAL, RetentionOptions};
 
-/// The approximate bytes in a checkpoint for each live data file, and for each removed file. Group
-/// commit has longer names.
-const FILE_BYTES: [f64; 2] = [22.0, 16.0];
-const GROUP_FILE_BYTES: [f64; 2] = [34.0, 27.0];
-/// The share of their size that statistics have in a compressed checkpoint.
+/// The approximate bytes that one data file takes in a checkpoint.
+struct FileBytes {
+    live: f64,
+    removed: f64,
+}
+
+const FILE_BYTES: FileBytes = FileBytes {
+    live: 22.0,
+    removed: 16.0,
+};
+/// With group commit a file takes more bytes, because its name is longer.
+const GROUP_FILE_BYTES: FileBytes = FileBytes {
+    live: 34.0,
+    removed: 27.0,
+};
+/// A checkpoint compresses statistics to this share of their size.
 const STATISTICS_SHARE: f64 = 0.2;
 /// How long checkpoints name a removed file: until a round of retention has deleted it.
 const REMOVED_FILE_SECONDS: f64 = RetentionOptions::DELETED_FILE_RETENTION.as_secs_f64();
@@ -23,7 +34,7 @@ const REMOVED_FILE_SECONDS: f64 = RetentionOptions::DELETED_FILE_RETENTION.as_se
 const CHECKPOINT_GROWTH: f64 = 0.05;
 
 /// The keys in one answer to a LIST.
-const KEYS_A_LIST: f64 = 1_000.0;
+const KEYS_PER_LIST: f64 = 1_000.0;
 /// A round of retention on a table with nothing new: its lease, opening the table, and its
 /// checkpoint.
 const EMPTY_ROUND: Load = Load {
@@ -33,20 +44,24 @@ const EMPTY_ROUND: Load = Load {
     bytes_sent: 0.0,
     bytes_received: 0.0,
 };
-/// How often a round reads and lists each log entry since the last round, and reads a checkpoint.
+/// How often a round reads each log entry that was written since the last round.
 const ENTRY_READS: f64 = 3.0;
+/// How often a round lists each of those entries.
 const ENTRY_LISTINGS: f64 = 4.0;
+/// How often a round reads a checkpoint.
 const CHECKPOINT_READS: f64 = 3.0;
 
 impl Deployment {
     /// The bill of a rate that was run; `None` if the result doesn't record what its requests were
     /// for.
     pub(crate) fn measured_bill(&self, step: &StepReport) -> Option<Bill> {
-        let bill = || {
-            self.paced_like(step)
-                .bill(&Traffic::billed(step, self), self.billed_rate(step.rate))
-        };
-        step.loads.map(|_| bill())
+        if step.loads.is_some() {
+            let traffic = Traffic::billed(step, self);
+            let rate = self.billed_rate(step.rate);
+            Some(self.paced_like(step).bill(&traffic, rate))
+        } else {
+            None
+        }
     }
 
     /// The dollars a month of a rate that was run, if its roles had sent these `loads`.
@@ -59,29 +74,30 @@ impl Deployment {
         self.paced_like(step).charges(&traffic).total()
     }
 
-    /// The dollars a month that the roles of a rate would add at most, if they weren't notified. They
-    /// would then send the GETs and LISTs of the log that a plan allows at most.
+    /// The most dollars a month that polling would add to a rate whose roles were notified of
+    /// commits. It prices the GETs and LISTs of the log by which a plan's upper bound exceeds the
+    /// run.
     pub(super) fn polling_usd(&self, step: &StepReport) -> f64 {
         let deployment = self.paced_like(step);
         let sent = Traffic::billed(step, self);
         let least = deployment.least_traffic(sent.messages, sent.files, sent.entries.objects);
         let most = deployment.most_traffic(least);
-        let of_the_log = |loads: Loads| loads.commits + loads.finding_commits;
-        let lacking = of_the_log(most.loads)
-            .combine(of_the_log(sent.loads), |most, sent| (most - sent).max(0.0));
+
+        let missing = most.loads.log().minus(sent.loads.log()).at_least_zero();
         let polls = Load {
-            gets: lacking.gets,
-            lists: lacking.lists,
+            gets: missing.gets,
+            lists: missing.lists,
             ..Load::default()
         };
-        self.usd_per_month(polls, Load::default())
+        let no_kms_calls = Load::default();
+        self.usd_per_month(polls, no_kms_calls)
     }
 
     /// The bill for the `traffic` of a rate.
     pub(super) fn bill(&self, traffic: &Traffic, rate: Rate) -> Bill {
         let parts = self.charges(traffic);
-        let idle_usd_per_month =
-            self.usd_per_month(self.idle_load(), self.without_acks().subscriptions());
+        let idle_kms_calls = self.idle_subscription_load();
+        let idle_usd_per_month = self.usd_per_month(self.idle_load(), idle_kms_calls);
         Bill {
             usd_per_month: parts.total(),
             parts,
@@ -90,173 +106,180 @@ impl Deployment {
         }
     }
 
+    /// All charges for a month of this traffic.
     pub(super) fn charges(&self, traffic: &Traffic) -> Charges {
-        let (retention, kept_seconds) = (
-            self.retention_load(traffic),
-            self.retention.map(Seconds::as_f64),
-        );
-        let stored = Stored::retained(traffic.files, traffic.entries, kept_seconds)
-            + self.checkpoints(traffic);
+        let retention = self.retention_load(traffic);
         Charges {
             retention: self.usd_per_month(retention, retention),
-            ..self.priced(traffic, stored)
+            ..self.charges_without_retention(traffic, self.stored(traffic))
         }
     }
 
+    /// The data files, log entries and checkpoints that accumulate with this traffic.
+    pub(super) fn stored(&self, traffic: &Traffic) -> Stored {
+        let retained = Stored::retained(traffic.files, traffic.entries, self.retention_seconds());
+        retained + self.checkpoints(traffic)
+    }
+
+    /// The minimum cost of this traffic's data files, as [`Bill::floor`] defines it.
     fn floor(&self, traffic: &Traffic, rate: Rate) -> Charges {
-        let together = Self {
+        let with_group_commit = Self {
             is_group: true,
             ..self.clone()
         };
-        let commits = together.steady_files_and_commits(rate)[1].min(traffic.entries.objects);
+        let group_commits = with_group_commit.writes_per_second(rate).commits;
+        let commits = group_commits.min(traffic.entries.objects);
         let mut least = self.least_traffic(traffic.messages, traffic.files, commits);
-        let Loads {
-            uploads,
-            commits,
-            finding_commits,
-            subscriptions,
-            ..
-        } = &mut least.loads;
-        (
-            uploads.gets,
-            commits.gets,
-            commits.lists,
-            *subscriptions,
-            least.entry_reads[0],
-        ) = Default::default();
-        // One poll a second where commits are rarer, unless consumers poll less often.
+
+        // At the minimum, producers only write, and there are no subscriptions.
+        least.loads.uploads.gets = 0.0;
+        least.loads.commits.gets = 0.0;
+        least.loads.commits.lists = 0.0;
+        least.entry_reads.producers = 0.0;
+        least.loads.subscriptions = Load::default();
+
+        // Even if commits are rare, each consumer polls once a second, or at its idle pace if that
+        // is slower.
         let polls = self.all_followers().min(self.idle_polls());
-        finding_commits.gets = finding_commits.gets.max(polls);
-        self.priced(
-            &least,
-            Stored::retained(
-                traffic.files,
-                Stored::default(),
-                self.retention.map(Seconds::as_f64),
-            ),
-        )
+        least.loads.finding_commits.gets = least.loads.finding_commits.gets.max(polls);
+
+        let no_entries = Stored::default();
+        let stored = Stored::retained(traffic.files, no_entries, self.retention_seconds());
+        self.charges_without_retention(&least, stored)
     }
 
-    /// All charges except retention.
-    fn priced(&self, traffic: &Traffic, stored: Stored) -> Charges {
-        let kms = traffic.kms_loads();
-        let usd = |of: fn(&Loads) -> Load| self.usd_per_month(of(&traffic.loads), of(&kms));
+    fn charges_without_retention(&self, traffic: &Traffic, stored: Stored) -> Charges {
+        let loads = traffic.loads;
+        let kms_calls = traffic.kms_loads();
         Charges {
-            data: usd(|loads| loads.uploads + loads.downloads),
-            commits: usd(|loads| loads.commits),
-            finding_commits: usd(|loads| loads.finding_commits),
-            subscriptions: usd(|loads| loads.subscriptions),
+            data: self.usd_per_month(loads.data(), kms_calls.data()),
+            commits: self.usd_per_month(loads.commits, kms_calls.commits),
+            finding_commits: self.usd_per_month(loads.finding_commits, kms_calls.finding_commits),
+            subscriptions: self.usd_per_month(loads.subscriptions, kms_calls.subscriptions),
             retention: 0.0,
             storage: stored.bytes / GIGABYTE * self.prices.storage_gb_month,
             machines: self.prices.machines_hour * HOURS_A_MONTH,
         }
     }
 
-    /// The cost of `load` for a month. `of_objects` has the PUTs and GETs that write or read an
-    /// object, and so call KMS.
-    fn usd_per_month(&self, load: Load, of_objects: Load) -> f64 {
-        let kms = (of_objects.puts + of_objects.gets) * self.kms_per_million.unwrap_or(0.0) / 1e6;
-        (self.prices.usd_per_second(load) + kms) * MONTH_SECONDS
+    /// The cost of a month of `requests`, and of a call to KMS for each PUT and GET in `kms_calls`.
+    fn usd_per_month(&self, requests: Load, kms_calls: Load) -> f64 {
+        let kms_usd = (kms_calls.puts + kms_calls.gets) * self.kms_per_million.unwrap_or(0.0) / 1e6;
+        (self.prices.usd_per_second(requests) + kms_usd) * MONTH_SECONDS
     }
 
-    /// The part of a month's bill for `traffic` that is for KMS; `None` if the store doesn't call
-    /// it.
-    pub(super) fn kms_usd(&self, traffic: &Traffic, with_retention: bool) -> Option<f64> {
-        let retention = if with_retention {
-            self.retention_load(traffic)
-        } else {
-            Load::default()
-        };
-        let of_objects = traffic.kms_loads().total() + retention;
-        self.kms_per_million
-            .map(|_| self.usd_per_month(Load::default(), of_objects))
+    /// The part of a rate's monthly cost that is for KMS; `None` if the store doesn't call KMS.
+    pub(super) fn kms_usd(&self, step: &StepReport) -> Option<f64> {
+        let traffic = Traffic::billed(step, self);
+        let mut kms_calls = traffic.kms_loads().total();
+        // An older result has no bill, and its cost lacks the calculated requests of retention.
+        if step.bill.is_some() {
+            kms_calls = kms_calls + self.retention_load(&traffic);
+        }
+
+        let no_requests = Load::default();
+        let usd = self.usd_per_month(no_requests, kms_calls);
+        self.kms_per_million.is_some().then_some(usd)
     }
 
-    /// This deployment with no acknowledgements to save, so that subscriptions only renew their
-    /// leases.
-    fn without_acks(&self) -> Self {
-        let mut without_acks = self.clone();
-        without_acks
-            .subscription
-            .iter_mut()
-            .for_each(|(options, _)| options.ack_interval = options.lease);
-        without_acks
+    /// The requests a second of all subscriptions while nothing is sent. They have no
+    /// acknowledgements to save then, and only renew their leases.
+    fn idle_subscription_load(&self) -> Load {
+        let mut idle = self.clone();
+        if let Some(subscription) = &mut idle.subscription {
+            subscription.settings.ack_interval = subscription.settings.lease;
+        }
+        idle.subscription_load()
     }
 
     /// The requests a second of all consumers while nothing is sent.
     pub(crate) fn idle_load(&self) -> Load {
-        let lists = self.all_followers() / IDLE_LIST_INTERVAL.as_secs_f64();
-        Load {
+        let polls = Load {
             gets: self.idle_polls(),
-            lists,
+            lists: self.all_followers() / IDLE_LIST_INTERVAL.as_secs_f64(),
             ..Load::default()
-        } + self.without_acks().subscriptions()
+        };
+        polls + self.idle_subscription_load()
     }
 
     /// The checkpoints that the store holds at the retention or, without one, after a month. Each
     /// lists all data files.
     pub(super) fn checkpoints(&self, traffic: &Traffic) -> Stored {
-        let tables = f64::from(self.tables);
-        if let Some(kept) = self.retention {
-            // Each round of retention makes a checkpoint. On a table of this age, the producers add
-            // few more.
-            let rounds = kept.as_f64() / round_seconds(kept);
-            return Stored {
-                bytes: rounds * self.checkpoint_bytes(traffic, kept),
-                objects: rounds * tables,
-            };
+        match self.retention {
+            Some(retention) => self.checkpoints_at_retention(traffic, retention),
+            None => self.checkpoints_after_a_month(traffic),
         }
-        let (versions, interval) = (
-            traffic.entries.objects * MONTH_SECONDS / tables,
-            self.checkpoint_interval as f64,
-        );
-        let bytes_a_version =
-            traffic.files.objects / traffic.entries.objects * self.file_bytes()[0];
-        let next = |version: &f64| {
-            Some(version + interval * (version * CHECKPOINT_GROWTH / interval).ceil())
-        };
-        let due = std::iter::successors((interval > 0.0).then_some(interval), next);
-        due.take_while(|&version| version <= versions)
-            .map(|version| Stored {
-                bytes: version * bytes_a_version * tables,
-                objects: tables,
-            })
-            .fold(Stored::default(), |all, one| all + one)
     }
 
-    fn file_bytes(&self) -> [f64; 2] {
-        let [live, removed] = if self.is_group {
+    /// Counts one checkpoint for each round of retention. The producers' checkpoints are left out,
+    /// because they are rare on a table of this age.
+    fn checkpoints_at_retention(&self, traffic: &Traffic, retention: Seconds) -> Stored {
+        let rounds = retention.as_f64() / seconds_between_rounds(retention);
+        Stored {
+            bytes: rounds * self.checkpoint_bytes(traffic, retention),
+            objects: rounds * f64::from(self.tables),
+        }
+    }
+
+    /// Adds up the producers' checkpoints, which get larger and rarer as a table grows.
+    fn checkpoints_after_a_month(&self, traffic: &Traffic) -> Stored {
+        if self.checkpoint_interval == 0 {
+            return Stored::default();
+        }
+        let interval = self.checkpoint_interval as f64;
+        let tables = f64::from(self.tables);
+        let last_version = traffic.entries.objects * MONTH_SECONDS / tables;
+        let files_per_version = traffic.files.objects / traffic.entries.objects;
+        let bytes_per_version = files_per_version * self.file_bytes().live;
+
+        let mut checkpoints = Stored::default();
+        let mut version = interval;
+        while version <= last_version {
+            checkpoints.bytes += version * bytes_per_version * tables;
+            checkpoints.objects += tables;
+            version += interval * (version * CHECKPOINT_GROWTH / interval).ceil();
+        }
+        checkpoints
+    }
+
+    /// What a data file takes in a checkpoint, including the statistics of its rows.
+    fn file_bytes(&self) -> FileBytes {
+        let mut bytes = if self.is_group {
             GROUP_FILE_BYTES
         } else {
             FILE_BYTES
         };
-        [live + STATISTICS_SHARE * self.statistics_bytes(), removed]
+        bytes.live += STATISTICS_SHARE * self.statistics_bytes();
+        bytes
     }
 
     /// The size of one checkpoint of each table, together.
     fn checkpoint_bytes(&self, traffic: &Traffic, retention: Seconds) -> f64 {
-        let [live, removed] = self.file_bytes();
+        let FileBytes { live, removed } = self.file_bytes();
         traffic.files.objects * (retention.as_f64() * live + REMOVED_FILE_SECONDS * removed)
     }
 
     /// The requests a second of retention, on tables that have reached it.
     fn retention_load(&self, traffic: &Traffic) -> Load {
-        let Some(kept) = self.retention else {
+        let Some(retention) = self.retention else {
             return Load::default();
         };
-        let (seconds, tables) = (round_seconds(kept), f64::from(self.tables));
+        let tables = f64::from(self.tables);
+        let pause_seconds = seconds_between_rounds(retention);
+        let file_lifetime_seconds = retention.as_f64() + DELETED_FILE_RETENTION.as_f64();
+
         let round = Round {
-            new_entries: traffic.entries.objects * seconds / tables,
-            expired_files: traffic.files.objects * seconds / tables,
-            stored_files: traffic.files.objects * (kept.as_f64() + DELETED_FILE_RETENTION.as_f64())
-                / tables,
-            checkpoint_bytes: self.checkpoint_bytes(traffic, kept) / tables,
+            new_entries: traffic.entries.objects * pause_seconds / tables,
+            expired_files: traffic.files.objects * pause_seconds / tables,
+            stored_files: traffic.files.objects * file_lifetime_seconds / tables,
+            checkpoint_bytes: self.checkpoint_bytes(traffic, retention) / tables,
         };
-        round.requests() * (tables / seconds)
+        let rounds_per_second = tables / pause_seconds;
+        round.requests() * rounds_per_second
     }
 }
 
-fn round_seconds(retention: Seconds) -> f64 {
+fn seconds_between_rounds(retention: Seconds) -> f64 {
     RetentionOptions::pause_for(retention.as_duration()).as_secs_f64()
 }
 
@@ -269,17 +292,18 @@ struct Round {
 }
 
 impl Round {
-    /// A round reads the new log entries for its checkpoint, and lists all data files to find
-    /// unused ones. DELETEs are free.
+    /// The requests of the round. It commits the removal of expired files, reads the new log
+    /// entries for its checkpoint, and lists all data files to find unused ones. DELETEs are free.
     fn requests(&self) -> Load {
-        EMPTY_ROUND
-            + Load {
-                puts: (self.expired_files / RetentionOptions::FILES_A_COMMIT as f64).ceil(),
-                gets: self.new_entries * ENTRY_READS,
-                lists: (self.new_entries * ENTRY_LISTINGS + self.stored_files) / KEYS_A_LIST,
-                bytes_sent: self.checkpoint_bytes,
-                bytes_received: self.checkpoint_bytes * CHECKPOINT_READS,
-            }
+        let listed_keys = self.new_entries * ENTRY_LISTINGS + self.stored_files;
+        let work = Load {
+            puts: (self.expired_files / RetentionOptions::FILES_A_COMMIT as f64).ceil(),
+            gets: self.new_entries * ENTRY_READS,
+            lists: listed_keys / KEYS_PER_LIST,
+            bytes_sent: self.checkpoint_bytes,
+            bytes_received: self.checkpoint_bytes * CHECKPOINT_READS,
+        };
+        EMPTY_ROUND + work
     }
 }
 
@@ -336,13 +360,14 @@ mod tests {
         let entries = 2.0 * MONTH_SECONDS * 800.0 / GIGABYTE;
         assert!((gib("--checkpoint-interval 0") - entries).abs() < 1e-6);
         // Together, checkpoints that grow by a twentieth are about 21 times as large as the last.
-        let last = 2.0 * MONTH_SECONDS * FILE_BYTES[0] / GIGABYTE;
+        let last = 2.0 * MONTH_SECONDS * FILE_BYTES.live / GIGABYTE;
         assert!(
             (19.0..22.0).contains(&((gib("") - entries) / last)),
             "{}",
             gib("")
         );
-        let hourly = 168.0 * 2.0 * 86_400.0 * (7.0 * FILE_BYTES[0] + FILE_BYTES[1]) / GIGABYTE;
+        let hourly =
+            168.0 * 2.0 * 86_400.0 * (7.0 * FILE_BYTES.live + FILE_BYTES.removed) / GIGABYTE;
         assert!((gib("--retention 7d") - entries * 168.0 / 730.0 - hourly).abs() < 1e-6);
     }
 
@@ -426,7 +451,7 @@ mod tests {
             queue.maintain(&options).await.unwrap();
             let sent = sent().combine(before, |now, then| now - then);
             stored_files += versions as f64;
-            let checkpoint_bytes = stored_files * FILE_BYTES[0];
+            let checkpoint_bytes = stored_files * FILE_BYTES.live;
             let round = Round {
                 new_entries: versions as f64,
                 expired_files: 0.0,

@@ -24,32 +24,43 @@ impl Traffic {
         kms_per_million: Option<f64>,
         idle_pause: Duration,
     ) -> Cost {
-        let a_call = kms_per_million.unwrap_or(0.0) / 1e6;
-        let [usd, of_consumers] = [Loads::total, Loads::consumers].map(|of| {
-            prices.usd_per_second(of(&self.loads)) + of(&self.kms_loads()).requests() * a_call
-        });
-        let [gets, lists] =
-            [idle_pause, IDLE_LIST_INTERVAL].map(|pause| pause.as_secs_f64().max(1e-9).recip());
+        let usd_per_kms_call = kms_per_million.unwrap_or(0.0) / 1e6;
+        let kms_calls = self.kms_loads();
+        let usd_per_second = prices.usd_per_second(self.loads.total())
+            + kms_calls.total().requests() * usd_per_kms_call;
+        let consumer_usd_per_second = prices.usd_per_second(self.loads.consumers())
+            + kms_calls.consumers().requests() * usd_per_kms_call;
+        let usd_per_million_messages = if self.messages > 0.0 {
+            Some(usd_per_second / self.messages * 1e6)
+        } else {
+            None
+        };
+
+        let gigabytes_per_month = self.files.bytes * MONTH_SECONDS / GIGABYTE;
+        let idle_load = Load {
+            gets: times_per_second(idle_pause),
+            lists: times_per_second(IDLE_LIST_INTERVAL),
+            ..Load::default()
+        };
+
         Cost {
-            requests_usd_per_hour: usd * 3600.0,
-            requests_usd_per_month: usd * MONTH_SECONDS,
-            consumer_usd_per_month: of_consumers * MONTH_SECONDS,
-            requests_usd_per_million_messages: (self.messages > 0.0)
-                .then(|| usd / self.messages * 1e6),
-            storage_usd_per_month: self.files.bytes * MONTH_SECONDS / GIGABYTE
-                * prices.storage_gb_month,
+            requests_usd_per_hour: usd_per_second * 3600.0,
+            requests_usd_per_month: usd_per_second * MONTH_SECONDS,
+            consumer_usd_per_month: consumer_usd_per_second * MONTH_SECONDS,
+            requests_usd_per_million_messages: usd_per_million_messages,
+            storage_usd_per_month: gigabytes_per_month * prices.storage_gb_month,
             retention_usd_per_month: None,
-            idle_usd_per_month: prices.usd_per_second(Load {
-                gets,
-                lists,
-                ..Load::default()
-            }) * MONTH_SECONDS,
+            idle_usd_per_month: prices.usd_per_second(idle_load) * MONTH_SECONDS,
             machines_usd_per_month: prices.machines_hour * HOURS_A_MONTH,
         }
     }
 }
 
-/// The cost of a rate that was run.
+fn times_per_second(interval: Duration) -> f64 {
+    interval.as_secs_f64().max(1e-9).recip()
+}
+
+/// The cost of a rate that was run. On Kafka, it is only the price that the user gave.
 pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
     if !step.has_store() {
         return Cost {
@@ -57,21 +68,21 @@ pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
             ..Cost::default()
         };
     }
-    let (prices, run) = (&info.prices, &info.run);
-    let sharing = run.processes.consumers;
-    let of_one = run
-        .subscription
-        .requests_a_second(sharing)
-        .map(|all| all / f64::from(sharing));
-    let cost = Traffic::billed(step, &Deployment::new(info))
-        .cost(prices, info.kms_per_million, info.idle_pause())
-        .with_subscription(prices, of_one);
-    match run.retention.retention {
-        Some(kept) => {
-            cost.with_retention(prices, kept, &step.retention, step.producer.sending_seconds)
-        }
-        None => cost,
+
+    let prices = &info.prices;
+    let traffic = Traffic::billed(step, &Deployment::new(info));
+    let mut cost = traffic.cost(prices, info.kms_per_million, info.idle_pause());
+
+    let consumers = info.run.processes.consumers;
+    let subscription_requests = info.run.subscription.requests_a_second(consumers);
+    let requests_per_consumer = subscription_requests.map(|count| count / f64::from(consumers));
+    cost = cost.with_subscription(prices, requests_per_consumer);
+
+    if let Some(retention) = info.run.retention.retention {
+        let seconds = step.producer.sending_seconds;
+        cost = cost.with_retention(prices, retention, &step.retention, seconds);
     }
+    cost
 }
 
 impl Cost {
@@ -115,14 +126,19 @@ impl Cost {
         rounds: &[MaintenanceRound],
         seconds: f64,
     ) -> Self {
-        let spent: f64 = rounds
+        let rounds_usd: f64 = rounds
             .iter()
             .map(|round| prices.of(&round.maintained.requests))
             .sum();
+        let retention_usd_per_month = if rounds.is_empty() {
+            None
+        } else {
+            Some(rounds_usd / seconds.max(1e-9) * MONTH_SECONDS)
+        };
+
         let kept_seconds = retention.as_f64() + DELETED_FILE_RETENTION.as_f64();
         Self {
-            retention_usd_per_month: (!rounds.is_empty())
-                .then(|| spent / seconds.max(1e-9) * MONTH_SECONDS),
+            retention_usd_per_month,
             storage_usd_per_month: self.storage_usd_per_month * kept_seconds / MONTH_SECONDS,
             ..self
         }
@@ -133,6 +149,7 @@ impl Cost {
 mod tests {
     use super::*;
     use crate::analysis::fixtures::nothing_measured;
+    use crate::analysis::traffic::EntryReads;
     use crate::model::cost::PriceFile;
     use crate::model::events::{ProducerSummary, Purpose, RequestRow, Requests};
     use crate::model::store::StoreKind;
@@ -141,18 +158,20 @@ mod tests {
         Prices::named("s3-standard").unwrap().unwrap()
     }
 
-    fn requests(rows: &[(Purpose, u64)]) -> Requests {
-        let row = |&(purpose, attempts)| RequestRow {
-            purpose,
-            attempts,
-            failed: 0,
-            bytes_sent: 0,
-            throttled: 0,
-            bytes_received: 0,
-        };
-        Requests {
-            rows: rows.iter().map(row).collect(),
+    /// Successful requests without bodies, given as the number of attempts for each purpose.
+    fn requests(counts: &[(Purpose, u64)]) -> Requests {
+        let mut rows = Vec::new();
+        for &(purpose, attempts) in counts {
+            rows.push(RequestRow {
+                purpose,
+                attempts,
+                failed: 0,
+                bytes_sent: 0,
+                throttled: 0,
+                bytes_received: 0,
+            });
         }
+        Requests { rows }
     }
 
     #[test]
@@ -267,7 +286,10 @@ mod tests {
                 },
                 ..Loads::default()
             },
-            entry_reads: [0.0, 20.0],
+            entry_reads: EntryReads {
+                producers: 0.0,
+                consumers: 20.0,
+            },
             ..Traffic::default()
         };
         let [plain, kms] =

@@ -2,14 +2,16 @@
 //! gives a plan, a bill's minimum cost, and a run's traffic at another rate.
 //!
 //! A producer writes a file in each commit interval in which it has a message, and more if files
-//! get full. So between one message an interval and full files, a lower rate saves bytes and no
-//! request.
+//! get full. So a lower rate saves bytes but no requests, unless files were full or intervals
+//! become empty.
 
-use s3mq_queue::command::{RANGE_BYTES, ranges_of};
 use std::time::Duration;
 
+use s3mq_queue::command::{ConsumerSettings, RANGE_BYTES, SubscriptionSettings, ranges_of};
+use s3mq_queue::{DataCompression, IDLE_LIST_INTERVAL, SubscriptionType};
+
 use super::Stored;
-use super::traffic::Traffic;
+use super::traffic::{EntryReads, Traffic};
 use crate::model::bill::Loads;
 use crate::model::config::{CommitInterval, PollPolicy, compresses_too_well};
 use crate::model::cost::{Load, Prices};
@@ -17,16 +19,17 @@ use crate::model::result::{RunInfo, StepReport};
 use crate::model::store::StoreKind;
 use crate::model::units::{Rate, Seconds, grouped};
 use crate::model::workload::{Arrival, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, PartitionBy, RowsInfo};
-use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
-use s3mq_queue::{DataCompression, IDLE_LIST_INTERVAL, SubscriptionType};
 
-/// Full files share their commits beyond this many a second, as measured at 200 MB/s on modelled S3
-/// Standard.
-const COMMITS_OF_FULL_FILES: f64 = 18.0;
+/// The most commits a second that full files cause on one table. Further files share these commits.
+/// It was measured at 200 MB/s on modelled S3 Standard.
+const MAX_COMMITS_OF_FULL_FILES: f64 = 18.0;
+/// The most commit PUTs a second of a producer that races with others, on modelled S3 Standard.
+/// Further files share its commits.
+const MAX_RACING_PUTS: f64 = 10.0;
 /// The approximate bytes of a data file besides its messages, unless the messages are rows.
 const FOOTER_BYTES: f64 = 305.0;
-/// About the size of a log entry with one data file, of which half is for that file. Statistics of
-/// rows add to that.
+/// The approximate size of a log entry with one data file. Half of it describes that file. The
+/// statistics of rows come on top.
 pub(super) const ENTRY_BYTES: f64 = 800.0;
 /// The steady state is calculated over a day, so that a last, shortened commit interval doesn't
 /// matter.
@@ -40,11 +43,25 @@ const STEADY_MESSAGES: f64 = 5.0;
 
 /// The most misses of a consumer in each commit interval. A miss is a GET of a log entry that
 /// doesn't exist yet.
-pub(super) const MISSES_AN_INTERVAL: f64 = 6.0;
+pub(super) const MISSES_PER_INTERVAL: f64 = 6.0;
 /// A consumer's misses for each further commit within an interval.
-const MISSES_AN_EARLY_COMMIT: f64 = 2.0;
+const MISSES_PER_EARLY_COMMIT: f64 = 2.0;
 /// A producer's misses for each log entry of another producer.
 pub(super) const PRODUCER_MISSES: f64 = 0.5;
+
+/// A subscription of a deployment.
+#[derive(Clone, Debug)]
+pub(super) struct Subscription {
+    pub(super) settings: SubscriptionSettings,
+    consumers_per_table: u16,
+}
+
+/// How many data files and commits all producers write together.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Writes {
+    pub(super) files: f64,
+    pub(super) commits: f64,
+}
 
 /// Producers, consumers and tables with their options, on a store with its prices.
 #[derive(Clone, Debug)]
@@ -52,22 +69,23 @@ pub(crate) struct Deployment {
     pub(super) arrival: Arrival,
     /// Whether the producers get the messages in turn. Otherwise each has its own keys.
     pub(super) takes_turns: bool,
-    pub(super) messages_a_full_file: f64,
+    pub(super) messages_per_full_file: f64,
     pub(super) rows: Option<RowsInfo>,
     /// How many records the payload file has.
     pub(super) records: Option<usize>,
     /// The number of producers on all tables together.
     pub(super) producers: u16,
     pub(super) tables: u16,
+    /// Whether group commit is on.
     pub(super) is_group: bool,
     pub(super) commit_seconds: f64,
     /// Whether the store sets the pace of commits.
-    pub(super) is_auto: bool,
-    /// How often each message is delivered.
+    pub(super) has_auto_interval: bool,
+    /// The number of consumer groups. Each group receives every message.
     pub(super) groups: u16,
-    /// A subscription's settings, and its number of consumers on each table. All subscriptions are
-    /// alike.
-    pub(super) subscription: Option<(SubscriptionSettings, u16)>,
+    /// The subscription of each group. All groups have the same settings.
+    pub(super) subscription: Option<Subscription>,
+    /// The time between two polls of an idle consumer.
     pub(super) idle_pause: Duration,
     pub(super) polls_at_fixed_times: bool,
     pub(super) checkpoint_interval: u64,
@@ -84,25 +102,28 @@ pub(crate) struct Deployment {
 
 impl Deployment {
     pub(crate) fn new(info: &RunInfo) -> Self {
-        let (run, messages) = (
-            &info.run,
-            (MAX_BATCH_BYTES as f64 / info.mean_bytes_in_batch()).floor(),
-        );
+        let run = &info.run;
+        let messages_that_fit = (MAX_BATCH_BYTES as f64 / info.mean_bytes_in_batch()).floor();
         let subscribed = run.subscription.settings(ConsumerSettings::default());
+        let subscription = subscribed.map(|subscribed| Subscription {
+            settings: subscribed.options,
+            consumers_per_table: run.processes.consumers,
+        });
+        let is_compressed = info.message.data_compression != DataCompression::None;
+
         Self {
             arrival: run.arrival.arrival,
             takes_turns: run.keys.partition_by == PartitionBy::RoundRobin,
-            messages_a_full_file: messages.clamp(1.0, MAX_BATCH_MESSAGES as f64),
+            messages_per_full_file: messages_that_fit.clamp(1.0, MAX_BATCH_MESSAGES as f64),
             rows: info.rows.clone(),
             records: info.payload_file.as_ref().map(|file| file.records),
             producers: run.processes.producers,
             tables: run.processes.tables,
             is_group: run.group_commit.is_on(),
             commit_seconds: run.commit.interval().as_secs_f64(),
-            is_auto: run.commit.autocommit_duration_ms == CommitInterval::Auto,
+            has_auto_interval: run.commit.autocommit_duration_ms == CommitInterval::Auto,
             groups: run.consumer_groups(),
-            subscription: subscribed
-                .map(|subscribed| (subscribed.options, run.processes.consumers)),
+            subscription,
             idle_pause: info.idle_pause(),
             polls_at_fixed_times: info.poll.poll == PollPolicy::Fixed,
             checkpoint_interval: run.checkpoint.checkpoint_interval,
@@ -110,30 +131,25 @@ impl Deployment {
             average_rate: info.average_rate,
             prices: info.prices.clone(),
             kms_per_million: info.kms_per_million,
-            is_on_s3_standard: info.priced_store == Some(StoreKind::Aws)
-                && (info.store_traits.kind == StoreKind::Aws
-                    || info
-                        .store_model
-                        .as_ref()
-                        .is_some_and(|model| model.name == "s3-standard")),
-            zstd_share: info
-                .zstd_share
-                .filter(|_| info.message.data_compression == DataCompression::None),
+            is_on_s3_standard: is_on_s3_standard(info),
+            zstd_share: if is_compressed { None } else { info.zstd_share },
         }
     }
 
     /// This deployment with the commit interval that a run measured, if the interval is `auto`.
     pub(super) fn paced_like(&self, step: &StepReport) -> Self {
-        let measured = step.producer.sending_seconds.max(1e-3) * f64::from(self.producers)
-            / step.producer.files.max(1) as f64;
-        Self {
-            commit_seconds: if self.is_auto {
-                measured
-            } else {
-                self.commit_seconds
-            },
-            ..self.clone()
+        let mut paced = self.clone();
+        if self.has_auto_interval {
+            let seconds = step.producer.sending_seconds.max(1e-3);
+            let files = step.producer.files.max(1) as f64;
+            paced.commit_seconds = seconds * f64::from(self.producers) / files;
         }
+        paced
+    }
+
+    /// How long messages are kept; `None` if they are kept forever.
+    pub(super) fn retention_seconds(&self) -> Option<f64> {
+        self.retention.map(Seconds::as_f64)
     }
 
     /// The rate for which storage and cost are calculated. An average can't exceed the peak, so it
@@ -154,23 +170,30 @@ impl Deployment {
         f64::from(self.producers / self.tables - 1)
     }
 
-    /// Whether several producers share a table, and each has a file in nearly every interval also
-    /// at the average rate. Otherwise a producer often waits in vain for another one to commit its
-    /// file.
+    /// Whether group commit is worth trying. Several producers must share a table, and each must
+    /// have a file in nearly every interval, even at the average rate. Otherwise a producer often
+    /// waits in vain for another producer to commit its file.
     pub(crate) fn suits_group_commit(&self, rate: Rate) -> bool {
-        let messages =
-            self.billed_rate(rate).per_second() * self.commit_seconds / f64::from(self.producers);
+        let shares_tables = self.producers > self.tables;
+        let messages = self.messages_per_producer(self.billed_rate(rate), self.commit_seconds);
         let has_gaps = self.arrival == Arrival::Burst && self.commit_seconds < 1.0;
-        self.producers > self.tables && messages >= STEADY_MESSAGES && !has_gaps
+        shares_tables && messages >= STEADY_MESSAGES && !has_gaps
     }
 
-    /// The consumers that follow the log of a table. Standbys don't.
+    /// How many messages each producer gets within `seconds`.
+    fn messages_per_producer(&self, rate: Rate, seconds: f64) -> f64 {
+        rate.per_second() * seconds / f64::from(self.producers)
+    }
+
+    /// How many consumers follow the log of one table. A standby doesn't follow it.
     pub(super) fn followers(&self) -> f64 {
-        let members = self
-            .subscription
-            .as_ref()
-            .filter(|(options, _)| options.subscription_type.has_members());
-        f64::from(self.groups) * members.map_or(1.0, |&(_, members)| members.into())
+        let groups = f64::from(self.groups);
+        if let Some(subscription) = &self.subscription
+            && subscription.settings.subscription_type.has_members()
+        {
+            return groups * f64::from(subscription.consumers_per_table);
+        }
+        groups
     }
 
     /// The consumers that follow a log, on all tables together.
@@ -178,15 +201,15 @@ impl Deployment {
         self.followers() * f64::from(self.tables)
     }
 
-    /// How often each data file is fetched. To find its keys, each member of a `key_shared`
-    /// subscription fetches all.
-    fn fetches(&self) -> f64 {
-        match &self.subscription {
-            Some((options, _)) if options.subscription_type == SubscriptionType::KeyShared => {
-                self.followers()
-            }
-            _ => self.groups.into(),
+    /// How often each data file is fetched. Each member of a `key_shared` subscription fetches
+    /// every file, because any file may have its keys.
+    fn fetches_per_file(&self) -> f64 {
+        if let Some(subscription) = &self.subscription
+            && subscription.settings.subscription_type == SubscriptionType::KeyShared
+        {
+            return self.followers();
         }
+        f64::from(self.groups)
     }
 
     /// The GETs a second of all consumers while no commit comes.
@@ -195,124 +218,124 @@ impl Deployment {
     }
 
     /// The requests a second for the state of all subscriptions.
-    pub(super) fn subscriptions(&self) -> Load {
-        let Some((options, members)) = &self.subscription else {
+    pub(super) fn subscription_load(&self) -> Load {
+        let Some(subscription) = &self.subscription else {
             return Load::default();
         };
-        let [puts, gets, lists] = options.requests_a_second(*members);
-        Load {
+        let consumers = subscription.consumers_per_table;
+        let [puts, gets, lists] = subscription.settings.requests_a_second(consumers);
+        let load = Load {
             puts,
             gets,
             lists,
             ..Load::default()
-        } * (f64::from(self.groups) * f64::from(self.tables))
+        };
+        let subscriptions = f64::from(self.groups) * f64::from(self.tables);
+        load * subscriptions
     }
 
     /// The numbers of data files and commits if all producers together send `messages` in
     /// `seconds`, and the store keeps up.
-    pub(super) fn files_and_commits(&self, messages: f64, seconds: f64) -> [f64; 2] {
-        let (producers, tables) = (f64::from(self.producers), f64::from(self.tables));
-        let intervals = (seconds / self.commit_seconds - 1e-9).ceil();
-        // The number of commit intervals in which one of so many equal shares has a message.
-        let busy = |shares: f64| match self.arrival {
-            Arrival::Uniform => intervals.min(messages / shares),
-            Arrival::Poisson if self.takes_turns => {
-                intervals * mean_up_to(messages / intervals, shares) / shares
-            }
-            Arrival::Poisson => intervals * mean_up_to(messages / shares / intervals, 1.0),
-            Arrival::Burst => intervals.min(messages / shares).min(seconds.ceil()),
+    pub(super) fn writes(&self, messages: f64, seconds: f64) -> Writes {
+        let producers = f64::from(self.producers);
+        let tables = f64::from(self.tables);
+
+        let busy_intervals = self.busy_intervals(messages, seconds, producers);
+        let messages_per_interval = messages / producers / busy_intervals;
+        let full_files_per_interval = messages_per_interval / self.messages_per_full_file;
+        let files = busy_intervals * full_files_per_interval.ceil().max(1.0) * producers;
+
+        let commits = if self.is_group {
+            self.busy_intervals(messages, seconds, tables) * tables
+        } else {
+            let regular_commits = busy_intervals * producers;
+            let max_commits = regular_commits.max(MAX_COMMITS_OF_FULL_FILES * tables * seconds);
+            files.min(max_commits)
         };
-        let an_interval = messages / producers / busy(producers);
-        let files =
-            busy(producers) * (an_interval / self.messages_a_full_file).ceil().max(1.0) * producers;
-        let commits =
-            files.min((busy(producers) * producers).max(COMMITS_OF_FULL_FILES * tables * seconds));
-        [
-            files,
-            if self.is_group {
-                busy(tables) * tables
-            } else {
-                commits
-            },
-        ]
+        Writes { files, commits }
+    }
+
+    /// The number of commit intervals within `seconds` in which one recipient gets a message. The
+    /// `recipients` are producers or tables, and get equal shares of the `messages`.
+    fn busy_intervals(&self, messages: f64, seconds: f64, recipients: f64) -> f64 {
+        // The small subtraction keeps a rounding error from adding an interval.
+        let intervals = (seconds / self.commit_seconds - 1e-9).ceil();
+        let messages_each = messages / recipients;
+        match self.arrival {
+            Arrival::Uniform => intervals.min(messages_each),
+            Arrival::Poisson if self.takes_turns => {
+                let busy_recipients = capped_poisson_mean(messages / intervals, recipients);
+                intervals * busy_recipients / recipients
+            }
+            Arrival::Poisson => intervals * capped_poisson_mean(messages_each / intervals, 1.0),
+            // There is one burst a second.
+            Arrival::Burst => intervals.min(messages_each).min(seconds.ceil()),
+        }
     }
 
     /// The numbers of data files and commits in a second of the steady state.
-    pub(super) fn steady_files_and_commits(&self, rate: Rate) -> [f64; 2] {
-        self.files_and_commits(rate.per_second() * DAY_SECONDS, DAY_SECONDS)
-            .map(|count| count / DAY_SECONDS)
+    pub(super) fn writes_per_second(&self, rate: Rate) -> Writes {
+        let daily = self.writes(rate.per_second() * DAY_SECONDS, DAY_SECONDS);
+        Writes {
+            files: daily.files / DAY_SECONDS,
+            commits: daily.commits / DAY_SECONDS,
+        }
     }
 
     /// How full the data files are at `rate` with a commit interval of `seconds`, from 0 to 1.
     pub(super) fn file_fill(&self, rate: Rate, seconds: f64) -> f64 {
-        let messages = rate.per_second() * seconds / f64::from(self.producers);
-        (messages / self.messages_a_full_file).min(1.0)
+        let messages = self.messages_per_producer(rate, seconds);
+        (messages / self.messages_per_full_file).min(1.0)
     }
 
     /// A warning if a data file may repeat a row at `rate`. Parquet's dictionaries then make the
     /// file unrealistically small.
     pub(crate) fn repeated_rows(&self, rate: Rate) -> Option<String> {
-        let records = self.rows.as_ref().and(self.records)?;
-        let rows_a_file =
-            (rate.per_second() / self.steady_files_and_commits(rate)[0]).round() as u64;
+        let (Some(_), Some(records)) = (&self.rows, self.records) else {
+            return None;
+        };
+        let rows_per_file = (rate.per_second() / self.writes_per_second(rate).files).round() as u64;
         // Producers take turns, so each may get only its share of the records.
-        let needed = rows_a_file * u64::from(self.producers);
-        (rows_a_file > 1 && (records as u64) < needed).then(|| {
-            let advice = format!("at least {} different records", grouped(needed));
-            compresses_too_well(
-                &format!("--payload-file repeats after record {records}"),
-                "--schema",
-                &advice,
-            )
-        })
+        let needed = rows_per_file * u64::from(self.producers);
+        if rows_per_file <= 1 || records as u64 >= needed {
+            return None;
+        }
+
+        let cause = format!("--payload-file repeats after record {records}");
+        let advice = format!("at least {} different records", grouped(needed));
+        Some(compresses_too_well(&cause, "--schema", &advice))
     }
 
     /// The least traffic for so many messages, data files and commits a second: no poll misses, and
     /// no commit loses a race.
     pub(super) fn least_traffic(&self, messages: f64, files: Stored, commits: f64) -> Traffic {
-        let bytes =
-            (files.objects + commits) * ENTRY_BYTES / 2.0 + files.objects * self.statistics_bytes();
+        let entry_bytes = (files.objects + commits) * ENTRY_BYTES / 2.0;
         let entries = Stored {
-            bytes,
+            bytes: entry_bytes + files.objects * self.statistics_bytes(),
             objects: commits,
         };
-        // The producer that commits for all reads the statistics of the others' rows from their
-        // files.
-        let reads_footers = self.is_group && self.rows.is_some();
-        let footer_reads = if reads_footers {
-            (files.objects - commits).max(0.0)
-        } else {
-            0.0
+        let entry_reads = EntryReads {
+            // Each producer reads the entries that the other producers of its table commit.
+            producers: commits * self.other_producers(),
+            consumers: commits * self.followers(),
         };
-        let ranges = ranges_of((files.bytes / files.objects) as u64, RANGE_BYTES) as f64;
-        let none = Load::default();
-        // Each producer reads the entries that the others of its table commit.
-        let entry_reads = [commits * self.other_producers(), commits * self.followers()];
+
         let loads = Loads {
-            uploads: Load {
-                puts: files.objects,
-                gets: footer_reads,
-                bytes_sent: files.bytes,
-                ..none
-            },
+            uploads: self.upload_load(files, commits),
             commits: Load {
                 puts: commits,
-                gets: entry_reads[0],
-                // The producer that commits for all lists their files before each commit.
+                gets: entry_reads.producers,
+                // The producer that makes a group commit first lists the files of the others.
                 lists: if self.is_group { commits } else { 0.0 },
                 bytes_sent: entries.bytes,
-                ..none
+                ..Load::default()
             },
-            downloads: Load {
-                gets: files.objects * ranges,
-                bytes_received: files.bytes,
-                ..none
-            } * self.fetches(),
+            downloads: self.download_load(files),
             finding_commits: Load {
-                gets: entry_reads[1],
-                ..none
+                gets: entry_reads.consumers,
+                ..Load::default()
             },
-            subscriptions: self.subscriptions(),
+            subscriptions: self.subscription_load(),
         };
         Traffic {
             loads,
@@ -323,13 +346,43 @@ impl Deployment {
         }
     }
 
-    /// The `least` traffic, and the most polls that may miss.
+    /// The producers' requests for these data files.
+    fn upload_load(&self, files: Stored, commits: f64) -> Load {
+        let mut load = Load {
+            puts: files.objects,
+            bytes_sent: files.bytes,
+            ..Load::default()
+        };
+        // The producer that makes a group commit reads the footers of the other producers' files,
+        // because it needs the statistics of their rows.
+        if self.is_group && self.rows.is_some() {
+            load.gets = (files.objects - commits).max(0.0);
+        }
+        load
+    }
+
+    /// The consumers' requests for these data files. A large file is fetched in several ranges.
+    fn download_load(&self, files: Stored) -> Load {
+        let bytes_per_file = (files.bytes / files.objects) as u64;
+        let ranges_per_file = ranges_of(bytes_per_file, RANGE_BYTES) as f64;
+        let fetching_once = Load {
+            gets: files.objects * ranges_per_file,
+            bytes_received: files.bytes,
+            ..Load::default()
+        };
+        fetching_once * self.fetches_per_file()
+    }
+
+    /// The upper bound of the traffic: `least`, plus the most missed polls and lost commits.
     pub(super) fn most_traffic(&self, least: Traffic) -> Traffic {
-        let (intervals, followers) = (self.commit_seconds.recip(), self.all_followers());
+        let followers = self.all_followers();
+        let intervals = self.commit_seconds.recip();
         // Full batches are committed before their interval ends, and consumers wait for each of
-        // those too.
-        let early = (least.files.objects / f64::from(self.producers) - intervals).max(0.0);
-        let misses = (MISSES_AN_INTERVAL * intervals + MISSES_AN_EARLY_COMMIT * early) * followers;
+        // those commits too.
+        let early_commits = (least.files.objects / f64::from(self.producers) - intervals).max(0.0);
+        let misses_each = MISSES_PER_INTERVAL * intervals + MISSES_PER_EARLY_COMMIT * early_commits;
+        let misses = misses_each * followers;
+
         let mut most = least;
         most.loads.commits.puts += self.lost_commits(&least);
         most.loads.commits.gets *= 1.0 + PRODUCER_MISSES;
@@ -342,47 +395,56 @@ impl Deployment {
     /// an interval up to a tenth later, but their batches can get full at the same moment. Each
     /// producer then loses to all that came before it.
     fn lost_commits(&self, least: &Traffic) -> f64 {
-        /// What a racing producer sends in a second on modelled S3 Standard. Further files share
-        /// its commits.
-        const MAX_PUTS: f64 = 10.0;
-        let (producers, commits) = (f64::from(self.producers), least.entries.objects);
-        let gets_full =
-            1.1 * least.messages * self.commit_seconds / producers > self.messages_a_full_file;
-        let lost = (commits * self.other_producers() / 2.0)
-            .min(MAX_PUTS * producers - commits)
-            .max(0.0);
-        if gets_full && !self.is_group {
-            lost
-        } else {
-            0.0
+        let producers = f64::from(self.producers);
+        let largest_batch = 1.1 * least.messages * self.commit_seconds / producers;
+        let gets_full = largest_batch > self.messages_per_full_file;
+        if !gets_full || self.is_group {
+            return 0.0;
         }
+
+        let commits = least.entries.objects;
+        let lost = commits * self.other_producers() / 2.0;
+        let spare_puts = MAX_RACING_PUTS * producers - commits;
+        lost.min(spare_puts).max(0.0)
     }
 
     /// The least traffic at `rate`, with messages that take as much room in a data file as those of
     /// `sample`.
     pub(super) fn least_traffic_at(&self, rate: Rate, sample: &Traffic) -> Traffic {
-        let footer_bytes = self
-            .rows
-            .as_ref()
-            .map_or(FOOTER_BYTES, |rows| rows.footer_bytes as f64);
-        let message_bytes = (sample.files.bytes - sample.files.objects * footer_bytes).max(0.0)
-            / sample.messages.max(1e-9);
-        let [objects, commits] = self.steady_files_and_commits(rate);
-        let files = Stored {
-            bytes: objects * footer_bytes + rate.per_second() * message_bytes,
-            objects,
+        let footer_bytes = match &self.rows {
+            Some(rows) => rows.footer_bytes as f64,
+            None => FOOTER_BYTES,
         };
-        self.least_traffic(rate.per_second(), files, commits)
+        let payload_bytes = (sample.files.bytes - sample.files.objects * footer_bytes).max(0.0);
+        let bytes_per_message = payload_bytes / sample.messages.max(1e-9);
+
+        let writes = self.writes_per_second(rate);
+        let files = Stored {
+            bytes: writes.files * footer_bytes + rate.per_second() * bytes_per_message,
+            objects: writes.files,
+        };
+        self.least_traffic(rate.per_second(), files, writes.commits)
     }
 }
 
-/// The mean of a Poisson variable of mean `mean` that is cut off at `most`.
-fn mean_up_to(mean: f64, most: f64) -> f64 {
-    let (mut exactly, mut more, mut sum) = ((-mean).exp(), 1.0, 0.0);
-    for count in 1..=most as u32 {
-        more -= exactly;
-        sum += more;
-        exactly *= mean / f64::from(count);
+/// Whether a run is on S3 Standard or its model, and uses the prices of S3 Standard.
+fn is_on_s3_standard(info: &RunInfo) -> bool {
+    let is_real = info.store_traits.kind == StoreKind::Aws;
+    let is_modelled = matches!(&info.store_model, Some(model) if model.name == "s3-standard");
+    info.priced_store == Some(StoreKind::Aws) && (is_real || is_modelled)
+}
+
+/// The mean of min(X, `cap`), where X has a Poisson distribution with this `mean`. It is the sum of
+/// the probabilities P(X >= count), for each count from 1 to `cap`.
+fn capped_poisson_mean(mean: f64, cap: f64) -> f64 {
+    // These are P(X = count) and P(X >= count), starting at a count of 0.
+    let mut p_exactly = (-mean).exp();
+    let mut p_at_least = 1.0;
+    let mut sum = 0.0;
+    for count in 1..=cap as u32 {
+        p_at_least -= p_exactly;
+        p_exactly *= mean / f64::from(count);
+        sum += p_at_least;
     }
     sum
 }
@@ -405,7 +467,7 @@ mod tests {
             "--producers 3 --group-commit=false --autocommit-duration-ms 500 --arrival poisson";
         for (shared_by, expected) in [("", 3.888), ("--keys 100 --partition-by key", 3.166)] {
             let deployment = Deployment::new(&info_of(&format!("{flags} {shared_by}")));
-            let [files, _] = deployment.steady_files_and_commits("4.5".parse().unwrap());
+            let files = deployment.writes_per_second("4.5".parse().unwrap()).files;
             assert!((files - expected).abs() < 0.005, "{files}");
         }
     }
@@ -456,9 +518,10 @@ mod tests {
             ("20", "--autocommit-duration-ms auto", [0.2, 0.2]),
         ] {
             let deployment = Deployment::new(&info_of(flags)).paced_like(&step);
-            let [lower, ran] = [average.parse().unwrap(), step.rate]
-                .map(|rate| deployment.steady_files_and_commits(rate));
-            let shares = [0, 1].map(|count| (lower[count] / ran[count] * 1e3).round() / 1e3);
+            let lower = deployment.writes_per_second(average.parse().unwrap());
+            let ran = deployment.writes_per_second(step.rate);
+            let shares = [lower.files / ran.files, lower.commits / ran.commits]
+                .map(|share| (share * 1e3).round() / 1e3);
             assert_eq!(shares, expected, "{average}, {flags}");
         }
     }

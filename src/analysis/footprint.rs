@@ -11,9 +11,13 @@ use super::{Deployment, Traffic};
 use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::cost::Load;
 use crate::model::result::StepReport;
-use crate::model::units::{Seconds, grouped};
+use crate::model::units::grouped;
 
-/// Objects that a store holds at the retention or, without one, after a month.
+/// The units in which a retention is shown, each with its length in seconds, the largest first.
+pub(super) const TIME_UNITS: [(f64, &str); 3] = [(86_400.0, "d"), (3_600.0, "h"), (60.0, "min")];
+
+/// A number of objects with their total size. It describes what a store holds at the retention or,
+/// without one, after a month. Within a [`Traffic`], it describes what is written each second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct Stored {
     pub(crate) bytes: f64,
@@ -24,19 +28,22 @@ impl Stored {
     /// What accumulates if these data files and log entries are written every second.
     pub(super) fn retained(files: Self, entries: Self, retention_seconds: Option<f64>) -> Self {
         let entry_seconds = retention_seconds.unwrap_or(MONTH_SECONDS);
-        let file_seconds =
-            retention_seconds.map_or(MONTH_SECONDS, |kept| kept + DELETED_FILE_RETENTION.as_f64());
+        let file_seconds = match retention_seconds {
+            Some(seconds) => seconds + DELETED_FILE_RETENTION.as_f64(),
+            None => MONTH_SECONDS,
+        };
         Self {
             bytes: (files.bytes * file_seconds + entries.bytes * entry_seconds).round(),
             objects: (files.objects * file_seconds + entries.objects * entry_seconds).round(),
         }
     }
 
+    /// The size as text: `1.17 GiB`.
     pub(crate) fn size(self) -> String {
         HumanBytes(self.bytes as u64).to_string()
     }
 
-    /// The number of objects, rounded as befits an extrapolation.
+    /// The number of objects as text. A large number is rounded, since it is only an extrapolation.
     pub(crate) fn count(self) -> String {
         match self.objects {
             1e6.. => format!("{:.1} million", self.objects / 1e6),
@@ -50,11 +57,12 @@ impl Stored {
         let Some(seconds) = retention_seconds else {
             return "after a month without --retention".to_owned();
         };
-        let mut units = [(86_400.0, "d"), (3_600.0, "h"), (60.0, "min")].into_iter();
-        let (length, unit) = units
-            .find(|(length, _)| seconds % length == 0.0)
-            .unwrap_or((1.0, "s"));
-        format!("at a retention of {} {unit}", seconds / length)
+        for (unit_seconds, unit) in TIME_UNITS {
+            if seconds % unit_seconds == 0.0 {
+                return format!("at a retention of {} {unit}", seconds / unit_seconds);
+            }
+        }
+        format!("at a retention of {seconds} s")
     }
 }
 
@@ -80,15 +88,9 @@ pub(crate) struct Footprint {
 
 impl Footprint {
     pub(crate) fn new(step: &StepReport, deployment: &Deployment) -> Self {
-        let billed = Traffic::billed(step, deployment);
-        let stored = Stored::retained(
-            billed.files,
-            billed.entries,
-            deployment.retention.map(Seconds::as_f64),
-        );
         Self {
             load: Traffic::measured(step).load(),
-            stored: stored + deployment.checkpoints(&billed),
+            stored: deployment.stored(&Traffic::billed(step, deployment)),
         }
     }
 }

@@ -9,6 +9,7 @@ use super::RunContext;
 use super::context::compresses;
 use super::cost::MONTH_SECONDS;
 use super::figure::dollars;
+use super::footprint::TIME_UNITS;
 use crate::model::cost::{GIGABYTE, KafkaPrices, KafkaRules};
 use crate::model::result::{RunInfo, StepReport};
 
@@ -24,6 +25,7 @@ pub(crate) struct KafkaTopic {
     raw_bytes: Option<f64>,
 }
 
+/// The estimate for one rate, with the amounts that it prices.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct KafkaCost {
     ingress_bytes_per_second: f64,
@@ -35,15 +37,14 @@ pub(crate) struct KafkaCost {
 
 impl KafkaTopic {
     pub(super) fn new(info: &RunInfo) -> Self {
-        let kept = info.run.retention.retention.map(|kept| kept.as_f64());
+        let retention_seconds = match info.kafka_prices.retention_days {
+            Some(days) => Some(days * 86_400.0),
+            None => info.run.retention.retention.map(|kept| kept.as_f64()),
+        };
         Self {
             prices: info.kafka_prices.clone(),
             groups: info.run.consumer_groups(),
-            retention_seconds: info
-                .kafka_prices
-                .retention_days
-                .map(|days| days * 86_400.0)
-                .or(kept),
+            retention_seconds,
             raw_bytes: compresses(info).then(|| info.mean_message_bytes() + info.mean_key_bytes()),
         }
     }
@@ -52,27 +53,29 @@ impl KafkaTopic {
         self.prices.replicas.unwrap_or(KafkaPrices::REPLICAS).get()
     }
 
-    /// How often a byte crosses from one zone to another.
+    /// How often a byte is billed for crossing from one zone to another, on average.
     fn crossings(&self) -> f64 {
-        let (zones, replicas) = (
-            f64::from(self.prices.zones.get()),
-            f64::from(self.replicas()),
-        );
-        let elsewhere = |zones_with_it: f64| 1.0 - zones_with_it / zones;
-        // With more replicas than zones, some followers share the leader's zone.
-        let (fewest, fuller_zones) = ((replicas / zones).floor(), replicas % zones);
-        let with_leader = fewest + fuller_zones * (fewest + 1.0) / replicas;
-        let replication = if self.prices.free_replication {
+        let zones = f64::from(self.prices.zones.get());
+        let replicas = f64::from(self.replicas());
+
+        // A producer's bytes cross unless the leader is in its zone.
+        let producing = 1.0 - 1.0 / zones;
+
+        let replicating = if self.prices.free_replication {
             0.0
         } else {
-            replicas - with_leader
+            replicas - replicas_in_leaders_zone(replicas, zones)
         };
-        let readable = if self.prices.fetch_from_followers {
+
+        // A consumer's bytes cross unless its zone has a replica that it may read.
+        let readable_zones = if self.prices.fetch_from_followers {
             replicas.min(zones)
         } else {
             1.0
         };
-        elsewhere(1.0) + replication + f64::from(self.groups) * elsewhere(readable)
+        let consuming = f64::from(self.groups) * (1.0 - readable_zones / zones);
+
+        producing + replicating + consuming
     }
 
     /// The cost of so many bytes a second, after compression.
@@ -90,24 +93,23 @@ impl KafkaTopic {
         }
     }
 
-    /// The assumptions that decide which side is cheaper, as a short list. `messages` took `bytes`
-    /// as they were sent.
+    /// The assumptions that decide which side is cheaper, as a short list. `bytes` is the size of
+    /// `messages` after compression.
     pub(super) fn main_assumptions(&self, messages: u64, bytes: u64) -> String {
-        format!(
-            "{}, {}, {}{}, {}",
-            match self.prices.rules {
-                KafkaRules::Ec2 => "EC2",
-                KafkaRules::Msk => "MSK",
-            },
+        let hosting = match self.prices.rules {
+            KafkaRules::Ec2 => "EC2",
+            KafkaRules::Msk => "MSK",
+        };
+        let mut assumptions = vec![
+            hosting.to_owned(),
             counted(self.prices.zones.get(), "zone"),
             counted(self.replicas(), "replica"),
-            if self.prices.fetch_from_followers {
-                ", fetching from followers"
-            } else {
-                ""
-            },
-            self.storage_assumptions(messages, bytes, self.retention_seconds)
-        )
+        ];
+        if self.prices.fetch_from_followers {
+            assumptions.push("fetching from followers".to_owned());
+        }
+        assumptions.push(self.storage_assumptions(messages, bytes, self.retention_seconds));
+        assumptions.join(", ")
     }
 
     /// The assumptions that a store's bill depends on too: compression and retention.
@@ -117,60 +119,73 @@ impl KafkaTopic {
         bytes: u64,
         retention_seconds: Option<f64>,
     ) -> String {
-        let compression = self.raw_bytes.map_or("uncompressed".to_owned(), |raw| {
-            let ratio = (raw * messages as f64 / bytes.max(1) as f64).max(1.0);
-            format!("compressed {} to 1", (10.0 * ratio).round() / 10.0)
-        });
-        format!("{compression}, kept {}", retention(retention_seconds))
+        let retention = retention_in_words(retention_seconds);
+        let Some(raw_bytes) = self.raw_bytes else {
+            return format!("uncompressed, kept {retention}");
+        };
+        let ratio = (raw_bytes * messages as f64 / bytes.max(1) as f64).max(1.0);
+        let rounded_ratio = (10.0 * ratio).round() / 10.0;
+        format!("compressed {rounded_ratio} to 1, kept {retention}")
     }
 
     /// All assumptions of prices and layout, as a clause.
     pub(crate) fn assumptions(&self) -> String {
-        let KafkaPrices {
-            zones,
-            between_zones_gb,
-            disk_gb_month,
-            ..
-        } = self.prices;
+        let prices = &self.prices;
+        let hosting = match prices.rules {
+            KafkaRules::Ec2 => "self-hosted on EC2",
+            KafkaRules::Msk => "on Amazon MSK",
+        };
+        let zones = counted(prices.zones.get(), "zone");
+        let replicas = counted(self.replicas(), "replica");
+        let retention = retention_in_words(self.retention_seconds);
+        let free_or_paid = if prices.free_replication {
+            "free"
+        } else {
+            "paid"
+        };
+        let groups = counted(self.groups, "group");
+        let source = if prices.fetch_from_followers {
+            "followers"
+        } else {
+            "leaders"
+        };
+
         format!(
-            "Kafka's estimate, {}, assumes {} (${between_zones_gb} a GiB between them), {} (${disk_gb_month} a GiB of disk) {}, \
-             {} replication, and {} fetching from {}; [kafka] in a --prices file changes that",
-            match self.prices.rules {
-                KafkaRules::Ec2 => "self-hosted on EC2",
-                KafkaRules::Msk => "on Amazon MSK",
-            },
-            counted(zones.get(), "zone"),
-            counted(self.replicas(), "replica"),
-            retention(self.retention_seconds),
-            if self.prices.free_replication {
-                "free"
-            } else {
-                "paid"
-            },
-            counted(self.groups, "group"),
-            if self.prices.fetch_from_followers {
-                "followers"
-            } else {
-                "leaders"
-            },
+            "Kafka's estimate, {hosting}, assumes {zones} (${} a GiB between them), \
+             {replicas} (${} a GiB of disk) {retention}, {free_or_paid} replication, \
+             and {groups} fetching from {source}; [kafka] in a --prices file changes that",
+            prices.between_zones_gb, prices.disk_gb_month
         )
     }
 }
 
-fn retention(seconds: Option<f64>) -> String {
+/// The mean number of replicas in the leader's zone, counting the leader. It exceeds 1 if there are
+/// more replicas than zones.
+fn replicas_in_leaders_zone(replicas: f64, zones: f64) -> f64 {
+    // Every zone has `per_zone` replicas, and the fuller zones have one more.
+    let per_zone = (replicas / zones).floor();
+    let fuller_zones = replicas % zones;
+    let chance_of_fuller_zone = fuller_zones * (per_zone + 1.0) / replicas;
+    per_zone + chance_of_fuller_zone
+}
+
+/// A retention in the largest unit that it fills: `for 1.5 d`.
+fn retention_in_words(seconds: Option<f64>) -> String {
     let Some(seconds) = seconds else {
         return "for a month".to_owned();
     };
-    let units = [(86_400.0, "d"), (3_600.0, "h"), (60.0, "min")];
-    let (length, unit) = units
+    let (unit_seconds, unit) = TIME_UNITS
         .into_iter()
-        .find(|&(length, _)| seconds.round() >= length)
+        .find(|&(unit_seconds, _)| seconds.round() >= unit_seconds)
         .unwrap_or((1.0, "s"));
-    format!("for {} {unit}", (100.0 * seconds / length).round() / 100.0)
+    let amount = (100.0 * seconds / unit_seconds).round() / 100.0;
+    format!("for {amount} {unit}")
 }
 
-fn counted(count: u16, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+/// A count with its noun: `1 zone`, `3 zones`.
+fn counted(count: u16, noun: &str) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{count} {noun}{plural}")
 }
 
 impl KafkaCost {
@@ -178,6 +193,7 @@ impl KafkaCost {
         self.traffic_usd_per_month + self.disks_usd_per_month
     }
 
+    /// Says what the traffic and the disks each cost.
     pub(super) fn parts(&self) -> String {
         format!(
             "{} for {}/s between zones, {} for {} of disks",
@@ -193,34 +209,51 @@ impl RunContext {
     /// The estimate that an answer shows; `None` unless the user asked about Kafka. Result files
     /// always have it.
     pub(super) fn requested_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
-        self.kafka_estimate(step)
-            .filter(|_| !step.has_store() || self.topic.prices.are_given())
+        let ran_on_kafka = !step.has_store();
+        if ran_on_kafka || self.topic.prices.are_given() {
+            self.kafka_estimate(step)
+        } else {
+            None
+        }
     }
 
     /// What a rate would cost on Kafka; `None` if a price was given, or the compressed bytes are
     /// unknown.
     pub(crate) fn kafka_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
-        let producer = &step.producer;
-        let is_unknown = producer.file_bytes == 0 && self.kafka.is_some() && self.compresses;
-        if self.broker_usd.is_some() || is_unknown || producer.committed == 0 {
+        if self.broker_usd.is_some() {
             return None;
         }
-        // Use the smaller size: without compression, files and requests add overhead that the topic
-        // wouldn't have.
-        let [values, files] = [producer.data_bytes, producer.file_bytes]
-            .map(|bytes| (bytes > 0).then(|| bytes as f64 / producer.committed as f64));
-        // Rows are smaller than the JSON that Kafka would get, even without compression.
-        let (values, files) = (
-            self.json_bytes.or(values),
-            files.filter(|_| self.json_bytes.is_none() || self.compresses),
-        );
-        let bytes = values
-            .map(|values| values + self.key_bytes)
-            .into_iter()
-            .chain(files)
-            .reduce(f64::min)?;
+        let message_bytes = self.message_bytes_on_kafka(step)?;
         let rate = self.deployment.billed_rate(step.rate);
-        Some(self.topic.cost(bytes * rate.per_second()))
+        Some(self.topic.cost(message_bytes * rate.per_second()))
+    }
+
+    /// The mean size that a message of this rate would have in a topic; `None` if it is unknown.
+    fn message_bytes_on_kafka(&self, step: &StepReport) -> Option<f64> {
+        let producer = &step.producer;
+        // Older results don't record how far Kafka's client compressed the messages.
+        let is_unknown = producer.file_bytes == 0 && self.kafka.is_some() && self.compresses;
+        if is_unknown || producer.committed == 0 {
+            return None;
+        }
+        let messages = producer.committed as f64;
+
+        let mut sizes = Vec::new();
+        if let Some(json_bytes) = self.json_bytes {
+            sizes.push(json_bytes + self.key_bytes);
+        } else if producer.data_bytes > 0 {
+            sizes.push(producer.data_bytes as f64 / messages + self.key_bytes);
+        }
+        // Files of uncompressed rows don't count, because even they are smaller than the JSON that
+        // Kafka would get.
+        let has_uncompressed_rows = self.json_bytes.is_some() && !self.compresses;
+        if producer.file_bytes > 0 && !has_uncompressed_rows {
+            sizes.push(producer.file_bytes as f64 / messages);
+        }
+
+        // The smaller size counts. Without compression, files and requests add overhead that the
+        // topic wouldn't have.
+        sizes.into_iter().reduce(f64::min)
     }
 }
 

@@ -5,11 +5,11 @@
 use serde::Serialize;
 
 use super::cost::MONTH_SECONDS;
-use super::deployment::{ENTRY_BYTES, MISSES_AN_INTERVAL, PRODUCER_MISSES};
+use super::deployment::{ENTRY_BYTES, MISSES_PER_INTERVAL, PRODUCER_MISSES};
 use super::kafka_cost::{KafkaCost, KafkaTopic};
-use super::saving::spare_seconds;
+use super::saving::{Baseline, TrafficSource, spare_seconds};
 use super::workload::Workload;
-use super::{Deployment, Saving, Stored, Traffic};
+use super::{Assertion, Deployment, Saving, Stored, Traffic};
 use crate::model::bill::Bill;
 use crate::model::config::{CommitInterval, OutputArgs};
 use crate::model::cost::{Load, Prices};
@@ -69,15 +69,15 @@ pub(crate) struct RatePlan {
     pub(crate) kafka: KafkaCost,
 }
 
-/// What it takes a consumer on each table to read all that the retention keeps or, without one, a
-/// month's messages.
+/// The effort of reading all stored messages again, with one consumer on each table. Without a
+/// retention, these are the messages of a month.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct Replay {
     /// One GET for each log entry and each data file.
     pub(crate) gets: u64,
     pub(crate) bytes: u64,
     pub(crate) seconds: f64,
-    /// How many times as fast as the producers the replay is.
+    /// The speed of the replay, as a multiple of the producers' rate.
     pub(crate) factor: f64,
     pub(crate) usd: f64,
 }
@@ -89,7 +89,8 @@ impl Replay {
 
     /// `written` is what the producers of all `tables` write in a second.
     fn new(written: Stored, kept_seconds: f64, tables: f64, prices: &Prices) -> Self {
-        let (gets, bytes) = (written.objects * kept_seconds, written.bytes * kept_seconds);
+        let gets = written.objects * kept_seconds;
+        let bytes = written.bytes * kept_seconds;
         let seconds = (gets / Self::GETS_PER_SECOND).max(bytes / Self::BYTES_PER_SECOND) / tables;
         let usd = prices.usd_per_second(Load {
             gets,
@@ -108,7 +109,7 @@ impl Replay {
 
 /// The time that a rate takes in addition to streaming, in seconds: starting the roles, emptying
 /// the tables.
-const SECONDS_BESIDE: f64 = 1.0;
+const OVERHEAD_SECONDS: f64 = 1.0;
 /// The latency that a plan allows for the store with small data files and with full ones, in
 /// seconds. On modelled S3 Standard, the p99 exceeds the commit interval by 0.2 s with small
 /// files, and by 0.7 s with full ones.
@@ -120,14 +121,14 @@ const HAND_OVER_US: i64 = 1_000;
 // The following figures were counted on the embedded store and SeaweedFS, with commits every 20 ms
 // to 2 s.
 
-/// Commit PUTs that lose their version to another producer when a table is created and when streams
-/// end, for each producer of the table but the first.
+/// The lost commit PUTs that each producer of a table adds, except the first. Producers race when
+/// they create the table, and when they end their streams.
 const LOST_PUTS: f64 = 3.5;
-/// GETs of log entries that don't exist yet, of a consumer while it starts and ends.
-const MISSES_BESIDE: f64 = 40.0;
+/// How often a consumer asks for a log entry that doesn't exist yet, while it starts and ends.
+const START_AND_END_MISSES: f64 = 40.0;
 /// The most LISTs of a producer or a consumer, not counting the LISTs of group commits and of idle
 /// consumers.
-const LISTS_A_ROLE: f64 = 5.0;
+const LISTS_PER_ROLE: f64 = 5.0;
 
 impl Plan {
     /// The plan for these rates, each run `repeat` times. `records` are the user's own messages, if
@@ -150,6 +151,7 @@ impl Plan {
             );
         };
         let commit_seconds = commit_ms as f64 / 1e3;
+
         let planner = Planner {
             info,
             records,
@@ -159,7 +161,8 @@ impl Plan {
             .iter()
             .map(|&rate| planner.plan(rate))
             .collect::<Result<_, _>>()?;
-        // A data file and an entry for each version.
+
+        // Each preloaded version takes one PUT for its data file, and one for its log entry.
         let preload_puts = 2 * info.run.preload_versions * u64::from(info.run.processes.tables);
         Ok(Self {
             rates,
@@ -190,181 +193,239 @@ struct Planner<'a> {
     deployment: Deployment,
 }
 
+/// The lower and the upper bound of a planned quantity. A plan doesn't know how many polls will
+/// miss, or how many commits will lose a race.
+#[derive(Clone, Copy)]
+struct Estimate<T> {
+    least: T,
+    most: T,
+}
+
+impl<T> Estimate<T> {
+    /// Converts both bounds, and returns them as the pair that a [`RatePlan`] holds.
+    fn pair<U>(&self, convert: impl Fn(&T) -> U) -> [U; 2] {
+        [convert(&self.least), convert(&self.most)]
+    }
+}
+
 impl Planner<'_> {
     fn plan(&self, rate: Rate) -> Result<RatePlan, String> {
-        let Self {
-            info, deployment, ..
-        } = self;
-        let (length, billed_rate) = (info.run.seconds_to_stream, deployment.billed_rate(rate));
-        let run = self.traffic(rate, length)?;
-        let totals = self.totals(run, length.as_f64());
-        // Calculate over a day, so that a last, shortened commit interval doesn't matter.
-        let steady = |rate| self.traffic(rate, Seconds::whole(86_400));
-        let ran = steady(rate)?;
+        let info = self.info;
+        let deployment = &self.deployment;
+
+        let duration = info.run.seconds_to_stream;
+        let bench = self.traffic(rate, duration)?;
+        let requests = self.bench_requests(bench, duration.as_f64());
+
+        let peak = self.steady_traffic(rate)?;
+        let billed_rate = deployment.billed_rate(rate);
         let billed = if billed_rate == rate {
-            ran
+            peak
         } else {
-            steady(billed_rate)?
+            self.steady_traffic(billed_rate)?
         };
-        let Traffic { files, entries, .. } = billed[0];
-        let kept_seconds = deployment.retention.map(Seconds::as_f64);
-        let usd_per_month = billed.map(|traffic| {
-            let cost = traffic.cost(&info.prices, info.kms_per_million, deployment.idle_pause);
-            let retained = deployment
-                .retention
-                .map(|kept| cost.with_retention(&info.prices, kept, &[], 0.0));
-            retained.unwrap_or(cost).usd_per_month()
-        });
-        let objective = Vec::from_iter(info.objective.iter().filter_map(|one| one.parse().ok()));
-        let spare = spare_seconds(&objective, rate, |limit, share| {
-            // A longer interval makes larger files, so they count as large as the limit allows.
-            let fill = deployment.file_fill(rate, limit.max_seconds()? / share);
-            let store_seconds = STORE_SECONDS.max(fill * FULL_FILE_SECONDS);
-            Some(share * deployment.commit_seconds + store_seconds)
-        });
+        let Traffic { files, entries, .. } = billed.least;
+        let kept_seconds = deployment.retention_seconds();
+
         Ok(RatePlan {
             rate,
-            messages: rate.messages_in(length).max(1),
-            seconds: length.as_f64() + SECONDS_BESIDE,
-            file_bytes: (run[0].files.bytes * length.as_f64()).round() as u64,
-            puts: totals[0].puts as u64,
-            gets: totals.map(|totals| totals.gets as u64),
-            lists: totals.map(|totals| totals.lists as u64),
-            usd: totals.map(|totals| info.prices.usd_per_second(totals)),
-            per_second: ran.map(|traffic| traffic.load()),
-            usd_per_month,
-            bill: billed.map(|traffic| deployment.bill(&traffic, billed_rate)),
-            saving: deployment
-                .savings(billed[0], Deployment::most_traffic, billed_rate, spare)
-                .first()
-                .copied(),
+            messages: rate.messages_in(duration).max(1),
+            seconds: duration.as_f64() + OVERHEAD_SECONDS,
+            file_bytes: (bench.least.files.bytes * duration.as_f64()).round() as u64,
+            puts: requests.least.puts as u64,
+            gets: requests.pair(|total| total.gets as u64),
+            lists: requests.pair(|total| total.lists as u64),
+            usd: requests.pair(|&total| info.prices.usd_per_second(total)),
+            per_second: peak.pair(Traffic::load),
+            usd_per_month: billed.pair(|traffic| self.usd_per_month(traffic)),
+            bill: billed.pair(|traffic| deployment.bill(traffic, billed_rate)),
+            saving: self.largest_saving(rate, billed.least),
             stored: Stored::retained(files, entries, kept_seconds),
-            checkpoints: deployment.checkpoints(&billed[0]),
+            checkpoints: deployment.checkpoints(&billed.least),
             replay: Replay::new(
                 files + entries,
                 kept_seconds.unwrap_or(MONTH_SECONDS),
                 deployment.tables.into(),
                 &info.prices,
             ),
-            kafka: KafkaTopic::new(info).cost(kafka_bytes(info, billed_rate, files.bytes)),
+            kafka: self.kafka_cost(billed_rate, files),
         })
     }
 
-    /// The least and the most traffic of a rate that streams for so long, without what is sent
-    /// once.
-    fn traffic(&self, rate: Rate, length: Seconds) -> Result<[Traffic; 2], String> {
-        let deployment = &self.deployment;
-        let (messages, seconds) = (rate.messages_in(length).max(1) as f64, length.as_f64());
-        let [files, commits] = deployment.files_and_commits(messages, seconds);
-        let messages_a_file = (messages / files).round().max(1.0);
-        let a_file = file_bytes(self.info, self.records, rate, messages_a_file as u64)? as f64;
-        let files = Stored {
-            bytes: a_file * messages / messages_a_file / seconds,
-            objects: files / seconds,
-        };
-        let least = deployment.least_traffic(rate.per_second(), files, commits / seconds);
-        Ok([least, deployment.most_traffic(least)])
+    /// The traffic of a rate in the steady state. It is calculated over a day, so that a last,
+    /// shortened commit interval doesn't matter.
+    fn steady_traffic(&self, rate: Rate) -> Result<Estimate<Traffic>, String> {
+        self.traffic(rate, Seconds::whole(86_400))
     }
 
-    /// The least and the most requests of a bench with this traffic for `seconds`, with its start
-    /// and its end.
-    fn totals(&self, [least, most]: [Traffic; 2], seconds: f64) -> [Load; 2] {
-        let (deployment, followers) = (&self.deployment, self.deployment.all_followers());
-        let (producers, tables) = (
-            f64::from(deployment.producers),
-            f64::from(deployment.tables),
-        );
-        // One entry creates the table, and one ends the stream of each producer.
-        let (entries, others) = (tables + producers, deployment.other_producers());
+    /// The traffic of a rate that streams for `duration`, without the requests that are sent once.
+    fn traffic(&self, rate: Rate, duration: Seconds) -> Result<Estimate<Traffic>, String> {
+        let deployment = &self.deployment;
+        let messages = rate.messages_in(duration).max(1) as f64;
+        let seconds = duration.as_f64();
+        let writes = deployment.writes(messages, seconds);
+
+        let messages_per_file = (messages / writes.files).round().max(1.0);
+        let batch = self.sample_batch(rate, messages_per_file as u64)?;
+        let bytes_per_file = batch.file_bytes(self.info.message.data_format())? as f64;
+        let files = Stored {
+            bytes: bytes_per_file * messages / messages_per_file / seconds,
+            objects: writes.files / seconds,
+        };
+
+        let least = deployment.least_traffic(rate.per_second(), files, writes.commits / seconds);
+        Ok(Estimate {
+            least,
+            most: deployment.most_traffic(least),
+        })
+    }
+
+    /// All requests of a bench that has this traffic for `seconds`, including its start and its
+    /// end. The loads are totals, and not per second.
+    fn bench_requests(&self, traffic: Estimate<Traffic>, seconds: f64) -> Estimate<Load> {
+        let deployment = &self.deployment;
+        let producers = f64::from(deployment.producers);
+        let other_producers = deployment.other_producers();
+        let tables = f64::from(deployment.tables);
+        let followers = deployment.all_followers();
+
+        // One entry creates each table, and one ends the stream of each producer.
+        let entries = tables + producers;
         let puts = entries + LOST_PUTS * (producers - tables);
-        let gets = entries * (deployment.followers() + others);
-        let once = Load {
+        let start_and_end = Load {
             puts,
-            gets,
+            gets: entries * (deployment.followers() + other_producers),
             bytes_sent: puts * ENTRY_BYTES,
             ..Load::default()
         };
-        let misses =
-            MISSES_AN_INTERVAL * SECONDS_BESIDE / deployment.commit_seconds + MISSES_BESIDE;
-        let at_most = Load {
-            gets: misses * followers + PRODUCER_MISSES * entries * others,
-            lists: LISTS_A_ROLE * (producers + followers),
+
+        let mut least = traffic.least.load() * seconds + start_and_end;
+        // Some of these GETs may never be sent. For example, a producer that has ended reads no
+        // later entries.
+        least.gets *= 0.9;
+
+        let idle_misses = MISSES_PER_INTERVAL * OVERHEAD_SECONDS / deployment.commit_seconds;
+        let consumer_misses = (idle_misses + START_AND_END_MISSES) * followers;
+        let producer_misses = PRODUCER_MISSES * entries * other_producers;
+        let possible_extra = Load {
+            gets: consumer_misses + producer_misses,
+            lists: LISTS_PER_ROLE * (producers + followers),
             ..Load::default()
         };
-        let least = least.load() * seconds + once;
-        // The minimum is lower than the estimate: a producer that has ended, for example, reads no
-        // later entries.
-        [
-            Load {
-                gets: least.gets * 0.9,
-                ..least
-            },
-            most.load() * seconds + once + at_most,
-        ]
-    }
-}
+        let most = traffic.most.load() * seconds + start_and_end + possible_extra;
 
-/// The bytes a second that Kafka would get: those of the messages, or of the data files if
-/// compression makes them smaller.
-fn kafka_bytes(info: &RunInfo, rate: Rate, of_files: f64) -> f64 {
-    let of_messages = rate.per_second() * (info.mean_message_bytes() + info.mean_key_bytes());
-    // Rows are smaller than their JSON even without compression.
-    let is_json = info.rows.is_some() && info.message.data_compression == DataCompression::None;
-    if is_json {
-        of_messages
-    } else {
-        of_messages.min(of_files)
+        Estimate { least, most }
     }
-}
 
-/// The size in bytes of a data file with this many messages.
-fn file_bytes(
-    info: &RunInfo,
-    records: Option<&Records>,
-    rate: Rate,
-    messages: u64,
-) -> Result<u64, String> {
-    let producers = u64::from(info.run.processes.producers);
-    let mut payload = Payload::with_ratio(
-        info.message.message_size,
-        info.message.payload,
-        info.compression_ratio,
-        info.run.arrival.seed,
-    );
-    let keys = info.run.keys.keys(info.run.arrival.seed);
-    let start_us = s3mq_clock::wall_us();
-    let table = info.rows.as_ref().map(|rows| &rows.table);
-    let mut batch = table.map_or_else(
-        || Batch::with_capacity(messages as usize, 0),
-        |table| table.batch(),
-    );
-    let mut handed_over = 0;
-    for number in 0..messages {
-        let due_us = start_us + rate.due_us(number * producers);
-        // With group commits, the data file itself contains the times at which its messages were
-        // handed over.
-        if info.run.group_commit.is_on() && due_us / HAND_OVER_US != handed_over {
-            handed_over = due_us / HAND_OVER_US;
-            batch.handed_over_at(due_us);
-            batch.sealed_at(due_us);
+    /// The value of [`RatePlan::usd_per_month`] for this traffic.
+    fn usd_per_month(&self, traffic: &Traffic) -> f64 {
+        let prices = &self.info.prices;
+        let mut cost = traffic.cost(
+            prices,
+            self.info.kms_per_million,
+            self.deployment.idle_pause,
+        );
+        if let Some(retention) = self.deployment.retention {
+            // No round of retention has run, so this changes only the cost of storage.
+            cost = cost.with_retention(prices, retention, &[], 0.0);
         }
-        match (records, table) {
-            (None, _) => batch.push_with(|values| payload.write(due_us, values)),
-            (Some(records), Some(table)) => {
+        cost.usd_per_month()
+    }
+
+    /// The change that would save most on the `billed` traffic, within the objective at `rate`.
+    fn largest_saving(&self, rate: Rate, billed: Traffic) -> Option<Saving> {
+        let limits = self.info.objective.iter();
+        let objective: Vec<Assertion> = limits.filter_map(|text| text.parse().ok()).collect();
+        let expected_latency = |limit: &Assertion| self.expected_latency_seconds(limit, rate);
+        let baseline = Baseline {
+            deployment: &self.deployment,
+            rate: self.deployment.billed_rate(rate),
+            traffic: billed,
+            source: TrafficSource::Planned,
+            spare_seconds: spare_seconds(&objective, rate, expected_latency),
+        };
+        baseline.savings().first().copied()
+    }
+
+    /// The expected value of the latency that `limit` is about: the wait for the commit, plus an
+    /// allowance for the store.
+    fn expected_latency_seconds(&self, limit: &Assertion, rate: Rate) -> Option<f64> {
+        let share_of_interval = limit.share_of_interval()?;
+        // A longer interval makes larger files, which take the store longer. So the allowance is
+        // for the files of the longest interval that the limit permits.
+        let longest_interval = limit.max_seconds()? / share_of_interval;
+        let fill = self.deployment.file_fill(rate, longest_interval);
+        let store_seconds = STORE_SECONDS.max(fill * FULL_FILE_SECONDS);
+        Some(share_of_interval * self.deployment.commit_seconds + store_seconds)
+    }
+
+    /// The estimate for Kafka. It gets the bytes of the messages, or those of the data `files` if
+    /// compression makes them smaller.
+    fn kafka_cost(&self, rate: Rate, files: Stored) -> KafkaCost {
+        let info = self.info;
+        let mut ingress = rate.per_second() * (info.mean_message_bytes() + info.mean_key_bytes());
+        // Files of uncompressed rows don't count, because even they are smaller than the JSON that
+        // Kafka would get.
+        let has_uncompressed_rows =
+            info.rows.is_some() && info.message.data_compression == DataCompression::None;
+        if !has_uncompressed_rows {
+            ingress = ingress.min(files.bytes);
+        }
+        KafkaTopic::new(info).cost(ingress)
+    }
+
+    /// Fills a batch with this many messages, as a producer would at `rate`.
+    fn sample_batch(&self, rate: Rate, messages: u64) -> Result<Batch, String> {
+        let info = self.info;
+        let producers = u64::from(info.run.processes.producers);
+        let seed = info.run.arrival.seed;
+        let mut payload = Payload::with_ratio(
+            info.message.message_size,
+            info.message.payload,
+            info.compression_ratio,
+            seed,
+        );
+        let keys = info.run.keys.keys(seed);
+        let start_us = s3mq_clock::wall_us();
+        let table = info.rows.as_ref().map(|rows| &rows.table);
+        let mut batch = match table {
+            Some(table) => table.batch(),
+            None => Batch::with_capacity(messages as usize, 0),
+        };
+
+        let mut last_hand_over = 0;
+        for number in 0..messages {
+            let due_us = start_us + rate.due_us(number * producers);
+
+            // With group commit, the data file itself contains the times at which its messages were
+            // handed over.
+            if info.run.group_commit.is_on() && due_us / HAND_OVER_US != last_hand_over {
+                last_hand_over = due_us / HAND_OVER_US;
+                batch.handed_over_at(due_us);
+                batch.sealed_at(due_us);
+            }
+
+            // A row is pushed together with its key and its due time.
+            if let Some(records) = self.records
+                && let Some(table) = table
+            {
                 let key = keys.map(|keys| keys.key_at(number));
                 table
                     .push(&mut batch, records.message_at(number), due_us, key)
                     .map_err(|error| error.to_string())?;
                 continue;
             }
-            (Some(records), None) => {
+
+            if let Some(records) = self.records {
                 batch.push(records.message_at(number));
                 batch.push_due_us(due_us);
+            } else {
+                batch.push_with(|values| payload.write(due_us, values));
+            }
+            if let Some(keys) = &keys {
+                keys.push(number, &mut batch);
             }
         }
-        if let Some(keys) = &keys {
-            keys.push(number, &mut batch);
-        }
+        Ok(batch)
     }
-    batch.file_bytes(info.message.data_format())
 }

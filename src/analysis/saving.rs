@@ -7,16 +7,18 @@ use serde::Serialize;
 use super::figure::dollars;
 use super::{Assertion, Deployment, RunContext, Traffic, unmet};
 use crate::model::config::{KAFKA_ACK_INTERVAL, KAFKA_LEASE};
-use crate::model::cost::{Load, Prices};
+use crate::model::cost::Prices;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
-/// A smaller share of the bill, or fewer dollars a month, aren't worth a drawback.
+/// A change is worth its drawback only if it saves at least this share of the bill.
 const MIN_SHARE: f64 = 0.1;
+/// A change must also save at least so many dollars a month.
 const MIN_USD: f64 = 1.0;
 /// The share of a latency's limit that a longer commit interval may use up.
 const USABLE_LATENCY: f64 = 0.9;
 
+/// A change of settings that may lower a bill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "change", rename_all = "snake_case")]
 pub(crate) enum Change {
@@ -44,169 +46,257 @@ pub(crate) struct Saving {
     /// The least and the most that is saved. They differ in a plan, which doesn't know how often
     /// consumers poll.
     pub(crate) usd_per_month: [f64; 2],
-    /// Whether group commit is on. In a bench, its default depends on the interval and the
-    /// producers.
+    /// Whether group commit is on. The suggested options then repeat it, because its default in a
+    /// bench depends on the interval and the producers.
     #[serde(skip)]
     keeps_group_commit: bool,
+}
+
+/// The situation that a change is compared with.
+pub(super) struct Baseline<'a> {
+    pub(super) deployment: &'a Deployment,
+    /// The rate that is billed.
+    pub(super) rate: Rate,
+    /// The traffic at that rate.
+    pub(super) traffic: Traffic,
+    pub(super) source: TrafficSource,
+    /// How much longer the commit interval may get; `None` if nothing limits the latency.
+    pub(super) spare_seconds: Option<f64>,
+}
+
+/// Where the traffic of a [`Baseline`] comes from.
+pub(super) enum TrafficSource {
+    /// A run has measured the traffic, so its bill is a single amount.
+    Measured,
+    /// A plan has calculated the least traffic, so its bill is a range up to the most traffic.
+    Planned,
+}
+
+/// The bounds of a bill, in dollars a month.
+struct BillRange {
+    least: f64,
+    most: f64,
 }
 
 impl RunContext {
     /// The changes that would lower the bill of a rate, the largest saving first. Empty unless the
     /// run reached a steady state, and meets every limit other than the cost.
     pub(crate) fn savings(&self, step: &StepReport) -> Vec<Saving> {
-        let limits = Vec::from_iter(
-            self.objective
-                .iter()
-                .filter(|one| one.max_usd().is_none())
-                .cloned(),
-        );
+        let mut limits = self.objective.clone();
+        limits.retain(|limit| limit.max_usd().is_none());
         let is_steady = step.verdict.outcome == Outcome::Sustained && step.has_steady_state();
         if step.bill.is_none() || !is_steady || unmet(&limits, step).is_some() {
             return Vec::new();
         }
+
         let deployment = self.deployment.paced_like(step);
-        let spare = spare_seconds(&limits, step.rate, |limit, _| limit.highest_seconds(step));
-        let traffic = Traffic::billed(step, &deployment);
-        deployment.savings(
-            traffic,
-            |_, measured| measured,
-            deployment.billed_rate(step.rate),
-            spare,
-        )
+        let measured_latency = |limit: &Assertion| limit.highest_seconds(step);
+        let baseline = Baseline {
+            deployment: &deployment,
+            rate: deployment.billed_rate(step.rate),
+            traffic: Traffic::billed(step, &deployment),
+            source: TrafficSource::Measured,
+            spare_seconds: spare_seconds(&limits, step.rate, measured_latency),
+        };
+        baseline.savings()
+    }
+}
+
+impl Baseline<'_> {
+    /// The changes that are worth making, the largest saving first.
+    pub(super) fn savings(&self) -> Vec<Saving> {
+        let bill = self.bill(self.deployment, self.traffic);
+        let min_usd = MIN_USD.max(MIN_SHARE * bill.least);
+
+        let mut savings = Vec::new();
+        for change in self.deployment.changes(self.rate, self.spare_seconds) {
+            if let Some(saving) = self.saving(change, &bill)
+                && saving.least_usd() >= min_usd
+            {
+                savings.push(saving);
+            }
+        }
+        savings.sort_by(|a, b| b.least_usd().total_cmp(&a.least_usd()));
+        savings
+    }
+
+    /// How much a change would take off the bill `before`; `None` if the change doesn't apply.
+    fn saving(&self, change: Change, before: &BillRange) -> Option<Saving> {
+        let changed = self.deployment.with_change(change)?;
+        let traffic = if change == Change::Compression {
+            compressed(self.traffic, self.deployment.zstd_share?)
+        } else {
+            self.traffic
+                .projected(self.deployment.at(self.rate), changed.at(self.rate))
+        };
+        let after = self.bill(&changed, traffic);
+
+        let mut usd_per_month = [before.least - after.least, before.most - after.most];
+        usd_per_month.sort_by(f64::total_cmp);
+        Some(Saving {
+            change,
+            usd_per_month,
+            keeps_group_commit: self.deployment.is_group,
+        })
+    }
+
+    fn bill(&self, deployment: &Deployment, traffic: Traffic) -> BillRange {
+        let most_traffic = match self.source {
+            TrafficSource::Measured => traffic,
+            TrafficSource::Planned => deployment.most_traffic(traffic),
+        };
+        BillRange {
+            least: deployment.charges(&traffic).total(),
+            most: deployment.charges(&most_traffic).total(),
+        }
     }
 }
 
 impl Deployment {
-    /// The changes that are worth making, the largest saving first. `traffic` is the traffic at the
-    /// billed `rate`. `at_most` gives the upper bound of the traffic, before and after a change.
-    /// The commit interval may grow by `spare_seconds`.
-    pub(super) fn savings(
-        &self,
-        traffic: Traffic,
-        at_most: fn(&Self, Traffic) -> Traffic,
-        rate: Rate,
-        spare_seconds: Option<f64>,
-    ) -> Vec<Saving> {
-        let bills_of = |deployment: &Self, traffic| {
-            [traffic, at_most(deployment, traffic)]
-                .map(|traffic| deployment.charges(&traffic).total())
-        };
-        let bills = bills_of(self, traffic);
-        let saving = |change| {
-            let changed = self.with(change)?;
-            let after = match (change, self.zstd_share) {
-                (Change::Compression, Some(share)) => compressed(traffic, share),
-                _ => traffic.changed((self, rate), (&changed, rate)),
-            };
-            let after = bills_of(&changed, after);
-            let mut usd_per_month = [0, 1].map(|end| bills[end] - after[end]);
-            usd_per_month.sort_by(f64::total_cmp);
-            (usd_per_month[0] >= MIN_USD.max(MIN_SHARE * bills[0])).then_some(Saving {
-                change,
-                usd_per_month,
-                keeps_group_commit: self.is_group,
-            })
-        };
-        let mut savings = Vec::from_iter(self.changes(rate, spare_seconds).filter_map(saving));
-        savings.sort_by(|a, b| b.usd_per_month[0].total_cmp(&a.usd_per_month[0]));
-        savings
-    }
-
+    /// The changes that are possible, whether or not they save anything.
     fn changes(&self, rate: Rate, spare_seconds: Option<f64>) -> impl Iterator<Item = Change> {
-        let timing = self
-            .subscription
-            .as_ref()
-            .map(|(options, _)| Change::KafkaTiming {
-                lease_seconds: options.lease.max(KAFKA_LEASE).as_secs(),
-                ack_interval_ms: options.ack_interval.max(KAFKA_ACK_INTERVAL).as_millis() as u64,
+        let mut changes = Vec::new();
+        if let Some(subscription) = &self.subscription {
+            let lease = subscription.settings.lease.max(KAFKA_LEASE);
+            let ack_interval = subscription.settings.ack_interval.max(KAFKA_ACK_INTERVAL);
+            changes.push(Change::KafkaTiming {
+                lease_seconds: lease.as_secs(),
+                ack_interval_ms: ack_interval.as_millis() as u64,
             });
-        let interval = spare_seconds.filter(|_| !self.is_auto).and_then(|spare| {
-            let ms = ((self.commit_seconds + spare) * 1e3) as u64;
-            let commit_interval_ms = ms - ms % if ms < 200 { 10 } else { 100 };
-            (commit_interval_ms as f64 > self.commit_seconds * 1e3)
-                .then_some(Change::LongerInterval { commit_interval_ms })
-        });
-        // Group commit adds a listing and the wait for the slowest producer.
+        }
+
+        // Group commit needs spare time, for its listing and its wait for the slowest producer.
         let has_time = spare_seconds.is_none_or(|spare| spare > 0.0);
+        if !self.is_group && self.suits_group_commit(rate) && has_time {
+            changes.push(Change::GroupCommit);
+        }
+        if let Some(spare_seconds) = spare_seconds {
+            changes.extend(self.longer_interval(spare_seconds));
+        }
+
         let half = (self.producers / self.tables).div_ceil(2) * self.tables;
-        let changes = [
-            timing,
-            (!self.is_group && self.suits_group_commit(rate) && has_time)
-                .then_some(Change::GroupCommit),
-            interval,
-            (half < self.producers).then_some(Change::FewerProducers { producers: half }),
-            self.zstd_share.map(|_| Change::Compression),
-            self.is_on_s3_standard.then_some(Change::Express),
-        ];
-        changes.into_iter().flatten()
+        if half < self.producers {
+            changes.push(Change::FewerProducers { producers: half });
+        }
+        if self.zstd_share.is_some() {
+            changes.push(Change::Compression);
+        }
+        if self.is_on_s3_standard {
+            changes.push(Change::Express);
+        }
+        changes.into_iter()
     }
 
-    fn with(&self, change: Change) -> Option<Self> {
+    /// The change to the longest commit interval that is a round number and adds at most
+    /// `spare_seconds`; `None` if the interval can't grow.
+    fn longer_interval(&self, spare_seconds: f64) -> Option<Change> {
+        if self.has_auto_interval {
+            return None;
+        }
+        let longest_ms = ((self.commit_seconds + spare_seconds) * 1e3) as u64;
+        let step_ms = if longest_ms < 200 { 10 } else { 100 };
+        let commit_interval_ms = longest_ms - longest_ms % step_ms;
+
+        let is_longer = commit_interval_ms as f64 > self.commit_seconds * 1e3;
+        is_longer.then_some(Change::LongerInterval { commit_interval_ms })
+    }
+
+    /// This deployment after a change; `None` if the change doesn't apply to it.
+    fn with_change(&self, change: Change) -> Option<Self> {
         let mut changed = self.clone();
         match change {
             Change::KafkaTiming { .. } => {
-                let (options, _) = changed.subscription.as_mut()?;
-                options.lease = options.lease.max(KAFKA_LEASE);
-                options.ack_interval = options.ack_interval.max(KAFKA_ACK_INTERVAL);
+                let settings = &mut changed.subscription.as_mut()?.settings;
+                settings.lease = settings.lease.max(KAFKA_LEASE);
+                settings.ack_interval = settings.ack_interval.max(KAFKA_ACK_INTERVAL);
             }
             Change::GroupCommit => changed.is_group = true,
             Change::LongerInterval { commit_interval_ms } => {
                 changed.commit_seconds = commit_interval_ms as f64 / 1e3;
                 if !self.polls_at_fixed_times {
-                    changed.idle_pause = self
-                        .idle_pause
-                        .mul_f64(changed.commit_seconds / self.commit_seconds);
+                    let growth = changed.commit_seconds / self.commit_seconds;
+                    changed.idle_pause = self.idle_pause.mul_f64(growth);
                 }
             }
             Change::FewerProducers { producers } => changed.producers = producers,
+            // Compression changes only the traffic.
             Change::Compression => {}
-            // A directory bucket always has a bucket key.
             Change::Express => {
-                (changed.prices, changed.kms_per_million) =
-                    (Prices::named("s3-express").ok()??, None)
+                changed.prices = Prices::named("s3-express").ok().flatten()?;
+                // The calls to KMS don't count, since a directory bucket always has a bucket key.
+                changed.kms_per_million = None;
             }
         }
         Some(changed)
     }
 }
 
-/// The same traffic with data files of a `share` of their size.
+/// The same traffic, with its data files shrunk to a `share` of their size.
 fn compressed(mut traffic: Traffic, share: f64) -> Traffic {
-    let shrunk = |load: Load| Load {
-        bytes_sent: load.bytes_sent * share,
-        bytes_received: load.bytes_received * share,
-        ..load
-    };
-    (traffic.loads.uploads, traffic.loads.downloads) = (
-        shrunk(traffic.loads.uploads),
-        shrunk(traffic.loads.downloads),
-    );
+    for load in [&mut traffic.loads.uploads, &mut traffic.loads.downloads] {
+        load.bytes_sent *= share;
+        load.bytes_received *= share;
+    }
     traffic.files.bytes *= share;
     traffic
 }
 
-/// By how many seconds the commit interval can grow within the limits of the latency in
-/// `objective`; `None` if there are none. `latency` returns the present value of a limited figure,
-/// given the share of the interval that it waits for.
+/// By how many seconds the commit interval can grow within the latency limits of `objective`;
+/// `None` if it has no such limit.
+///
+/// `latency_seconds` returns the present value of the figure that a limit is about. A limit whose
+/// figure is unknown leaves no time to spare.
 pub(super) fn spare_seconds(
     objective: &[Assertion],
     rate: Rate,
-    latency: impl Fn(&Assertion, f64) -> Option<f64>,
+    latency_seconds: impl Fn(&Assertion) -> Option<f64>,
 ) -> Option<f64> {
-    let spare = objective
+    objective
         .iter()
-        .filter(|one| one.applies_to(Some(rate)))
-        .filter_map(|one| {
-            let (share, limit) = one.share_of_interval().zip(one.max_seconds())?;
-            Some(
-                latency(one, share)
-                    .map_or(0.0, |seconds| (USABLE_LATENCY * limit - seconds) / share),
-            )
-        });
-    spare.reduce(f64::min)
+        .filter(|limit| limit.applies_to(Some(rate)))
+        .filter_map(|limit| {
+            let share_of_interval = limit.share_of_interval()?;
+            let usable_seconds = USABLE_LATENCY * limit.max_seconds()?;
+            match latency_seconds(limit) {
+                Some(seconds) => Some((usable_seconds - seconds) / share_of_interval),
+                None => Some(0.0),
+            }
+        })
+        .reduce(f64::min)
+}
+
+impl Change {
+    fn name(self) -> &'static str {
+        match self {
+            Self::KafkaTiming { .. } => "Kafka's timing",
+            Self::GroupCommit => "Group commit",
+            Self::LongerInterval { .. } => "A longer interval",
+            Self::FewerProducers { .. } => "Fewer producers",
+            Self::Compression => "Compression",
+            Self::Express => "S3 Express",
+        }
+    }
+
+    fn drawback(self) -> &'static str {
+        match self {
+            Self::KafkaTiming { .. } => {
+                "a crashed consumer's messages wait until its lease expires"
+            }
+            Self::GroupCommit => "each producer waits for the slowest",
+            Self::LongerInterval { .. } => "messages wait longer, close to the objective",
+            Self::FewerProducers { .. } => "each has to send more",
+            Self::Compression => "producers and consumers need more processor time",
+            Self::Express => "it keeps the messages in a single zone",
+        }
+    }
 }
 
 impl Saving {
+    fn least_usd(self) -> f64 {
+        let [least, _] = self.usd_per_month;
+        least
+    }
+
     /// The options of a bench that make the change.
     pub(crate) fn options(self) -> String {
         let group = if self.keeps_group_commit {
@@ -234,30 +324,18 @@ impl Saving {
 
 impl fmt::Display for Saving {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (name, drawback) = match self.change {
-            Change::KafkaTiming { .. } => (
-                "Kafka's timing",
-                "a crashed consumer's messages wait until its lease expires",
-            ),
-            Change::GroupCommit => ("Group commit", "each producer waits for the slowest"),
-            Change::LongerInterval { .. } => (
-                "A longer interval",
-                "messages wait longer, close to the objective",
-            ),
-            Change::FewerProducers { .. } => ("Fewer producers", "each has to send more"),
-            Change::Compression => (
-                "Compression",
-                "producers and consumers need more processor time",
-            ),
-            Change::Express => ("S3 Express", "it keeps the messages in a single zone"),
+        let name = self.change.name();
+        let drawback = self.change.drawback();
+        let [least, most] = self.usd_per_month.map(|usd| dollars(usd.round()));
+        let amount = if least == most {
+            format!("about {least}")
+        } else {
+            format!("{least} to {most}")
         };
-        let amount = match self.usd_per_month.map(|usd| dollars(usd.round())) {
-            [least, most] if least == most => format!("about {least}"),
-            [least, most] => format!("{least} to {most}"),
-        };
+
         // `--prices s3-express` only changes the prices, so name what the user really has to
         // change.
-        let how = if matches!(self.change, Change::Express) {
+        let how = if self.change == Change::Express {
             "a directory bucket".to_owned()
         } else {
             self.options()
@@ -348,7 +426,8 @@ mod tests {
     #[test]
     fn a_planned_saving_is_the_difference_of_two_plans() {
         let plan = |producers: u16| {
-            let groups = "--subscription a,b --subscription-type key_shared --consumers 2 --lease-seconds 45";
+            let groups = "--subscription a,b --subscription-type key_shared --consumers 2 \
+                          --lease-seconds 45";
             let timing = "--ack-interval-ms 5000 --autocommit-duration-ms 500 --group-commit=false";
             let info = info_of(&format!(
                 "--producers {producers} --arrival burst {groups} {timing}"

@@ -32,10 +32,26 @@ impl Loads {
         self.downloads + self.finding_commits + self.subscriptions
     }
 
+    /// The requests of all roles for data files.
+    pub(crate) fn data(&self) -> Load {
+        self.uploads + self.downloads
+    }
+
+    /// The requests of all roles for the log.
+    pub(crate) fn log(&self) -> Load {
+        self.commits + self.finding_commits
+    }
+
     pub(crate) fn total(&self) -> Load {
         self.producers() + self.consumers()
     }
 
+    /// Applies `convert` to each part.
+    pub(crate) fn map(self, convert: impl Fn(Load) -> Load) -> Self {
+        self.combine(self, |load, _| convert(load))
+    }
+
+    /// Combines each part with the same part of `other`.
     pub(crate) fn combine(self, other: Self, by: impl Fn(Load, Load) -> Load) -> Self {
         Self {
             uploads: by(self.uploads, other.uploads),
@@ -67,9 +83,10 @@ pub(crate) struct RoleLoads {
 impl RoleLoads {
     /// Requests a second in the steady state or, without one, on average over a run of `seconds`.
     pub(crate) fn per_second(&self, seconds: f64) -> Loads {
-        let mean = |all: Load, _| all * seconds.max(1e-9).recip();
-        self.steady
-            .unwrap_or_else(|| self.running.combine(self.running, mean))
+        match self.steady {
+            Some(steady) => steady,
+            None => self.running.map(|total| total * seconds.max(1e-9).recip()),
+        }
     }
 
     /// Like `per_second`, for one third of the run.

@@ -1,9 +1,9 @@
 //! Measures the load of a role in its steady state: the least-squares slope of its request counters
 //! over time.
 //!
-//! The counters are read at batches, so always at the same phase of a commit interval. The first
-//! third of the run is left out, in which consumers learn when to poll and subscriptions settle,
-//! and so is the last interval, in which streams end.
+//! The counters are read when a batch is handled, so always at the same phase of a commit interval.
+//! The first third of the run is left out, because consumers are still learning when to poll, and
+//! subscriptions are settling. The last interval is left out too, because streams end in it.
 //!
 //! A stall or a slower store bends the counters, and the slope is then too low. So the load of each
 //! third of the run is measured too, which shows whether there was a steady state at all.
@@ -39,7 +39,7 @@ impl<const N: usize> Reading<N> {
     }
 
     fn sent_since(&self, earlier: &Self, counter: usize) -> Load {
-        self.totals[counter].combine(earlier.totals[counter], |now, then| now - then)
+        self.totals[counter].minus(earlier.totals[counter])
     }
 
     /// The mean loads since an earlier reading; `None` if no time has passed.
@@ -71,21 +71,24 @@ impl<const N: usize> SteadyMeter<N> {
 
     /// Notes a batch of messages. `totals` returns all that the role has sent so far.
     pub(crate) fn sample(&mut self, now_ns: u64, totals: impl FnOnce() -> [Load; N]) {
-        if self
-            .readings
-            .last()
-            .is_some_and(|last| now_ns <= last.at_ns + self.gap_ns)
+        if let Some(last) = self.readings.last()
+            && now_ns <= last.at_ns + self.gap_ns
         {
             return;
         }
         if self.readings.len() == MAX_READINGS {
-            self.readings = self.readings.iter().copied().step_by(2).collect();
-            self.gap_ns = (now_ns - self.readings[0].at_ns) / self.readings.len() as u64;
+            self.thin_out(now_ns);
         }
         self.readings.push(Reading {
             at_ns: now_ns,
             totals: totals(),
         });
+    }
+
+    /// Drops every second reading, and spaces later readings as widely as those that remain.
+    fn thin_out(&mut self, now_ns: u64) {
+        self.readings = self.readings.iter().copied().step_by(2).collect();
+        self.gap_ns = (now_ns - self.readings[0].at_ns) / self.readings.len() as u64;
     }
 
     /// Forgets the readings so far.
@@ -98,10 +101,11 @@ impl<const N: usize> SteadyMeter<N> {
     pub(crate) fn finish(&self) -> Option<Steady<N>> {
         let first = self.readings.first()?;
         let last_ns = self.readings.last()?.at_ns;
-        // A little less than an interval, so that jitter doesn't decide which batches count.
+        // The interval is taken a little short, so that jitter doesn't decide which batches count.
         let interval_ns = self.commit_interval_ns / 10 * 9;
         let from_ns = first.at_ns + (last_ns - first.at_ns) / 3;
         let window = from_ns..=last_ns.saturating_sub(interval_ns);
+
         let mut steady = self.readings.clone();
         steady.retain(|reading| window.contains(&reading.at_ns));
         let start = steady.first()?;
@@ -149,7 +153,13 @@ mod tests {
     fn metered(seconds: u64) -> SteadyMeter<1> {
         let mut meter = SteadyMeter::new(Duration::from_secs(1));
         for second in 1..=seconds {
-            let attempts = 2 * second + 50 * (u64::from(second > 1) + u64::from(second == seconds));
+            let mut attempts = 2 * second;
+            if second > 1 {
+                attempts += 50;
+            }
+            if second == seconds {
+                attempts += 50;
+            }
             meter.sample(second * 1_000_000_000, || {
                 [Load {
                     puts: attempts as f64,

@@ -2,10 +2,11 @@
 
 use std::fmt;
 
-use super::Side;
+use super::explain::Focus;
 use crate::analysis::doubt::{cost_mark, interval, marked_cost, marked_latency};
 use crate::analysis::figure::{Figure, dollars, latency};
 use crate::analysis::{CatchUp, Footprint, RunContext, Stored, Traffic};
+use crate::model::cost::Load;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::grouped;
 
@@ -21,6 +22,15 @@ pub(crate) struct KeyFigure {
     pub(crate) side: Option<usize>,
 }
 
+/// Where the figures show what a broker costs.
+#[derive(Clone, Copy)]
+pub(super) enum BrokerCost {
+    /// The store's figures include the broker's price, or the estimate for Kafka.
+    BesideStore,
+    /// Kafka was measured too, so its cost is among its own figures.
+    OnKafkaSide,
+}
+
 impl KeyFigure {
     pub(super) fn new(name: impl Into<String>, value: String, note: String) -> Self {
         Self {
@@ -32,235 +42,237 @@ impl KeyFigure {
         }
     }
 
-    /// The p99, or the maximum if there are too few messages. `None` for a collapsed rate, which
-    /// lacks its slow messages.
-    fn latency(step: &StepReport, context: &RunContext) -> Option<Self> {
-        let summary = step
-            .consumer
-            .latency
-            .as_ref()
-            .filter(|_| step.verdict.outcome != Outcome::Collapsed)?;
-        let p50 = marked_latency(step, 50.0, summary.p50_us as f64 / 1e6);
-        let p99 = marked_latency(step, 99.0, summary.p99_us as f64 / 1e6);
-        let max = latency(summary.max_us as f64 / 1e6);
-        let margin = step
-            .uncertainty_seconds()
-            .map(|seconds| format!(" ± {}", latency(seconds)))
-            .unwrap_or_default();
-        let margin = match step.consumer.negative_latencies {
-            0 => margin,
-            // The fastest messages seemed to come before they were due, and are in no percentile.
-            _ => margin + " or less",
-        };
-        if summary.unsupported_percentiles.contains(&99) {
-            let note = format!("of {} measured, too few for a p99", grouped(summary.count));
-            return Some(Self::new("highest latency", max + &margin, note));
-        }
-        let floor = context
-            .floor_seconds(step, 99.0)
-            .map(|floor| format!("floor about {}; ", latency(floor)));
-        let sure = Self::confidence(step, 99.0)
-            .map(|sure| sure + "; ")
-            .unwrap_or_default();
-        let median = step.bounds(50.0).filter(|bounds| bounds.low_us > 0);
-        let median = median
-            .map(|bounds| format!(", {}", interval(bounds)))
-            .unwrap_or_default();
-        let note = format!("{sure}{}median {p50}{median}", floor.unwrap_or_default());
-        Some(Self::new("p99 latency", p99 + &margin, note))
-    }
-
-    /// The confidence interval of a percentile, if anything is known of it.
-    fn confidence(step: &StepReport, percentile: f64) -> Option<String> {
-        let bounds = step.bounds(percentile).filter(|bounds| bounds.low_us > 0)?;
-        Some(format!("95 % sure: {}", interval(bounds)))
-    }
-
-    /// The percentiles of the objective other than p99.
-    fn objective_percentiles(
+    /// The figures of a rate.
+    pub(super) fn of_rate(
         step: &StepReport,
         context: &RunContext,
-    ) -> impl Iterator<Item = Self> {
-        context
-            .percentiles(step)
-            .into_iter()
-            .filter(|&percentile| percentile != 99.0)
-            .filter_map(|percentile| {
-                let seconds = Figure::Percentile(percentile).value(step).ok()?;
-                let value = marked_latency(step, percentile, seconds);
-                Some(Self::new(
-                    format!("p{percentile} latency"),
-                    value,
-                    Self::confidence(step, percentile)?,
-                ))
-            })
-    }
-
-    /// How many times as fast as the producers a consumer read after its pause; `None` if no
-    /// consumer paused.
-    fn catch_up(step: &StepReport) -> Option<Self> {
-        let (catch_up, pause) = (CatchUp::new(step)?, step.consumer.pause?);
-        let pause = format!("a pause of {:.0} s", pause.seconds);
-        let note = match catch_up.is_full_speed {
-            true => format!("the producers' rate, after {pause}"),
-            false => format!("the producers' rate; {pause} is too short to reach full speed"),
-        };
-        Some(Self::new("catching up", catch_up.to_string(), note))
-    }
-
-    /// The requests at the rate that ran, and what the store holds.
-    fn footprint(step: &StepReport, context: &RunContext) -> [Self; 2] {
-        let Footprint { load, stored } = Footprint::new(step, &context.deployment);
-        let kinds = format!(
-            "{:.1} PUT, {:.1} GET, {:.1} LIST",
-            load.puts, load.gets, load.lists
-        );
-        let (when, average) = (
-            Stored::when(context.retention_seconds),
-            context.on_average(step),
-        );
-        let copies = if context.store.kind.is_own() {
-            "; parity or replicas come on top"
-        } else {
-            ""
-        };
-        let checkpoints = context
-            .deployment
-            .checkpoints(&Traffic::billed(step, &context.deployment))
-            .size();
-        let objects = format!(
-            "{} objects, {when}{average}; includes {checkpoints} of checkpoints{copies}",
-            stored.count()
-        );
-        [
-            Self::new(
-                "requests a second",
-                format!("{:.1}", load.requests()),
-                kinds,
-            ),
-            Self::new("stored", stored.size(), objects),
-        ]
-    }
-
-    /// What a store costs, beside the price of a broker if there is one.
-    fn store_cost(step: &StepReport, context: &RunContext, broker_usd: Option<f64>) -> Self {
-        let name = if context.is_billed {
-            "cost a month"
-        } else {
-            "would cost a month"
-        };
-        let mut note = format!("on {}{}", context.prices, context.on_average(step));
-        if !step.has_steady_state() {
-            note += ", with the run's start and end";
-        }
-        if step.cost.requests_usd_per_month > 0.0 {
-            let storage = step
-                .bill
-                .map_or(step.cost.storage_usd_per_month, |bill| bill.parts.storage);
-            let requests = step.total_usd() - storage - step.cost.machines_usd_per_month;
-            note += &format!("; {}{} for requests", cost_mark(step), dollars(requests));
-            if context.retention_seconds.is_some()
-                && step.retention.is_empty()
-                && step.bill.is_none()
-            {
-                note += ", not counting the requests of retention";
+        broker_cost: BrokerCost,
+    ) -> Vec<Self> {
+        let mut figures = Vec::new();
+        figures.extend(Self::latency(step, context));
+        for percentile in context.percentiles(step) {
+            if percentile != 99.0 {
+                figures.extend(Self::percentile(step, percentile));
             }
-            if context.bill_lacks_polls(step) {
-                note += ", plus the polling that a cloud store needs";
-            }
-            note.extend(
-                step.bill
-                    .map(|bill| format!("; minimum cost {}", dollars(bill.floor.total()))),
-            );
         }
-        note.extend(
-            context
-                .other_region
-                .iter()
-                .map(|region| format!("; {region} has prices of its own")),
-        );
-        note.extend(broker_usd.map(|usd| format!("; the broker costs {}", dollars(usd))));
-        let bars = broker_usd.map(|usd| {
-            [
-                (context.label(step), step.usd_with_polling()),
-                ("broker", usd),
-            ]
-        });
-        Self {
-            bars,
-            ..Self::new(name, marked_cost(step), note)
-        }
-    }
+        figures.extend(Self::catch_up(step));
 
-    /// What the topic would cost on Kafka; `None` if a price was given, or nobody asked.
-    fn estimate(name: &str, step: &StepReport, context: &RunContext) -> Option<Self> {
-        let cost = context.requested_estimate(step)?;
-        let value = format!("{} + machines", dollars(cost.usd_per_month()));
-        Some(Self::new(
-            name,
-            value,
-            cost.parts() + &context.on_average(step),
-        ))
-    }
-
-    /// The figures of a rate. A rate that isn't sustained has no steady state, and so no footprint
-    /// or cost. `beside_kafka` says that Kafka was measured too, and shows its cost among its own
-    /// figures.
-    pub(super) fn all(step: &StepReport, context: &RunContext, beside_kafka: bool) -> Vec<Self> {
-        let mut figures = Vec::from_iter(Self::latency(step, context));
-        figures.extend(Self::objective_percentiles(step, context).chain(Self::catch_up(step)));
+        // A rate that isn't sustained has no steady state, and so no footprint or cost.
         if step.verdict.outcome != Outcome::Sustained {
-            let note = format!(
-                "of {}; {} lost",
-                grouped(step.to_receive()),
-                grouped(step.consumer.lost())
-            );
-            figures.push(Self::new(
-                "messages received",
-                grouped(step.consumer.received),
-                note,
-            ));
-        } else if step.has_store() {
-            figures.extend(Self::footprint(step, context));
-            figures.push(Self::store_cost(
-                step,
-                context,
-                context.broker_usd.filter(|_| !beside_kafka),
-            ));
-            figures.extend(
-                Self::estimate("on Kafka, estimated", step, context).filter(|_| !beside_kafka),
-            );
-        } else {
-            let (usd, how) = context
-                .broker_usd
-                .map_or(("unknown".to_owned(), "give"), |usd| (dollars(usd), "from"));
-            let given = Self::new(
-                "cost a month",
-                usd,
-                format!("{how} --broker-cost-per-month"),
-            );
-            figures.push(Self::estimate("cost a month, estimated", step, context).unwrap_or(given));
+            figures.push(Self::messages_received(step));
+            return figures;
+        }
+        if !step.has_store() {
+            figures.push(Self::kafka_cost(step, context));
+            return figures;
+        }
+
+        let footprint = Footprint::new(step, &context.deployment);
+        figures.push(Self::requests(footprint.load));
+        figures.push(Self::stored(footprint.stored, step, context));
+
+        let store_cost = Self::store_cost(step, context);
+        match broker_cost {
+            BrokerCost::BesideStore => {
+                figures.push(store_cost.with_broker_price(step, context));
+                figures.extend(Self::kafka_estimate("on Kafka, estimated", step, context));
+            }
+            BrokerCost::OnKafkaSide => figures.push(store_cost),
         }
         figures
     }
 
     /// The figures of several sides, each prefixed with the name of its side.
-    pub(super) fn by_side(sides: &[(&Side, &StepReport)], beside_kafka: bool) -> Vec<Self> {
-        let figures = sides.iter().enumerate().flat_map(|(index, (side, step))| {
-            Self::all(step, side.context, beside_kafka)
-                .into_iter()
-                .map(move |figure| Self {
-                    name: format!(
-                        "{}: {}",
-                        side.name.as_deref().unwrap_or_default(),
-                        figure.name
-                    ),
-                    side: Some(index),
-                    ..figure
-                })
-        });
-        figures.collect()
+    pub(super) fn by_side(sides: &[Focus], broker_cost: BrokerCost) -> Vec<Self> {
+        let mut figures = Vec::new();
+        for (index, focus) in sides.iter().enumerate() {
+            let side_name = focus.side.name().unwrap_or_default();
+            for mut figure in Self::of_rate(focus.shown, focus.side.context, broker_cost) {
+                figure.name = format!("{side_name}: {}", figure.name);
+                figure.side = Some(index);
+                figures.push(figure);
+            }
+        }
+        figures
     }
+
+    /// The p99, or the maximum if there are too few messages. A collapsed rate has no such figure,
+    /// because its slow messages never arrived.
+    fn latency(step: &StepReport, context: &RunContext) -> Option<Self> {
+        if step.verdict.outcome == Outcome::Collapsed {
+            return None;
+        }
+        let summary = step.consumer.latency.as_ref()?;
+        let margin = clock_margin(step);
+
+        if summary.unsupported_percentiles.contains(&99) {
+            let max = latency(summary.max_us as f64 / 1e6);
+            let note = format!("of {} measured, too few for a p99", grouped(summary.count));
+            return Some(Self::new("highest latency", max + &margin, note));
+        }
+
+        let p50 = marked_latency(step, 50.0, summary.p50_us as f64 / 1e6);
+        let p99 = marked_latency(step, 99.0, summary.p99_us as f64 / 1e6);
+        let mut note = String::new();
+        if let Some(interval) = confidence_interval(step, 99.0) {
+            note += &format!("95 % sure: {interval}; ");
+        }
+        if let Some(floor) = context.floor_seconds(step, 99.0) {
+            note += &format!("floor about {}; ", latency(floor));
+        }
+        note += &format!("median {p50}");
+        if let Some(interval) = confidence_interval(step, 50.0) {
+            note += &format!(", {interval}");
+        }
+        Some(Self::new("p99 latency", p99 + &margin, note))
+    }
+
+    /// A percentile of the latency; `None` if its value or its confidence interval is unknown.
+    fn percentile(step: &StepReport, percentile: f64) -> Option<Self> {
+        let seconds = Figure::Percentile(percentile).value(step).ok()?;
+        let value = marked_latency(step, percentile, seconds);
+        let note = format!("95 % sure: {}", confidence_interval(step, percentile)?);
+        Some(Self::new(format!("p{percentile} latency"), value, note))
+    }
+
+    /// A consumer's speed after its pause, as a multiple of the producers' rate; `None` if no
+    /// consumer paused.
+    fn catch_up(step: &StepReport) -> Option<Self> {
+        let catch_up = CatchUp::new(step)?;
+        let pause = format!("a pause of {:.0} s", step.consumer.pause?.seconds);
+        let note = if catch_up.is_full_speed {
+            format!("the producers' rate, after {pause}")
+        } else {
+            format!("the producers' rate; {pause} is too short to reach full speed")
+        };
+        Some(Self::new("catching up", catch_up.to_string(), note))
+    }
+
+    fn messages_received(step: &StepReport) -> Self {
+        let expected = grouped(step.to_receive());
+        let lost = grouped(step.consumer.lost());
+        let note = format!("of {expected}; {lost} lost");
+        Self::new("messages received", grouped(step.consumer.received), note)
+    }
+
+    fn requests(load: Load) -> Self {
+        let note = format!(
+            "{:.1} PUT, {:.1} GET, {:.1} LIST",
+            load.puts, load.gets, load.lists
+        );
+        Self::new("requests a second", format!("{:.1}", load.requests()), note)
+    }
+
+    /// What the store would hold in production.
+    fn stored(stored: Stored, step: &StepReport, context: &RunContext) -> Self {
+        let traffic = Traffic::billed(step, &context.deployment);
+        let checkpoints = context.deployment.checkpoints(&traffic);
+        let mut note = format!(
+            "{} objects, {}{}; includes {} of checkpoints",
+            stored.count(),
+            Stored::when(context.retention_seconds),
+            context.on_average(step),
+            checkpoints.size()
+        );
+        if context.store.kind.is_own() {
+            note += "; parity or replicas come on top";
+        }
+        Self::new("stored", stored.size(), note)
+    }
+
+    fn store_cost(step: &StepReport, context: &RunContext) -> Self {
+        let name = if context.is_billed {
+            "cost a month"
+        } else {
+            "would cost a month"
+        };
+
+        let mut note = format!("on {}{}", context.prices, context.on_average(step));
+        if !step.has_steady_state() {
+            note += ", with the run's start and end";
+        }
+        if step.cost.requests_usd_per_month > 0.0 {
+            note += &format!("; {}", request_cost_note(step, context));
+            if let Some(bill) = step.bill {
+                note += &format!("; minimum cost {}", dollars(bill.floor.total()));
+            }
+        }
+        if let Some(region) = &context.other_region {
+            note += &format!("; {region} has prices of its own");
+        }
+        Self::new(name, marked_cost(step), note)
+    }
+
+    /// Adds the broker's price to the figure of the store's cost, if the user gave a price.
+    fn with_broker_price(mut self, step: &StepReport, context: &RunContext) -> Self {
+        if let Some(broker_usd) = context.broker_usd {
+            self.note += &format!("; the broker costs {}", dollars(broker_usd));
+            self.bars = Some([
+                (context.label(step), step.usd_with_polling()),
+                ("broker", broker_usd),
+            ]);
+        }
+        self
+    }
+
+    /// The cost of a rate that ran on Kafka: the estimate, or the price that the user gave.
+    fn kafka_cost(step: &StepReport, context: &RunContext) -> Self {
+        if let Some(estimate) = Self::kafka_estimate("cost a month, estimated", step, context) {
+            return estimate;
+        }
+        let (value, note) = match context.broker_usd {
+            Some(usd) => (dollars(usd), "from --broker-cost-per-month"),
+            None => ("unknown".to_owned(), "give --broker-cost-per-month"),
+        };
+        Self::new("cost a month", value, note.to_owned())
+    }
+
+    /// What the topic would cost on Kafka; `None` if the user gave a price, or didn't ask.
+    fn kafka_estimate(name: &str, step: &StepReport, context: &RunContext) -> Option<Self> {
+        let cost = context.requested_estimate(step)?;
+        let value = format!("{} + machines", dollars(cost.usd_per_month()));
+        let note = cost.parts() + &context.on_average(step);
+        Some(Self::new(name, value, note))
+    }
+}
+
+/// The text that follows a latency if the clocks were inexact, such as ` ± 2 ms`.
+fn clock_margin(step: &StepReport) -> String {
+    let mut margin = String::new();
+    if let Some(seconds) = step.uncertainty_seconds() {
+        margin += &format!(" ± {}", latency(seconds));
+    }
+    // Messages that seemed to arrive before they were due are in no percentile. They were the
+    // fastest, so the true latency may be lower.
+    if step.consumer.negative_latencies > 0 {
+        margin += " or less";
+    }
+    margin
+}
+
+/// The confidence interval of a percentile as text; `None` if not even its lower end is known.
+fn confidence_interval(step: &StepReport, percentile: f64) -> Option<String> {
+    let bounds = step.bounds(percentile).filter(|bounds| bounds.low_us > 0)?;
+    Some(interval(bounds))
+}
+
+/// Says how much of a store's cost is for requests, and which requests that amount lacks.
+fn request_cost_note(step: &StepReport, context: &RunContext) -> String {
+    let storage_usd = match step.bill {
+        Some(bill) => bill.parts.storage,
+        None => step.cost.storage_usd_per_month,
+    };
+    let requests_usd = step.total_usd() - storage_usd - step.cost.machines_usd_per_month;
+    let mut note = format!("{}{} for requests", cost_mark(step), dollars(requests_usd));
+
+    let counts_retention = step.bill.is_some() || !step.retention.is_empty();
+    if context.retention_seconds.is_some() && !counts_retention {
+        note += ", not counting the requests of retention";
+    }
+    if context.bill_lacks_polls(step) {
+        note += ", plus the polling that a cloud store needs";
+    }
+    note
 }
 
 impl fmt::Display for KeyFigure {

@@ -1,7 +1,16 @@
 //! The answer that results give: a verdict, one table and findings. The terminal, Markdown and HTML
-//! show the same one.
+//! all show the same answer.
+//!
+//! Each kind of result has a module that builds its answer: `sweep`, `capacity`, `tune`,
+//! `transports`, `several` and `plan`. All but `plan` start from a [`Side`], which holds the rates
+//! of one store or cluster. `verdict` puts a side's outcome into words, `explain` collects the
+//! findings about it, and `findings` chooses those that the short answer shows.
 
+mod capacity;
+mod caveat;
+mod explain;
 mod figures;
+mod finding_list;
 mod findings;
 mod money;
 mod plan;
@@ -11,12 +20,15 @@ mod sweep;
 mod table;
 mod transports;
 mod tune;
+mod verdict;
+mod wording;
 
 use super::workload::Workload;
 use super::{Decision, Production};
 use crate::model::units::Rate;
 use findings::Findings;
-use money::Costs;
+use money::CostComparison;
+use wording::headline;
 
 pub(crate) use figures::KeyFigure;
 pub(crate) use findings::Sentences;
@@ -26,8 +38,8 @@ pub(crate) use tune::{cheapest, expense};
 
 const NO_OBJECTIVE: &str =
     "latency didn't count, since no objective was given: add one, such as --slo 'p99<1s'";
-const NO_POLLS: &str = "the real bill would be higher: this store notified consumers of commits, but cloud stores need polling. \
-                        Measure that with --poll adaptive";
+const NO_POLLS: &str = "the real bill would be higher: this store notified consumers of commits, \
+                        but cloud stores need polling. Measure that with --poll adaptive";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
@@ -47,7 +59,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    /// `verdict` is a clause.
+    /// Starts an answer that has only a headline, which is made from the clause `verdict`.
     fn new(decision: Option<Decision>, verdict: &str, rate: Rate) -> Self {
         Self {
             decision,
@@ -61,6 +73,7 @@ impl Answer {
         }
     }
 
+    /// The symbol that stands before the headline.
     pub(crate) fn mark(&self) -> char {
         match self.decision {
             Some(Decision::Met) => '✓',
@@ -72,17 +85,21 @@ impl Answer {
 
     /// Whether the store costs more than the broker, or may do so.
     fn costs_more(&self) -> bool {
-        self.findings.costs.as_ref().is_some_and(Costs::costs_more)
+        self.findings
+            .costs
+            .as_ref()
+            .is_some_and(CostComparison::costs_more)
     }
 
     /// Whether the first remark says what Kafka's estimate assumes, if the table has one.
     pub(crate) fn explains_estimate(&self) -> bool {
-        self.findings.costs.as_ref().map_or(
-            self.findings.assumptions.is_some(),
-            Costs::is_against_estimate,
-        )
+        match &self.findings.costs {
+            Some(costs) => costs.is_against_estimate(),
+            None => self.findings.assumptions.is_some(),
+        }
     }
 
+    /// Whether the objective is met, and the store costs no more than the broker.
     pub(crate) fn is_good(&self) -> bool {
         self.decision == Some(Decision::Met) && !self.costs_more()
     }
@@ -92,54 +109,36 @@ impl Answer {
     }
 
     /// Adds what holds for all `sides` together: their workload and table, whether all messages
-    /// came, and whether they ended early.
+    /// arrived, and whether the run ended early. `heading` heads the column of the sides' names.
     pub(super) fn completed(mut self, sides: &[Side], heading: &str, is_partial: bool) -> Self {
-        let workloads = Vec::from_iter(sides.iter().map(|side| &side.context.workload));
-        self.findings
-            .conditions
-            .add_first(Workload::in_words(&workloads));
+        let workloads: Vec<_> = sides.iter().map(|side| &side.context.workload).collect();
+        let workload = Workload::in_words(&workloads);
+        self.findings.conditions.add_first(workload);
+
         if self.table.rows.is_empty() {
             self.table = Table::from_sides(heading, sides);
         }
+
         if sides.iter().any(Side::relies_on_a_bill_without_polls) {
-            // A comparison of costs already mentions the polls.
-            match self.findings.costs {
-                Some(_) => self.findings.details.add(NO_POLLS),
-                None => self.findings.hints.add(NO_POLLS),
+            if self.findings.costs.is_some() {
+                // The comparison of costs already mentions the polls in the short answer.
+                self.findings.details.add(NO_POLLS);
+            } else {
+                self.findings.hints.add(NO_POLLS);
             }
         }
-        if sides.iter().all(Side::is_whole) {
+
+        if sides.iter().all(Side::has_delivered_everything) {
             self.headline += " Nothing was lost.";
         }
         if is_partial {
             self.headline
                 .insert_str(0, "Partial, since the run ended early. ");
-            self.decision = self.decision.min(Some(Decision::Undecided));
+            if self.decision == Some(Decision::Met) {
+                self.decision = Some(Decision::Undecided);
+            }
         }
         self
-    }
-}
-
-fn headline(decision: Option<Decision>, verdict: &str) -> String {
-    match decision {
-        Some(Decision::Undecided) => format!("Undecided: {verdict}."),
-        _ => sentence(verdict),
-    }
-}
-
-/// A clause as a sentence. Names such as `p99`, `s3mq` and the figure of a limit keep their case.
-fn sentence(clause: &str) -> String {
-    let mut words = clause.split(' ');
-    let is_name = words
-        .next()
-        .is_some_and(|word| word.contains(|c: char| c.is_ascii_digit()))
-        || words
-            .next()
-            .is_some_and(|word| word.starts_with(['<', '>', '=']));
-    let mut chars = clause.chars();
-    match chars.next().filter(|_| !is_name) {
-        Some(first) => format!("{}{}.", first.to_uppercase(), chars.as_str()),
-        None => format!("{clause}."),
     }
 }
 
@@ -147,19 +146,13 @@ fn sentence(clause: &str) -> String {
 #[cfg(test)]
 impl std::fmt::Display for Answer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Sentences {
-            caveats,
-            remarks,
-            further,
-        } = self.sentences();
-        let figures = self.figures.iter().map(ToString::to_string).collect();
-        let lines = [
-            vec![self.headline.clone()],
-            figures,
-            caveats,
-            remarks,
-            further,
-        ];
-        write!(f, "{}\n{}", lines.concat().join("\n"), self.measured)
+        let sentences = self.sentences();
+        let mut lines = vec![self.headline.clone()];
+        lines.extend(self.figures.iter().map(ToString::to_string));
+        lines.extend(sentences.caveats);
+        lines.extend(sentences.remarks);
+        lines.extend(sentences.further);
+        lines.push(self.measured.clone());
+        f.write_str(&lines.join("\n"))
     }
 }

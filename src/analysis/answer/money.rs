@@ -4,232 +4,308 @@ use std::fmt;
 
 use super::findings::Findings;
 use crate::analysis::context::RunContext;
+use crate::analysis::cost_mark;
 use crate::analysis::doubt::cost_may_cross;
 use crate::analysis::figure::{dollars, dollars_between, rounded_usd};
-use crate::analysis::{Traffic, cost_mark};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
 
-/// The cost of a store against that of a broker, in dollars a month as they are shown.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Costs {
-    /// What sends the bill: the store that ran, or the one whose prices were used.
-    store: String,
-    is_billed: bool,
-    usd: f64,
-    /// The bill with the most that polling would add. It equals `usd`, unless the store that ran has
-    /// notified its clients.
-    usd_with_polling: f64,
-    mark: &'static str,
-    /// The name of a broker whose price was given; `None` for Kafka's estimate, which lacks the
-    /// machines.
-    broker: Option<&'static str>,
-    /// The assumptions that decide which side is cheaper.
-    assumptions: String,
-    broker_usd: f64,
-    /// Whether the embedded store ran. It only counts requests, so no winner is named.
-    is_embedded: bool,
-    /// Whether the bill is too rough to name a winner.
-    is_close: bool,
+/// The broker that a store is compared with.
+pub(super) struct Broker<'a> {
+    pub(super) name: &'static str,
+    /// The run whose bytes the estimate uses. This is the store's run, unless Kafka ran too.
+    pub(super) step: &'a StepReport,
+    /// The settings of that run.
+    pub(super) context: &'a RunContext,
 }
 
-impl Costs {
-    /// The tuple describes the broker: its name, and the run and the settings that its price
-    /// follows from.
-    pub(super) fn new(
-        step: &StepReport,
-        context: &RunContext,
-        (name, of_broker, asked): (&'static str, &StepReport, &RunContext),
-    ) -> Option<Self> {
-        let is_steady = of_broker.verdict.outcome == Outcome::Sustained;
-        let estimate = asked
-            .requested_estimate(of_broker)
-            .filter(|_| is_steady)
-            .map(|cost| cost.usd_per_month());
+impl Broker<'_> {
+    /// The price that the user gave, or else the estimate for Kafka.
+    fn usd_per_month(&self) -> Option<f64> {
+        if let Some(usd) = self.context.broker_usd {
+            return Some(usd);
+        }
+        if self.step.verdict.outcome != Outcome::Sustained {
+            return None;
+        }
+        let estimate = self.context.requested_estimate(self.step)?;
+        Some(estimate.usd_per_month())
+    }
+}
+
+/// Where the cost of the broker comes from.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum PriceSource {
+    /// The user gave the price.
+    Given { broker_name: &'static str },
+    /// The cost is the estimate for Kafka, which leaves out the machines.
+    Estimate,
+}
+
+/// The cost of a store against that of a broker. Amounts are in dollars a month, and are rounded as
+/// they are shown.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct CostComparison {
+    /// The name of the store whose prices were used.
+    store_name: String,
+    /// Whether that store is also the one that ran.
+    is_billed: bool,
+    store_usd: f64,
+    /// The store's bill with the most that polling would add. It equals `store_usd`, unless the
+    /// store that ran has notified its clients.
+    store_usd_with_polling: f64,
+    /// `~` if the store's bill is rough, and empty otherwise.
+    rough_mark: &'static str,
+    broker_usd: f64,
+    price_source: PriceSource,
+    /// The assumptions that decide which side is cheaper.
+    assumptions: String,
+    /// Whether the embedded store ran. It only counts requests, so no winner is named.
+    is_embedded: bool,
+    /// Whether the store's bill is too rough to name a winner.
+    is_too_close: bool,
+}
+
+impl CostComparison {
+    /// Compares the cost of a rate with the broker's. Returns `None` unless the rate passed on a
+    /// store, and the broker has a price or an estimate.
+    pub(super) fn new(step: &StepReport, context: &RunContext, broker: &Broker) -> Option<Self> {
+        let broker_usd = rounded_usd(broker.usd_per_month()?);
+        if !step.has_store() || !context.is_met(step) {
+            return None;
+        }
+
         let is_embedded = context.store.kind == StoreKind::Embedded;
         let is_billed = context.is_billed && !is_embedded;
-        let broker_usd = rounded_usd(asked.broker_usd.or(estimate)?);
-        (step.has_store() && context.is_met(step)).then_some(Self {
-            store: if is_billed {
-                context.name(step)
-            } else {
-                context.price_list()
-            }
-            .to_owned(),
-            is_billed,
-            usd: rounded_usd(step.total_usd()),
-            usd_with_polling: rounded_usd(step.usd_with_polling()),
-            mark: cost_mark(step),
-            broker: asked.broker_usd.map(|_| name),
-            assumptions: match asked.broker_usd {
-                Some(_) => context.topic.storage_assumptions(
-                    step.producer.committed,
-                    step.producer.file_bytes,
-                    context.retention_seconds,
-                ),
-                None => asked
-                    .topic
-                    .main_assumptions(of_broker.producer.committed, of_broker.producer.file_bytes),
+        let store_name = if is_billed {
+            context.name(step)
+        } else {
+            context.price_list()
+        };
+
+        let price_source = match broker.context.broker_usd {
+            Some(_) => PriceSource::Given {
+                broker_name: broker.name,
             },
+            None => PriceSource::Estimate,
+        };
+        let assumptions = match price_source {
+            PriceSource::Given { .. } => context.topic.storage_assumptions(
+                step.producer.committed,
+                step.producer.file_bytes,
+                context.retention_seconds,
+            ),
+            PriceSource::Estimate => estimate_assumptions(broker.step, broker.context),
+        };
+
+        Some(Self {
+            store_name: store_name.to_owned(),
+            is_billed,
+            store_usd: rounded_usd(step.total_usd()),
+            store_usd_with_polling: rounded_usd(step.usd_with_polling()),
+            rough_mark: cost_mark(step),
             broker_usd,
+            price_source,
+            assumptions,
             is_embedded,
-            is_close: cost_may_cross(step, broker_usd),
+            is_too_close: cost_may_cross(step, broker_usd),
         })
     }
 
     pub(super) fn is_against_estimate(&self) -> bool {
-        self.broker.is_none()
+        self.price_source == PriceSource::Estimate
     }
 
     /// Whether the store costs more than the broker, or may do so.
     pub(super) fn costs_more(&self) -> bool {
-        self.usd > self.broker_usd || self.is_close
+        self.store_usd > self.broker_usd || self.is_too_close
     }
 
     /// Whether the store certainly costs more: the broker's price was given, the store is real, and
     /// the run was long enough.
     pub(super) fn surely_costs_more(&self) -> bool {
-        let is_firm = self.mark.is_empty() && !self.is_close;
-        self.costs_more() && self.broker.is_some() && !self.is_embedded && is_firm
+        let is_firm = self.rough_mark.is_empty() && !self.is_too_close;
+        self.costs_more() && !self.is_against_estimate() && !self.is_embedded && is_firm
     }
-}
 
-impl fmt::Display for Costs {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            store,
-            usd,
-            broker_usd,
-            ..
-        } = self;
-        let with_polling = self.usd_with_polling;
-        let own = format!("{}{}", self.mark, dollars_between([*usd, with_polling]));
-        // The difference is the one that holds whatever polling adds.
-        let least_difference = if self.costs_more() {
-            usd - broker_usd
+    /// The comparison with a price that the user gave, as a clause.
+    fn against_given_price(&self, broker: &str) -> String {
+        let store = &self.store_name;
+        let store_cost = self.store_cost();
+        let broker_cost = dollars(self.broker_usd);
+
+        if self.is_embedded {
+            format!(
+                "at {store} prices this would cost {store_cost} a month; \
+                 {broker} costs {broker_cost}"
+            )
+        } else if self.is_too_close {
+            format!("{store_cost} a month is too rough to compare with {broker}'s {broker_cost}")
+        } else if self.store_usd == self.broker_usd {
+            format!("{store} {} the same as {broker}", self.verb())
         } else {
-            broker_usd - with_polling
+            self.difference_from(broker)
+        }
+    }
+
+    /// The comparison with the estimate for Kafka, as a clause.
+    fn against_estimate(&self) -> String {
+        let store = &self.store_name;
+        let store_cost = self.store_cost();
+        let estimate = dollars(self.broker_usd);
+
+        if self.is_embedded {
+            format!(
+                "at {store} prices this would cost {store_cost} a month; \
+                 Kafka an estimated {estimate} + machines"
+            )
+        } else if self.is_too_close {
+            format!(
+                "{store_cost} a month is too rough to compare with \
+                 Kafka's estimated {estimate} + machines"
+            )
+        } else if self.costs_more() {
+            format!(
+                "Kafka costs less if this topic's share of its machines is under {} a month",
+                self.least_difference()
+            )
+        } else {
+            self.difference_from("Kafka's estimate without machines")
+        }
+    }
+
+    /// Says how far the costs are apart: `MinIO costs $500 a month less than the broker`.
+    fn difference_from(&self, broker: &str) -> String {
+        let store = &self.store_name;
+        let costs = self.verb();
+        let at_least = if self.polling_usd() > 0.0 {
+            "at least "
+        } else {
+            ""
         };
-        let by = format!("{}{}", self.mark, dollars(least_difference.abs()));
-        let at_least = if with_polling > *usd { "at least " } else { "" };
-        let other = dollars(*broker_usd);
-        let costs = if self.is_billed {
+        let amount = self.least_difference();
+        let more_or_less = if self.costs_more() { "more" } else { "less" };
+        format!("{store} {costs} {at_least}{amount} a month {more_or_less} than {broker}")
+    }
+
+    fn verb(&self) -> &'static str {
+        if self.is_billed {
             "costs"
         } else {
             "would cost"
+        }
+    }
+
+    /// The store's cost as text. It is a range if polling would add to the bill.
+    fn store_cost(&self) -> String {
+        let amount = dollars_between([self.store_usd, self.store_usd_with_polling]);
+        format!("{}{amount}", self.rough_mark)
+    }
+
+    /// The difference that remains however much polling adds, as text.
+    fn least_difference(&self) -> String {
+        let usd = if self.costs_more() {
+            self.store_usd - self.broker_usd
+        } else {
+            self.broker_usd - self.store_usd_with_polling
         };
-        let test = format!("at {store} prices this would cost {own} a month");
-        match (self.broker, self.is_embedded, self.costs_more()) {
-            (Some(broker), true, _) => write!(f, "{test}; {broker} costs {other}"),
-            (None, true, _) => write!(f, "{test}; Kafka an estimated {other} + machines"),
-            (Some(broker), ..) if self.is_close => {
-                write!(
-                    f,
-                    "{own} a month is too rough to compare with {broker}'s {other}"
-                )
-            }
-            (None, ..) if self.is_close => {
-                write!(
-                    f,
-                    "{own} a month is too rough to compare with Kafka's estimated {other} + machines"
-                )
-            }
-            (Some(broker), ..) if usd == broker_usd => {
-                write!(f, "{store} {costs} the same as {broker}")
-            }
-            (Some(broker), _, true) => write!(
-                f,
-                "{store} {costs} {at_least}{by} a month more than {broker}"
-            ),
-            (Some(broker), _, false) => {
-                write!(
-                    f,
-                    "{store} {costs} {at_least}{by} a month less than {broker}"
-                )
-            }
-            (None, _, true) => {
-                write!(
-                    f,
-                    "Kafka costs less if this topic's share of its machines is under {by} a month"
-                )
-            }
-            (None, _, false) => {
-                write!(
-                    f,
-                    "{store} {costs} {at_least}{by} a month less than Kafka's estimate without machines"
-                )
-            }
-        }?;
-        write!(f, " ({})", self.assumptions)?;
-        if with_polling > *usd {
-            write!(f, ". Polling adds up to {}", dollars(with_polling - usd))?;
+        format!("{}{}", self.rough_mark, dollars(usd.abs()))
+    }
+
+    /// The most that polling would add to the store's bill.
+    fn polling_usd(&self) -> f64 {
+        self.store_usd_with_polling - self.store_usd
+    }
+}
+
+impl fmt::Display for CostComparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let comparison = match self.price_source {
+            PriceSource::Given { broker_name } => self.against_given_price(broker_name),
+            PriceSource::Estimate => self.against_estimate(),
+        };
+        write!(f, "{comparison} ({})", self.assumptions)?;
+        if self.polling_usd() > 0.0 {
+            write!(f, ". Polling adds up to {}", dollars(self.polling_usd()))?;
         }
         Ok(())
     }
 }
 
 impl Findings {
-    /// Adds why the bytes and the cost of a sustained rate may not be what its reader expects.
+    /// Adds why the bytes and the cost of a sustained rate may not be what the reader expects.
     pub(super) fn explain_cost(
         &mut self,
-        subject: &Option<String>,
+        subject: Option<&str>,
         step: &StepReport,
         context: &RunContext,
     ) {
         if step.verdict.outcome != Outcome::Sustained {
             return;
         }
-        let deployment = &context.deployment;
-        let repeated_rows = deployment.paced_like(step).repeated_rows(step.rate);
-        self.hints.about(
-            subject,
-            repeated_rows.or(context.compression_warning.clone()),
-        );
-        if let Some(usd) =
-            deployment.kms_usd(&Traffic::billed(step, deployment), step.bill.is_some())
-        {
-            let advice = "With aws:kms, AWS_SSE_BUCKET_KEY_ENABLED=true saves most of them; \
-                          aws:kms:dsse can't have a bucket key";
-            self.hints.about(
-                subject,
-                [format!(
-                    "of the cost, {} is for calls to KMS. {advice}",
-                    dollars(usd)
-                )],
-            );
+
+        let repeated_rows = context.deployment.paced_like(step).repeated_rows(step.rate);
+        if let Some(warning) = repeated_rows.or(context.compression_warning.clone()) {
+            self.hints.add_about(subject, warning);
         }
-        self.details.about(subject, on_the_average(step, context));
+        if let Some(usd) = context.deployment.kms_usd(step) {
+            let hint = format!(
+                "of the cost, {} is for calls to KMS. \
+                 With aws:kms, AWS_SSE_BUCKET_KEY_ENABLED=true saves most of them; \
+                 aws:kms:dsse can't have a bucket key",
+                dollars(usd)
+            );
+            self.hints.add_about(subject, hint);
+        }
+        if let Some(note) = average_rate_note(step, context) {
+            self.details.add_about(subject, note);
+        }
+
         if context.requested_estimate(step).is_some() {
             self.details.add(context.topic.assumptions());
             if !step.has_store() {
-                let assumed = context
-                    .topic
-                    .main_assumptions(step.producer.committed, step.producer.file_bytes);
-                self.assumptions = Some(format!("Kafka's estimate: {assumed}"));
+                let assumptions = estimate_assumptions(step, context);
+                self.assumptions = Some(format!("Kafka's estimate: {assumptions}"));
             }
         }
     }
 }
 
-/// Why the cost of a rate isn't exactly that of `--average-rate`.
-fn on_the_average(step: &StepReport, context: &RunContext) -> Option<String> {
-    let average = context.deployment.average_rate?;
-    // Irregular commits take more polls and conflicts. Without an interval, smaller files are
-    // committed more often.
-    let files = |rate| context.deployment.steady_files_and_commits(rate)[0];
-    let has_other_pace = context.interval_ms.is_none() || files(average) < 0.9 * files(step.rate);
-    let rate = average.grouped();
-    match step.rate < average {
-        true => Some(format!(
-            "this rate is below --average-rate {rate}, so storage and cost are those of the rate itself"
-        )),
-        false => (step.has_store() && average < step.rate && has_other_pace).then(|| {
-            format!(
-                "the average rate commits at another pace, so its requests are a rough estimate: a bench at \
-                 {rate} messages/s measures them"
-            )
-        }),
+/// The main assumptions behind the estimate of what a rate would cost on Kafka.
+fn estimate_assumptions(step: &StepReport, context: &RunContext) -> String {
+    context
+        .topic
+        .main_assumptions(step.producer.committed, step.producer.file_bytes)
+}
+
+/// Says why the cost of a rate isn't exactly the cost at `--average-rate`; `None` if it is.
+fn average_rate_note(step: &StepReport, context: &RunContext) -> Option<String> {
+    let deployment = &context.deployment;
+    let average = deployment.average_rate?;
+    if step.rate < average {
+        return Some(format!(
+            "this rate is below --average-rate {}, \
+             so storage and cost are those of the rate itself",
+            average.grouped()
+        ));
     }
+    if step.rate == average || !step.has_store() {
+        return None;
+    }
+
+    // The pace of commits can change in two ways. If the average rate writes fewer files, its
+    // commits are irregular, which takes more polls and conflicts. Without a fixed interval, its
+    // smaller files are committed more often.
+    let files_at_average = deployment.writes_per_second(average).files;
+    let files_at_peak = deployment.writes_per_second(step.rate).files;
+    if files_at_average < 0.9 * files_at_peak || context.interval_ms.is_none() {
+        return Some(format!(
+            "the average rate commits at another pace, so its requests are a rough estimate: \
+             a bench at {} messages/s measures them",
+            average.grouped()
+        ));
+    }
+    None
 }
 
 #[cfg(test)]
@@ -370,8 +446,15 @@ mod tests {
         // Older results don't have what Kafka's client made of the bytes.
         (step.transport, step.producer.file_bytes) = (TransportKind::Kafka, 0);
         for (codec, estimate) in [("none", Some(96.0)), ("zstd", None)] {
-            let kafka = serde_json::json!({ "librdkafka_version": "", "brokers": 1, "partitions": 6, "durability": "",
-                "replication_factor": 1, "settings": { "compression.type": codec }, "is_durable": false });
+            let kafka = serde_json::json!({
+                "librdkafka_version": "",
+                "brokers": 1,
+                "partitions": 6,
+                "durability": "",
+                "replication_factor": 1,
+                "settings": { "compression.type": codec },
+                "is_durable": false,
+            });
             info.kafka = serde_json::from_value(kafka).unwrap();
             assert_eq!(usd(&info, &step), estimate);
         }

@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
-use super::table::ESTIMATE;
+use super::findings::Findings;
+use super::table::{Row, estimate_cell};
 use super::{Answer, Table};
 use crate::analysis::figure::{dollars, dollars_between, latency};
 use crate::analysis::plan::{Plan, RatePlan};
 use crate::analysis::workload::Workload;
 use crate::analysis::{Assertion, Decision};
+use crate::model::units::Rate;
 
-/// What a plan can tell of a limit.
+/// Whether a plan can meet a limit. The variants are ordered from the worst news to the best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
 enum Reach {
     #[strum(to_string = "is out of reach")]
@@ -24,99 +26,161 @@ enum Reach {
     Within,
 }
 
+impl Reach {
+    fn decision(self) -> Decision {
+        match self {
+            Self::TooExpensive | Self::TooSlow => Decision::Missed,
+            Self::DependsOnPolls | Self::Unknown => Decision::Undecided,
+            Self::Within => Decision::Met,
+        }
+    }
+}
+
+/// What a plan predicts for one limit of the objective.
+struct Forecast<'a> {
+    limit: &'a Assertion,
+    /// The worst reach among the planned rates.
+    reach: Reach,
+    /// The first rate that has this reach.
+    rate: Rate,
+}
+
 impl Plan {
-    /// What the highest rate would cost, and what can be said of an objective before anything is
-    /// measured.
+    /// Says what the highest rate would cost, and what is known about the objective before anything
+    /// is measured. Returns `None` if the plan has no rates.
     pub(crate) fn answer(&self, objective: &[Assertion]) -> Option<Answer> {
-        let (highest, commit_seconds) = (self.rates.last()?, self.commit_seconds);
-        let mut reaches = Vec::new();
-        for one in objective.iter().filter(|&one| *one != Assertion::SUSTAINED) {
-            let plans = self
-                .rates
-                .iter()
-                .filter(|plan| one.applies_to(Some(plan.rate)));
-            reaches.extend(
-                plans
-                    .map(|plan| (self.reach(one, plan), one, plan.rate))
-                    .min_by_key(|found| found.0),
-            );
-        }
-        reaches.sort_by_key(|found| found.0);
-        let decision = reaches.first().map(|found| match found.0 {
-            Reach::TooExpensive | Reach::TooSlow => Decision::Missed,
-            Reach::DependsOnPolls | Reach::Unknown => Decision::Undecided,
-            Reach::Within => Decision::Met,
-        });
-        let usd = |plan: &RatePlan| dollars_between(plan.bill.map(|bill| bill.usd_per_month));
-        let objective = match decision.zip(reaches.first()) {
-            Some((Decision::Met, _)) => "the objective is within reach: ".to_owned(),
-            Some((Decision::Missed, (_, limit, _))) => format!("these options miss {limit:#}: "),
-            _ => String::new(),
-        };
-        let verdict = format!(
-            "{objective}{} messages/s would cost {} a month on {}; p99 is {} plus the store's latency",
-            highest.rate.grouped(),
-            usd(highest),
-            self.prices,
-            latency(0.99 * commit_seconds)
-        );
-        let requests = |plan: &RatePlan| {
-            let [least, most] = plan.per_second.map(|load| load.requests());
-            format!("{least:.0}-{:.0}", most.ceil())
-        };
-        let row = |plan: &RatePlan| {
-            let estimate = || format!("{} {ESTIMATE}", dollars(plan.kafka.usd_per_month()));
-            let cells = [
-                ("rate/s", plan.rate.grouped()),
-                ("requests/s", requests(plan)),
-                ("objects", (plan.stored + plan.checkpoints).count()),
-                ("stored", (plan.stored + plan.checkpoints).size()),
-                ("a month", usd(plan)),
-                ("on Kafka", self.broker_usd.map_or_else(estimate, dollars)),
-            ];
-            cells.map(|(name, cell)| (name.to_owned(), cell)).to_vec()
-        };
-        let mut answer = Answer::new(decision, &verdict, highest.rate);
-        answer.table = Table::new(self.rates.iter().map(row).collect());
-        let found = &mut answer.findings;
-        found.conditions.add(Workload::in_words(&[&self.workload]));
-        found
-            .conditions
-            .add("this is a calculation; `s3mq bench` measures it");
-        let (topic, messages, bytes) = (&self.kafka, highest.messages, highest.file_bytes);
-        found.assumptions = Some(match self.broker_usd {
-            Some(_) => {
-                format!(
-                    "messages are {}",
-                    topic.storage_assumptions(messages, bytes, self.retention_seconds)
-                )
-            }
-            None => format!(
-                "Kafka's estimate: {}",
-                topic.main_assumptions(messages, bytes)
+        let highest = self.rates.last()?;
+        let mut forecasts: Vec<_> = objective
+            .iter()
+            .filter(|&limit| *limit != Assertion::SUSTAINED)
+            .filter_map(|limit| self.forecast(limit))
+            .collect();
+        forecasts.sort_by_key(|forecast| forecast.reach);
+
+        let worst = forecasts.first();
+        let decision = worst.map(|forecast| forecast.reach.decision());
+        let verdict = self.verdict(highest, worst);
+        Some(Answer {
+            table: Table::new(
+                self.rates
+                    .iter()
+                    .map(|plan| self.answer_row(plan))
+                    .collect(),
             ),
-        });
-        found.saving = highest.saving;
-        for (reach, limit, rate) in reaches {
-            let is_of_rate = self.rates.len() > 1
-                && matches!(reach, Reach::TooExpensive | Reach::DependsOnPolls);
-            let subject = is_of_rate.then(|| format!("From {}/s on", rate.grouped()));
-            found
-                .reasons
-                .about(&subject, [format!("{limit:#} {reach}")]);
-        }
-        Some(answer)
+            findings: self.findings(highest, &forecasts),
+            ..Answer::new(decision, &verdict, highest.rate)
+        })
+    }
+
+    /// The forecast for a limit; `None` if the limit applies to none of the rates.
+    fn forecast<'a>(&self, limit: &'a Assertion) -> Option<Forecast<'a>> {
+        self.rates
+            .iter()
+            .filter(|plan| limit.applies_to(Some(plan.rate)))
+            .map(|plan| Forecast {
+                limit,
+                reach: self.reach(limit, plan),
+                rate: plan.rate,
+            })
+            .min_by_key(|forecast| forecast.reach)
     }
 
     fn reach(&self, limit: &Assertion, plan: &RatePlan) -> Reach {
-        match (limit.max_usd(), plan.bill.map(|bill| bill.usd_per_month)) {
-            (Some(limit), [low, _]) if low > limit => Reach::TooExpensive,
-            (Some(limit), [_, high]) if high > limit => Reach::DependsOnPolls,
-            (Some(_), _) => Reach::Within,
-            _ if limit.is_below_commit_wait(Duration::from_secs_f64(self.commit_seconds)) => {
-                Reach::TooSlow
+        let [least, most] = plan.bill;
+        match limit.max_usd() {
+            Some(max_usd) if least.usd_per_month > max_usd => Reach::TooExpensive,
+            Some(max_usd) if most.usd_per_month > max_usd => Reach::DependsOnPolls,
+            Some(_) => Reach::Within,
+            None => {
+                let commit_interval = Duration::from_secs_f64(self.commit_seconds);
+                if limit.is_below_commit_wait(commit_interval) {
+                    Reach::TooSlow
+                } else {
+                    Reach::Unknown
+                }
             }
-            _ => Reach::Unknown,
         }
     }
+
+    /// The clause for the headline. It begins with the objective if the plan can decide that.
+    fn verdict(&self, highest: &RatePlan, worst: Option<&Forecast>) -> String {
+        let prediction = format!(
+            "{} messages/s would cost {} a month on {}; p99 is {} plus the store's latency",
+            highest.rate.grouped(),
+            monthly_cost(highest),
+            self.prices,
+            latency(0.99 * self.commit_seconds)
+        );
+        let Some(worst) = worst else {
+            return prediction;
+        };
+        match worst.reach.decision() {
+            Decision::Met => format!("the objective is within reach: {prediction}"),
+            Decision::Missed => format!("these options miss {:#}: {prediction}", worst.limit),
+            Decision::Undecided => prediction,
+        }
+    }
+
+    fn answer_row(&self, plan: &RatePlan) -> Row {
+        let [least, most] = plan.per_second;
+        let requests = format!("{:.0}-{:.0}", least.requests(), most.requests().ceil());
+        let stored = plan.stored + plan.checkpoints;
+        let kafka_cost = match self.broker_usd {
+            Some(usd) => dollars(usd),
+            None => estimate_cell(plan.kafka.usd_per_month()),
+        };
+
+        let mut row = Row::default();
+        row.push("rate/s", plan.rate.grouped());
+        row.push("requests/s", requests);
+        row.push("objects", stored.count());
+        row.push("stored", stored.size());
+        row.push("a month", monthly_cost(plan));
+        row.push("on Kafka", kafka_cost);
+        row
+    }
+
+    fn findings(&self, highest: &RatePlan, forecasts: &[Forecast]) -> Findings {
+        let mut findings = Findings {
+            assumptions: Some(self.cost_assumptions(highest)),
+            saving: highest.saving,
+            ..Findings::default()
+        };
+        findings
+            .conditions
+            .add(Workload::in_words(&[&self.workload]));
+        findings
+            .conditions
+            .add("this is a calculation; `s3mq bench` measures it");
+
+        for Forecast { limit, reach, rate } in forecasts {
+            let reason = format!("{limit:#} {reach}");
+            let depends_on_rate = matches!(reach, Reach::TooExpensive | Reach::DependsOnPolls);
+            if depends_on_rate && self.rates.len() > 1 {
+                let subject = format!("From {}/s on", rate.grouped());
+                findings.reasons.add_about(Some(&subject), reason);
+            } else {
+                findings.reasons.add(reason);
+            }
+        }
+        findings
+    }
+
+    /// The assumptions behind the costs in the table, as a clause.
+    fn cost_assumptions(&self, plan: &RatePlan) -> String {
+        let topic = &self.kafka;
+        if self.broker_usd.is_some() {
+            let storage =
+                topic.storage_assumptions(plan.messages, plan.file_bytes, self.retention_seconds);
+            format!("messages are {storage}")
+        } else {
+            let assumptions = topic.main_assumptions(plan.messages, plan.file_bytes);
+            format!("Kafka's estimate: {assumptions}")
+        }
+    }
+}
+
+/// The range of a rate's bill: `$79 to $100`.
+fn monthly_cost(plan: &RatePlan) -> String {
+    dollars_between(plan.bill.map(|bill| bill.usd_per_month))
 }

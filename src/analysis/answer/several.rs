@@ -1,217 +1,250 @@
 //! The answers of several sweeps: repeated runs, two sets of them compared, and different sweeps
 //! side by side.
 
-use super::side::store;
-use super::sweep::goal;
-use super::{Answer, KeyFigure, Side, Table, headline};
+use std::cmp::Reverse;
+
+use super::explain::{Focus, store_conditions};
+use super::figures::BrokerCost;
+use super::findings::Findings;
+use super::table::Row;
+use super::verdict::success_phrase;
+use super::wording::{headline, place_and_duration};
+use super::{Answer, KeyFigure, Side, Table};
 use crate::analysis::doubt::intervals_overlap;
 use crate::analysis::figure::Figure;
 use crate::analysis::{Comparison, Decision, Sweep};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
-/// Single runs whose p99 differs by less than this factor are called alike.
-const ALIKE: f64 = 1.1;
-
-fn p99(step: &StepReport) -> Option<f64> {
-    Figure::Percentile(99.0).value(step).ok()
-}
-
-/// The sweeps that have this rate, each with its result.
-fn at(sweeps: &[Sweep], rate: Rate) -> impl Iterator<Item = (&Sweep, &StepReport)> {
-    sweeps
-        .iter()
-        .filter_map(move |sweep| Some((sweep, sweep.step(rate)?)))
-}
-
-/// Where and for how long the sweeps measured `rate`. A sweep without that rate counts with its
-/// first rate.
-fn measured(sweeps: &[Sweep], rate: Rate) -> String {
-    let runs = sweeps
-        .iter()
-        .map(|sweep| (sweep.step(rate).unwrap_or(sweep.first()), &sweep.context));
-    super::side::measured(&Vec::from_iter(runs))
-}
-
-/// The sweeps that sustain `rate` and meet their objective at it.
-fn passing(sweeps: &[Sweep], rate: Rate) -> Vec<(&Sweep, &StepReport)> {
-    at(sweeps, rate)
-        .filter(|(sweep, step)| sweep.context.is_met(step))
-        .collect()
-}
+/// The p99 of two single runs counts as different from this ratio on.
+const DIFFERENT_P99_RATIO: f64 = 1.1;
 
 impl Answer {
-    /// The answer of the worst of several runs of one sweep.
+    /// The answer of the worst of several runs of one sweep. The worst run has the worst decision,
+    /// then the lowest rate, and then the highest p99.
     pub(in crate::analysis) fn from_runs(runs: &[Sweep]) -> Option<Self> {
-        let answers = runs
-            .iter()
-            .filter_map(|run| Some((run, Self::from_sweep(&run.side(None))?)));
-        let (worst, mut answer) = answers.min_by_key(|(run, answer)| {
-            let latency = run
-                .step(answer.rate)
-                .and_then(|step| step.consumer.latency.as_ref());
-            (
-                answer.decision,
-                answer.rate,
-                std::cmp::Reverse(latency.map(|latency| latency.p99_us)),
-            )
+        let mut answers = Vec::new();
+        for run in runs {
+            if let Some(answer) = Self::from_sweep(&run.side(None)) {
+                answers.push((run, answer));
+            }
+        }
+        let (worst, mut answer) = answers.into_iter().min_by_key(|(run, answer)| {
+            let p99_us = p99_us_at(run, answer.rate);
+            (answer.decision, answer.rate, Reverse(p99_us))
         })?;
-        let (passed, all) = (
-            passing(runs, answer.rate).len(),
-            at(runs, answer.rate).count(),
-        );
-        let (step, context) = (worst.step(answer.rate)?, &worst.context);
+
+        let step = worst.step(answer.rate)?;
+        let name = worst.context.name(step);
         let so_far = if answer.decision == Some(Decision::Undecided) {
             " so far"
         } else {
             ""
         };
-        let verdict = format!(
-            "{}{so_far} {} in {passed} of {all} runs",
-            context.name(step),
-            goal(step, context)
-        );
+        let passes = success_phrase(step, &worst.context);
+        let passed = passing_at(runs, answer.rate).len();
+        let tried = runs.iter().filter_map(|run| run.step(answer.rate)).count();
+        let verdict = format!("{name}{so_far} {passes} in {passed} of {tried} runs");
+
         answer.headline = headline(answer.decision, &verdict);
-        answer.measured = measured(runs, answer.rate);
-        answer.findings.details.add(format!(
-            "the figures are those of the worst run, {}",
-            worst.name
-        ));
+        answer.measured = place_and_duration_at(runs, answer.rate);
+        let detail = format!("the figures are those of the worst run, {}", worst.name);
+        answer.findings.details.add(detail);
         Some(answer)
     }
 
-    /// What differs between two sets of runs.
+    /// Says what differs between two sets of runs.
     pub(in crate::analysis) fn from_comparison(
         runs: &[Sweep],
         comparison: &Comparison,
     ) -> Option<Self> {
         let rate = comparison.deciding_rate()?;
-        let rows = || comparison.rows.iter().filter(|row| row.rate == rate);
-        let figures = rows().map(|row| {
-            let note = format!("{} to {}: {}", row.before, row.after, row.finding);
-            let value = row.change().unwrap_or_else(|| row.after.clone());
-            KeyFigure::new(
-                format!("{} at {}/s", row.name(), rate.grouped()),
-                value,
-                note,
-            )
-        });
-        let head = [
-            &format!("at {}/s", rate.grouped()),
-            "before",
-            "after",
-            "change",
-            "verdict",
-        ]
-        .map(str::to_owned);
-        let table = rows().map(|row| {
-            let change = row.change().unwrap_or_default();
-            let cells = [
-                row.name(),
-                row.before.clone(),
-                row.after.clone(),
-                change,
-                row.finding.to_string(),
-            ];
-            head.iter().cloned().zip(cells).collect()
-        });
-        let decision = comparison.is_better().map(|is_better| {
-            if is_better {
-                Decision::Met
-            } else {
-                Decision::Missed
-            }
-        });
-        let mut answer = Self {
-            headline: comparison.verdict(
-                &format!("“{}”", runs.first()?.set),
-                &format!("“{}”", runs.last()?.set),
-            ),
-            table: Table::new(table.collect()),
-            figures: figures.collect(),
-            measured: measured(runs, rate),
-            ..Self::new(decision, "", rate)
+        let decision = match comparison.is_better() {
+            Some(true) => Some(Decision::Met),
+            Some(false) => Some(Decision::Missed),
+            None => None,
         };
-        answer
-            .findings
-            .conditions
-            .about(&None, runs.iter().flat_map(|run| store(&run.context)));
-        answer.findings.hints.about(&None, &comparison.notes);
-        Some(answer)
+        let set_before = format!("“{}”", runs.first()?.set);
+        let set_after = format!("“{}”", runs.last()?.set);
+
+        let mut findings = Findings::default();
+        for condition in runs.iter().flat_map(|run| store_conditions(&run.context)) {
+            findings.conditions.add(condition);
+        }
+        for note in &comparison.notes {
+            findings.hints.add(note);
+        }
+
+        Some(Self {
+            decision,
+            headline: comparison.verdict(&set_before, &set_after),
+            table: comparison_table(comparison, rate),
+            findings,
+            rate,
+            figures: comparison_figures(comparison, rate),
+            production: None,
+            measured: place_and_duration_at(runs, rate),
+        })
     }
 
-    /// The answer for different sweeps, at the highest rate that all ran and at least one passes.
-    /// Each sweep has one side.
+    /// The answer for different sweeps. `sides` has one side for each sweep.
     pub(in crate::analysis) fn side_by_side(sweeps: &[Sweep], sides: &[Side]) -> Option<Self> {
-        let rates = sweeps.first()?.steps().map(|step| step.rate);
-        let common: Vec<_> = rates
-            .filter(|&rate| at(sweeps, rate).count() == sweeps.len())
-            .collect();
-        let rate = common
-            .iter()
-            .rfind(|&&rate| !passing(sweeps, rate).is_empty())
-            .or(common.first())
-            .copied();
+        let rate = rate_to_compare(sweeps);
         let verdict = match rate {
-            Some(rate) => format!("at {} messages/s, {}", rate.grouped(), leader(sweeps, rate)),
+            Some(rate) => format!(
+                "at {} messages/s, {}",
+                rate.grouped(),
+                ranking(sweeps, rate)
+            ),
             None => "these sweeps have no rate in common".to_owned(),
         };
-        let shown = sides
-            .iter()
-            .map(|side| Some((side, rate.map_or(side.deciding(), |rate| side.at(rate))?)));
-        let shown = shown.collect::<Option<Vec<_>>>()?;
-        let mut answer = Self::new(None, &verdict, shown.first()?.1.rate);
-        for (side, step) in &shown {
-            answer.findings.details.about(&side.name, side.verdict());
-            side.find(&mut answer.findings, step, side.met()[1]);
+
+        let mut focuses = Vec::new();
+        for side in sides {
+            let shown = match rate {
+                Some(rate) => side.step_at(rate)?,
+                None => side.deciding_step()?,
+            };
+            focuses.push(Focus {
+                side,
+                shown,
+                failed: side.first_failed(),
+            });
         }
-        answer.figures = KeyFigure::by_side(&shown, false);
-        answer.measured = measured(sweeps, answer.rate);
-        answer
-            .findings
+
+        // A ranking is neither good nor bad news.
+        let decision = None;
+        let mut answer = Self::new(decision, &verdict, focuses.first()?.shown.rate);
+        answer.figures = KeyFigure::by_side(&focuses, BrokerCost::BesideStore);
+        answer.measured = place_and_duration_at(sweeps, answer.rate);
+
+        let findings = &mut answer.findings;
+        for focus in &focuses {
+            if let Some(verdict) = focus.side.verdict() {
+                findings.details.add_about(focus.side.name(), verdict);
+            }
+            focus.explain(findings);
+        }
+        findings
             .hints
             .add("single runs vary: `s3mq compare` tests a difference, given five runs of each");
         Some(answer)
     }
 }
 
-/// Which sweep does best at a rate that all have, as a clause.
-fn leader(sweeps: &[Sweep], rate: Rate) -> String {
-    let has_objective = sweeps
+fn p99_us_at(sweep: &Sweep, rate: Rate) -> Option<u64> {
+    let latency = sweep.step(rate)?.consumer.latency.as_ref()?;
+    Some(latency.p99_us)
+}
+
+/// Says where and for how long the sweeps measured `rate`. A sweep without that rate counts with
+/// its first rate.
+fn place_and_duration_at(sweeps: &[Sweep], rate: Rate) -> String {
+    let mut runs = Vec::new();
+    for sweep in sweeps {
+        let step = sweep.step(rate).unwrap_or(sweep.first());
+        runs.push((step, &sweep.context));
+    }
+    place_and_duration(&runs)
+}
+
+fn comparison_table(comparison: &Comparison, rate: Rate) -> Table {
+    let mut rows = Vec::new();
+    for compared in comparison.rows.iter().filter(|row| row.rate == rate) {
+        let mut row = Row::default();
+        row.push(&format!("at {}/s", rate.grouped()), compared.name());
+        row.push("before", compared.before.clone());
+        row.push("after", compared.after.clone());
+        row.push("change", compared.change().unwrap_or_default());
+        row.push("verdict", compared.finding.to_string());
+        rows.push(row);
+    }
+    Table::new(rows)
+}
+
+fn comparison_figures(comparison: &Comparison, rate: Rate) -> Vec<KeyFigure> {
+    let mut figures = Vec::new();
+    for row in comparison.rows.iter().filter(|row| row.rate == rate) {
+        let name = format!("{} at {}/s", row.name(), rate.grouped());
+        let value = row.change().unwrap_or_else(|| row.after.clone());
+        let note = format!("{} to {}: {}", row.before, row.after, row.finding);
+        figures.push(KeyFigure::new(name, value, note));
+    }
+    figures
+}
+
+/// A sweep with its result at a rate that it passes.
+struct Pass<'a> {
+    sweep: &'a Sweep,
+    step: &'a StepReport,
+}
+
+/// The sweeps that sustain `rate` and meet their objective at it.
+fn passing_at(sweeps: &[Sweep], rate: Rate) -> Vec<Pass<'_>> {
+    let mut passing = Vec::new();
+    for sweep in sweeps {
+        if let Some(step) = sweep.step(rate)
+            && sweep.context.is_met(step)
+        {
+            passing.push(Pass { sweep, step });
+        }
+    }
+    passing
+}
+
+/// Chooses among the rates that all sweeps ran: the highest that some sweep passes, or else the
+/// lowest. Returns `None` if the sweeps have no rate in common.
+fn rate_to_compare(sweeps: &[Sweep]) -> Option<Rate> {
+    let mut common: Vec<_> = sweeps.first()?.steps().map(|step| step.rate).collect();
+    common.retain(|&rate| sweeps.iter().all(|sweep| sweep.step(rate).is_some()));
+
+    let highest_passed = common
         .iter()
-        .any(|sweep| !sweep.context.objective.is_empty());
-    let passing = passing(sweeps, rate);
-    let is_judged = has_objective
-        && passing
-            .iter()
-            .all(|(sweep, _)| !sweep.context.objective.is_empty());
-    let p99s = passing
-        .iter()
-        .map(|(sweep, step)| Some((&sweep.name, p99(step)?, *step)));
-    let mut p99s = p99s.collect::<Option<Vec<_>>>().unwrap_or_default();
-    p99s.sort_by(|a, b| a.1.total_cmp(&b.1));
-    let passes = match (is_judged, has_objective) {
-        (true, _) => "meets the objective",
-        (false, true) => "passes",
-        (false, false) => "is sustained",
+        .rfind(|&&rate| !passing_at(sweeps, rate).is_empty());
+    highest_passed.or(common.first()).copied()
+}
+
+/// Says which sweep does best at a rate that all of them ran, as a clause.
+fn ranking(sweeps: &[Sweep], rate: Rate) -> String {
+    let passing = passing_at(sweeps, rate);
+    let has_objective = |sweep: &Sweep| !sweep.context.objective.is_empty();
+    let passes = if !sweeps.iter().any(has_objective) {
+        "is sustained"
+    } else if passing.iter().all(|pass| has_objective(pass.sweep)) {
+        "meets the objective"
+    } else {
+        "passes"
     };
-    match (passing.as_slice(), p99s.as_slice()) {
-        ([], _) => format!("none {passes}"),
-        ([(only, _)], _) => format!("only {} {passes}", only.name),
-        (some, _) if some.len() < sweeps.len() => {
+
+    match passing.as_slice() {
+        [] => format!("none {passes}"),
+        [only] => format!("only {} {passes}", only.sweep.name),
+        some if some.len() < sweeps.len() => {
             format!("{} of {} sweeps pass", some.len(), sweeps.len())
         }
-        (_, [(name, lowest, best), (second, next, other), ..]) if next / lowest >= ALIKE => {
-            match intervals_overlap(best, other, 99.0) {
-                true => {
-                    format!("these runs are too short to tell {name} and {second} apart in p99")
-                }
-                false => format!("{name} has the lowest p99"),
-            }
-        }
-        (_, [(first, ..), (second, ..), ..]) => {
-            format!("{first} and {second} have about the same p99")
-        }
-        _ => format!("each {passes}"),
+        all => ranking_by_p99(all).unwrap_or_else(|| format!("each {passes}")),
     }
+}
+
+/// Compares the two sweeps with the lowest p99, as a clause; `None` if any sweep has no p99.
+fn ranking_by_p99(passing: &[Pass]) -> Option<String> {
+    let mut ranked = Vec::new();
+    for pass in passing {
+        let p99 = Figure::Percentile(99.0).value(pass.step).ok()?;
+        ranked.push((p99, pass));
+    }
+    ranked.sort_by(|(a, _), (b, _)| a.total_cmp(b));
+
+    let (best_p99, best) = ranked.first()?;
+    let (second_p99, second) = ranked.get(1)?;
+    let both = format!("{} and {}", best.sweep.name, second.sweep.name);
+    let is_different = second_p99 / best_p99 >= DIFFERENT_P99_RATIO;
+    let clause = if !is_different {
+        format!("{both} have about the same p99")
+    } else if intervals_overlap(best.step, second.step, 99.0) {
+        format!("these runs are too short to tell {both} apart in p99")
+    } else {
+        format!("{} has the lowest p99", best.sweep.name)
+    };
+    Some(clause)
 }

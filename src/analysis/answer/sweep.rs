@@ -1,234 +1,113 @@
-//! The answers of one side: a sweep or a single rate, a search for the capacity, and a loss.
+//! The answer of a sweep or a single rate. Most other answers build on it.
 
-use super::findings::{Caveat, Findings};
-use super::money::Costs;
-use super::side::measured;
+use super::caveat::Caveat;
+use super::explain::Focus;
+use super::figures::BrokerCost;
+use super::findings::Findings;
+use super::money::{Broker, CostComparison};
+use super::wording::place_and_duration;
 use super::{Answer, KeyFigure, Side};
 use crate::analysis::notes::losses;
-use crate::analysis::{Decision, Found, RunContext};
-use crate::model::result::{Outcome, StepReport};
+use crate::model::result::Outcome;
 
 impl Answer {
-    /// An answer with the figures of `step`. `failed` is the first rate that fails, which may be
-    /// the same.
-    pub(super) fn for_rate(
-        side: &Side,
-        step: &StepReport,
-        failed: Option<&StepReport>,
-        verdict: &str,
-    ) -> Self {
-        let context = side.context;
-        let mut findings = Findings {
-            costs: Costs::new(step, context, ("the broker", step, context)),
-            saving: context.savings(step).first().copied(),
-            ..Findings::default()
-        };
-        side.find(&mut findings, step, failed);
-        side.blame(&mut findings, step, failed);
-        findings.details.about(
-            &None,
-            context
-                .kafka
-                .iter()
-                .map(|kafka| format!("durability: {}", kafka.durability)),
-        );
-        Self {
-            findings,
-            figures: KeyFigure::all(step, context, false),
-            production: context.production(step),
-            measured: measured(&[(step, context)]),
-            ..Self::new(Some(side.decision(step)), verdict, step.rate)
-        }
-    }
-
-    /// The highest rate up to which all are sustained and meet the objective, and why the next one
-    /// fails.
+    /// Names the highest rate up to which all rates pass, and explains why the next one fails.
+    /// Returns `None` if the side has no rates.
     pub(in crate::analysis) fn from_sweep(side: &Side) -> Option<Self> {
-        Some(Self::for_rate(
+        let focus = Focus {
             side,
-            side.deciding()?,
-            side.met()[1],
-            &side.verdict()?,
-        ))
+            shown: side.deciding_step()?,
+            failed: side.first_failed(),
+        };
+        Some(Self::for_rate(&focus, &side.verdict()?))
     }
 
-    /// The answer if a rate was lossy, which outweighs all else.
+    /// Reports the lowest rate that lost, duplicated or reordered messages, which outweighs any
+    /// other answer. Returns `None` if no rate did.
     pub(in crate::analysis) fn from_loss(side: &Side) -> Option<Self> {
         let step = side
             .steps
             .iter()
             .find(|step| step.verdict.outcome == Outcome::Lossy)?;
-        let place = side
-            .name
-            .as_ref()
-            .map(|name| format!(" ({name})"))
-            .unwrap_or_default();
-        let verdict = format!(
-            "at {} messages/s{place}, messages were lost, duplicated or reordered",
-            step.rate.grouped()
-        );
-        let mut answer = Self::for_rate(side, step, None, &verdict);
-        let lost = losses(step).chain(step.verdict.reasons.iter().cloned());
-        answer.findings.caveats.about(&None, lost.map(Caveat::Loss));
-        Some(answer)
-    }
 
-    /// The rate that a search `found`, and how certain it is.
-    pub(in crate::analysis) fn from_capacity(side: &Side, found: Option<Found>) -> Option<Self> {
-        let context = side.context;
-        // An interrupted confirmation leaves no result of the rate that was found.
-        let Some((found, step)) = found.and_then(|found| Some((found, side.at(found.rate)?)))
-        else {
-            return Self::from_sweep(side);
-        };
-        let missed = found.missed.and_then(|rate| side.at(rate));
-        let open = match missed {
-            // The search ended while it was stepping down.
-            _ if !found.is_confirmed && found.at_least.is_none() => None,
-            Some(step) if context.is_kafka_limited(step) => {
-                Some("beyond it, a quota or s3mq's client may be the limit")
-            }
-            Some(step) if context.is_held_back(step) => {
-                Some("beyond it, this machine may be the limit")
-            }
-            _ => found.at_least.map(Into::into),
-        };
-        let verdict = format!(
-            "the capacity of {} is {}{} messages/s{}",
-            context.name(step),
-            if open.is_some() { "at least " } else { "" },
-            found.rate.grouped(),
-            context
-                .objective_name(step)
-                .map(|name| format!(" with {name}"))
-                .unwrap_or_default()
-        );
-        // The lower rates were only steps of the search, so the findings leave them out.
-        let steps = side
-            .steps
-            .iter()
-            .copied()
-            .filter(|other| other.rate >= step.rate)
-            .collect();
-        let mut answer = Self::for_rate(
-            &Side {
-                name: None,
-                steps,
-                context,
-            },
-            step,
-            missed,
-            &verdict,
-        );
-        let seconds = step.producer.sending_seconds;
-        match found.is_confirmed {
-            true => answer
-                .findings
-                .details
-                .add(format!("a run of {seconds:.0} s has confirmed it")),
-            false => answer.findings.caveats.add(Caveat::Unconfirmed),
+        let mut verdict = format!("at {} messages/s", step.rate.grouped());
+        if let Some(name) = side.name() {
+            verdict += &format!(" ({name})");
         }
-        answer
-            .findings
-            .reasons
-            .about(&None, open.map(|why| format!("it may be higher: {why}")));
+        verdict += ", messages were lost, duplicated or reordered";
+
+        let focus = Focus {
+            side,
+            shown: step,
+            failed: None,
+        };
+        let mut answer = Self::for_rate(&focus, &verdict);
+        for loss in losses(step) {
+            answer.findings.caveats.add(Caveat::Loss(loss));
+        }
+        for reason in &step.verdict.reasons {
+            answer.findings.caveats.add(Caveat::Loss(reason.clone()));
+        }
         Some(answer)
     }
 
-    /// Adds how certain the capacity of one of several sides is.
-    pub(in crate::analysis) fn add_capacity(&mut self, side: &Side, found: Found) {
-        self.findings.caveats.about(
-            &side.name,
-            (!found.is_confirmed).then_some(Caveat::Unconfirmed),
-        );
-        self.findings
-            .caveats
-            .about(&side.name, found.at_least.map(Caveat::AtLeast));
-    }
+    /// Builds an answer with the figures and findings of the rate that `focus` shows.
+    pub(super) fn for_rate(focus: &Focus, verdict: &str) -> Self {
+        let step = focus.shown;
+        let context = focus.side.context;
 
-    #[cfg(test)]
-    pub(crate) fn from_steps(steps: &[&StepReport], context: &RunContext) -> Self {
-        let side = Side {
-            name: None,
-            steps: steps.to_vec(),
+        let broker = Broker {
+            name: "the broker",
+            step,
             context,
         };
-        Self::from_loss(&side)
-            .or_else(|| Self::from_sweep(&side))
-            .unwrap()
-            .completed(&[side], "", false)
-    }
-}
-
-impl Side<'_> {
-    /// Up to which rate this side passes, as a clause.
-    pub(super) fn verdict(&self) -> Option<String> {
-        let (context, [met, failed]) = (self.context, self.met());
-        let step = met.or(failed)?;
-        let beyond = match met.and(failed) {
-            Some(next) if self.decision(next) == Decision::Undecided => {
-                format!(", while {} is undecided", next.rate.grouped())
-            }
-            Some(next) if context.limits(step).is_empty() => {
-                format!(", but not {}", next.rate.grouped())
-            }
-            Some(next) => format!(", but not at {}", next.rate.grouped()),
-            None if met.is_some() && self.steps.len() > 1 => ", the highest rate tried".to_owned(),
-            None => String::new(),
+        let mut findings = Findings {
+            costs: CostComparison::new(step, context, &broker),
+            saving: context.savings(step).first().copied(),
+            ..Findings::default()
         };
-        Some(self.claim(step) + &beyond)
-    }
-
-    /// How a rate did, as a clause. It never contradicts the rate's verdict.
-    pub(super) fn claim(&self, step: &StepReport) -> String {
-        let (context, rate) = (self.context, step.rate.grouped());
-        if self.is_inconclusive(step) {
-            return format!(
-                "this run doesn't show whether {} sustains {rate} messages/s",
-                context.name(step)
-            );
+        focus.explain(&mut findings);
+        focus.explain_latency(&mut findings);
+        if let Some(kafka) = &context.kafka {
+            findings
+                .details
+                .add(format!("durability: {}", kafka.durability));
         }
-        let so_far = if self.decision(step) == Decision::Undecided {
-            " so far"
-        } else {
-            ""
-        };
-        let missed = context
-            .objective
-            .iter()
-            .find_map(|limit| Some((limit, limit.failure(step)?)));
-        let did = match missed {
-            _ if step.verdict.outcome != Outcome::Sustained => {
-                format!("doesn't sustain {rate} messages/s")
-            }
-            Some((limit, _)) if limit.lacks_messages(step) => {
-                format!("has had too few messages for {limit:#} at {rate} messages/s")
-            }
-            Some((limit, why)) if step.verdict.harness_bound && limit.max_usd().is_none() => {
-                format!("misses {limit:#} at {rate} messages/s with a slow client ({why})")
-            }
-            Some((limit, why)) => format!("misses {limit:#} at {rate} messages/s ({why})"),
-            None => goal(step, context),
-        };
-        format!("{}{so_far} {did}", context.name(step))
-    }
-}
 
-/// The words for a rate that passes: `meets p99 < 1 s at 500 messages/s`.
-pub(super) fn goal(step: &StepReport, context: &RunContext) -> String {
-    let did = context
-        .objective_name(step)
-        .map_or("sustains".to_owned(), |name| format!("meets {name} at"));
-    format!("{did} {} messages/s", step.rate.grouped())
+        let decision = focus.side.decision(step);
+        Self {
+            findings,
+            figures: KeyFigure::of_rate(step, context, BrokerCost::BesideStore),
+            production: context.production(step),
+            measured: place_and_duration(&[(step, context)]),
+            ..Self::new(Some(decision), verdict, step.rate)
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::analysis::RunContext;
     use crate::analysis::fixtures::nothing_measured;
-    use crate::model::result::RunInfo;
+    use crate::model::result::{RunInfo, StepReport};
     use crate::model::store::{StoreKind, StoreTraits};
     use crate::model::tests::info_of;
+
+    impl Answer {
+        /// The complete answer of a sweep with these results.
+        pub(crate) fn from_steps(steps: &[&StepReport], context: &RunContext) -> Self {
+            let side = Side {
+                name: None,
+                steps: steps.to_vec(),
+                context,
+            };
+            let answer = Self::from_loss(&side).or_else(|| Self::from_sweep(&side));
+            let heading = "";
+            let is_partial = false;
+            answer.unwrap().completed(&[side], heading, is_partial)
+        }
+    }
 
     fn step(rate: &str, outcome: Outcome) -> StepReport {
         let mut step = nothing_measured();
@@ -238,8 +117,9 @@ mod tests {
         step
     }
 
+    /// Asserts that the answer of these results contains all `words`, and returns its text.
     #[track_caller]
-    fn said(context: &RunContext, steps: &[&StepReport], words: &[&str]) -> String {
+    fn assert_says(context: &RunContext, steps: &[&StepReport], words: &[&str]) -> String {
         let text = Answer::from_steps(steps, context).to_string();
         assert!(
             words.iter().all(|word| text.contains(word)),
@@ -253,34 +133,34 @@ mod tests {
         let plain = &RunContext::default();
         let [low, high, top] = &["1k", "20k", "40k"].map(|rate| step(rate, Outcome::Sustained));
         let [fails, fails_low] = &["30k", "100"].map(|rate| step(rate, Outcome::Degrading));
-        said(
+        assert_says(
             plain,
             &[low, high],
             &["The store sustains 20,000 messages/s, the highest rate tried."],
         );
         let next = "At 30,000/s: the backlog grows.";
-        said(
+        assert_says(
             plain,
             &[low, high, fails],
             &["sustains 20,000 messages/s, but not 30,000.", next],
         );
-        let failed = said(
+        let failed = assert_says(
             plain,
             &[fails],
             &["doesn't sustain 30,000 messages/s.", "The backlog grows"],
         );
         assert!(!failed.contains('$'), "{failed}");
         // A higher rate that went well says nothing of the ones that didn't.
-        said(
+        assert_says(
             plain,
             &[fails_low, high],
             &["doesn't sustain 100 messages/s.", "20,000/s, passes"],
         );
         assert!(
-            said(plain, &[low, fails, top], &[next])
+            assert_says(plain, &[low, fails, top], &[next])
                 .starts_with("The store sustains 1,000 messages/s,")
         );
-        let lossy = said(
+        let lossy = assert_says(
             plain,
             &[low, fails, &step("50k", Outcome::Lossy)],
             &["At 50,000 messages/s, messages were lost"],
@@ -309,7 +189,7 @@ mod tests {
         let [low, mut high] = ["1k", "20k"].map(|rate| step(rate, Outcome::Sustained));
         (high.cost.requests_usd_per_month, high.verdict.harness_bound) = (10.0, true);
         let missed = ["it is $10 a month", "costs $400"];
-        let both = said(context, &[&low, &high], &missed);
+        let both = assert_says(context, &[&low, &high], &missed);
         assert!(
             both.starts_with(
                 "The store meets cost < $5 a month at 1,000 messages/s, but not at 20,000."
@@ -317,7 +197,7 @@ mod tests {
             "{both}"
         );
         assert!(
-            said(context, &[&high], &missed)
+            assert_says(context, &[&high], &missed)
                 .starts_with("The store misses cost < $5 a month at 20,000")
         );
     }
@@ -328,12 +208,12 @@ mod tests {
         for outcome in [Outcome::Degrading, Outcome::Collapsed] {
             let mut slow = step("30k", outcome);
             slow.verdict.harness_bound = true;
-            said(
+            assert_says(
                 plain,
                 &[&slow],
                 &["Undecided: this run doesn't show whether the store sustains 30,000"],
             );
-            said(
+            assert_says(
                 plain,
                 &[&low, &slow],
                 &["sustains 1,000 messages/s, while 30,000 is undecided."],
@@ -346,7 +226,7 @@ mod tests {
             objective: vec!["p99<100ms".parse().unwrap()],
             ..RunContext::default()
         };
-        said(
+        assert_says(
             &context,
             &[&late],
             &[
@@ -396,7 +276,7 @@ mod tests {
             objective: vec!["p99<1s".parse().unwrap()],
             ..RunContext::default()
         };
-        said(
+        assert_says(
             &context,
             &[&step],
             &["Undecided: the store so far has had too few messages for p99 < 1 s"],
@@ -404,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_of_the_client_is_always_said() {
+    fn a_limit_of_the_client_is_always_assert_says() {
         let mut held = step("1k", Outcome::Sustained);
         held.kafka_limits.held_back_ms = 200;
         let caveats = Answer::from_steps(&[&held], &RunContext::default())
@@ -468,7 +348,7 @@ mod tests {
                 ..info_of("")
             };
             let words = ["requests a second", "objects", name, &info.prices.name];
-            let text = said(
+            let text = assert_says(
                 &RunContext::new(&info),
                 &[&step("1k", Outcome::Sustained)],
                 &words,

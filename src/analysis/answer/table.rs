@@ -7,7 +7,7 @@ use crate::analysis::{CatchUp, RunContext};
 use crate::model::result::{Outcome, StepReport};
 
 /// What follows the dollars in a cell with Kafka's estimate.
-pub(super) const ESTIMATE: &str = "+ machines (estimate)";
+const ESTIMATE_SUFFIX: &str = "+ machines (estimate)";
 
 /// A row for each rate, side or candidate. Cells have their units.
 #[derive(Clone, Debug, Default)]
@@ -16,149 +16,207 @@ pub(crate) struct Table {
     pub(crate) rows: Vec<Vec<String>>,
 }
 
-impl Table {
-    /// Builds a table from rows that name their columns. A column without values is left out.
-    pub(super) fn new(rows: Vec<Vec<(String, String)>>) -> Self {
-        let is_used = |column: usize| rows.iter().any(|row| !row[column].1.is_empty());
-        let columns =
-            Vec::from_iter((0..rows.first().map_or(0, Vec::len)).filter(|&column| is_used(column)));
-        Self {
-            head: columns
-                .iter()
-                .map(|&column| rows[0][column].0.clone())
-                .collect(),
-            rows: rows
-                .iter()
-                .map(|row| {
-                    columns
-                        .iter()
-                        .map(|&column| row[column].1.clone())
-                        .collect()
-                })
-                .collect(),
-        }
+/// A row whose cells name their columns.
+#[derive(Default)]
+pub(super) struct Row {
+    cells: Vec<Cell>,
+}
+
+struct Cell {
+    heading: String,
+    text: String,
+}
+
+impl Row {
+    pub(super) fn push(&mut self, heading: &str, text: String) {
+        self.cells.push(Cell {
+            heading: heading.to_owned(),
+            text,
+        });
     }
 
+    /// Adds a cell that stays empty if there is no text.
+    fn push_optional(&mut self, heading: &str, text: Option<String>) {
+        self.push(heading, text.unwrap_or_default());
+    }
+}
+
+impl Table {
+    /// Builds a table from rows that all have the same columns. An empty column is left out.
+    pub(super) fn new(rows: Vec<Row>) -> Self {
+        let Some(first_row) = rows.first() else {
+            return Self::default();
+        };
+
+        let mut table = Self {
+            head: Vec::new(),
+            rows: vec![Vec::new(); rows.len()],
+        };
+        for (column, cell) in first_row.cells.iter().enumerate() {
+            if rows.iter().all(|row| row.cells[column].text.is_empty()) {
+                continue;
+            }
+            table.head.push(cell.heading.clone());
+            for (texts, row) in table.rows.iter_mut().zip(&rows) {
+                texts.push(row.cells[column].text.clone());
+            }
+        }
+        table
+    }
+
+    /// Replaces each estimate of Kafka's cost with a pointer to the report.
     pub(crate) fn hide_estimates(&mut self) {
-        for cell in self
-            .rows
-            .iter_mut()
-            .flatten()
-            .filter(|cell| cell.ends_with(ESTIMATE))
-        {
-            "see the report".clone_into(cell);
+        for cell in self.rows.iter_mut().flatten() {
+            if cell.ends_with(ESTIMATE_SUFFIX) {
+                *cell = "see the report".to_owned();
+            }
         }
     }
 
     /// Builds a row for each rate of each side. `heading` heads the column with the sides' names.
     pub(super) fn from_sides(heading: &str, sides: &[Side]) -> Self {
-        let mut steps = Vec::from_iter(
-            sides
-                .iter()
-                .flat_map(|side| side.steps.iter().map(move |&step| (side, step))),
-        );
+        let mut steps = Vec::new();
+        for side in sides {
+            for &step in &side.steps {
+                steps.push((side, step));
+            }
+        }
         steps.sort_by_key(|(_, step)| step.rate);
-        let has_rates = steps.iter().any(|(_, step)| step.rate != steps[0].1.rate);
-        let limited = Vec::from_iter(
-            steps
-                .iter()
-                .flat_map(|(side, step)| side.context.percentiles(step)),
-        );
-        let deciding = limited.iter().copied().reduce(f64::max).unwrap_or(99.0);
-        let mut percentiles = [50.0, 99.0, deciding].to_vec();
+
+        let columns = Columns::new(heading, &steps);
+        let rows = steps.iter().map(|(side, step)| columns.row(side, step));
+        Self::new(rows.collect())
+    }
+}
+
+/// The choice of columns for a table of results.
+struct Columns<'a> {
+    side_heading: &'a str,
+    has_several_rates: bool,
+    percentiles: Vec<f64>,
+    /// The percentile whose confidence interval is shown: the highest that an objective limits, or
+    /// else the p99.
+    deciding_percentile: f64,
+}
+
+impl<'a> Columns<'a> {
+    fn new(side_heading: &'a str, steps: &[(&Side, &StepReport)]) -> Self {
+        let mut rates: Vec<_> = steps.iter().map(|(_, step)| step.rate).collect();
+        rates.dedup();
+
+        let deciding_percentile = steps
+            .iter()
+            .flat_map(|(side, step)| side.context.percentiles(step))
+            .reduce(f64::max)
+            .unwrap_or(99.0);
+        let mut percentiles = vec![50.0, 99.0, deciding_percentile];
         percentiles.sort_by(f64::total_cmp);
         percentiles.dedup();
-        let row = |&(side, step): &(&Side, &StepReport)| {
-            let cell =
-                |name: &str, text: Option<String>| (name.to_owned(), text.unwrap_or_default());
-            let mut row = vec![
-                cell(heading, side.name.clone()),
-                cell("rate/s", has_rates.then(|| step.rate.grouped())),
-            ];
-            for &percentile in &percentiles {
-                row.push(cell(
-                    &format!("p{percentile}"),
-                    Some(percentile_cell(step, percentile)),
-                ));
-                if percentile == deciding {
-                    let ends = step
-                        .bounds(percentile)
-                        .and_then(|bounds| Some((bounds.low_us, bounds.high_us?)));
-                    row.push(cell("95 % sure", ends.map(|(low, high)| range(low, high))));
-                }
-            }
-            row.extend([
-                cell(
-                    "clocks",
-                    step.uncertainty_seconds()
-                        .map(|seconds| format!("± {}", latency(seconds))),
-                ),
-                cell(
-                    "catching up",
-                    CatchUp::new(step).map(|catch_up| catch_up.to_string()),
-                ),
-                cell("verdict", Some(verdict_cell(step, side.context))),
-                cell("a month", cost_cell(step, side.context)),
-            ]);
-            row
-        };
-        Self::new(steps.iter().map(row).collect())
-    }
-}
 
-/// A percentile, marked `~` if the run is too short for it. A collapsed rate lacks its slow
-/// messages, so it gets a dash.
-fn percentile_cell(step: &StepReport, percentile: f64) -> String {
-    let Some(summary) = step
-        .consumer
-        .latency
-        .as_ref()
-        .filter(|_| step.verdict.outcome != Outcome::Collapsed)
-    else {
-        return "-".to_owned();
-    };
-    let usual = [(50, summary.p50_us), (99, summary.p99_us)]
-        .into_iter()
-        .find(|&(p, _)| f64::from(p) == percentile);
-    let seconds = usual
-        .map(|(_, us)| us as f64 / 1e6)
-        .or(Figure::Percentile(percentile).value(step).ok());
-    seconds.map_or("-".to_owned(), |seconds| {
-        marked_latency(step, percentile, seconds)
-    })
-}
-
-fn verdict_cell(step: &StepReport, context: &RunContext) -> String {
-    let word: &str = match step.verdict.outcome {
-        Outcome::Sustained if step.tentative || !context.limits(step).is_empty() => {
-            context.decision(step).into()
+        Self {
+            side_heading,
+            has_several_rates: rates.len() > 1,
+            percentiles,
+            deciding_percentile,
         }
-        outcome => outcome.into(),
-    };
-    match (step.producer.interrupted, step.verdict.harness_bound) {
-        (true, _) => format!("{word} (partial, {:.0} s)", step.producer.sending_seconds),
-        (false, true) => format!("{word} (slow client)"),
-        (false, false) => word.to_owned(),
+    }
+
+    fn row(&self, side: &Side, step: &StepReport) -> Row {
+        let mut row = Row::default();
+        row.push_optional(self.side_heading, side.name.clone());
+        if self.has_several_rates {
+            row.push("rate/s", step.rate.grouped());
+        }
+
+        for &percentile in &self.percentiles {
+            row.push(&format!("p{percentile}"), percentile_cell(step, percentile));
+            if percentile == self.deciding_percentile {
+                row.push_optional("95 % sure", confidence_cell(step, percentile));
+            }
+        }
+
+        let catch_up = CatchUp::new(step).map(|catch_up| catch_up.to_string());
+        row.push_optional("clocks", clocks_cell(step));
+        row.push_optional("catching up", catch_up);
+        row.push("verdict", verdict_cell(step, side.context));
+        row.push_optional("a month", cost_cell(step, side.context));
+        row
     }
 }
 
-/// A rate that isn't sustained has no steady state, and so no cost.
+/// A percentile, marked `~` if the run is too short for it, or a dash if it is unknown.
+fn percentile_cell(step: &StepReport, percentile: f64) -> String {
+    match percentile_seconds(step, percentile) {
+        Some(seconds) => marked_latency(step, percentile, seconds),
+        None => "-".to_owned(),
+    }
+}
+
+/// A percentile of the latency. A collapsed rate has none, because its slow messages never arrived.
+fn percentile_seconds(step: &StepReport, percentile: f64) -> Option<f64> {
+    if step.verdict.outcome == Outcome::Collapsed {
+        return None;
+    }
+    let summary = step.consumer.latency.as_ref()?;
+    match percentile {
+        50.0 => Some(summary.p50_us as f64 / 1e6),
+        99.0 => Some(summary.p99_us as f64 / 1e6),
+        _ => Figure::Percentile(percentile).value(step).ok(),
+    }
+}
+
+/// The confidence interval of a percentile; `None` if its upper end is unknown.
+fn confidence_cell(step: &StepReport, percentile: f64) -> Option<String> {
+    let bounds = step.bounds(percentile)?;
+    Some(range(bounds.low_us, bounds.high_us?))
+}
+
+/// How far the hosts' clocks may have shifted the latencies.
+fn clocks_cell(step: &StepReport) -> Option<String> {
+    let seconds = step.uncertainty_seconds()?;
+    Some(format!("± {}", latency(seconds)))
+}
+
+/// The outcome of a rate. A sustained rate shows its decision instead, if it has an objective or
+/// its verdict is tentative.
+fn verdict_cell(step: &StepReport, context: &RunContext) -> String {
+    let outcome = step.verdict.outcome;
+    let needs_decision = step.tentative || !context.limits(step).is_empty();
+    let word: &str = if outcome == Outcome::Sustained && needs_decision {
+        context.decision(step).into()
+    } else {
+        outcome.into()
+    };
+
+    if step.producer.interrupted {
+        format!("{word} (partial, {:.0} s)", step.producer.sending_seconds)
+    } else if step.verdict.harness_bound {
+        format!("{word} (slow client)")
+    } else {
+        word.to_owned()
+    }
+}
+
+/// The cost of a month. A rate that isn't sustained has no steady state, and so no cost.
 fn cost_cell(step: &StepReport, context: &RunContext) -> Option<String> {
     if step.verdict.outcome != Outcome::Sustained {
         return None;
     }
     if !step.has_store() {
-        let estimate = context
-            .kafka_estimate(step)
-            .map(|cost| cost.usd_per_month());
-        return estimate
-            .map(|usd| format!("{} {ESTIMATE}", dollars(usd)))
-            .or(context.broker_usd.map(dollars));
+        return match context.kafka_estimate(step) {
+            Some(estimate) => Some(estimate_cell(estimate.usd_per_month())),
+            None => context.broker_usd.map(dollars),
+        };
     }
-    let usd = marked_cost(step);
-    Some(if context.is_billed {
-        usd
-    } else {
-        format!("{usd} at {} prices", context.price_list())
-    })
+
+    let mut cell = marked_cost(step);
+    if !context.is_billed {
+        cell += &format!(" at {} prices", context.price_list());
+    }
+    Some(cell)
+}
+
+/// An estimate of Kafka's cost, in the form that [`Table::hide_estimates`] recognises.
+pub(super) fn estimate_cell(usd_per_month: f64) -> String {
+    format!("{} {ESTIMATE_SUFFIX}", dollars(usd_per_month))
 }

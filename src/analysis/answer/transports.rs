@@ -1,121 +1,170 @@
 //! The answer that compares a store with Kafka.
 
-use super::money::Costs;
-use super::side::measured;
-use super::{Answer, KeyFigure, NO_OBJECTIVE, Side, headline};
+use super::explain::Focus;
+use super::figures::BrokerCost;
+use super::findings::Findings;
+use super::money::{Broker, CostComparison};
+use super::wording::{headline, place_and_duration};
+use super::{Answer, KeyFigure, NO_OBJECTIVE, Side};
 use crate::analysis::Decision;
+use crate::model::units::Rate;
 
 impl Answer {
-    /// The answer of the store, and what Kafka adds to it. `None` if the sides have no rate in
-    /// common. `is_at_least` says that a search found only a lower bound of Kafka's capacity.
+    /// The answer of the store, extended with Kafka's results; `None` if the sides have no rate in
+    /// common. `is_lower_bound` says that a search found only a lower bound of Kafka's capacity.
     pub(in crate::analysis) fn from_transports(
         store: &Side,
         kafka: &Side,
-        is_at_least: bool,
+        is_lower_bound: bool,
     ) -> Option<Self> {
-        let ([met, failed], [met_by_kafka, failed_by_kafka]) = (store.met(), kafka.met());
-        let limit = met
-            .into_iter()
-            .chain(met_by_kafka)
-            .map(|step| step.rate)
-            .min();
-        let common = Vec::from_iter(
-            store
-                .steps
-                .iter()
-                .filter_map(|&step| Some((step, kafka.at(step.rate)?))),
-        );
-        let &(step, other) = common
-            .iter()
-            .rfind(|(step, _)| Some(step.rate) <= limit)
-            .or(common.first())?;
-        let (context, name) = (store.context, store.context.name(step));
-        let decision = Some(store.decision(store.deciding()?))
-            .filter(|decision| !context.objective.is_empty() || *decision == Decision::Undecided);
-        let mut answer = Self {
-            decision,
-            headline: headline(
-                decision,
-                &format!(
-                    "{}; {}",
-                    store.verdict()?,
-                    kafka_verdict(store, kafka, is_at_least)
-                ),
-            ),
-            figures: KeyFigure::by_side(&[(store, step), (kafka, other)], true),
-            measured: measured(&[(step, context), (other, kafka.context)]),
-            ..Self::for_rate(store, step, failed, "")
+        let rate = rate_to_compare(store, kafka)?;
+        let on_store = Focus {
+            side: store,
+            shown: store.step_at(rate)?,
+            failed: store.first_failed(),
         };
-        let found = &mut answer.findings;
-        kafka.find(found, other, failed_by_kafka);
+        let on_kafka = Focus {
+            side: kafka,
+            shown: kafka.step_at(rate)?,
+            failed: kafka.first_failed(),
+        };
+
+        let verdict = format!(
+            "{}; {}",
+            store.verdict()?,
+            kafka_verdict(store, kafka, is_lower_bound)
+        );
+        let mut answer = Self::for_rate(&on_store, &verdict);
+        // The decision is about the store's whole sweep, and not about the rate that is compared.
+        answer.decision = store_decision(store);
+        answer.headline = headline(answer.decision, &verdict);
+
+        let findings = &mut answer.findings;
+        on_kafka.explain(findings);
+        add_differences(findings, &on_store, kafka);
+        if store.highest_passed().is_none() {
+            findings
+                .hints
+                .add("`s3mq tune` tries other commit intervals");
+        }
+        if store.context.objective.is_empty() {
+            findings.hints.add(NO_OBJECTIVE);
+        }
+        let detail = format!("the figures are those of {} messages/s", rate.grouped());
+        findings.details.add(detail);
+
         // Kafka's estimate uses the bytes that Kafka's own run sent.
-        found.costs = Costs::new(step, context, ("Kafka", other, kafka.context));
-        if found.costs.as_ref().is_some_and(Costs::surely_costs_more) {
+        let broker = Broker {
+            name: "Kafka",
+            step: on_kafka.shown,
+            context: kafka.context,
+        };
+        findings.costs = CostComparison::new(on_store.shown, store.context, &broker);
+        if let Some(costs) = &findings.costs
+            && costs.surely_costs_more()
+        {
             answer.headline += " Kafka costs less.";
         }
-        if context.compresses != kafka.context.compresses {
-            let one = if context.compresses { name } else { "Kafka" };
-            found
-                .conditions
-                .add(format!("only {one}'s client compresses"));
-            found.details.add(
-                "to compress on both sides, give --data-compression and --kafka-config compression.type",
-            );
-        }
-        if let Some(kafka) = &kafka.context.kafka {
-            found.hints.add(format!(
-                "durability{}: {name} acknowledges what is stored and committed; Kafka has {}",
-                if kafka.is_durable { "" } else { " differs" },
-                kafka.durability
-            ));
-        }
-        found.hints.about(
-            &None,
-            met.is_none()
-                .then_some("`s3mq tune` tries other commit intervals"),
-        );
-        found
-            .hints
-            .about(&None, context.objective.is_empty().then_some(NO_OBJECTIVE));
-        found.details.add(format!(
-            "the figures are those of {} messages/s",
-            step.rate.grouped()
-        ));
+
+        answer.measured = place_and_duration(&[
+            (on_store.shown, store.context),
+            (on_kafka.shown, kafka.context),
+        ]);
+        answer.figures = KeyFigure::by_side(&[on_store, on_kafka], BrokerCost::OnKafkaSide);
         Some(answer)
     }
 }
 
-/// How far Kafka passes, as a clause that follows the store's verdict.
-fn kafka_verdict(store: &Side, kafka: &Side, is_at_least: bool) -> String {
-    let [met, failed] = kafka.met();
-    let is_open = is_at_least || failed.is_some_and(|step| kafka.context.is_held_back(step));
-    let is_judged = met
-        .or(failed)
-        .is_some_and(|step| !kafka.context.limits(step).is_empty());
-    let rates = |side: &Side| side.met().map(|step| step.map(|step| step.rate));
-    let is_undecided = met
-        .or(failed)
-        .is_some_and(|step| kafka.decision(step) == Decision::Undecided);
-    let so_far = if is_undecided { ", so far" } else { "" };
-    match met {
-        None if is_open => "this run doesn't show what Kafka does".to_owned(),
-        None if is_undecided => "Kafka is undecided".to_owned(),
-        None if is_judged => "Kafka misses the objective".to_owned(),
-        None => "Kafka sustains none of the rates".to_owned(),
-        Some(_) if rates(store) == rates(kafka) && failed.is_none() => {
-            format!("so does Kafka{so_far}")
-        }
-        Some(step) => format!(
-            "Kafka {} {}{}{so_far}",
-            if is_judged {
-                "meets the objective up to"
-            } else {
-                "sustains"
-            },
-            if is_open { "at least " } else { "" },
-            step.rate.grouped()
-        ),
+/// Chooses among the rates that both sides ran: the highest up to which both pass, or else the
+/// lowest. A side that passes no rate doesn't restrict the choice.
+fn rate_to_compare(store: &Side, kafka: &Side) -> Option<Rate> {
+    let mut common: Vec<_> = store.steps.iter().map(|step| step.rate).collect();
+    common.retain(|&rate| kafka.step_at(rate).is_some());
+
+    let passed = [store.highest_passed(), kafka.highest_passed()];
+    let Some(limit) = passed.into_iter().flatten().map(|step| step.rate).min() else {
+        return common.first().copied();
+    };
+    let highest_passed = common.iter().rfind(|&&rate| rate <= limit);
+    highest_passed.or(common.first()).copied()
+}
+
+/// The decision on the store. Without an objective, a clear result is neither good nor bad news.
+fn store_decision(store: &Side) -> Option<Decision> {
+    let decision = store.decision(store.deciding_step()?);
+    if store.context.objective.is_empty() && decision != Decision::Undecided {
+        return None;
     }
+    Some(decision)
+}
+
+/// Adds how the sides differ in compression and durability.
+fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Side) {
+    let store = on_store.side;
+    let store_name = store.context.name(on_store.shown);
+
+    if store.context.compresses != kafka.context.compresses {
+        let name = if store.context.compresses {
+            store_name
+        } else {
+            "Kafka"
+        };
+        findings
+            .conditions
+            .add(format!("only {name}'s client compresses"));
+        findings.details.add(
+            "to compress on both sides, \
+             give --data-compression and --kafka-config compression.type",
+        );
+    }
+
+    if let Some(cluster) = &kafka.context.kafka {
+        let differs = if cluster.is_durable { "" } else { " differs" };
+        findings.hints.add(format!(
+            "durability{differs}: {store_name} acknowledges what is stored and committed; \
+             Kafka has {}",
+            cluster.durability
+        ));
+    }
+}
+
+/// Says how far Kafka passes, as a clause that follows the store's verdict.
+fn kafka_verdict(store: &Side, kafka: &Side, is_lower_bound: bool) -> String {
+    let failed = kafka.first_failed();
+    let deciding = kafka.deciding_step();
+    let is_held_back = failed.is_some_and(|step| kafka.context.is_held_back(step));
+    let may_carry_more = is_lower_bound || is_held_back;
+    let has_objective = deciding.is_some_and(|step| !kafka.context.limits(step).is_empty());
+    let is_undecided = deciding.is_some_and(|step| kafka.decision(step) == Decision::Undecided);
+
+    let Some(passed) = kafka.highest_passed() else {
+        let clause = if may_carry_more {
+            "this run doesn't show what Kafka does"
+        } else if is_undecided {
+            "Kafka is undecided"
+        } else if has_objective {
+            "Kafka misses the objective"
+        } else {
+            "Kafka sustains none of the rates"
+        };
+        return clause.to_owned();
+    };
+
+    let so_far = if is_undecided { ", so far" } else { "" };
+    let neither_fails = failed.is_none() && store.first_failed().is_none();
+    let store_rate = store.highest_passed().map(|step| step.rate);
+    if neither_fails && store_rate == Some(passed.rate) {
+        return format!("so does Kafka{so_far}");
+    }
+
+    let passes = if has_objective {
+        "meets the objective up to"
+    } else {
+        "sustains"
+    };
+    let at_least = if may_carry_more { "at least " } else { "" };
+    let rate = passed.rate.grouped();
+    format!("Kafka {passes} {at_least}{rate}{so_far}")
 }
 
 #[cfg(test)]
@@ -125,13 +174,19 @@ mod tests {
     use crate::analysis::fixtures::{costing, nothing_measured, paused};
     use crate::model::result::{Outcome, StepReport, TransportKind};
 
-    fn compared(store: &[StepReport], kafka: &[StepReport], context: &RunContext) -> Answer {
-        let [store, kafka] = [store, kafka].map(|steps| Side {
+    fn named_side<'a>(steps: &'a [StepReport], context: &'a RunContext) -> Side<'a> {
+        Side {
             name: Some(context.label(&steps[0]).to_owned()),
             steps: steps.iter().collect(),
             context,
-        });
-        Answer::from_transports(&store, &kafka, false).unwrap()
+        }
+    }
+
+    fn compared(store: &[StepReport], kafka: &[StepReport], context: &RunContext) -> Answer {
+        let store = named_side(store, context);
+        let kafka = named_side(kafka, context);
+        let is_lower_bound = false;
+        Answer::from_transports(&store, &kafka, is_lower_bound).unwrap()
     }
 
     #[test]
@@ -150,17 +205,20 @@ mod tests {
             (
                 "lost=0",
                 [2, 1],
-                "meets lost = 0 at 2,000 messages/s, the highest rate tried; Kafka meets the objective up to 1,000.",
+                "meets lost = 0 at 2,000 messages/s, the highest rate tried; \
+                 Kafka meets the objective up to 1,000.",
             ),
             (
                 "lost=0",
                 [1, 2],
-                "meets lost = 0 at 1,000 messages/s, but not at 2,000; Kafka meets the objective up to 2,000.",
+                "meets lost = 0 at 1,000 messages/s, but not at 2,000; \
+                 Kafka meets the objective up to 2,000.",
             ),
             (
                 "lost=0",
                 [0, 2],
-                "doesn't sustain 1,000 messages/s; Kafka meets the objective up to 2,000.",
+                "doesn't sustain 1,000 messages/s; \
+                 Kafka meets the objective up to 2,000.",
             ),
             (
                 "lost=0",
@@ -170,7 +228,8 @@ mod tests {
             (
                 "lost=0",
                 [1, 0],
-                "meets lost = 0 at 1,000 messages/s, but not at 2,000; Kafka misses the objective.",
+                "meets lost = 0 at 1,000 messages/s, but not at 2,000; \
+                 Kafka misses the objective.",
             ),
         ] {
             let context = &RunContext {
@@ -416,7 +475,8 @@ mod tests {
         let text = compared(&steps[..1], &steps[1..], &RunContext::default()).to_string();
         for figure in [
             "store: catching up: 2.5× (the producers' rate, after a pause of 12 s)",
-            "Kafka: catching up: at least 40× (the producers' rate; a pause of 12 s is too short to reach full speed)",
+            "Kafka: catching up: at least 40× (the producers' rate; \
+             a pause of 12 s is too short to reach full speed)",
         ] {
             assert!(text.contains(figure), "{text}");
         }

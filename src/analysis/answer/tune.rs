@@ -1,51 +1,34 @@
-//! The answer of one rate that was run with several commit intervals.
+//! The answer of one rate that was run with several commit intervals. Each candidate is a sweep
+//! that has only this rate.
 
-use super::findings::List;
-use super::{Answer, NO_OBJECTIVE, Side, headline};
+use super::explain::{Focus, Relevance};
+use super::findings::Findings;
+use super::wording::headline;
+use super::{Answer, NO_OBJECTIVE, Side};
 use crate::analysis::doubt::intervals_overlap;
 use crate::analysis::notes::obstacles;
-use crate::analysis::{Change, Decision, Saving, Sweep, Traffic};
+use crate::analysis::{Change, Decision, Sweep, Traffic};
 use crate::model::config::CommitInterval;
 use crate::model::result::{Outcome, StepReport};
 
-/// The key for sorting runs by cost: dollars a month, then requests a second, which decide where
-/// requests are free.
-pub(crate) fn expense(step: &StepReport) -> (f64, f64) {
-    (
-        step.usd_with_polling(),
-        Traffic::measured(step).load().requests(),
-    )
+/// The key for sorting runs by cost. The fields are compared in their order, so the number of
+/// requests decides on a store whose requests are free.
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
+pub(crate) struct Expense {
+    usd_per_month: f64,
+    requests_per_second: f64,
 }
 
-fn p99_us(sweep: &Sweep) -> Option<u64> {
-    Some(sweep.first().consumer.latency.as_ref()?.p99_us)
+pub(crate) fn expense(step: &StepReport) -> Expense {
+    Expense {
+        usd_per_month: step.usd_with_polling(),
+        requests_per_second: Traffic::measured(step).load().requests(),
+    }
 }
 
-fn candidates(sweeps: &[Sweep]) -> impl Iterator<Item = &Sweep> {
-    sweeps
-        .iter()
-        .filter(|sweep| sweep.context.is_met(sweep.first()))
-}
-
-/// The cheapest commit interval that is sustained and meets the objective.
+/// The cheapest candidate that is sustained and meets the objective.
 pub(crate) fn cheapest(sweeps: &[Sweep]) -> Option<&Sweep> {
-    candidates(sweeps).reduce(|best, next| {
-        if expense(next.first()) < expense(best.first()) {
-            next
-        } else {
-            best
-        }
-    })
-}
-
-/// A commit interval that meets the objective, and is both faster and cheaper than `sweep`'s.
-fn dominating<'a>(sweeps: &'a [Sweep], sweep: &Sweep) -> Option<&'a Sweep> {
-    let mine = p99_us(sweep).filter(|_| sweep.first().has_steady_state())?;
-    candidates(sweeps).find(|other| {
-        p99_us(other).is_some_and(|us| us < mine)
-            && !intervals_overlap(other.first(), sweep.first(), 99.0)
-            && expense(other.first()) < expense(sweep.first())
-    })
+    passing(sweeps).reduce(|best, next| if is_cheaper(next, best) { next } else { best })
 }
 
 impl Answer {
@@ -55,109 +38,173 @@ impl Answer {
             Some(best) => Self::from_cheapest(sweeps, best),
             None => Self::from_failed_tuning(sweeps)?,
         };
+
+        let findings = &mut answer.findings;
         for (sweep, side) in sweeps.iter().zip(sides) {
-            let better = dominating(sweeps, sweep).map(|better| better.context.commits_name());
-            answer.findings.details.about(
-                &side.name,
-                better.map(|name| name + " is both faster and cheaper"),
+            if let Some(better) = faster_and_cheaper_than(sweep, sweeps) {
+                let detail = better.context.commits_name() + " is both faster and cheaper";
+                findings.details.add_about(side.name(), detail);
+            }
+            findings.add_doubts(
+                side.name(),
+                sweep.first(),
+                side.context,
+                Relevance::Background,
             );
-            answer
-                .findings
-                .add_doubt(&side.name, sweep.first(), side.context, false);
         }
         Some(answer)
     }
 
+    /// Recommends `best`, which is the cheapest candidate that passes.
     fn from_cheapest(sweeps: &[Sweep], best: &Sweep) -> Self {
-        let (step, context, side) = (best.first(), &best.context, best.side(None));
-        let name = |sweep: &Sweep| sweep.context.commits_name();
-        // Say "without group commit", since a bench with several producers may turn group commit on
-        // by default.
-        let is_plain = !context.has_group_commit()
-            && sweeps.iter().any(|other| other.context.has_group_commit());
-        let plain = if is_plain {
-            " without group commit"
-        } else {
-            ""
-        };
-        let choice = match context.commit_interval() {
-            CommitInterval::Ms(_) => format!("commit every {}{plain}", name(best)),
-            CommitInterval::Auto => "use --commit-interval auto".to_owned(),
-        };
+        let side = best.side(None);
         let verdict = format!(
-            "{choice}, the cheapest interval at which {}",
-            side.claim(step)
+            "{}, the cheapest interval at which {}",
+            recommendation(sweeps, best),
+            side.verdict_at(best.first())
         );
-        let mut answer = Self::for_rate(&side, step, None, &verdict);
-        let found = &mut answer.findings;
-        // Other intervals and group commit were measured, so drop the calculated advice about them.
-        found.delays = List::default();
-        found.delays.about(&None, obstacles(step));
-        let is_tried = |saving: &Saving| {
-            matches!(
-                saving.change,
-                Change::LongerInterval { .. } | Change::GroupCommit
-            )
+        let focus = Focus {
+            side: &side,
+            shown: best.first(),
+            failed: None,
         };
-        found.saving = context
-            .savings(step)
-            .into_iter()
-            .find(|saving| !is_tried(saving));
-        let mut longer =
-            candidates(sweeps).filter(|sweep| sweep.context.interval_ms > context.interval_ms);
-        if let Some(short) = longer.find(|sweep| !sweep.first().has_steady_state()) {
+        let mut answer = Self::for_rate(&focus, &verdict);
+        drop_advice_on_commits(&mut answer.findings, best);
+
+        if let Some(rival) = longer_interval_with_rough_cost(sweeps, best) {
             answer.decision = Some(Decision::Undecided);
             answer.headline = headline(answer.decision, &verdict);
-            found.reasons.add(
-                name(short)
-                    + " may be cheaper, but its run was too short for a steady cost; raise --duration",
-            );
+            answer.findings.reasons.add(format!(
+                "{} may be cheaper, but its run was too short for a steady cost; raise --duration",
+                rival.context.commits_name()
+            ));
         }
-        let percentile = context.percentiles(step).pop().unwrap_or(99.0);
-        for other in sweeps.iter().filter(|other| other.name != best.name) {
-            if intervals_overlap(step, other.first(), percentile) {
-                let both = format!("in p{percentile}, {} and {}", name(best), name(other));
-                found
-                    .details
-                    .add(both + " may differ only by noise: their confidence intervals overlap");
+        add_close_rivals(&mut answer.findings, sweeps, best);
+
+        if best.context.objective.is_empty() {
+            if answer.decision == Some(Decision::Met) {
+                answer.decision = None;
             }
-            if expense(other.first()) < expense(step)
-                && context.decision(other.first()) == Decision::Undecided
-            {
-                found
-                    .reasons
-                    .add(name(other) + " is cheaper, and may meet the objective in a longer run");
-            }
-        }
-        if context.objective.is_empty() {
-            answer.decision = answer
-                .decision
-                .filter(|&decision| decision != Decision::Met);
-            found.hints.add(NO_OBJECTIVE);
+            answer.findings.hints.add(NO_OBJECTIVE);
         }
         answer
     }
 
+    /// The answer if no candidate passes. It shows the fastest candidate that is sustained, or else
+    /// the last one.
     fn from_failed_tuning(sweeps: &[Sweep]) -> Option<Self> {
-        let sustained = sweeps
+        let fastest = sweeps
             .iter()
-            .filter(|sweep| sweep.first().verdict.outcome == Outcome::Sustained);
-        let shown = sustained
-            .min_by_key(|sweep| p99_us(sweep).unwrap_or(u64::MAX))
-            .or(sweeps.last())?;
-        let (step, side, interval) = (
-            shown.first(),
-            shown.side(None),
-            shown.context.commits_name(),
-        );
+            .filter(|sweep| sweep.first().verdict.outcome == Outcome::Sustained)
+            .min_by_key(|sweep| p99_us(sweep).unwrap_or(u64::MAX));
+        let sweep = fastest.or(sweeps.last())?;
+
+        let step = sweep.first();
+        let side = sweep.side(None);
+        let interval = sweep.context.commits_name();
         let verdict = format!(
             "no commit interval will do: with {interval}, {}",
-            side.claim(step)
+            side.verdict_at(step)
         );
-        let mut answer = Self::for_rate(&side, step, Some(step), &verdict);
-        answer.findings.details.add(format!(
-            "the figures are those of a commit interval of {interval}"
-        ));
+
+        let focus = Focus {
+            side: &side,
+            shown: step,
+            failed: Some(step),
+        };
+        let mut answer = Self::for_rate(&focus, &verdict);
+        let detail = format!("the figures are those of a commit interval of {interval}");
+        answer.findings.details.add(detail);
         Some(answer)
     }
+}
+
+/// Tells the user what to set, as a clause: `commit every 500 ms`.
+fn recommendation(sweeps: &[Sweep], best: &Sweep) -> String {
+    if best.context.commit_interval() == CommitInterval::Auto {
+        return "use --commit-interval auto".to_owned();
+    }
+
+    let mut clause = format!("commit every {}", best.context.commits_name());
+    // The clause says that group commit is off, because a bench with several producers may turn it
+    // on by default.
+    let has_tried_group_commit = sweeps.iter().any(|sweep| sweep.context.has_group_commit());
+    if has_tried_group_commit && !best.context.has_group_commit() {
+        clause += " without group commit";
+    }
+    clause
+}
+
+/// Drops the calculated advice on the commit interval and group commit, since `tune` measures both.
+fn drop_advice_on_commits(findings: &mut Findings, best: &Sweep) {
+    findings.delays.clear();
+    for obstacle in obstacles(best.first()) {
+        findings.delays.add(obstacle);
+    }
+
+    let savings = best.context.savings(best.first());
+    findings.saving = savings.into_iter().find(|saving| !is_tuned(saving.change));
+}
+
+/// Whether `tune` tries this change itself.
+fn is_tuned(change: Change) -> bool {
+    matches!(change, Change::LongerInterval { .. } | Change::GroupCommit)
+}
+
+/// Adds the candidates that a longer run might rank differently against `best`.
+fn add_close_rivals(findings: &mut Findings, sweeps: &[Sweep], best: &Sweep) {
+    let best_name = best.context.commits_name();
+    let percentile = best.context.percentiles(best.first()).pop().unwrap_or(99.0);
+
+    for rival in sweeps.iter().filter(|sweep| sweep.name != best.name) {
+        let rival_name = rival.context.commits_name();
+        if intervals_overlap(best.first(), rival.first(), percentile) {
+            findings.details.add(format!(
+                "in p{percentile}, {best_name} and {rival_name} may differ only by noise: \
+                 their confidence intervals overlap"
+            ));
+        }
+        if is_cheaper(rival, best) && best.context.decision(rival.first()) == Decision::Undecided {
+            findings.reasons.add(format!(
+                "{rival_name} is cheaper, and may meet the objective in a longer run"
+            ));
+        }
+    }
+}
+
+/// A candidate that passes with a longer interval than `best`, but never reached a steady state.
+/// Its cost includes the run's start and end, so it may really be the cheaper one.
+fn longer_interval_with_rough_cost<'a>(sweeps: &'a [Sweep], best: &Sweep) -> Option<&'a Sweep> {
+    passing(sweeps).find(|sweep| {
+        sweep.context.interval_ms > best.context.interval_ms && !sweep.first().has_steady_state()
+    })
+}
+
+/// A candidate that passes, and is both clearly faster and cheaper than `sweep`.
+fn faster_and_cheaper_than<'a>(sweep: &Sweep, sweeps: &'a [Sweep]) -> Option<&'a Sweep> {
+    if !sweep.first().has_steady_state() {
+        return None;
+    }
+    let p99_to_beat = p99_us(sweep)?;
+    passing(sweeps).find(|other| {
+        p99_us(other).is_some_and(|p99| p99 < p99_to_beat)
+            && !intervals_overlap(other.first(), sweep.first(), 99.0)
+            && is_cheaper(other, sweep)
+    })
+}
+
+/// The candidates that are sustained and meet the objective.
+fn passing(sweeps: &[Sweep]) -> impl Iterator<Item = &Sweep> {
+    sweeps
+        .iter()
+        .filter(|sweep| sweep.context.is_met(sweep.first()))
+}
+
+fn is_cheaper(sweep: &Sweep, other: &Sweep) -> bool {
+    expense(sweep.first()) < expense(other.first())
+}
+
+fn p99_us(sweep: &Sweep) -> Option<u64> {
+    let latency = sweep.first().consumer.latency.as_ref()?;
+    Some(latency.p99_us)
 }

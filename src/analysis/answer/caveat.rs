@@ -1,0 +1,121 @@
+//! The reasons why the figures of an answer can't be taken as they stand.
+
+use std::fmt::{self, Display};
+
+use strum::EnumDiscriminants;
+
+use super::finding_list::{Entry, FindingList};
+use crate::analysis::doubt::Doubt;
+use crate::analysis::figure::dollars_between;
+use crate::analysis::search::AtLeast;
+
+/// A reason to distrust the figures. The order of the variants is their rank: the most serious
+/// comes first.
+#[derive(Clone, Debug, PartialEq, EnumDiscriminants)]
+#[strum_discriminants(name(Rank), derive(PartialOrd, Ord), vis(pub(super)))]
+pub(super) enum Caveat {
+    /// Messages were lost, duplicated or reordered, as the clause says.
+    Loss(String),
+    /// Other programs overloaded this machine.
+    BusyMachine {
+        cpu_percent: f64,
+        /// Whether the store or the broker may be one of those programs.
+        may_include_server: bool,
+    },
+    /// s3mq or its machine may be the limit. The clause gives the evidence, if there is any.
+    Machine(Option<String>),
+    /// Kafka's client or a quota held messages back.
+    Kafka {
+        limits: String,
+        /// Whether the rate fails, and might pass without these limits.
+        may_explain_failure: bool,
+    },
+    /// A search found only a lower bound of the capacity.
+    AtLeast(AtLeast),
+    /// The run was too short.
+    Doubt(Doubt),
+    /// The bills of the run's thirds differ. These are the lowest and the highest.
+    UnevenCost([f64; 2]),
+    /// No long run has confirmed the capacity.
+    Unconfirmed,
+}
+
+impl Caveat {
+    /// The caveat without its explanation.
+    fn summary(&self) -> &str {
+        match self {
+            Self::Loss(what) => what,
+            Self::BusyMachine { .. } => "other programs overloaded this machine",
+            Self::Machine(_) => "this machine may be the limit",
+            Self::Kafka {
+                may_explain_failure: true,
+                ..
+            } => "the cluster may not be the limit",
+            Self::Kafka { .. } => "not all of the latency is the cluster's",
+            Self::AtLeast(_) => "the capacity may be higher",
+            Self::Doubt(_) => "the run is too short",
+            Self::UnevenCost(_) => "the cost is rough (~), since the run was uneven",
+            Self::Unconfirmed => "the capacity is unconfirmed",
+        }
+    }
+
+    /// Whether the short answer names every side that has this kind of caveat.
+    fn is_shown_for_every_side(&self) -> bool {
+        matches!(self, Self::Machine(_) | Self::AtLeast(_))
+    }
+}
+
+impl Display for Caveat {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.summary())?;
+        match self {
+            Self::Loss(_) | Self::Machine(None) => Ok(()),
+            Self::BusyMachine {
+                cpu_percent,
+                may_include_server,
+            } => {
+                if *may_include_server {
+                    f.write_str(" (with any local server)")?;
+                }
+                write!(f, ", taking {cpu_percent:.0} % of its CPU; repeat the run")
+            }
+            Self::Machine(Some(evidence)) => write!(f, ": {evidence}"),
+            Self::Kafka { limits, .. } => write!(f, ": {limits}"),
+            Self::AtLeast(reason) => write!(f, ": {reason}"),
+            Self::Doubt(doubt) => write!(f, " {doubt}"),
+            Self::UnevenCost(bills) => write!(f, ": its thirds cost {}", dollars_between(*bills)),
+            Self::Unconfirmed => f.write_str(": only short runs have tested it"),
+        }
+    }
+}
+
+impl FindingList<Caveat> {
+    /// The caveats for the short answer. It names each kind of caveat. If there are at most two
+    /// caveats, it also explains the more serious one.
+    pub(super) fn brief_sentences(&self) -> Vec<String> {
+        let entries = self.main_entries();
+        let mut brief = FindingList::<String>::default();
+        for (index, entry) in entries.iter().enumerate() {
+            let is_explained = index == 0 && entries.len() <= 2;
+            let clause = if is_explained {
+                entry.finding.to_string()
+            } else {
+                entry.finding.summary().to_owned()
+            };
+            brief.merge(&entry.subjects, clause);
+        }
+        brief.sentences()
+    }
+
+    /// The caveats that the short answer names, the most serious first. Of most kinds it names only
+    /// the first caveat, because that one concerns the verdict's rate.
+    fn main_entries(&self) -> Vec<&Entry<Caveat>> {
+        let mut entries: Vec<_> = self.entries().iter().collect();
+        entries.sort_by_key(|entry| Rank::from(&entry.finding));
+        entries.dedup_by(|later, earlier| {
+            let is_same_kind = Rank::from(&later.finding) == Rank::from(&earlier.finding);
+            is_same_kind && !later.finding.is_shown_for_every_side()
+        });
+        entries
+    }
+}

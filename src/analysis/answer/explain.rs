@@ -1,0 +1,314 @@
+//! Collects the findings about one side: what limits its figures, why a rate fails, and where the
+//! latency comes from.
+
+use super::Side;
+use super::caveat::Caveat;
+use super::findings::Findings;
+use crate::analysis::blame::{Blame, blame};
+use crate::analysis::doubt::{has_rough_cost, uneven_bills};
+use crate::analysis::figure::latency;
+use crate::analysis::notes::obstacles;
+use crate::analysis::{Decision, RunContext, machine_limits, unmet};
+use crate::model::result::{Outcome, StepReport};
+use crate::model::store::StoreKind;
+use crate::model::units::grouped;
+
+/// A store may be far away if a round trip to it takes longer than this while it is idle. S3 takes
+/// about 30 ms within its region.
+const DISTANT_ROUND_TRIP_SECONDS: f64 = 0.07;
+
+/// The one or two rates of a side that an answer is about.
+pub(super) struct Focus<'a> {
+    pub(super) side: &'a Side<'a>,
+    /// The rate whose figures the answer shows.
+    pub(super) shown: &'a StepReport,
+    /// The rate whose failure the answer explains. It may be the same as `shown`.
+    pub(super) failed: Option<&'a StepReport>,
+}
+
+/// Whether the verdict of an answer rests on a rate.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Relevance {
+    Deciding,
+    Background,
+}
+
+impl Focus<'_> {
+    /// Adds all findings about these rates, except those of [`Self::explain_latency`].
+    pub(super) fn explain(&self, findings: &mut Findings) {
+        self.add_doubts(findings);
+
+        if let Some(failed) = self.failed {
+            if failed.rate != self.shown.rate {
+                self.add_limits(findings, failed);
+            }
+            self.explain_failure(findings, failed);
+        }
+        self.add_limits(findings, self.shown);
+
+        self.add_conditions(findings);
+        findings.explain_cost(self.side.name(), self.shown, self.side.context);
+    }
+
+    /// The subject of a finding about `step`. It names the rate, unless that is the shown rate.
+    fn subject(&self, step: &StepReport) -> Option<String> {
+        if step.rate == self.shown.rate {
+            return self.side.name.clone();
+        }
+        let rate = step.rate.grouped();
+        match self.side.name() {
+            Some(name) => Some(format!("{name} at {rate}/s")),
+            None => Some(format!("At {rate}/s")),
+        }
+    }
+
+    fn relevance(&self, step: &StepReport) -> Relevance {
+        let is_failed_rate = self.failed.is_some_and(|failed| failed.rate == step.rate);
+        if step.rate == self.shown.rate || is_failed_rate {
+            Relevance::Deciding
+        } else {
+            Relevance::Background
+        }
+    }
+
+    /// Adds the doubts about every rate of the side.
+    fn add_doubts(&self, findings: &mut Findings) {
+        let context = self.side.context;
+
+        // Undecided rates come first, and then the shown rate. The short answer has only the first
+        // doubt, and an undecided objective matters more than a percentile that is only rough.
+        let mut steps = self.side.steps.clone();
+        steps.sort_by_key(|step| {
+            let is_decided = context.decision(step) != Decision::Undecided;
+            let is_other_rate = step.rate != self.shown.rate;
+            (is_decided, is_other_rate)
+        });
+
+        for step in steps {
+            let subject = self.subject(step);
+            findings.add_doubts(subject.as_deref(), step, context, self.relevance(step));
+        }
+    }
+
+    /// Adds what may have limited or delayed a rate.
+    fn add_limits(&self, findings: &mut Findings, step: &StepReport) {
+        let context = self.side.context;
+        let subject = self.subject(step);
+
+        let caveats = [
+            busy_machine_caveat(step, context),
+            slow_client_caveat(step),
+            kafka_caveat(step, context),
+        ];
+        for caveat in caveats.into_iter().flatten() {
+            findings.caveats.add_about(subject.as_deref(), caveat);
+        }
+        for obstacle in obstacles(step) {
+            findings.delays.add_about(subject.as_deref(), obstacle);
+        }
+    }
+
+    /// Adds why a rate fails, and whether a higher rate passes nevertheless.
+    fn explain_failure(&self, findings: &mut Findings, failed: &StepReport) {
+        let context = self.side.context;
+
+        // If the shown rate is sustained but misses a limit, the verdict already names that limit.
+        let is_explained_by_verdict =
+            failed.rate == self.shown.rate && failed.verdict.outcome == Outcome::Sustained;
+        if !is_explained_by_verdict {
+            let subject = self.subject(failed);
+            let reason = failure_reason(failed, context);
+            findings.reasons.add_about(subject.as_deref(), reason);
+        }
+
+        let higher_pass = self
+            .side
+            .steps
+            .iter()
+            .find(|step| step.rate > failed.rate && context.is_met(step));
+        if let Some(step) = higher_pass {
+            let hint = format!("a higher rate, {}/s, passes", step.rate.grouped());
+            findings.hints.add_about(self.side.name(), hint);
+        }
+    }
+
+    /// Adds the ways in which the run differs from production.
+    fn add_conditions(&self, findings: &mut Findings) {
+        let mut conditions = store_conditions(self.side.context);
+        if ended_within_first_interval(self.shown, self.side.context) {
+            conditions.push("a run shorter than its commit interval understates latency");
+        }
+        for condition in conditions {
+            findings.conditions.add_about(self.side.name(), condition);
+        }
+    }
+
+    /// Adds where the latency of the shown rate comes from. A cause is left to the report if the
+    /// objective is met, or if the delay may be due to an overloaded machine.
+    pub(super) fn explain_latency(&self, findings: &mut Findings) {
+        let step = self.shown;
+        let context = self.side.context;
+        let subject = self.side.name();
+        let meets_objective = context.is_met(step) && !context.limits(step).is_empty();
+
+        if let Some(note) = distant_store_note(step) {
+            if meets_objective {
+                findings.details.add_about(subject, note);
+            } else {
+                findings.delays.add_about(subject, note);
+            }
+        }
+
+        // Once the objective is met, the only advice is to save money.
+        let may_shorten = !meets_objective
+            && can_afford_shorter_interval(step, context)
+            && self
+                .failed
+                .is_none_or(|failed| can_afford_shorter_interval(failed, context));
+        let interval_us = context.interval_ms.unwrap_or(0) as f64 * 1e3;
+        let is_overloaded = step
+            .machine_load
+            .is_some_and(|load| load.is_overloaded_by_others());
+        for cause in blame(step, interval_us, may_shorten) {
+            // The commit interval takes its time on any machine.
+            let may_be_overload = is_overloaded && !matches!(cause, Blame::Interval(_));
+            if meets_objective || may_be_overload {
+                findings.details.add_about(subject, cause.to_string());
+            } else {
+                findings.delays.add_about(subject, cause.to_string());
+            }
+        }
+    }
+}
+
+impl Findings {
+    /// Adds the doubts that come from a short or uneven run. They are left to the report if a
+    /// better run wouldn't change the answer.
+    pub(super) fn add_doubts(
+        &mut self,
+        subject: Option<&str>,
+        step: &StepReport,
+        context: &RunContext,
+        relevance: Relevance,
+    ) {
+        let is_undecided = context.decision(step) == Decision::Undecided;
+        let is_relied_on = step.tentative || context.is_met(step) || has_rough_cost(step);
+        let may_change_answer = is_undecided || (relevance == Relevance::Deciding && is_relied_on);
+
+        let too_short = context.doubt(step).map(Caveat::Doubt);
+        let too_uneven = uneven_bills(step).map(Caveat::UnevenCost);
+        for doubt in [too_short, too_uneven].into_iter().flatten() {
+            if may_change_answer {
+                self.caveats.add_about(subject, doubt);
+            } else {
+                self.details.add_about(subject, doubt.to_string());
+            }
+        }
+    }
+}
+
+/// The reasons why the figures don't describe a real, healthy store.
+pub(super) fn store_conditions(context: &RunContext) -> Vec<&'static str> {
+    let mut conditions = Vec::new();
+    if context.store.is_modelled {
+        conditions.push("this is a simulation with modelled times");
+    } else if context.store.kind == StoreKind::Embedded {
+        conditions.push("this is a test server, not S3 or MinIO");
+    }
+    if context.store.has_faults {
+        conditions.push("faults were injected");
+    }
+    conditions
+}
+
+/// Whether a run on a store was shorter than its commit interval. A producer commits when it ends,
+/// so no message of such a run waits for a whole interval.
+fn ended_within_first_interval(step: &StepReport, context: &RunContext) -> bool {
+    let Some(interval_ms) = context.interval_ms else {
+        return false;
+    };
+    let is_shorter = step.producer.sending_seconds < interval_ms as f64 / 1e3;
+    is_shorter && step.has_store() && step.producer.files > 0
+}
+
+/// Whether a rate leaves room for a shorter commit interval. A shorter interval costs more, and
+/// adds to the load of a store that may be behind already.
+fn can_afford_shorter_interval(step: &StepReport, context: &RunContext) -> bool {
+    step.verdict.outcome == Outcome::Sustained && !context.is_too_expensive(step)
+}
+
+/// A note if the idle store answered so slowly that it may be in another region.
+fn distant_store_note(step: &StepReport) -> Option<String> {
+    // `round_trips_us` is the sum of four round trips.
+    let seconds = step.round_trips_us? as f64 / 4e6;
+    if seconds <= DISTANT_ROUND_TRIP_SECONDS {
+        return None;
+    }
+    Some(format!(
+        "a round trip to the idle store takes {}; \
+         if the store is far away, run the bench in its region",
+        latency(seconds)
+    ))
+}
+
+/// A caveat if other programs overloaded this machine. A rate that is too expensive gets none,
+/// because a busy machine can't be the reason for a high bill.
+fn busy_machine_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
+    let load = step.machine_load?;
+    if !load.is_overloaded_by_others() || context.is_too_expensive(step) {
+        return None;
+    }
+    Some(Caveat::BusyMachine {
+        cpu_percent: 100.0 * load.others_share,
+        may_include_server: !step.has_store() || context.store.is_on_loopback,
+    })
+}
+
+/// A caveat if s3mq or its machine may have limited a rate.
+fn slow_client_caveat(step: &StepReport) -> Option<Caveat> {
+    if !step.verdict.harness_bound {
+        return None;
+    }
+
+    let mut signs = machine_limits(
+        &step.producers,
+        &step.consumers,
+        step.bench_pause_seconds,
+        step.verdict.outcome,
+    );
+    let strongest_sign = signs.pop();
+    let evidence = strongest_sign.or(step.client_limit.map(|limit| limit.to_string()));
+
+    // A slow Kafka client also sets `harness_bound`, but gets a caveat of its own.
+    if evidence.is_none() && step.kafka_limits.held_back_ms != 0 {
+        return None;
+    }
+    Some(Caveat::Machine(evidence))
+}
+
+/// A caveat if Kafka's client or a quota held messages back.
+fn kafka_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
+    Some(Caveat::Kafka {
+        limits: step.kafka_limits.in_words()?,
+        may_explain_failure: context.is_kafka_limited(step),
+    })
+}
+
+/// Why a rate fails, as a clause.
+fn failure_reason(step: &StepReport, context: &RunContext) -> String {
+    let outcome = step.verdict.outcome;
+    if outcome == Outcome::Sustained {
+        return unmet(&context.objective, step).unwrap_or_default();
+    }
+
+    let has_known_cause = step.bandwidth_limit.is_some() || !step.lost_leases.is_empty();
+    if outcome == Outcome::Collapsed && !has_known_cause {
+        let missing = grouped(step.to_receive().saturating_sub(step.consumer.received));
+        return format!("{missing} messages did not arrive within --drain-timeout-seconds");
+    }
+
+    match step.verdict.reasons.first() {
+        Some(reason) => reason.clone(),
+        None => "no reason is known".to_owned(),
+    }
+}

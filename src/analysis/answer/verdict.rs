@@ -1,0 +1,83 @@
+//! Puts the outcome of a side or a rate into words. Each text is a clause for a headline.
+
+use super::Side;
+use crate::analysis::{Decision, RunContext};
+use crate::model::result::{Outcome, StepReport};
+
+impl Side<'_> {
+    /// Says how far this side passes: `MinIO sustains 1,000 messages/s, but not 2,000`. Returns
+    /// `None` if the side has no rates.
+    pub(super) fn verdict(&self) -> Option<String> {
+        let Some(passed) = self.highest_passed() else {
+            return Some(self.verdict_at(self.first_failed()?));
+        };
+        let verdict = self.verdict_at(passed);
+
+        let Some(failed) = self.first_failed() else {
+            if self.steps.len() == 1 {
+                return Some(verdict);
+            }
+            return Some(format!("{verdict}, the highest rate tried"));
+        };
+
+        let failed_rate = failed.rate.grouped();
+        if self.decision(failed) == Decision::Undecided {
+            Some(format!("{verdict}, while {failed_rate} is undecided"))
+        } else if self.context.limits(passed).is_empty() {
+            Some(format!("{verdict}, but not {failed_rate}"))
+        } else {
+            Some(format!("{verdict}, but not at {failed_rate}"))
+        }
+    }
+
+    /// Says how one rate did: `MinIO sustains 1,000 messages/s`. The clause never contradicts the
+    /// verdict in the rate's result.
+    pub(super) fn verdict_at(&self, step: &StepReport) -> String {
+        let name = self.context.name(step);
+        if self.is_inconclusive(step) {
+            let rate = step.rate.grouped();
+            return format!("this run doesn't show whether {name} sustains {rate} messages/s");
+        }
+
+        let outcome = failure_phrase(step, self.context)
+            .unwrap_or_else(|| success_phrase(step, self.context));
+        if self.decision(step) == Decision::Undecided {
+            format!("{name} so far {outcome}")
+        } else {
+            format!("{name} {outcome}")
+        }
+    }
+}
+
+/// The words for a rate that passes: `meets p99 < 1 s at 500 messages/s`.
+pub(super) fn success_phrase(step: &StepReport, context: &RunContext) -> String {
+    let rate = step.rate.grouped();
+    match context.objective_name(step) {
+        Some(objective) => format!("meets {objective} at {rate} messages/s"),
+        None => format!("sustains {rate} messages/s"),
+    }
+}
+
+/// The words for a rate that fails, which name the first limit that it misses; `None` if it passes.
+fn failure_phrase(step: &StepReport, context: &RunContext) -> Option<String> {
+    let rate = step.rate.grouped();
+    if step.verdict.outcome != Outcome::Sustained {
+        return Some(format!("doesn't sustain {rate} messages/s"));
+    }
+
+    for limit in &context.objective {
+        let Some(reason) = limit.failure(step) else {
+            continue;
+        };
+        let is_cost_limit = limit.max_usd().is_some();
+        let phrase = if limit.lacks_messages(step) {
+            format!("has had too few messages for {limit:#} at {rate} messages/s")
+        } else if step.verdict.harness_bound && !is_cost_limit {
+            format!("misses {limit:#} at {rate} messages/s with a slow client ({reason})")
+        } else {
+            format!("misses {limit:#} at {rate} messages/s ({reason})")
+        };
+        return Some(phrase);
+    }
+    None
+}

@@ -1,0 +1,65 @@
+//! Builds the sentences that every kind of answer has.
+
+use crate::analysis::{Decision, RunContext};
+use crate::model::result::StepReport;
+use crate::model::units::grouped;
+
+/// Turns the clause `verdict` into the first sentence of an answer.
+pub(super) fn headline(decision: Option<Decision>, verdict: &str) -> String {
+    match decision {
+        Some(Decision::Undecided) => format!("Undecided: {verdict}."),
+        _ => sentence(verdict),
+    }
+}
+
+/// Turns a clause into a sentence. A name at its start keeps its case.
+pub(super) fn sentence(clause: &str) -> String {
+    let mut chars = clause.chars();
+    match chars.next() {
+        Some(first) if !starts_with_name(clause) => {
+            format!("{}{}.", first.to_uppercase(), chars.as_str())
+        }
+        _ => format!("{clause}."),
+    }
+}
+
+/// Whether a clause starts with a name such as `p99` or `s3mq`, or with a limit such as `lost = 0`.
+fn starts_with_name(clause: &str) -> bool {
+    let mut words = clause.split(' ');
+    let first = words.next().unwrap_or_default();
+    let second = words.next().unwrap_or_default();
+    first.contains(|c: char| c.is_ascii_digit()) || second.starts_with(['<', '>', '='])
+}
+
+/// Says where these rates ran, and for how long: `Measured on MinIO, in a run of 30 s.`
+pub(super) fn place_and_duration(runs: &[(&StepReport, &RunContext)]) -> String {
+    let mut places = Vec::new();
+    for (step, context) in runs {
+        let place = context.place(step);
+        if !places.contains(&place) {
+            places.push(place);
+        }
+    }
+    let places = places.join(" and on ");
+
+    let seconds = runs.iter().map(|(step, _)| step.producer.sending_seconds);
+    let shortest = rounded_seconds(seconds.clone().reduce(f64::min).unwrap_or(0.0));
+    let longest = rounded_seconds(seconds.reduce(f64::max).unwrap_or(0.0));
+    let duration = if shortest == longest {
+        longest
+    } else {
+        format!("{shortest} to {longest}")
+    };
+
+    let runs = if runs.len() == 1 { "a run" } else { "runs" };
+    format!("Measured on {places}, in {runs} of {duration} s.")
+}
+
+/// Formats a duration in whole seconds, or in tenths if it is below a second.
+fn rounded_seconds(seconds: f64) -> String {
+    if seconds < 0.95 {
+        format!("{seconds:.1}")
+    } else {
+        grouped(seconds.round() as u64)
+    }
+}

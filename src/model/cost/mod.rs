@@ -1,0 +1,83 @@
+//! Price tables, the load that they price, and the resulting cost.
+
+mod kafka_prices;
+mod load;
+mod price_file;
+mod prices;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::model::events::{ProducerSummary, Requests};
+
+pub(crate) use kafka_prices::{KafkaPrices, KafkaRules};
+pub use load::Load;
+pub(crate) use price_file::PriceFile;
+pub use prices::Prices;
+pub(crate) use prices::{GIGABYTE, PRICED_REGION};
+
+/// Costs in US dollars.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Cost {
+    /// Requests of all producers and consumers, for an hour.
+    pub requests_usd_per_hour: f64,
+    /// Requests of all producers and consumers, for a month of 730 hours.
+    pub requests_usd_per_month: f64,
+    /// The consumers' part of `requests_usd_per_month`.
+    pub consumer_usd_per_month: f64,
+    /// Requests of all producers and consumers, for a million messages; `None` if none were sent.
+    pub requests_usd_per_million_messages: Option<f64>,
+    /// Requests of retention for a month, which the other figures don't include; `None` if no round
+    /// of retention ran.
+    pub retention_usd_per_month: Option<f64>,
+    /// A month's storage of the messages that are sent in a month or, with retention, of the
+    /// messages that the store holds at a time.
+    pub storage_usd_per_month: f64,
+    /// Requests of one consumer for a month in which nothing is sent; calculated, not measured.
+    pub idle_usd_per_month: f64,
+    /// The store's machines for a month, if they are the user's own.
+    #[serde(default)]
+    pub machines_usd_per_month: f64,
+}
+
+impl Cost {
+    /// The total for a month: requests, retention, storage and machines.
+    pub fn usd_per_month(&self) -> f64 {
+        let retention = self.retention_usd_per_month.unwrap_or(0.0);
+        self.requests_usd_per_month
+            + retention
+            + self.storage_usd_per_month
+            + self.machines_usd_per_month
+    }
+}
+
+/// What is sent to a store within some time, measured or planned.
+#[derive(Clone, Copy, Debug)]
+pub struct Usage<'a> {
+    /// Requests of the producers.
+    pub producer: &'a Requests,
+    /// Requests of the producers' checkpoints.
+    pub checkpoints: &'a Requests,
+    /// Requests of the consumers.
+    pub consumer: &'a Requests,
+    /// Messages committed.
+    pub messages: u64,
+    /// Bytes of the data files.
+    pub file_bytes: u64,
+    /// The time that this usage covers, in seconds.
+    pub seconds: f64,
+}
+
+impl<'a> Usage<'a> {
+    /// The usage of a rate that was run.
+    pub fn of(producer: &'a ProducerSummary, consumer: &'a Requests) -> Self {
+        Self {
+            producer: &producer.running_requests,
+            checkpoints: &producer.checkpoint_requests,
+            consumer,
+            messages: producer.committed,
+            file_bytes: producer.file_bytes,
+            seconds: producer.sending_seconds,
+        }
+    }
+}

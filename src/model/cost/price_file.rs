@@ -1,0 +1,113 @@
+//! Reads the file of `--prices`, which may have prices for a store, for KMS and for Kafka.
+
+use serde::Deserialize;
+use serde::de::IntoDeserializer;
+use toml::de::{DeTable, DeValue};
+
+use super::kafka_prices::{KafkaPrices, KafkaRules};
+use super::prices::{EXPRESS, Prices, STANDARD, check_amount, on_one_line};
+use crate::model::store::StoreKind;
+
+/// What AWS charges in `PRICED_REGION` for a million calls to KMS.
+const KMS_PER_MILLION: f64 = 3.0;
+
+/// What MSK charges in `PRICED_REGION` for a gigabyte of disk for a month.
+const MSK_DISK_GB_MONTH: f64 = 0.1;
+
+/// All that `--prices` may give.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct PriceFile {
+    /// The prices of a store; `None` if only KMS or Kafka has prices.
+    #[serde(skip)]
+    store_prices: Option<Prices>,
+    /// The store that charges `store_prices`; `None` for the user's own prices.
+    #[serde(skip)]
+    priced_store: Option<StoreKind>,
+    kms_per_million: Option<f64>,
+    pub(crate) kafka: KafkaPrices,
+    /// Whether the file has the table `kafka`.
+    #[serde(skip)]
+    pub(crate) has_kafka: bool,
+}
+
+impl PriceFile {
+    pub(crate) fn new(prices: Prices, store: Option<StoreKind>) -> Self {
+        Self {
+            store_prices: Some(prices),
+            priced_store: store,
+            ..Self::default()
+        }
+    }
+
+    /// Reads the keys of [`Prices`], `kms_per_million` and the table `kafka`. One of the three is
+    /// enough.
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let describe = |error| on_one_line(text, error);
+        let mut table = DeTable::parse(text).map_err(describe)?;
+        let mut file = Self::deserialize(table.clone().into_deserializer()).map_err(describe)?;
+
+        let kms_price = table.get_mut().remove("kms_per_million");
+        if let Some(kafka_table) = table.get_mut().remove("kafka") {
+            file.has_kafka = true;
+            if file.kafka.rules == KafkaRules::Msk {
+                file.apply_msk_defaults(kafka_table.get_ref());
+            }
+        }
+
+        // The remaining keys are the prices of a store. An empty file is read as such prices too,
+        // so that its error names a missing key.
+        let has_other_prices = kms_price.is_some() || file.has_kafka;
+        if !table.get_ref().is_empty() || !has_other_prices {
+            let prices = Prices::deserialize(table.into_deserializer()).map_err(describe)?;
+            prices.check()?;
+            file.store_prices = Some(prices);
+        }
+
+        file.check_kms_and_kafka()?;
+        Ok(file)
+    }
+
+    /// Uses MSK's values for the keys that `kafka_table` doesn't set.
+    fn apply_msk_defaults(&mut self, kafka_table: &DeValue) {
+        if kafka_table.get("free_replication").is_none() {
+            self.kafka.free_replication = true;
+        }
+        if kafka_table.get("disk_gb_month").is_none() {
+            self.kafka.disk_gb_month = MSK_DISK_GB_MONTH;
+        }
+    }
+
+    fn check_kms_and_kafka(&self) -> Result<(), String> {
+        if let Some(price) = self.kms_per_million {
+            check_amount("kms_per_million", price)?;
+        }
+        if let Some(days) = self.kafka.retention_days {
+            check_amount("kafka.retention_days", days)?;
+        }
+        check_amount("kafka.between_zones_gb", self.kafka.between_zones_gb)?;
+        check_amount("kafka.disk_gb_month", self.kafka.disk_gb_month)
+    }
+
+    /// The prices for a store of this kind, and the store that charges them.
+    pub(crate) fn for_store(&self, kind: StoreKind) -> Result<(Prices, Option<StoreKind>), String> {
+        if let Some(prices) = &self.store_prices {
+            return Ok((prices.clone(), self.priced_store));
+        }
+        let table = match kind {
+            StoreKind::Express => EXPRESS,
+            _ => STANDARD,
+        };
+        Ok((Prices::parse(table.toml)?, Some(table.store)))
+    }
+
+    /// The price of a million calls to KMS, if `priced_store` sends the bill. Only S3 Standard has
+    /// a default price.
+    pub(crate) fn kms_per_million(&self, priced_store: StoreKind) -> Option<f64> {
+        match self.kms_per_million {
+            Some(price) => Some(price),
+            None if priced_store == StoreKind::Aws => Some(KMS_PER_MILLION),
+            None => None,
+        }
+    }
+}
