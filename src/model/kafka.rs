@@ -50,14 +50,15 @@ pub(crate) struct KafkaArgs {
 pub(crate) struct Property(String);
 
 impl Property {
+    /// The key and the value, both trimmed; `None` if the text isn't of the form `KEY=VALUE`.
     pub(crate) fn split(&self) -> Option<(&str, &str)> {
         let (key, value) = self.0.split_once('=')?;
         let key = key.trim();
-        let is_key = !key.is_empty()
-            && key
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || "._".contains(c));
-        is_key.then(|| (key, value.trim()))
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._".contains(c);
+        if key.is_empty() || !key.chars().all(is_allowed) {
+            return None;
+        }
+        Some((key, value.trim()))
     }
 }
 
@@ -70,7 +71,8 @@ impl From<&str> for Property {
 impl fmt::Debug for Property {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.split() {
-            Some((key, value)) => write!(f, "{key}={}", if is_secret(key) { "***" } else { value }),
+            Some((key, _)) if is_secret(key) => write!(f, "{key}=***"),
+            Some((key, value)) => write!(f, "{key}={value}"),
             None => f.write_str("***"),
         }
     }
@@ -79,18 +81,20 @@ impl fmt::Debug for Property {
 /// Whether the value of a property must not be shown.
 pub(crate) fn is_secret(key: &str) -> bool {
     let key = key.trim().to_ascii_lowercase();
-    (key.starts_with("sasl.") && !key.starts_with("sasl.mechanism"))
-        || ["pass", "secret", "key", "user"]
-            .iter()
-            .any(|word| key.contains(word))
+    if key.starts_with("sasl.") && !key.starts_with("sasl.mechanism") {
+        return true;
+    }
+    ["pass", "secret", "key", "user"]
+        .iter()
+        .any(|word| key.contains(word))
 }
 
 /// The property that says how long messages without a key go to one partition. It follows from
 /// `linger.ms`.
 pub(crate) const STICKY_MS: &str = "sticky.partitioning.linger.ms";
 
-/// The client's defaults that results of 1f31d85 don't record. `transport/kafka/settings.rs` gives
-/// the reasons.
+/// The client's defaults that are missing from the results of older builds, such as 1f31d85.
+/// `transport/kafka/settings.rs` has the other defaults, and the reasons for the values.
 pub(crate) const LATER_DEFAULTS: [(&str, &str); 10] = [
     ("check.crcs", "true"),
     ("isolation.level", "read_uncommitted"),
@@ -103,9 +107,19 @@ pub(crate) const LATER_DEFAULTS: [(&str, &str); 10] = [
     ("socket.timeout.ms", "30000"),
     (STICKY_MS, "10"),
 ];
-/// The default `batch.size` of librdkafka, and of Kafka's Java client. The topic decides which of
-/// the two s3mq uses.
-pub(crate) const BATCH_SIZES: [u32; 2] = [1_000_000, 16_384];
+
+/// The default `batch.size` of librdkafka. s3mq uses it if the topic is known to allow it.
+pub(crate) const LIBRDKAFKA_BATCH_SIZE: u32 = 1_000_000;
+/// The default `batch.size` of Kafka's Java client. s3mq falls back on it for other topics.
+pub(crate) const JAVA_BATCH_SIZE: u32 = 16_384;
+
+/// Whether a setting is a default that is missing from the results of older builds.
+fn is_later_default(key: &str, value: &str) -> bool {
+    if key == "batch.size" {
+        return matches!(value.parse(), Ok(LIBRDKAFKA_BATCH_SIZE | JAVA_BATCH_SIZE));
+    }
+    LATER_DEFAULTS.contains(&(key, value))
+}
 
 /// The Kafka side of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -130,21 +144,17 @@ pub struct KafkaInfo {
 impl KafkaInfo {
     /// The default settings in `newer` that `self` lacks only because an older build recorded it.
     pub(crate) fn lacking_defaults_of(&self, newer: &Self) -> BTreeMap<String, String> {
-        let is_default = |key: &str, value: &str| match key {
-            "batch.size" => value
-                .parse()
-                .is_ok_and(|bytes| BATCH_SIZES.contains(&bytes)),
-            _ => LATER_DEFAULTS.contains(&(key, value)),
-        };
         // Users can't set `partitioner`, so only the build decides whether it is recorded.
         let is_older = !self.settings.contains_key("partitioner")
             && newer.settings.contains_key("partitioner");
-        let settings = newer.settings.clone().into_iter();
-        settings
-            .filter(|(key, value)| {
-                is_older && !self.settings.contains_key(key) && is_default(key, value)
-            })
-            .collect()
+        if !is_older {
+            return BTreeMap::new();
+        }
+
+        let mut lacking = newer.settings.clone();
+        lacking
+            .retain(|key, value| !self.settings.contains_key(key) && is_later_default(key, value));
+        lacking
     }
 }
 
@@ -183,41 +193,47 @@ impl KafkaLimits {
 
     /// Whether these limits can explain why a run of `seconds` wasn't sustained.
     pub(crate) fn may_bound_the_rate(&self, seconds: f64) -> bool {
-        self.held_back_ms > 0 || self.throttled_total_ms as f64 / 1e3 > seconds / 100.0
+        let throttled_seconds = self.throttled_total_ms as f64 / 1e3;
+        self.held_back_ms > 0 || throttled_seconds > seconds / 100.0
     }
 
     /// The client's limit, in words.
     pub(crate) fn client_limit(&self) -> Option<String> {
         let ms = self.held_back_ms;
-        (ms > 0).then(|| {
-            format!(
-                "s3mq's client, librdkafka, held messages back for {ms} ms (docs/kafka.md#limits)"
-            )
-        })
+        if ms == 0 {
+            return None;
+        }
+        Some(format!(
+            "s3mq's client, librdkafka, held messages back for {ms} ms (docs/kafka.md#limits)"
+        ))
     }
 
     /// Both limits, in words.
     pub(crate) fn in_words(&self) -> Option<String> {
-        self.client_limit()
-            .into_iter()
-            .chain(self.quota())
-            .reduce(|client, quota| format!("{client}, and {quota}"))
+        match (self.client_limit(), self.quota()) {
+            (Some(client), Some(quota)) => Some(format!("{client}, and {quota}")),
+            (client, None) => client,
+            (None, quota) => quota,
+        }
     }
 
     /// The quota, in words.
     pub(crate) fn quota(&self) -> Option<String> {
-        (self.throttled_ms > 0).then(|| {
-            format!(
-                "a quota throttled s3mq for up to {} ms at a time; raise it to measure the cluster",
-                self.throttled_ms
-            )
-        })
+        if self.throttled_ms == 0 {
+            return None;
+        }
+        Some(format!(
+            "a quota throttled s3mq for up to {} ms at a time; raise it to measure the cluster",
+            self.throttled_ms
+        ))
     }
 
     /// Marks a verdict as harness-bound if the client was a limit.
     pub(crate) fn mark(&self, mut verdict: Verdict) -> Verdict {
-        verdict.harness_bound |= self.client_limit().is_some();
-        verdict.reasons.extend(self.client_limit());
+        if let Some(reason) = self.client_limit() {
+            verdict.harness_bound = true;
+            verdict.reasons.push(reason);
+        }
         verdict
     }
 }

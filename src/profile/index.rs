@@ -1,24 +1,27 @@
 //! Finds offsets by time, also where the broker's answers mislead.
 //!
-//! A broker answers with the first record that has at least the timestamp asked for. So a late
-//! record counts when it arrived, but one that is stamped ahead of its time hides all that follow
-//! it until then. And the broker searches only one segment: if compaction has emptied that, it
-//! finds nothing. In both cases, records are read to learn when the hidden ones came.
+//! A broker answers with the first record that has at least the timestamp asked for, so a late
+//! record counts when it arrived. The answers hide records in two cases:
+//!
+//! - A stray is a record that is stamped ahead of its time. It is the answer for all times up to
+//!   its timestamp, and so hides the records that follow it.
+//! - The broker searches only one segment. If compaction has emptied that segment, the broker finds
+//!   nothing, and the partition is unsearchable.
+//!
+//! In both cases, the index reads some of the hidden records to learn when they came.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::rates::length;
-use super::sample::Sample;
-use super::{OffsetTime, Source};
+use super::sample::{Median, RECORDS_PER_MEDIAN, Sample};
+use super::{OffsetTime, ReadLimit, Source, length, nonempty_partitions};
 use crate::exit::Failure;
 
-/// How many places are read for the records behind a stray (a record that is stamped ahead of its
-/// time), or for all partitions that the broker can't search.
+/// How many stretches are read behind one stray, or in all unsearchable partitions together.
 const PROBES: i64 = 400;
-/// The time limit for reading the partitions that the broker can't search.
-const BLIND_MS: i64 = 10_000;
+/// The time limit for reading the unsearchable partitions.
+const UNSEARCHABLE_TIMEOUT_MS: i64 = 10_000;
 /// The most strays that count as exceptions. More mean that a producer's clock is wrong.
 const MAX_STRAYS: usize = 8;
 
@@ -37,33 +40,65 @@ pub(super) struct Index<'a> {
 struct Hidden {
     partition: usize,
     offsets: Range<i64>,
-    /// Whether the first record is stamped ahead. Otherwise the broker finds nothing.
-    is_behind_stray: bool,
+    cause: Cause,
     /// The offsets and times of some of the hidden records, in order.
     marks: Vec<OffsetTime>,
     /// The record that follows the hidden records.
     next: Option<OffsetTime>,
 }
 
+/// Why records are hidden.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    /// The first of the records is stamped ahead.
+    Stray,
+    /// The broker finds nothing.
+    Unsearchable,
+}
+
+/// A record that may be a stray, because it is stamped well after sampled records that follow it.
+struct Suspect {
+    partition: usize,
+    mark: OffsetTime,
+    /// The offset of the last of those sampled records.
+    last_hidden_offset: i64,
+}
+
 impl Hidden {
+    fn unsearchable(partition: usize, offsets: Range<i64>, marks: Vec<OffsetTime>) -> Self {
+        Self {
+            partition,
+            offsets,
+            cause: Cause::Unsearchable,
+            marks,
+            next: None,
+        }
+    }
+
+    /// Whether the broker may have given this `answer` in place of one of these records.
     fn explains(&self, partition: usize, answer: Option<OffsetTime>) -> bool {
-        let is_stray =
-            |mark: OffsetTime| self.is_behind_stray && self.offsets.contains(&mark.offset);
-        partition == self.partition && answer.map_or(!self.is_behind_stray, is_stray)
+        if partition != self.partition {
+            return false;
+        }
+        match self.cause {
+            Cause::Stray => answer.is_some_and(|mark| self.offsets.contains(&mark.offset)),
+            Cause::Unsearchable => answer.is_none(),
+        }
     }
 
     /// The first hidden record at or after a time. Offsets between two marks are interpolated.
     fn first_since(&self, time_ms: i64) -> Option<OffsetTime> {
-        let at = self.marks.partition_point(|mark| mark.time_ms < time_ms);
-        let Some(to) = self.marks.get(at) else {
+        let position = self.marks.partition_point(|mark| mark.time_ms < time_ms);
+        let Some(to) = self.marks.get(position) else {
             return self.next;
         };
-        let Some(from) = self.marks[..at].last() else {
+        let Some(from) = self.marks[..position].last() else {
             return Some(*to);
         };
         let share = (time_ms - from.time_ms) as f64 / (to.time_ms - from.time_ms) as f64;
+        let distance = (share * (to.offset - from.offset) as f64).ceil() as i64;
         Some(OffsetTime {
-            offset: from.offset + (share * (to.offset - from.offset) as f64).ceil() as i64,
+            offset: from.offset + distance,
             time_ms,
         })
     }
@@ -77,45 +112,56 @@ impl<'a> Index<'a> {
             hidden: Vec::new(),
             unread_partitions: 0,
         };
-        let used = Vec::from_iter((0..held.len()).filter(|at| !held[*at].is_empty()));
-        if used.is_empty() {
-            return Ok(index);
+        let unsearchable = index.unsearchable_partitions()?;
+        index.read_unsearchable(&unsearchable);
+        Ok(index)
+    }
+
+    /// The partitions that have offsets, but in which the broker finds no record since time 0. The
+    /// fullest comes first.
+    fn unsearchable_partitions(&self) -> Result<Vec<usize>, Failure> {
+        let partitions = nonempty_partitions(self.held);
+        if partitions.is_empty() {
+            return Ok(Vec::new());
         }
-        let firsts = source
-            .first_since(&[0], &used)?
-            .concat()
-            .into_iter()
-            .zip(used);
-        let mut blind =
-            Vec::from_iter(firsts.filter_map(|(first, at)| first.is_none().then_some(at)));
-        blind.sort_by_key(|at| Reverse(length(&held[*at])));
-        let deadline_ms = source.now_ms() + BLIND_MS;
-        for (done, partition) in blind.iter().copied().enumerate() {
-            if source.now_ms() >= deadline_ms {
-                index.extrapolate(&blind[done..]);
-                break;
+
+        let firsts = self.source.first_since(&[0], &partitions)?.concat();
+        let mut unsearchable = Vec::new();
+        for (partition, first) in partitions.into_iter().zip(firsts) {
+            if first.is_none() {
+                unsearchable.push(partition);
             }
-            let Ok(stretch) = source.read(partition, held[partition].clone(), 1, 1) else {
-                break;
+        }
+        unsearchable.sort_by_key(|partition| Reverse(length(&self.held[*partition])));
+        Ok(unsearchable)
+    }
+
+    /// Learns the times of these partitions by reading them. When the time is up, the remaining
+    /// partitions are extrapolated.
+    fn read_unsearchable(&mut self, partitions: &[usize]) {
+        let deadline_ms = self.source.now_ms() + UNSEARCHABLE_TIMEOUT_MS;
+        for (done, &partition) in partitions.iter().enumerate() {
+            if self.source.now_ms() >= deadline_ms {
+                self.extrapolate(&partitions[done..]);
+                return;
+            }
+
+            let held = &self.held[partition];
+            let Ok(oldest) = self
+                .source
+                .read(partition, held.clone(), ReadLimit::ONE_RECORD)
+            else {
+                return;
             };
-            let Some(first) = stretch.records.first() else {
+            let Some(first) = oldest.records.first() else {
                 continue;
             };
-            let offsets = first.mark.offset..held[partition].end;
-            let marks = index.marks(
-                partition,
-                offsets.clone(),
-                (PROBES / blind.len() as i64).max(2),
-            );
-            index.add(Hidden {
-                partition,
-                offsets,
-                is_behind_stray: false,
-                marks,
-                next: None,
-            });
+
+            let offsets = first.mark.offset..held.end;
+            let probes = (PROBES / partitions.len() as i64).max(2);
+            let marks = self.read_marks(partition, offsets.clone(), probes);
+            self.add(Hidden::unsearchable(partition, offsets, marks));
         }
-        Ok(index)
     }
 
     /// Assumes that these partitions filled at the same times as the partition whose times are
@@ -124,54 +170,65 @@ impl<'a> Index<'a> {
         let Some(known) = self.hidden.iter().max_by_key(|hidden| hidden.marks.len()) else {
             return;
         };
-        let from = &self.held[known.partition];
-        let alike = Vec::from_iter(partitions.iter().map(|&partition| {
-            let to = &self.held[partition];
-            let scale = length(to) as f64 / length(from) as f64;
-            let scaled =
-                |offset: i64| to.start + ((offset - from.start) as f64 * scale).round() as i64;
-            let marks = known
-                .marks
-                .iter()
-                .map(|mark| OffsetTime {
-                    offset: scaled(mark.offset),
-                    ..*mark
-                })
-                .collect();
-            let offsets = scaled(known.offsets.start)..to.end;
-            Hidden {
-                partition,
-                offsets,
-                is_behind_stray: false,
-                marks,
-                next: None,
-            }
-        }));
-        self.unread_partitions = alike.len();
-        alike.into_iter().for_each(|hidden| self.add(hidden));
+        let estimates: Vec<_> = partitions
+            .iter()
+            .map(|partition| self.scale_to(known, *partition))
+            .collect();
+        self.unread_partitions = estimates.len();
+        for hidden in estimates {
+            self.add(hidden);
+        }
     }
 
-    /// As [`Source::first_since`], for one time.
-    pub(super) fn first_since(
+    /// Copies the times of `known` to another partition, at the same relative offsets.
+    fn scale_to(&self, known: &Hidden, partition: usize) -> Hidden {
+        let from = &self.held[known.partition];
+        let to = &self.held[partition];
+        let scale = length(to) as f64 / length(from) as f64;
+        let scaled = |offset: i64| to.start + ((offset - from.start) as f64 * scale).round() as i64;
+
+        let mut marks = known.marks.clone();
+        for mark in &mut marks {
+            mark.offset = scaled(mark.offset);
+        }
+        Hidden::unsearchable(partition, scaled(known.offsets.start)..to.end, marks)
+    }
+
+    /// The first record of each partition at or after a time, even if that record is hidden.
+    pub(super) fn first_in_each_partition(
         &self,
         time_ms: i64,
-        partitions: &[usize],
     ) -> Result<Vec<Option<OffsetTime>>, Failure> {
-        let answers = self
-            .source
-            .first_since(&[time_ms], partitions)?
-            .concat()
-            .into_iter()
-            .zip(partitions);
-        let corrected = |(answer, at): (Option<OffsetTime>, &usize)| {
-            self.hidden.iter().fold(answer, |answer, hidden| {
-                match hidden.explains(*at, answer) {
-                    true => hidden.first_since(time_ms),
-                    false => answer,
-                }
-            })
-        };
-        Ok(answers.map(corrected).collect())
+        let partitions: Vec<_> = (0..self.held.len()).collect();
+        let mut answers = self.source.first_since(&[time_ms], &partitions)?.concat();
+        for (partition, answer) in answers.iter_mut().enumerate() {
+            *answer = self.correct(partition, time_ms, *answer);
+        }
+        Ok(answers)
+    }
+
+    /// Like [`Self::first_in_each_partition`], for one partition.
+    fn first_in(&self, partition: usize, time_ms: i64) -> Result<Option<OffsetTime>, Failure> {
+        let answers = self.source.first_since(&[time_ms], &[partition])?.concat();
+        Ok(answers
+            .first()
+            .and_then(|answer| self.correct(partition, time_ms, *answer)))
+    }
+
+    /// Replaces a misleading answer of the broker. The replacement may be a later stray, which is
+    /// then replaced in turn.
+    fn correct(
+        &self,
+        partition: usize,
+        time_ms: i64,
+        mut answer: Option<OffsetTime>,
+    ) -> Option<OffsetTime> {
+        for hidden in &self.hidden {
+            if hidden.explains(partition, answer) {
+                answer = hidden.first_since(time_ms);
+            }
+        }
+        answer
     }
 
     /// Whether this answer of the broker hides records.
@@ -193,7 +250,7 @@ impl<'a> Index<'a> {
     pub(super) fn strays(&self) -> usize {
         self.hidden
             .iter()
-            .filter(|hidden| hidden.is_behind_stray)
+            .filter(|hidden| hidden.cause == Cause::Stray)
             .count()
     }
 
@@ -202,66 +259,95 @@ impl<'a> Index<'a> {
     }
 
     /// Whether there is a partition in which the broker finds nothing for some times.
-    pub(super) fn has_blind_partitions(&self) -> bool {
-        self.hidden.len() > self.strays()
+    pub(super) fn has_unsearchable_partitions(&self) -> bool {
+        self.hidden
+            .iter()
+            .any(|hidden| hidden.cause == Cause::Unsearchable)
     }
 
     /// Looks for strays: records that hide sampled records by being stamped more than `ahead_ms`
     /// later. Returns whether it found new strays.
     pub(super) fn find_strays(&mut self, sample: &Sample, ahead_ms: i64) -> Result<bool, Failure> {
-        let mut suspects = BTreeMap::new();
-        for (partition, probe) in sample.medians.iter().copied() {
-            let first = self
-                .first_since(probe.time_ms, &[partition])?
-                .pop()
-                .flatten();
-            let is_ahead = |first: &OffsetTime| {
-                first.offset < probe.offset && first.time_ms - probe.time_ms > ahead_ms
-            };
-            if let Some(first) = first
-                .filter(is_ahead)
-                .filter(|first| !self.hides_records(partition, Some(*first)))
-            {
-                let (_, last) = suspects
-                    .entry((partition, first.offset))
-                    .or_insert((first, probe.offset));
-                *last = probe.offset.max(*last);
-            }
-        }
-        let known = self.hidden.len();
-        for ((partition, _), (stray, probed)) in suspects {
+        let known_strays = self.strays();
+        for suspect in self.find_suspects(sample, ahead_ms)? {
             if self.has_too_many_strays() {
                 break;
             }
-            // The same clock may have stamped some more.
-            let mut next = Some(stray);
-            for _ in 0..MAX_STRAYS {
-                let Some(ahead) = next.filter(|next| next.offset < probed) else {
-                    break;
-                };
-                next = self
-                    .first_since(ahead.time_ms.saturating_add(ahead_ms), &[partition])?
-                    .pop()
-                    .flatten();
+            self.add_if_stray(&suspect, ahead_ms)?;
+        }
+        Ok(self.strays() > known_strays)
+    }
+
+    /// Looks up the time of each of the sample's medians, and returns the answers that may be new
+    /// strays, ordered by partition and offset.
+    fn find_suspects(&self, sample: &Sample, ahead_ms: i64) -> Result<Vec<Suspect>, Failure> {
+        let mut suspects = BTreeMap::new();
+        for &Median { partition, mark } in &sample.medians {
+            let Some(answer) = self.first_in(partition, mark.time_ms)? else {
+                continue;
+            };
+            let is_ahead = answer.offset < mark.offset && answer.time_ms - mark.time_ms > ahead_ms;
+            if !is_ahead || self.hides_records(partition, Some(answer)) {
+                continue;
             }
-            let offsets = stray.offset..next.map_or(self.held[partition].end, |next| next.offset);
-            // Otherwise it is the probe that is late.
-            if offsets.contains(&probed) {
-                let mut marks = self.marks(partition, offsets.clone(), PROBES);
-                marks
-                    .iter_mut()
-                    .take(1)
-                    .for_each(|first| first.offset = stray.offset);
-                self.add(Hidden {
+
+            let suspect = suspects
+                .entry((partition, answer.offset))
+                .or_insert(Suspect {
                     partition,
-                    offsets,
-                    is_behind_stray: true,
-                    marks,
-                    next,
+                    mark: answer,
+                    last_hidden_offset: mark.offset,
                 });
+            suspect.last_hidden_offset = suspect.last_hidden_offset.max(mark.offset);
+        }
+        Ok(suspects.into_values().collect())
+    }
+
+    /// Reads and notes the records that a suspect hides, if it proves to be a stray.
+    fn add_if_stray(&mut self, suspect: &Suspect, ahead_ms: i64) -> Result<(), Failure> {
+        let partition = suspect.partition;
+        let next = self.next_visible(suspect, ahead_ms)?;
+        let end = next.map_or(self.held[partition].end, |next| next.offset);
+        let offsets = suspect.mark.offset..end;
+        if !offsets.contains(&suspect.last_hidden_offset) {
+            // The suspect is on time, and the sampled record is late.
+            return Ok(());
+        }
+
+        let mut marks = self.read_marks(partition, offsets.clone(), PROBES);
+        if let Some(first) = marks.first_mut() {
+            first.offset = suspect.mark.offset;
+        }
+        self.add(Hidden {
+            partition,
+            offsets,
+            cause: Cause::Stray,
+            marks,
+            next,
+        });
+        Ok(())
+    }
+
+    /// The first record that a look-up finds beyond the records that a suspect hides. The search
+    /// passes a few more strays on its way, because the same wrong clock may have stamped several
+    /// records.
+    fn next_visible(
+        &self,
+        suspect: &Suspect,
+        ahead_ms: i64,
+    ) -> Result<Option<OffsetTime>, Failure> {
+        let mut mark = suspect.mark;
+        for _ in 0..MAX_STRAYS {
+            if mark.offset >= suspect.last_hidden_offset {
+                break;
+            }
+            let later_ms = mark.time_ms.saturating_add(ahead_ms);
+            match self.first_in(suspect.partition, later_ms)? {
+                Some(next) => mark = next,
+                None => return Ok(None),
             }
         }
-        Ok(self.hidden.len() > known)
+        Ok(Some(mark))
     }
 
     fn add(&mut self, hidden: Hidden) {
@@ -271,27 +357,31 @@ impl<'a> Index<'a> {
         }
     }
 
-    /// Samples the times at `places` places within these offsets, and at their end.
-    fn marks(&self, partition: usize, offsets: Range<i64>, places: i64) -> Vec<OffsetTime> {
-        let mut marks = Sample::marks(self.source, partition, offsets.clone(), places);
-        let end = Sample::marks(
-            self.source,
-            partition,
-            offsets.start.max(offsets.end - 9)..offsets.end,
-            1,
-        );
-        marks.extend(end.first().map(|last| OffsetTime {
-            offset: offsets.end,
-            ..*last
-        }));
-        // A whole place may be stamped wrongly: it has to fit between its neighbours.
-        let fits = |at: &usize| {
-            let around =
-                Vec::from_iter(marks[at.saturating_sub(1)..].iter().take(2 + (*at).min(1)));
-            around.is_sorted_by_key(|mark| mark.time_ms)
-        };
-        let mut marks = Vec::from_iter((0..marks.len()).filter(fits).map(|at| marks[at]));
-        marks.dedup_by(|later, earlier| later.time_ms < earlier.time_ms);
-        marks
+    /// Reads the times of `probes` stretches within these offsets, and the time at their end.
+    fn read_marks(&self, partition: usize, offsets: Range<i64>, probes: i64) -> Vec<OffsetTime> {
+        let mut marks = Sample::marks(self.source, partition, offsets.clone(), probes);
+
+        let tail_start = offsets.start.max(offsets.end - RECORDS_PER_MEDIAN as i64);
+        if let Some(last) = Sample::first_mark(self.source, partition, tail_start..offsets.end) {
+            marks.push(OffsetTime {
+                offset: offsets.end,
+                time_ms: last.time_ms,
+            });
+        }
+        keep_in_time_order(&marks)
     }
+}
+
+/// Keeps the marks whose times fit between those of their neighbours, and never go back. A median
+/// alone isn't enough, because a whole stretch may be stamped wrongly.
+fn keep_in_time_order(marks: &[OffsetTime]) -> Vec<OffsetTime> {
+    let mut kept = Vec::new();
+    for (position, mark) in marks.iter().enumerate() {
+        let with_neighbours = &marks[position.saturating_sub(1)..marks.len().min(position + 2)];
+        if with_neighbours.is_sorted_by_key(|mark| mark.time_ms) {
+            kept.push(*mark);
+        }
+    }
+    kept.dedup_by(|later, earlier| later.time_ms < earlier.time_ms);
+    kept
 }

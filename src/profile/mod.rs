@@ -1,14 +1,16 @@
 //! Describes an existing Kafka topic in the options of a bench. All calculation is here, and asks
 //! only a [`Source`].
 //!
-//! Rates come from offsets by time, and sizes from a sample of records. Both are bounded.
+//! Rates come from offsets by time, and sizes from a sample of records. The number of requests for
+//! each is bounded.
 
 mod file;
 mod index;
-mod rates;
+mod peak;
 mod sample;
 #[cfg(test)]
 mod tests;
+mod window;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,14 +18,20 @@ use std::ops::Range;
 use crate::exit::Failure;
 
 use index::Index;
-use rates::{DAY_MS, Peak, Window};
+use peak::Peak;
 use sample::Sample;
+use window::Window;
+
+const SECOND_MS: i64 = 1000;
+const MINUTE_MS: i64 = 60 * SECOND_MS;
+const HOUR_MS: i64 = 60 * MINUTE_MS;
+const DAY_MS: i64 = 24 * HOUR_MS;
 
 /// A topic that can be looked at, and not changed. Calls block. Times are Unix milliseconds.
 pub(crate) trait Source: Send {
     fn now_ms(&self) -> i64;
 
-    fn shape(&self) -> &TopicMetadata;
+    fn metadata(&self) -> &TopicMetadata;
 
     /// The offsets that each partition has.
     fn offsets(&self) -> Result<Vec<Range<i64>>, Failure>;
@@ -36,20 +44,36 @@ pub(crate) trait Source: Send {
         partitions: &[usize],
     ) -> Result<Vec<Vec<Option<OffsetTime>>>, Failure>;
 
-    /// The first records at these offsets. It stops at `max_records`, and after the record that
-    /// reaches `max_bytes`.
-    ///
-    /// # Errors
-    /// Why none could be read.
+    /// Reads the first records at these offsets, up to the `limit`.
     fn read(
         &self,
         partition: usize,
         offsets: Range<i64>,
-        max_records: usize,
-        max_bytes: usize,
-    ) -> Result<RecordRange, String>;
+        limit: ReadLimit,
+    ) -> Result<RecordRange, ReadError>;
 
     fn groups(&self) -> Groups;
+}
+
+/// A read stops at this many records, or after the record that reaches this many bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ReadLimit {
+    pub(crate) records: usize,
+    pub(crate) bytes: usize,
+}
+
+impl ReadLimit {
+    const ONE_RECORD: Self = Self {
+        records: 1,
+        bytes: 1,
+    };
+}
+
+/// Records could not be read. The profile goes on without them, and quotes the reason.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+pub(crate) struct ReadError {
+    pub(crate) reason: String,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -69,13 +93,16 @@ impl TopicMetadata {
     }
 
     /// `retention.ms` or `retention.bytes`, if it is known, in force and finite.
-    fn limit(&self, key: &str) -> Option<i64> {
-        let limit = self.configuration.get(key)?.parse().ok();
-        limit.filter(|limit| *limit >= 0 && self.has_policy("delete") == Some(true))
+    fn retention_limit(&self, key: &str) -> Option<i64> {
+        if self.has_policy("delete") != Some(true) {
+            return None;
+        }
+        let limit = self.configuration.get(key)?.parse().ok()?;
+        (limit >= 0).then_some(limit)
     }
 }
 
-/// Where a record is, and its timestamp.
+/// The offset and the timestamp of a record, which this module calls a mark.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct OffsetTime {
     pub(crate) offset: i64,
@@ -94,10 +121,15 @@ pub(crate) struct Record {
 }
 
 impl Record {
+    fn value_or_empty(&self) -> &[u8] {
+        self.value.as_deref().unwrap_or_default()
+    }
+
+    /// The bytes of the key, the value and the headers.
     fn parts(&self) -> [&[u8]; 3] {
         [
             self.key.as_deref().unwrap_or_default(),
-            self.value.as_deref().unwrap_or_default(),
+            self.value_or_empty(),
             &self.headers,
         ]
     }
@@ -113,7 +145,8 @@ pub(crate) struct RecordRange {
     pub(crate) records: Vec<Record>,
     /// How many offsets were passed. The offsets of transaction markers and of compacted records
     /// have no record.
-    pub(crate) offsets: i64,
+    pub(crate) offset_count: i64,
+    /// Whether the broker sent markers that end transactions.
     pub(crate) has_markers: bool,
     /// The codec, if the records were compressed.
     pub(crate) compression: Option<&'static str>,
@@ -136,22 +169,30 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// Whether the group has no member, and has stopped reading before the `recent` offsets of each
-    /// partition. Kafka doesn't tell when a group has last committed.
-    fn is_idle(&self, name: &str, recent: &[i64]) -> bool {
-        let behind = || {
-            self.offsets
-                .iter()
-                .filter_map(|(at, offset)| Some(recent.get(*at)? - offset))
-        };
-        // The last offset may be a transaction's marker, which nobody commits.
-        let has_stopped =
-            behind().all(|offsets| offsets >= 0) && behind().any(|offsets| offsets > 1);
-        // Kafka's tools draw a new name for each run.
-        let is_of_a_tool = ["console-consumer-", "perf-consumer-"]
-            .iter()
-            .any(|tool| name.starts_with(tool));
-        self.members == 0 && (has_stopped || is_of_a_tool)
+    /// Whether the group has no member, and either belongs to one of Kafka's tools or has stopped
+    /// reading.
+    fn is_idle(&self, name: &str, recent_offsets: &[i64]) -> bool {
+        // Kafka's tools never use a group again, because they draw a new name for each run.
+        let belongs_to_tool =
+            name.starts_with("console-consumer-") || name.starts_with("perf-consumer-");
+        self.members == 0 && (belongs_to_tool || self.has_stopped_before(recent_offsets))
+    }
+
+    /// Whether the group has passed none of the `recent_offsets`, and lags behind at least one.
+    /// Offsets stand in for time here, because Kafka doesn't tell when a group has last committed.
+    fn has_stopped_before(&self, recent_offsets: &[i64]) -> bool {
+        let mut largest_lag = 0;
+        for (partition, committed) in &self.offsets {
+            let Some(recent) = recent_offsets.get(*partition) else {
+                continue;
+            };
+            if committed > recent {
+                return false;
+            }
+            largest_lag = largest_lag.max(recent - committed);
+        }
+        // A lag of one offset may be a transaction's marker, which nobody commits.
+        largest_lag > 1
     }
 }
 
@@ -161,7 +202,7 @@ const IDLE_MS: i64 = 2 * DAY_MS;
 
 /// What was found out about a topic.
 pub(crate) struct Profile {
-    shape: TopicMetadata,
+    metadata: TopicMetadata,
     is_compacted: bool,
     is_empty: bool,
     window: Window,
@@ -175,69 +216,48 @@ pub(crate) struct Profile {
     idle_groups: Vec<String>,
     /// How often a record that is stamped ahead hid others.
     strays: usize,
-    has_blind_partitions: bool,
+    /// Whether the broker can't find the old records of some partitions by their time.
+    has_unsearchable_partitions: bool,
     /// How many of the partitions that the broker can't search were not read.
     unread_partitions: usize,
 }
 
 impl Profile {
     pub(crate) fn new(source: &dyn Source) -> Result<Self, Failure> {
-        let (shape, held, now_ms) = (source.shape().clone(), source.offsets()?, source.now_ms());
-        let is_empty = held.iter().all(Range::is_empty);
-        let policy = shape.has_policy("compact");
+        let metadata = source.metadata().clone();
+        let held = source.offsets()?;
+        let now_ms = source.now_ms();
         let mut index = Index::new(source, &held)?;
-        let mut is_compacted = policy == Some(true);
-        let mut window = Window::find(&index, now_ms, is_compacted)?;
-        // Records that are too old for the rates still have a size.
-        let take = |window: &Window| {
-            Sample::take(
-                source,
-                if window.count() > 0 {
-                    &window.offsets
-                } else {
-                    &held
-                },
-            )
-        };
-        let mut sample = take(&window);
-        is_compacted = policy.unwrap_or_else(|| sample.looks_compacted());
-        if index.find_strays(&sample, window.stray_ms())? {
-            window = Window::find(&index, now_ms, is_compacted)?;
-            sample = take(&window);
-        } else if is_compacted && policy.is_none() {
-            window = Window::find(&index, now_ms, true)?;
-        }
-        let peak = (window.count() > 0)
-            .then(|| window.peak(&mut index))
-            .transpose()?;
 
-        let (mut groups, mut recent) = (source.groups(), Vec::new());
-        if peak.is_some() {
-            recent = window.offsets_at(&index, now_ms - IDLE_MS)?;
+        let (window, sample) = find_window_and_sample(&mut index, now_ms)?;
+        let mut peak = None;
+        if window.count() > 0 {
+            peak = Some(Peak::find(&window, &mut index)?);
         }
+
+        let mut groups = source.groups();
+        let recent_offsets = match peak {
+            Some(_) => window.offsets_at(&index, now_ms - IDLE_MS)?,
+            None => Vec::new(),
+        };
         let idle_groups = groups
             .by_name
-            .extract_if(.., |name, group| group.is_idle(name, &recent));
-        let idle_groups = idle_groups.map(|(name, _)| name).collect();
+            .extract_if(.., |name, group| group.is_idle(name, &recent_offsets))
+            .map(|(name, _)| name)
+            .collect();
 
-        let added: i64 = source
-            .offsets()?
-            .iter()
-            .zip(&held)
-            .map(|(now, then)| now.end - then.end)
-            .sum();
         Ok(Self {
-            shape,
-            is_compacted,
-            is_empty,
+            metadata,
+            is_compacted: window.is_compacted,
+            is_empty: held.iter().all(Range::is_empty),
             window,
             peak,
-            current_rate: added as f64 * 1e3 / (source.now_ms() - now_ms).max(1) as f64,
+            current_rate: rate_since(source, &held, now_ms)?,
             sample,
             groups,
             idle_groups,
             strays: index.strays(),
-            has_blind_partitions: index.has_blind_partitions(),
+            has_unsearchable_partitions: index.has_unsearchable_partitions(),
             unread_partitions: index.unread_partitions,
         })
     }
@@ -246,4 +266,65 @@ impl Profile {
     pub(crate) fn payloads(&self) -> Option<Vec<u8>> {
         self.sample.payloads()
     }
+}
+
+/// Finds the window, and samples its records. The first sample may reveal compaction or records
+/// that are stamped ahead. Both move the window, which is then sought again.
+fn find_window_and_sample(index: &mut Index<'_>, now_ms: i64) -> Result<(Window, Sample), Failure> {
+    let has_compact_policy = index.source.metadata().has_policy("compact");
+    let is_known_to_be_compacted = has_compact_policy == Some(true);
+    let mut window = Window::find(index, now_ms, is_known_to_be_compacted)?;
+    let mut sample = take_sample(index, &window);
+
+    let is_compacted = has_compact_policy.unwrap_or_else(|| sample.looks_compacted());
+    let has_new_strays = index.find_strays(&sample, window.stray_ms())?;
+    if has_new_strays || is_compacted != is_known_to_be_compacted {
+        window = Window::find(index, now_ms, is_compacted)?;
+    }
+    if has_new_strays {
+        sample = take_sample(index, &window);
+    }
+    Ok((window, sample))
+}
+
+/// Samples the window. If the window is empty, samples the whole topic, because records that are
+/// too old for the rates still have a size.
+fn take_sample(index: &Index<'_>, window: &Window) -> Sample {
+    if window.count() > 0 {
+        Sample::take(index.source, &window.offsets)
+    } else {
+        Sample::take(index.source, index.held)
+    }
+}
+
+/// How many offsets a second the topic has got since `earlier_ms`, when it had the `earlier`
+/// offsets.
+fn rate_since(
+    source: &dyn Source,
+    earlier: &[Range<i64>],
+    earlier_ms: i64,
+) -> Result<f64, Failure> {
+    let current = source.offsets()?;
+    let added: i64 = current
+        .iter()
+        .zip(earlier)
+        .map(|(now, then)| now.end - then.end)
+        .sum();
+    let elapsed_ms = (source.now_ms() - earlier_ms).max(1);
+    Ok(per_second(added as f64, elapsed_ms))
+}
+
+/// The numbers of the partitions that have any of these offsets.
+fn nonempty_partitions(offsets: &[Range<i64>]) -> Vec<usize> {
+    (0..offsets.len())
+        .filter(|partition| !offsets[*partition].is_empty())
+        .collect()
+}
+
+fn length(range: &Range<i64>) -> i64 {
+    range.end - range.start
+}
+
+fn per_second(count: f64, ms: i64) -> f64 {
+    count * 1e3 / ms as f64
 }

@@ -3,31 +3,32 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
-use super::rates::length;
-use super::{OffsetTime, Record, Source};
+use super::{OffsetTime, ReadLimit, Record, RecordRange, Source, length, nonempty_partitions};
 use crate::input::MAX_MESSAGE_BYTES;
 use s3mq_queue::{Batch, DataCompression, DataEncoding, DataFormat};
 
 const STRETCHES: i64 = 100;
-const RECORDS_OF_A_STRETCH: usize = 200;
+const RECORDS_PER_STRETCH: usize = 200;
 pub(super) const MAX_BYTES: usize = 64 << 20;
 const MAX_MS: i64 = 10_000;
 /// The number of records for a median: enough that a few stray timestamps don't move it.
-const RECORDS_OF_A_MEDIAN: usize = 9;
+pub(super) const RECORDS_PER_MEDIAN: usize = 9;
 /// How much of a sample is compressed to find the ratio: several pages of a data file.
 const COMPRESSED_BYTES: usize = 8 << 20;
 
 #[derive(Default)]
 pub(super) struct Sample {
     pub(super) records: Vec<Record>,
-    /// The partition of each stretch, and its record with the median timestamp.
-    pub(super) medians: Vec<(usize, OffsetTime)>,
+    /// The size of all `records`.
+    pub(super) bytes: usize,
+    /// The median of each stretch that has timestamps.
+    pub(super) medians: Vec<Median>,
     /// How many offsets the records were found in.
-    offsets: i64,
+    read_offsets: i64,
     /// How many offsets the sample stands for.
     all_offsets: i64,
     /// The number of partitions with records, divided by the number of partitions that were read.
-    partitions_for_one: f64,
+    partition_scale: f64,
     pub(super) has_markers: bool,
     /// How many records had each codec.
     codecs: BTreeMap<Option<&'static str>, usize>,
@@ -35,7 +36,26 @@ pub(super) struct Sample {
     pub(super) problem: Option<String>,
 }
 
-pub(super) struct Keys {
+/// The record of a stretch that has the median timestamp.
+pub(super) struct Median {
+    pub(super) partition: usize,
+    pub(super) mark: OffsetTime,
+}
+
+/// How much a sample may read, within [`MAX_BYTES`].
+struct Budget {
+    stretches: i64,
+    records_per_stretch: usize,
+    time_ms: i64,
+}
+
+/// Consecutive offsets of one partition. A sample reads the first records of each stretch.
+struct Stretch {
+    partition: usize,
+    offsets: Range<i64>,
+}
+
+pub(super) struct KeyEstimate {
     /// How many different keys the sample has.
     pub(super) seen: usize,
     /// How many keys the topic is estimated to have.
@@ -46,27 +66,24 @@ pub(super) struct Keys {
 }
 
 impl Sample {
+    /// The full sample, for sizes, keys and compression. `offsets` has a range for each partition.
     pub(super) fn take(source: &dyn Source, offsets: &[Range<i64>]) -> Self {
-        Self::new(
-            source,
-            offsets,
-            STRETCHES,
-            RECORDS_OF_A_STRETCH,
-            MAX_BYTES,
-            MAX_MS,
-        )
+        let budget = Budget {
+            stretches: STRETCHES,
+            records_per_stretch: RECORDS_PER_STRETCH,
+            time_ms: MAX_MS,
+        };
+        Self::read(source, offsets, &budget)
     }
 
     /// A small sample of this many stretches, for their [`medians`](Self::medians).
     pub(super) fn for_times(source: &dyn Source, offsets: &[Range<i64>], stretches: i64) -> Self {
-        Self::new(
-            source,
-            offsets,
+        let budget = Budget {
             stretches,
-            RECORDS_OF_A_MEDIAN,
-            MAX_BYTES,
-            MAX_MS / 2,
-        )
+            records_per_stretch: RECORDS_PER_MEDIAN,
+            time_ms: MAX_MS / 2,
+        };
+        Self::read(source, offsets, &budget)
     }
 
     /// The medians of up to this many stretches of one partition, by offset.
@@ -77,86 +94,103 @@ impl Sample {
         stretches: i64,
     ) -> Vec<OffsetTime> {
         let stretches = stretches
-            .min(length(&offsets) / RECORDS_OF_A_MEDIAN as i64)
+            .min(length(&offsets) / RECORDS_PER_MEDIAN as i64)
             .max(1);
-        let mut only = vec![Range::default(); partition];
-        only.push(offsets);
-        let mut marks = Vec::from_iter(
-            Self::for_times(source, &only, stretches)
-                .medians
-                .into_iter()
-                .map(|(_, mark)| mark),
-        );
+        let mut by_partition = vec![Range::default(); partition + 1];
+        by_partition[partition] = offsets;
+
+        let sample = Self::for_times(source, &by_partition, stretches);
+        let mut marks: Vec<_> = sample.medians.iter().map(|median| median.mark).collect();
         marks.sort_by_key(|mark| mark.offset);
         marks
     }
 
-    fn new(
+    /// The median of the first few records at these offsets.
+    pub(super) fn first_mark(
         source: &dyn Source,
-        offsets: &[Range<i64>],
-        parts: i64,
-        records: usize,
-        max_bytes: usize,
-        max_ms: i64,
-    ) -> Self {
+        partition: usize,
+        offsets: Range<i64>,
+    ) -> Option<OffsetTime> {
+        Self::marks(source, partition, offsets, 1).first().copied()
+    }
+
+    fn read(source: &dyn Source, offsets: &[Range<i64>], budget: &Budget) -> Self {
         let mut sample = Self {
             all_offsets: offsets.iter().map(length).sum(),
             ..Self::default()
         };
-        let (deadline_ms, mut bytes, mut partitions) =
-            (source.now_ms() + max_ms, 0, BTreeSet::new());
-        for (partition, stretch) in stretches(offsets, parts) {
-            if bytes >= max_bytes || source.now_ms() >= deadline_ms {
+        let deadline_ms = source.now_ms() + budget.time_ms;
+        let mut read_partitions = BTreeSet::new();
+        for stretch in stretches(offsets, budget.stretches) {
+            if sample.bytes >= MAX_BYTES || source.now_ms() >= deadline_ms {
                 break;
             }
-            // Stretches of large records are short. Cutting each at some bytes would bias the mean
-            // size.
-            let fit = (max_bytes / parts as usize * sample.records.len()).checked_div(bytes);
-            let max_records = fit.unwrap_or(records).clamp(1, records);
-            match source.read(
-                partition,
-                stretch,
-                max_records,
-                (max_bytes - bytes).min(max_bytes / 8),
-            ) {
-                Ok(stretch) => {
-                    partitions.insert(partition);
-                    let mut marks =
-                        Vec::from_iter(stretch.records.iter().map(|record| record.mark));
-                    marks.sort_by_key(|mark| mark.time_ms);
-                    let median = marks.get(marks.len() / 2).filter(|mark| mark.time_ms >= 0);
-                    sample.medians.extend(median.map(|mark| (partition, *mark)));
-                    bytes += stretch.records.iter().map(Record::bytes).sum::<usize>();
-                    *sample.codecs.entry(stretch.compression).or_default() += stretch.records.len();
-                    sample.offsets += stretch.offsets;
-                    sample.has_markers |= stretch.has_markers;
-                    sample.records.extend(stretch.records);
+            let limit = sample.next_limit(budget);
+            match source.read(stretch.partition, stretch.offsets, limit) {
+                Ok(range) => {
+                    read_partitions.insert(stretch.partition);
+                    sample.add(stretch.partition, range);
                 }
-                Err(problem) => {
-                    sample.problem = Some(problem);
+                Err(error) => {
+                    sample.problem = Some(error.reason);
                     break;
                 }
             }
         }
-        // The stretches may lie within long transactions. A partition ends with a marker, unless
-        // one is open.
-        let last = partitions
-            .first()
-            .map(|at| source.read(*at, offsets[*at].end - 1..offsets[*at].end, 1, 1));
-        sample.has_markers |=
-            last.is_some_and(|read| read.is_ok_and(|stretch| stretch.has_markers));
-        let used = offsets.iter().filter(|offsets| !offsets.is_empty()).count();
-        sample.partitions_for_one = used as f64 / partitions.len().max(1) as f64;
+
+        // Stretches that lie within long transactions show no marker. So read a partition's last
+        // offset too, which is a marker unless a transaction is open.
+        if let Some(&partition) = read_partitions.first() {
+            let end = offsets[partition].end;
+            if let Ok(last) = source.read(partition, end - 1..end, ReadLimit::ONE_RECORD) {
+                sample.has_markers |= last.has_markers;
+            }
+        }
+
+        let partition_count = nonempty_partitions(offsets).len();
+        sample.partition_scale = partition_count as f64 / read_partitions.len().max(1) as f64;
         sample
+    }
+
+    /// How much to read of the next stretch. If the records so far were large, fewer records are
+    /// read. Cutting each stretch at its share of the bytes instead would bias the mean size.
+    fn next_limit(&self, budget: &Budget) -> ReadLimit {
+        let bytes_per_stretch = MAX_BYTES / budget.stretches as usize;
+        let fitting_records = match self.bytes {
+            0 => budget.records_per_stretch,
+            bytes => bytes_per_stretch * self.records.len() / bytes,
+        };
+        ReadLimit {
+            records: fitting_records.clamp(1, budget.records_per_stretch),
+            bytes: (MAX_BYTES - self.bytes).min(MAX_BYTES / 8),
+        }
+    }
+
+    /// Adds the records that were read of one stretch.
+    fn add(&mut self, partition: usize, range: RecordRange) {
+        let mut marks: Vec<_> = range.records.iter().map(|record| record.mark).collect();
+        marks.sort_by_key(|mark| mark.time_ms);
+        if let Some(&mark) = marks.get(marks.len() / 2)
+            && mark.time_ms >= 0
+        {
+            self.medians.push(Median { partition, mark });
+        }
+
+        self.bytes += range.records.iter().map(Record::bytes).sum::<usize>();
+        *self.codecs.entry(range.compression).or_default() += range.records.len();
+        self.read_offsets += range.offset_count;
+        self.has_markers |= range.has_markers;
+        self.records.extend(range.records);
     }
 
     /// The share of the stretches that are mostly stamped with times outside `times_ms`.
     pub(super) fn share_outside(&self, times_ms: Range<i64>) -> f64 {
-        self.medians
+        let outside = self
+            .medians
             .iter()
-            .filter(|(_, mark)| !times_ms.contains(&mark.time_ms))
-            .count() as f64
-            / self.medians.len().max(1) as f64
+            .filter(|median| !times_ms.contains(&median.mark.time_ms))
+            .count();
+        outside as f64 / self.medians.len().max(1) as f64
     }
 
     /// The share of offsets that have a record.
@@ -164,24 +198,42 @@ impl Sample {
         if self.records.is_empty() {
             1.0
         } else {
-            self.records.len() as f64 / self.offsets as f64
+            self.records.len() as f64 / self.read_offsets as f64
         }
     }
 
     /// Whether more offsets are empty than transactions explain. A transaction has at least one
     /// record for each marker.
     pub(super) fn looks_compacted(&self) -> bool {
-        self.density() < if self.has_markers { 0.45 } else { 1.0 }
+        let min_density = if self.has_markers { 0.45 } else { 1.0 };
+        self.density() < min_density
     }
 
     /// The codec of most records.
     pub(super) fn compression(&self) -> Option<&'static str> {
-        *self.codecs.iter().max_by_key(|(_, records)| **records)?.0
+        let (codec, _) = self.codecs.iter().max_by_key(|(_, records)| **records)?;
+        *codec
     }
 
     /// By which factor the records shrink in a data file, keys and headers included; `None` if they
     /// have no bytes.
     pub(super) fn compression_ratio(&self, compression: DataCompression) -> Option<f64> {
+        let messages = self.messages_to_compress();
+        let bytes: usize = messages.iter().map(Vec::len).sum();
+        if bytes == 0 {
+            return None;
+        }
+        let bytes = bytes as f64;
+
+        // What a file has besides its messages and their lengths doesn't count.
+        let length_bytes = 4.0 * messages.len() as f64;
+        let overhead = file_bytes(&messages, DataCompression::None)? - bytes - length_bytes;
+        let compressed = file_bytes(&messages, compression)? - overhead;
+        Some(bytes / compressed.clamp(1.0, bytes))
+    }
+
+    /// The first [`COMPRESSED_BYTES`] of the sample, with each whole record as one message.
+    fn messages_to_compress(&self) -> Vec<Vec<u8>> {
         let mut messages = Vec::new();
         let mut left = COMPRESSED_BYTES;
         for record in &self.records {
@@ -193,103 +245,142 @@ impl Sample {
                 break;
             }
         }
-        let file_bytes = |compression| {
-            let mut batch = Batch::with_capacity(messages.len(), COMPRESSED_BYTES - left);
-            messages.iter().for_each(|message| batch.push(message));
-            batch
-                .file_bytes(DataFormat {
-                    encoding: DataEncoding::Plain,
-                    compression,
-                })
-                .ok()
-                .map(|bytes| bytes as f64)
-        };
-        let bytes = (left < COMPRESSED_BYTES).then_some((COMPRESSED_BYTES - left) as f64)?;
-        // What a file has besides its messages and their lengths doesn't count.
-        let frame = file_bytes(DataCompression::None)? - bytes - 4.0 * messages.len() as f64;
-        Some(bytes / (file_bytes(compression)? - frame).clamp(1.0, bytes))
+        messages
     }
 
-    /// The percentage of records for which this holds, if there are any.
-    pub(super) fn percentage(&self, holds: impl Fn(&Record) -> bool) -> Option<usize> {
-        let count = self.records.iter().filter(|record| holds(record)).count();
-        (count > 0).then(|| (100 * count / self.records.len()).max(1))
+    /// The percentage of records that match, and at least 1; `None` if no record matches.
+    pub(super) fn percentage(&self, matches: impl Fn(&Record) -> bool) -> Option<usize> {
+        let count = self.records.iter().filter(|record| matches(record)).count();
+        if count == 0 {
+            return None;
+        }
+        Some((100 * count / self.records.len()).max(1))
     }
 
     pub(super) fn mean(&self, bytes: impl Fn(&Record) -> usize) -> usize {
-        (self.records.iter().map(bytes).sum::<usize>() as f64 / self.records.len().max(1) as f64)
-            .round() as usize
+        let total: usize = self.records.iter().map(bytes).sum();
+        (total as f64 / self.records.len().max(1) as f64).round() as usize
     }
 
-    /// Estimates the topic's keys; `None` unless most records have a key.
-    pub(super) fn keys(&self) -> Option<Keys> {
-        let mut counts = HashMap::<_, usize>::new();
-        self.records
-            .iter()
-            .flat_map(|record| &record.key)
-            .for_each(|key| *counts.entry(key).or_default() += 1);
-        let keyed: usize = counts.values().sum();
-        let top = *counts
-            .values()
-            .max()
-            .filter(|_| 2 * keyed >= self.records.len())?;
-        let seen = |times| counts.values().filter(|count| **count == times).count() as f64;
-        // Chao1 with its correction of bias, a lower bound of the number of species. A key is in
-        // one partition only.
-        let unseen = seen(1) * (seen(1) - 1.0) / (2.0 * (seen(2) + 1.0));
-        let unread = (self.all_offsets - self.offsets).max(0) as f64 * self.density();
-        let estimated = (counts.len() as f64 + unseen) * self.partitions_for_one;
-        let estimated = estimated.min(counts.len() as f64 + unread).round();
-        let (even, zipf) = (
-            keyed as f64 / counts.len() as f64,
-            keyed as f64 / (estimated.ln() + 0.58),
-        );
+    /// Estimates the topic's keys; `None` unless at least half of the records have a key.
+    pub(super) fn keys(&self) -> Option<KeyEstimate> {
+        let counts = self.records_per_key();
+        let keyed_records: usize = counts.iter().sum();
+        if 2 * keyed_records < self.records.len() {
+            return None;
+        }
+        let top_count = *counts.iter().max()?;
+        let estimated = self.estimate_key_count(&counts);
+
+        // By Zipf's law, the most frequent of n keys has a share of about 1 / (ln n + 0.58).
+        let top_if_zipf = keyed_records as f64 / (estimated.ln() + 0.58);
+        let top_if_even = keyed_records as f64 / counts.len() as f64;
+        let is_nearer_to_zipf = top_count as f64 > (top_if_even + top_if_zipf) / 2.0;
+        let are_distinguishable = top_if_zipf > 3.0 * top_if_even;
         // A stretch may be all of one key, if its producer sends in bursts.
-        let is_skewed =
-            top > RECORDS_OF_A_STRETCH && top as f64 > (even + zipf) / 2.0 && zipf > 3.0 * even;
-        Some(Keys {
+        let exceeds_one_stretch = top_count > RECORDS_PER_STRETCH;
+        Some(KeyEstimate {
             seen: counts.len(),
             estimated: estimated as u32,
-            is_skewed,
+            is_skewed: is_nearer_to_zipf && are_distinguishable && exceeds_one_stretch,
         })
     }
 
+    /// How many records each key of the sample has, in no order.
+    fn records_per_key(&self) -> Vec<usize> {
+        let mut counts = HashMap::<_, usize>::new();
+        for record in &self.records {
+            if let Some(key) = &record.key {
+                *counts.entry(key).or_default() += 1;
+            }
+        }
+        counts.into_values().collect()
+    }
+
+    /// Estimates how many keys the topic has, from the `counts` of [`Self::records_per_key`].
+    fn estimate_key_count(&self, counts: &[usize]) -> f64 {
+        let seen = counts.len() as f64;
+        let seen_once = counts.iter().filter(|count| **count == 1).count() as f64;
+        let seen_twice = counts.iter().filter(|count| **count == 2).count() as f64;
+        // This is the bias-corrected Chao1 estimator, which gives a lower bound.
+        let unseen = seen_once * (seen_once - 1.0) / (2.0 * (seen_twice + 1.0));
+        // A key is in one partition only, so the unread partitions have keys of their own.
+        let estimated = (seen + unseen) * self.partition_scale;
+
+        // Each unread record adds at most one key.
+        let unread_records = (self.all_offsets - self.read_offsets).max(0) as f64 * self.density();
+        estimated.min(seen + unread_records).round()
+    }
+
+    /// The values in the format `length-prefixed`; `None` if they have no bytes.
     pub(super) fn payloads(&self) -> Option<Vec<u8>> {
-        // The rates count tombstones too.
-        let values = self
+        // A tombstone is saved as an empty value, because the rates count tombstones too.
+        let values: Vec<_> = self
             .records
             .iter()
-            .map(|record| record.value.as_deref().unwrap_or_default());
-        let values = Vec::from_iter(values.filter(|value| value.len() <= MAX_MESSAGE_BYTES));
+            .map(Record::value_or_empty)
+            .filter(|value| value.len() <= MAX_MESSAGE_BYTES)
+            .collect();
+        if values.iter().all(|value| value.is_empty()) {
+            return None;
+        }
+
         let mut file = Vec::new();
-        for value in &values {
+        for value in values {
             file.extend((value.len() as u32).to_be_bytes());
             file.extend_from_slice(value);
         }
-        values.iter().any(|value| !value.is_empty()).then_some(file)
+        Some(file)
     }
+}
+
+/// The size of a data file that has these messages.
+fn file_bytes(messages: &[Vec<u8>], compression: DataCompression) -> Option<f64> {
+    let mut batch = Batch::with_capacity(messages.len(), messages.iter().map(Vec::len).sum());
+    for message in messages {
+        batch.push(message);
+    }
+    let format = DataFormat {
+        encoding: DataEncoding::Plain,
+        compression,
+    };
+    let bytes = batch.file_bytes(format).ok()?;
+    Some(bytes as f64)
 }
 
 /// Lays the offsets of all partitions end to end, and cuts them into equal parts. A part never goes
 /// beyond the partition in which it begins. The parts are ordered so that a sample which ends early
 /// is still spread over the topic.
-fn stretches(offsets: &[Range<i64>], parts: i64) -> impl Iterator<Item = (usize, Range<i64>)> {
-    /// A prime above any number of parts. Its remainder by [`STRETCHES`] is near their golden
-    /// section.
+fn stretches(offsets: &[Range<i64>], parts: i64) -> impl Iterator<Item = Stretch> {
+    /// The stride is a prime above any number of parts, so that it visits each part once. Modulo
+    /// [`STRETCHES`], it is near the golden section, which spreads the visits evenly.
     const STRIDE: i64 = 661;
+
     let total: i64 = offsets.iter().map(length).sum();
-    (0..parts)
-        .map(move |turn| turn * STRIDE % parts)
-        .filter_map(move |part| {
-            let (mut skipped, end) = (part * total / parts, (part + 1) * total / parts);
-            let count = end - skipped;
-            for (partition, held) in offsets.iter().enumerate() {
-                if skipped < length(held) {
-                    let start = held.start + skipped;
-                    return (count > 0).then_some((partition, start..held.end.min(start + count)));
-                }
-                skipped -= length(held);
-            }
-            None
-        })
+    (0..parts).filter_map(move |turn| {
+        let part = turn * STRIDE % parts;
+        let start = part * total / parts;
+        let end = (part + 1) * total / parts;
+        stretch_at(offsets, start..end)
+    })
+}
+
+/// The stretch at these `positions`, which count through the offsets of all partitions.
+fn stretch_at(offsets: &[Range<i64>], positions: Range<i64>) -> Option<Stretch> {
+    if positions.is_empty() {
+        return None;
+    }
+    let mut to_skip = positions.start;
+    for (partition, held) in offsets.iter().enumerate() {
+        if to_skip < length(held) {
+            let start = held.start + to_skip;
+            let end = held.end.min(start + length(&positions));
+            return Some(Stretch {
+                partition,
+                offsets: start..end,
+            });
+        }
+        to_skip -= length(held);
+    }
+    None
 }

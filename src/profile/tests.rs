@@ -4,7 +4,6 @@ use std::cell::Cell;
 
 use toml::Table;
 
-use super::rates::{DAY_MS, HOUR_MS, MINUTE_MS};
 use super::*;
 
 const NOW_MS: i64 = 1_800_000_000_000;
@@ -20,7 +19,7 @@ struct Partition {
 }
 
 struct Topic {
-    shape: TopicMetadata,
+    metadata: TopicMetadata,
     partitions: Vec<Partition>,
     /// The record at an offset, except for its time.
     record: fn(i64) -> Record,
@@ -29,16 +28,18 @@ struct Topic {
     may_be_read: bool,
     /// The broker finds nothing for times up to this one, as after compaction has emptied its first
     /// segment.
-    blind_until_ms: i64,
+    unsearchable_until_ms: i64,
     groups: Groups,
     lookups: Cell<usize>,
-    /// How long each read takes, and how long all reads have taken.
+    /// How long each read takes.
     read_ms: i64,
+    /// How long all reads have taken.
     elapsed_ms: Cell<i64>,
 }
 
 impl Topic {
-    /// The times are dealt out to the partitions. `configuration` overrides Kafka's defaults.
+    /// A topic with a record for each time. The partitions get the records in turn. `configuration`
+    /// overrides Kafka's defaults.
     fn new(
         partitions: usize,
         configuration: &str,
@@ -63,7 +64,7 @@ impl Topic {
             log.held.end += 1;
         }
         Self {
-            shape: TopicMetadata {
+            metadata: TopicMetadata {
                 partitions,
                 replicas: 3,
                 configuration,
@@ -76,7 +77,7 @@ impl Topic {
             has_markers: false,
             compression: None,
             may_be_read: true,
-            blind_until_ms: -1,
+            unsearchable_until_ms: -1,
             groups: Groups::default(),
             lookups: Cell::new(0),
             read_ms: 0,
@@ -93,6 +94,16 @@ impl Topic {
             .map_or(log.held.end, |first| first.offset);
     }
 
+    /// The broker's answer to one look-up.
+    fn look_up(&self, partition: usize, time_ms: i64) -> Option<OffsetTime> {
+        self.lookups.set(self.lookups.get() + 1);
+        if time_ms <= self.unsearchable_until_ms {
+            return None;
+        }
+        let marks = &self.partitions[partition].records;
+        marks.iter().find(|mark| mark.time_ms >= time_ms).copied()
+    }
+
     fn printed(&self) -> Printed {
         Printed::new(Profile::new(self).unwrap().file("orders", None))
     }
@@ -103,8 +114,8 @@ impl Source for Topic {
         NOW_MS + self.elapsed_ms.get()
     }
 
-    fn shape(&self) -> &TopicMetadata {
-        &self.shape
+    fn metadata(&self) -> &TopicMetadata {
+        &self.metadata
     }
 
     fn offsets(&self) -> Result<Vec<Range<i64>>, Failure> {
@@ -116,56 +127,51 @@ impl Source for Topic {
         times_ms: &[i64],
         partitions: &[usize],
     ) -> Result<Vec<Vec<Option<OffsetTime>>>, Failure> {
-        self.lookups
-            .set(self.lookups.get() + times_ms.len() * partitions.len());
-        let first = |at: usize, ms: i64| {
-            self.partitions[at]
-                .records
+        let mut answers = Vec::new();
+        for &time_ms in times_ms {
+            let firsts = partitions
                 .iter()
-                .find(|one| one.time_ms >= ms)
-                .copied()
-                .filter(|_| ms > self.blind_until_ms)
-        };
-        Ok(times_ms
-            .iter()
-            .map(|ms| partitions.iter().map(|at| first(*at, *ms)).collect())
-            .collect())
+                .map(|&partition| self.look_up(partition, time_ms));
+            answers.push(firsts.collect());
+        }
+        Ok(answers)
     }
 
     fn read(
         &self,
-        at: usize,
+        partition: usize,
         offsets: Range<i64>,
-        max_records: usize,
-        max_bytes: usize,
-    ) -> Result<RecordRange, String> {
+        limit: ReadLimit,
+    ) -> Result<RecordRange, ReadError> {
         self.elapsed_ms.set(self.elapsed_ms.get() + self.read_ms);
         if !self.may_be_read {
-            return Err("this user may not read the topic".to_owned());
+            return Err(ReadError {
+                reason: "this user may not read the topic".to_owned(),
+            });
         }
-        let Self {
-            has_markers,
-            compression,
-            ..
-        } = *self;
+
+        let marks = &self.partitions[partition].records;
+        let first = marks.partition_point(|mark| mark.offset < offsets.start);
+        let wanted = marks[first..]
+            .iter()
+            .take_while(|mark| mark.offset < offsets.end);
+
         let mut stretch = RecordRange {
-            offsets: offsets.end - offsets.start,
-            has_markers,
-            compression,
+            offset_count: length(&offsets),
+            has_markers: self.has_markers,
+            compression: self.compression,
             records: Vec::new(),
         };
         let mut bytes = 0;
-        let marks = &self.partitions[at].records;
-        let marks = &marks[marks.partition_point(|mark| mark.offset < offsets.start)..];
-        for mark in marks.iter().take_while(|mark| mark.offset < offsets.end) {
+        for mark in wanted {
             let record = Record {
                 mark: *mark,
                 ..(self.record)(mark.offset)
             };
             bytes += record.bytes();
             stretch.records.push(record);
-            if stretch.records.len() >= max_records || bytes >= max_bytes {
-                stretch.offsets = mark.offset + 1 - offsets.start;
+            if stretch.records.len() >= limit.records || bytes >= limit.bytes {
+                stretch.offset_count = mark.offset + 1 - offsets.start;
                 break;
             }
         }
@@ -177,6 +183,7 @@ impl Source for Topic {
     }
 }
 
+/// A profile's file, with assertions that can be chained.
 struct Printed {
     /// The file's text, with its comments joined on one line.
     text: String,
@@ -260,8 +267,10 @@ fn a_week_gives_its_average_and_its_busiest_hour() {
         .is_near("average-rate", AVERAGE, 0.005)
         .is_near("rate", PEAK, 0.005)
         .says("in the last 7 days");
-    printed
-        .has("message-size = '300B'\nretention = '7d'\nkafka-partitions = 3\nkafka-replication-factor = 3");
+    printed.has(
+        "message-size = '300B'\nretention = '7d'\n\
+         kafka-partitions = 3\nkafka-replication-factor = 3",
+    );
     printed.leaves_open("subscription producers slo");
     assert!(
         !printed.text.contains("Warning") && !printed.options.contains_key("keys"),
@@ -299,7 +308,7 @@ fn the_search_of_a_long_and_wide_topic_is_bounded() {
     );
     topic.printed().is_near("average-rate", 1.0 / 600.0, 0.01);
     assert!(
-        topic.lookups.get() <= rates::SEARCH_LOOKUPS + 20 * 200,
+        topic.lookups.get() <= peak::SEARCH_LOOKUPS + 20 * 200,
         "{}",
         topic.lookups.get()
     );
@@ -329,7 +338,7 @@ fn a_young_topic_is_averaged_over_its_life() {
 fn the_peak_is_counted_on_held_out_partitions() {
     let mut topic = Topic::new(240, "", daily(2));
     topic.partitions.resize(300, Partition::default());
-    topic.shape.partitions = 300;
+    topic.metadata.partitions = 300;
     topic
         .printed()
         .is_near("rate", PEAK, 0.1)
@@ -488,7 +497,7 @@ fn what_compaction_has_removed_counts_and_makes_no_peak() {
         topic.partitions[0]
             .records
             .retain(|one| one.offset == kept_offset || one.time_ms >= NOW_MS - DAY_MS);
-        topic.shape.configuration.retain(|_, _| is_known);
+        topic.metadata.configuration.retain(|_, _| is_known);
         let printed = topic.printed();
         printed
             .is_near("average-rate", AVERAGE, 0.005)
@@ -504,9 +513,10 @@ fn what_compaction_has_removed_counts_and_makes_no_peak() {
 
 #[test]
 fn a_compacted_topic_has_rates_although_the_broker_finds_nothing_in_it() {
-    for (partitions, blind_until_ms) in [(1, NOW_MS), (1, NOW_MS - 2 * DAY_MS), (12, NOW_MS)] {
+    for (partitions, unsearchable_until_ms) in [(1, NOW_MS), (1, NOW_MS - 2 * DAY_MS), (12, NOW_MS)]
+    {
         let mut topic = Topic {
-            blind_until_ms,
+            unsearchable_until_ms,
             ..Topic::new(partitions, "cleanup.policy=compact", daily(5))
         };
         for log in &mut topic.partitions {
@@ -524,7 +534,7 @@ fn a_compacted_topic_has_rates_although_the_broker_finds_nothing_in_it() {
 fn many_partitions_that_the_broker_cannot_search_share_a_deadline() {
     let times_ms = (0..40_000).rev().map(|number| NOW_MS - 2000 * number);
     let topic = Topic {
-        blind_until_ms: NOW_MS,
+        unsearchable_until_ms: NOW_MS,
         read_ms: 100,
         ..Topic::new(200, "cleanup.policy=compact", times_ms)
     };
@@ -545,7 +555,7 @@ fn forbidden_reads_leave_their_options_unset() {
         may_be_read: false,
         ..Topic::new(2, "", daily(2))
     };
-    topic.shape.configuration.clear();
+    topic.metadata.configuration.clear();
     let printed = topic.printed();
     printed
         .leaves_open("message-size keys compression-ratio retention subscription")
@@ -633,7 +643,8 @@ fn saved_payloads_replace_the_size_and_bring_the_compression() {
     assert_eq!(profile.payloads().unwrap(), b"\0\0\0\0\0\0\0\x03a\nb");
     let saved = Printed::new(profile.file("orders", Some("it's.bin".as_ref())));
     saved.has(
-        "payload-file = \"it's.bin\"\ndata-compression = 'zstd'\nkafka-config = ['compression.type=gzip']",
+        "payload-file = \"it's.bin\"\ndata-compression = 'zstd'\nkafka-config = \
+         ['compression.type=gzip']",
     );
     saved
         .says("50 % of the sampled records are tombstones")
@@ -735,15 +746,17 @@ fn a_nightly_job_is_billed_although_the_topic_keeps_only_a_day() {
 /// Fills in `value` for each key that is left open, and uncomments the options that depend on those
 /// keys.
 fn filled_in(text: &str, value: impl Fn(&str) -> String) -> String {
-    let fill = |line: &str| match line
-        .strip_prefix("# ")
-        .and_then(|line| line.split_once(" ="))
-    {
-        Some((key, "")) => format!("{key} = {}\n", value(key)),
-        Some((key, given)) if !key.contains(' ') => format!("{key} ={given}\n"),
-        _ => format!("{line}\n"),
-    };
-    text.lines().map(fill).collect()
+    let mut filled = String::new();
+    for line in text.lines() {
+        let comment = line.strip_prefix("# ").unwrap_or_default();
+        let line = match comment.split_once(" =") {
+            Some((key, "")) => format!("{key} = {}\n", value(key)),
+            Some((key, given)) if !key.contains(' ') => format!("{key} ={given}\n"),
+            _ => format!("{line}\n"),
+        };
+        filled.push_str(&line);
+    }
+    filled
 }
 
 #[test]

@@ -8,6 +8,7 @@ use crate::model::kafka::{KafkaArgs, KafkaInfo};
 use crate::model::result::RunInfo;
 use crate::profile::Source;
 
+/// This type has no values, so its methods can never be called.
 pub(crate) enum Cluster {}
 
 impl Cluster {
@@ -36,7 +37,7 @@ impl Cluster {
     pub(crate) async fn open(
         &self,
         _: &RunInfo,
-        _: bool,
+        _keeps_data: bool,
     ) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
         match *self {}
     }

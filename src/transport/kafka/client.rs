@@ -13,6 +13,8 @@ use crate::exit::Failure;
 
 /// How long anything but a message may wait for its answer.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long one attempt at a request may take.
+pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -52,8 +54,13 @@ impl<T: Send + 'static> Deref for Client<T> {
 
 impl<T: Send + 'static> Drop for Client<T> {
     fn drop(&mut self) {
-        let (client, (closing, closed)) = (self.0.take(), mpsc::channel::<()>());
-        std::thread::spawn(move || drop((client, closing)));
+        let client = self.0.take();
+        let (closed_sender, closed) = mpsc::channel::<()>();
+        std::thread::spawn(move || {
+            drop(client);
+            // Dropping the sender ends the wait below.
+            drop(closed_sender);
+        });
         let _ = closed.recv_timeout(CLOSE_TIMEOUT);
     }
 }
@@ -131,7 +138,7 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// The failure to do `what`, with the next step.
+/// The failure to do `what`, with advice for the user.
 pub(super) fn cannot(what: &str, refusal: impl Into<Refusal>) -> Failure {
     let refusal = refusal.into();
     Failure::runtime(format!(
@@ -140,6 +147,7 @@ pub(super) fn cannot(what: &str, refusal: impl Into<Refusal>) -> Failure {
     ))
 }
 
+/// What the user can do about an error.
 pub(super) fn advice(code: Code) -> &'static str {
     match code {
         Code::Authentication => "check sasl.mechanism, sasl.username and sasl.password",
@@ -148,7 +156,8 @@ pub(super) fn advice(code: Code) -> &'static str {
             "ask for the permission, or name a topic that you may read and write with --kafka-topic"
         }
         Code::PolicyViolation => {
-            "give the --kafka-partitions and --kafka-replication-factor that the cluster allows, or a --kafka-topic"
+            "give the --kafka-partitions and --kafka-replication-factor that the cluster allows, \
+             or a --kafka-topic"
         }
         Code::InvalidPartitions => "give fewer --kafka-partitions",
         Code::TopicDeletionDisabled => "the cluster has delete.topic.enable=false",
@@ -159,11 +168,12 @@ pub(super) fn advice(code: Code) -> &'static str {
             "give an existing topic as --kafka-topic"
         }
         Code::MessageSizeTooLarge | Code::MessageBatchTooLarge => {
-            "a message must fit the client's message.max.bytes and queue.buffering.max.kbytes (--kafka-config), and \
-             a batch (batch.size) the topic's max.message.bytes"
+            "a message must fit the client's message.max.bytes and queue.buffering.max.kbytes \
+             (--kafka-config), and a batch (batch.size) the topic's max.message.bytes"
         }
         Code::InvalidReplicationFactor | Code::NotEnoughReplicas => {
-            "--kafka-replication-factor must be between min.insync.replicas and the number of brokers"
+            "--kafka-replication-factor must be between min.insync.replicas and the number of \
+             brokers"
         }
         Code::InvalidRecord | Code::InvalidDifferentRecord => {
             "use a topic that isn't compacted and has no schema"

@@ -6,8 +6,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use rdkafka::Offset;
 
-use super::admin::{Admin, Offsets, Probe, cannot_delete};
+use super::admin::{Admin, cannot_delete};
 use super::names::{is_bench_group, is_bench_topic};
+use super::probe::{Offsets, Probe};
+use super::topics::TrialStream;
 use super::{Cluster, Topics};
 use crate::exit::{Failure, interrupted};
 use crate::model::config::defaults;
@@ -15,24 +17,28 @@ use crate::output::console::say;
 use crate::system::signals;
 
 /// A topic that grows within this time belongs to a running bench.
-const WATCH: Duration = Duration::from_secs(2);
+const IDLE_TIME: Duration = Duration::from_secs(2);
 
 impl Cluster {
     /// Does once what a bench does, and prints what it finds.
     pub(crate) async fn check(&self) -> Result<(), Failure> {
-        let topics = Topics::open(self, 0).await?;
+        let group_members = 0;
+        let topics = Topics::open(self, group_members).await?;
         say(&format!(
             "ok  {}: every broker is reachable ({})",
             self.describe(),
             topics.info.brokers
         ));
+
         topics.check_deletion("give --kafka-topic").await?;
-        let tried = signals::watch(false)?
-            .run_until_cancelled(topics.write_and_read(&[defaults()], None))
-            .await;
-        tried
-            .unwrap_or_else(|| Err(interrupted()))
-            .and(topics.delete_unused().await)?;
+        let trial = signals::watch(false)?
+            .run_until_cancelled(topics.write_and_read(&[defaults()], TrialStream::Empty))
+            .await
+            .unwrap_or_else(|| Err(interrupted()));
+        let deletion = topics.delete_unused().await;
+        trial?;
+        deletion?;
+
         say(&format!(
             "ok  every partition can be written and read ({})",
             topics.info.partitions
@@ -51,67 +57,90 @@ impl Cluster {
     ) -> Result<(), Failure> {
         let probe = Probe::new(&self.settings)?;
         probe.brokers().await?;
-        let (mut topics, groups) = (probe.topics().await?, probe.groups().await?);
-        let (active, empty): (Vec<_>, Vec<_>) = groups
-            .into_iter()
-            .partition(|(_, has_members)| *has_members);
-        let groups: Vec<_> = empty
-            .into_iter()
-            .map(|(name, _)| name)
-            .filter(|name| is_bench_group(name))
-            .collect();
-        topics.retain(|name| is_bench_topic(name) && self.args.kafka_topic.as_ref() != Some(name));
-        topics.retain(|name| !active.iter().any(|(group, _)| group.ends_with(name)));
-        let before = ends(&probe, &topics).await;
+        let Leftovers { topics, groups } = self.find_leftovers(&probe).await?;
+
+        let earlier_ends = end_offsets(&probe, &topics).await;
         if !topics.is_empty() {
-            tokio::time::sleep(WATCH).await;
+            tokio::time::sleep(IDLE_TIME).await;
         }
-        let topics = idle(&probe, topics, &before).await;
-        let mut found: Vec<_> = topics.iter().map(|name| format!("topic {name}")).collect();
-        found.extend(groups.iter().map(|name| format!("group {name}")));
-        found.sort();
-        if found.is_empty() {
+        let topics = idle_topics(&probe, topics, &earlier_ends).await;
+
+        let mut listing: Vec<_> = topics.iter().map(|name| format!("topic {name}")).collect();
+        listing.extend(groups.iter().map(|name| format!("group {name}")));
+        listing.sort();
+        if listing.is_empty() {
             say(&format!("{} has nothing to delete", self.describe()));
-        } else if confirm(&found)? {
-            let admin = Admin::new(&self.settings)?;
-            // Check again, since the user may have taken long to confirm.
-            for name in &idle(&probe, topics, &before).await {
-                admin
-                    .delete_topic(name)
-                    .await
-                    .map_err(|code| cannot_delete(name, code))?;
-                say(&format!("deleted the topic {name}"));
-            }
-            for name in &groups {
-                admin.delete_group(name).await?;
-                say(&format!("deleted the group {name}"));
-            }
+            return Ok(());
+        }
+        if !confirm(&listing)? {
+            return Ok(());
+        }
+
+        let admin = Admin::new(&self.settings)?;
+        // Check the topics again, since the user may have taken long to confirm.
+        for name in &idle_topics(&probe, topics, &earlier_ends).await {
+            admin
+                .delete_topic(name)
+                .await
+                .map_err(|code| cannot_delete(name, code))?;
+            say(&format!("deleted the topic {name}"));
+        }
+        for name in &groups {
+            admin.delete_group(name).await?;
+            say(&format!("deleted the group {name}"));
         }
         Ok(())
     }
+
+    async fn find_leftovers(&self, probe: &Probe) -> Result<Leftovers, Failure> {
+        let mut topics = probe.topics().await?;
+        topics.retain(|name| is_bench_topic(name) && self.args.kafka_topic.as_ref() != Some(name));
+
+        let mut groups = Vec::new();
+        for group in probe.groups().await? {
+            if group.has_members {
+                // The name of a bench's group ends with the name of the topic that it reads.
+                topics.retain(|topic| !group.name.ends_with(topic));
+            } else if is_bench_group(&group.name) {
+                groups.push(group.name);
+            }
+        }
+        Ok(Leftovers { topics, groups })
+    }
+}
+
+/// The topics and groups that benches have created, and that no member of a group uses now.
+struct Leftovers {
+    topics: Vec<String>,
+    groups: Vec<String>,
 }
 
 /// The end offsets of each topic. Leaves out topics that are gone meanwhile, or have no leader.
-async fn ends(probe: &Probe, topics: &[String]) -> BTreeMap<String, Offsets> {
-    let ends = join_all(topics.iter().map(|topic| probe.offsets(topic, Offset::End))).await;
-    topics
-        .iter()
-        .zip(ends)
-        .filter_map(|(topic, ends)| Some((topic.clone(), ends.ok()?)))
-        .collect()
+async fn end_offsets(probe: &Probe, topics: &[String]) -> BTreeMap<String, Offsets> {
+    let answers = join_all(topics.iter().map(|topic| probe.offsets(topic, Offset::End))).await;
+    let mut ends = BTreeMap::new();
+    for (topic, answer) in topics.iter().zip(answers) {
+        if let Ok(offsets) = answer {
+            ends.insert(topic.clone(), offsets);
+        }
+    }
+    ends
 }
 
-/// The topics that still end where they did `before`.
-async fn idle(
+/// Returns the topics that still have their `earlier_ends`, and prints a line for each other topic.
+async fn idle_topics(
     probe: &Probe,
     topics: Vec<String>,
-    before: &BTreeMap<String, Offsets>,
+    earlier_ends: &BTreeMap<String, Offsets>,
 ) -> Vec<String> {
-    let now = ends(probe, &topics).await;
-    let (idle, used): (Vec<_>, Vec<_>) = topics
-        .into_iter()
-        .partition(|topic| now.get(topic) == before.get(topic));
-    used.iter()
-        .for_each(|topic| say(&format!("the topic {topic} is in use, and is left alone")));
+    let ends = end_offsets(probe, &topics).await;
+    let mut idle = Vec::new();
+    for topic in topics {
+        if ends.get(&topic) == earlier_ends.get(&topic) {
+            idle.push(topic);
+        } else {
+            say(&format!("the topic {topic} is in use, and is left alone"));
+        }
+    }
     idle
 }

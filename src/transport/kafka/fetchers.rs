@@ -9,13 +9,13 @@ use rdkafka::consumer::{Consumer, ConsumerContext, StreamConsumer};
 use rdkafka::error::KafkaResult;
 use rdkafka::{Message, Offset};
 
-use super::admin::{Offsets, offsets};
 use super::client::{Client, blocking, close_all};
+use super::probe::{Offsets, query_offsets};
 use super::progress::{Partitions, to_list};
 use super::record::{RecordHeader, Records};
 
-/// The most records and bytes that are taken from a client at once. The first of them waits for the
-/// last.
+/// The most records and bytes that are taken from a client at once. The limits are low, because the
+/// first record isn't delivered until the last has been taken.
 const MAX_RECORDS: usize = 256;
 const MAX_BYTES: usize = 256 << 10;
 
@@ -35,17 +35,17 @@ pub(super) struct Fetchers<C: ConsumerContext + 'static> {
 impl<C: ConsumerContext + 'static> Fetchers<C> {
     pub(super) fn new<E>(
         client_of: Vec<usize>,
-        client: impl FnMut(usize) -> Result<Fetcher<C>, E>,
+        make_client: impl FnMut(usize) -> Result<Fetcher<C>, E>,
     ) -> Result<Self, E> {
         let last = client_of.iter().max().copied().unwrap_or(0);
         Ok(Self {
-            clients: (0..=last).map(client).collect::<Result<_, _>>()?,
+            clients: (0..=last).map(make_client).collect::<Result<_, _>>()?,
             client_of,
             turn: 0,
         })
     }
 
-    /// The first client. A group's member has no other.
+    /// The first client. A member of a consumer group has only this client.
     pub(super) fn first(&self) -> &Fetcher<C> {
         &self.clients[0]
     }
@@ -53,34 +53,35 @@ impl<C: ConsumerContext + 'static> Fetchers<C> {
     /// Makes the clients look up the partitions' leaders now. Otherwise a client learns of the
     /// leaders only at its next scan, up to a second later.
     pub(super) async fn find_leaders(&self, topic: &str, partitions: usize) {
-        let ask = |client| {
+        let requests = self.clients.iter().map(|client| {
             let topic = topic.to_owned();
-            blocking(client, move |client: &Client<StreamConsumer<C>>| {
-                offsets(&**client, &topic, 0..partitions as i32, Offset::End).is_ok()
+            blocking(client, move |client| {
+                // The answer doesn't matter. The client has to find the leaders in order to ask.
+                let _ = query_offsets(&**client, &topic, 0..partitions as i32, Offset::End);
             })
-        };
-        join_all(self.clients.iter().map(ask)).await;
+        });
+        join_all(requests).await;
     }
 
+    /// Gives each client its share of `partitions`.
     pub(super) fn assign(&self, topic: &str, partitions: &Partitions) -> KafkaResult<()> {
-        self.clients
-            .iter()
-            .enumerate()
-            .try_for_each(|(index, client)| {
-                let mut own = partitions.clone();
-                own.retain(|partition, _| {
-                    self.client_of
-                        .get(*partition as usize)
-                        .copied()
-                        .unwrap_or(0)
-                        == index
-                });
-                client.assign(&to_list(topic, &own)?)
-            })
+        for (index, client) in self.clients.iter().enumerate() {
+            let mut share = partitions.clone();
+            share.retain(|partition, _| self.client_index(*partition) == index);
+            client.assign(&to_list(topic, &share)?)?;
+        }
+        Ok(())
+    }
+
+    fn client_index(&self, partition: i32) -> usize {
+        self.client_of.get(partition as usize).copied().unwrap_or(0)
     }
 
     pub(super) fn unassign(&self) -> KafkaResult<()> {
-        self.clients.iter().try_for_each(|client| client.unassign())
+        for client in &self.clients {
+            client.unassign()?;
+        }
+        Ok(())
     }
 
     /// How far each partition was read. Partitions of which nothing was read are left out.
@@ -96,30 +97,32 @@ impl<C: ConsumerContext + 'static> Fetchers<C> {
         positions
     }
 
-    /// Waits for a record, and takes those that have come with it. Cancel safe.
+    /// Waits for a record, and appends it to `fetched`, together with the records that the same
+    /// client has ready. Records of another `run` count as another program's. Cancel safe.
     pub(super) async fn fetch(
         &mut self,
         run: u32,
         fetched: &mut VecDeque<Records>,
     ) -> KafkaResult<()> {
         self.turn = (self.turn + 1) % self.clients.len();
-        let (before, from) = self.clients.split_at(self.turn);
-        let firsts = from
+        let (asked_last, asked_first) = self.clients.split_at(self.turn);
+        let next_records = asked_first
             .iter()
-            .chain(before)
+            .chain(asked_last)
             .map(|client| StreamExt::into_future(client.stream()));
-        let ((first, mut stream), ..) = select_all(firsts).await;
-        let waiting = std::iter::from_fn(|| stream.next().now_or_never().flatten());
+        let ((first, mut stream), ..) = select_all(next_records).await;
+        let ready = std::iter::from_fn(|| stream.next().now_or_never().flatten());
+
         let mut bytes = 0;
-        for record in first.into_iter().chain(waiting).take(MAX_RECORDS) {
+        for record in first.into_iter().chain(ready).take(MAX_RECORDS) {
             let record = record?;
-            let tag = RecordHeader::parse(&record).filter(|tag| tag.run == run);
-            match fetched
-                .back_mut()
-                .filter(|last| last.is_continued_by(record.partition(), tag))
+            let header = RecordHeader::parse(&record).filter(|header| header.run == run);
+            if let Some(last) = fetched.back_mut()
+                && last.is_continued_by(record.partition(), header)
             {
-                Some(last) => last.push(&record, tag),
-                None => fetched.push_back(Records::new(&record, tag)),
+                last.push(&record, header);
+            } else {
+                fetched.push_back(Records::new(&record, header));
             }
             bytes += record.payload_len();
             if bytes >= MAX_BYTES {

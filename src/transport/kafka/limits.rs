@@ -12,20 +12,26 @@ use serde::Deserialize;
 
 use super::client::lock;
 use super::settings::Settings;
-use crate::model::kafka::{BATCH_SIZES, KafkaLimits};
+use crate::model::kafka::{JAVA_BATCH_SIZE, KafkaLimits};
 
-/// A wait counts if it exceeds both `SHARE` of the linger plus the round trip, and `LEAST_US`.
-const SHARE: f64 = 0.25;
-const LEAST_US: f64 = 5_000.0;
-/// Half of the shortest time between two reports.
+/// A wait in the client counts only if it exceeds this share of the linger plus the round trip.
+const MIN_WAIT_SHARE: f64 = 0.25;
+/// A wait in the client counts only if it also exceeds this time.
+const MIN_WAIT_US: f64 = 5_000.0;
+/// A connection was busy if the round trips of one report add up to this time, which is half of the
+/// shortest time between two reports.
 const BUSY_US: f64 = 250_000.0;
-/// The five batches that the Java client has under way at most. If a request is larger, that client
-/// would wait too.
-const FULL_BYTES: u64 = 5 * BATCH_SIZES[1] as u64;
+/// The size of the five batches that the Java client has in flight at most. If a request is larger,
+/// that client would wait too.
+const JAVA_IN_FLIGHT_BYTES: u64 = 5 * JAVA_BATCH_SIZE as u64;
 
-/// The configuration of a client that reports statistics, out of `clients` such clients. Each
-/// report lists all `partitions`, so large ones come less often.
-pub(super) fn watched(settings: &Settings, clients: usize, partitions: usize) -> ClientConfig {
+/// The configuration for each of `clients` clients that report statistics. Each report lists all
+/// `partitions`, so reports come less often if there are many clients or partitions.
+pub(super) fn config_with_statistics(
+    settings: &Settings,
+    clients: usize,
+    partitions: usize,
+) -> ClientConfig {
     let interval_ms = (clients * partitions / 2).clamp(500, 2_000);
     let mut config = settings.config();
     config.set("statistics.interval.ms", interval_ms.to_string());
@@ -33,11 +39,9 @@ pub(super) fn watched(settings: &Settings, clients: usize, partitions: usize) ->
 }
 
 /// Reads a report only as far as its brokers. The partitions that follow are most of it.
-fn brokers(statistics: &[u8]) -> serde_json::Result<BTreeMap<String, Broker>> {
-    let (_, rest) = str::from_utf8(statistics)
-        .ok()
-        .and_then(|text| text.split_once("\"brokers\":"))
-        .unwrap_or_default();
+fn parse_brokers(statistics: &[u8]) -> serde_json::Result<BTreeMap<String, Broker>> {
+    let text = str::from_utf8(statistics).unwrap_or_default();
+    let (_, rest) = text.split_once("\"brokers\":").unwrap_or_default();
     BTreeMap::deserialize(&mut serde_json::Deserializer::from_str(rest))
 }
 
@@ -52,6 +56,21 @@ struct Broker {
     throttle: Window,
     /// The bytes sent since the client started.
     txbytes: u64,
+}
+
+impl Broker {
+    /// How long librdkafka's limit held messages back beyond the linger; `None` if the wait was
+    /// short or had another cause. `bytes` were sent since the last report.
+    fn held_back_us(&self, bytes: u64, linger_us: f64) -> Option<f64> {
+        let rtt = &self.rtt;
+        let wait_us = self.int_latency.high() + self.outbuf_latency.high() - linger_us;
+        // librdkafka's limit of five messages makes messages wait for answers. With no request in
+        // flight, they wait for a connection or a leader.
+        let was_busy = rtt.cnt as f64 * rtt.avg >= wait_us.min(BUSY_US);
+        let has_small_requests = bytes < rtt.cnt * JAVA_IN_FLIGHT_BYTES;
+        let is_long = wait_us > MIN_WAIT_US.max(MIN_WAIT_SHARE * (linger_us + rtt.avg));
+        (was_busy && has_small_requests && is_long).then_some(wait_us)
+    }
 }
 
 /// The values since the last report.
@@ -72,43 +91,85 @@ impl Window {
     }
 }
 
-/// Takes the statistics of one client.
-#[derive(Default)]
-pub(super) struct StatsWatcher {
-    linger_us: f64,
-    connections: Mutex<BTreeMap<String, Connection>>,
-}
-
+/// The sum of the reports about the connection to one broker.
 #[derive(Default)]
 struct Connection {
-    /// Reports in which messages were sent.
-    reports: u64,
-    messages: u64,
-    /// The number of reports in which the client held messages back, and the sum of these times.
-    held: u64,
-    held_us: f64,
+    /// The number of reports in which messages were sent.
+    sending_reports: u64,
+    sent_messages: u64,
     sent_bytes: u64,
-    throttled_ms: u64,
-    throttled_total_ms: u64,
-    in_a_row_ms: u64,
+    /// The number of reports in which the client held messages back.
+    held_reports: u64,
+    /// The sum of the waits in the `held_reports`.
+    held_us: f64,
+    /// The longest single pause that a quota imposed.
+    longest_pause_ms: u64,
+    /// The sum of a quota's pauses since the last report that had none.
+    pause_streak_ms: u64,
+    longest_pause_streak_ms: u64,
 }
 
 impl Connection {
+    fn record(&mut self, report: &Broker, linger_us: f64) {
+        self.record_throttling(&report.throttle);
+
+        let new_bytes = report.txbytes.saturating_sub(self.sent_bytes);
+        self.sent_bytes = report.txbytes;
+        let new_messages = report.int_latency.cnt;
+        if new_messages == 0 {
+            return;
+        }
+
+        self.sending_reports += 1;
+        self.sent_messages += new_messages;
+        if let Some(held_us) = report.held_back_us(new_bytes, linger_us) {
+            self.held_reports += 1;
+            self.held_us += held_us;
+        }
+    }
+
+    fn record_throttling(&mut self, throttle: &Window) {
+        self.longest_pause_ms = self.longest_pause_ms.max(throttle.max);
+        // Pauses add up in a latency only until the client has caught up.
+        if throttle.sum > 0 {
+            self.pause_streak_ms += throttle.sum;
+        } else {
+            self.pause_streak_ms = 0;
+        }
+        self.longest_pause_streak_ms = self.longest_pause_streak_ms.max(self.pause_streak_ms);
+    }
+
     /// What has slowed this connection down. A wait counts only if most reports show it:
     /// connecting, an outage and a quota hold messages back in any client.
     fn limits(&self) -> KafkaLimits {
-        let is_usual = self.held > 1 && 2 * self.held > self.reports && self.throttled_ms == 0;
+        let is_usual = self.held_reports > 1
+            && 2 * self.held_reports > self.sending_reports
+            && self.longest_pause_ms == 0;
         let held_back_ms = if is_usual {
-            (self.held_us / self.held as f64 / 1e3).round() as u64
+            (self.held_us / self.held_reports as f64 / 1e3).round() as u64
         } else {
             0
         };
         KafkaLimits {
             held_back_ms,
-            throttled_ms: self.throttled_ms,
-            throttled_total_ms: self.throttled_total_ms,
+            throttled_ms: self.longest_pause_ms,
+            throttled_total_ms: self.longest_pause_streak_ms,
         }
     }
+}
+
+/// What a client had sent by its last report.
+#[derive(Default)]
+pub(super) struct SentTotals {
+    pub(super) messages: u64,
+    pub(super) request_bytes: u64,
+}
+
+/// Sums up the statistics that one client reports.
+#[derive(Default)]
+pub(super) struct StatsWatcher {
+    linger_us: f64,
+    connections: Mutex<BTreeMap<String, Connection>>,
 }
 
 impl StatsWatcher {
@@ -119,60 +180,29 @@ impl StatsWatcher {
         }
     }
 
-    pub(super) fn take(&self, statistics: &[u8]) {
-        let brokers = match brokers(statistics) {
+    /// Adds one report, which is librdkafka's JSON.
+    pub(super) fn record(&self, statistics: &[u8]) {
+        let brokers = match parse_brokers(statistics) {
             Ok(brokers) => brokers,
-            Err(error) => return tracing::warn!("cannot read librdkafka's statistics: {error}"),
+            Err(error) => {
+                tracing::warn!("cannot read librdkafka's statistics: {error}");
+                return;
+            }
         };
         let mut connections = lock(&self.connections);
-        for (
-            name,
-            Broker {
-                int_latency,
-                outbuf_latency,
-                rtt,
-                throttle,
-                txbytes,
-            },
-        ) in brokers
-        {
+        for (name, report) in brokers {
             let connection = connections.entry(name).or_default();
-            connection.throttled_ms = connection.throttled_ms.max(throttle.max);
-            // Pauses add up in a latency only until the client has caught up.
-            connection.in_a_row_ms = if throttle.sum > 0 {
-                connection.in_a_row_ms + throttle.sum
-            } else {
-                0
-            };
-            connection.throttled_total_ms =
-                connection.throttled_total_ms.max(connection.in_a_row_ms);
-            let bytes =
-                txbytes.saturating_sub(std::mem::replace(&mut connection.sent_bytes, txbytes));
-            if int_latency.cnt == 0 {
-                continue;
-            }
-            connection.reports += 1;
-            connection.messages += int_latency.cnt;
-            let held_us = int_latency.high() + outbuf_latency.high() - self.linger_us;
-            // librdkafka's limit of five messages makes messages wait for answers. With no request
-            // under way, they wait for a connection or a leader.
-            let was_busy = rtt.cnt as f64 * rtt.avg >= held_us.min(BUSY_US);
-            if was_busy
-                && bytes < rtt.cnt * FULL_BYTES
-                && held_us > LEAST_US.max(SHARE * (self.linger_us + rtt.avg))
-            {
-                connection.held += 1;
-                connection.held_us += held_us;
-            }
+            connection.record(&report, self.linger_us);
         }
     }
 
-    /// The messages that were sent by the last report, and the bytes of all requests.
-    pub(super) fn sent(&self) -> (u64, u64) {
-        let connections = lock(&self.connections);
-        connections.values().fold((0, 0), |(messages, bytes), one| {
-            (messages + one.messages, bytes + one.sent_bytes)
-        })
+    pub(super) fn sent(&self) -> SentTotals {
+        let mut totals = SentTotals::default();
+        for connection in lock(&self.connections).values() {
+            totals.messages += connection.sent_messages;
+            totals.request_bytes += connection.sent_bytes;
+        }
+        totals
     }
 
     pub(super) fn limits(&self) -> KafkaLimits {
@@ -188,28 +218,36 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// The limits found with a linger of 5 ms. Each report has the wait in the client, the round
-    /// trip and the throttling, in milliseconds.
+    /// The `held_back_ms` and `throttled_ms` that are found with a linger of 5 ms. Each report has
+    /// the wait in the client, the round trip and the throttling, in milliseconds.
     fn limits(reports: &[(u64, u64, u64)]) -> (u64, u64) {
         with_requests_of(1_000, reports)
     }
 
+    /// Like [`limits`], with requests of this size.
     fn with_requests_of(bytes: u64, reports: &[(u64, u64, u64)]) -> (u64, u64) {
-        let watch = StatsWatcher {
+        let stats = StatsWatcher {
             linger_us: 5e3,
             ..StatsWatcher::default()
         };
-        let window = |value: u64| json!({ "cnt": 9, "avg": value, "max": value, "sum": 9 * value, "p99": value });
-        for (number, &(wait, trip, throttle)) in (1..).zip(reports) {
-            let broker = json!({ "int_latency": window(wait * 1_000), "outbuf_latency": window(0),
-                                 "rtt": window(trip * 1_000), "throttle": window(throttle), "txbytes": number * 9 * bytes });
-            watch.take(
-                json!({ "brokers": { "one": broker } })
-                    .to_string()
-                    .as_bytes(),
-            );
+        for (number, &(wait_ms, round_trip_ms, throttle_ms)) in (1..).zip(reports) {
+            let broker = json!({
+                "int_latency": window(wait_ms * 1_000),
+                "outbuf_latency": window(0),
+                "rtt": window(round_trip_ms * 1_000),
+                "throttle": window(throttle_ms),
+                "txbytes": number * 9 * bytes,
+            });
+            let report = json!({ "brokers": { "one": broker } });
+            stats.record(report.to_string().as_bytes());
         }
-        (watch.limits().held_back_ms, watch.limits().throttled_ms)
+        let limits = stats.limits();
+        (limits.held_back_ms, limits.throttled_ms)
+    }
+
+    /// A window of nine equal values.
+    fn window(value: u64) -> serde_json::Value {
+        json!({ "cnt": 9, "avg": value, "max": value, "sum": 9 * value, "p99": value })
     }
 
     #[test]

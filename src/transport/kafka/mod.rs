@@ -6,12 +6,15 @@
 mod admin;
 mod client;
 mod commands;
+mod delivery;
 mod fetchers;
 mod inspect;
 mod limits;
+mod login;
 mod names;
 mod native;
 mod partitions;
+mod probe;
 mod progress;
 mod properties;
 mod receiver;
@@ -31,13 +34,14 @@ use super::{ReceiverOf, Report, Topic, Transport};
 use crate::exit::{Failure, interrupted};
 use crate::model::config::{ConsumerArgs, ProducerArgs};
 use crate::model::events::Event;
-use crate::model::kafka::{KafkaArgs, KafkaInfo};
+use crate::model::kafka::{KafkaArgs, KafkaInfo, Property};
 use crate::model::result::RunInfo;
 use crate::output::console::warn;
 use s3mq_clock::Anchor;
 
-use admin::{Admin, Probe};
+use admin::Admin;
 use names::Address;
+use probe::Probe;
 use receiver::TopicReceiver;
 use sender::TopicSender;
 use settings::Settings;
@@ -53,10 +57,9 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Checks the options, without connecting.
     pub(crate) fn new(args: &KafkaArgs) -> Result<Self, Failure> {
-        args.kafka_topic
-            .as_deref()
-            .map(names::check_topic)
-            .transpose()?;
+        if let Some(topic) = &args.kafka_topic {
+            names::check_topic(topic)?;
+        }
         Ok(Self {
             args: args.clone(),
             settings: Settings::new(args)?,
@@ -65,27 +68,12 @@ impl Cluster {
 
     /// The cluster of a worker, which chooses only how it connects.
     pub(crate) fn for_worker(args: &KafkaArgs) -> Result<Self, Failure> {
-        let flags = [
-            args.kafka_topic.as_ref().map(|_| "--kafka-topic"),
-            args.kafka_partitions.map(|_| "--kafka-partitions"),
-            args.kafka_replication_factor
-                .map(|_| "--kafka-replication-factor"),
-        ];
-        let keys = args
-            .kafka_config
-            .iter()
-            .filter_map(|property| Some(property.split()?.0));
-        match flags
-            .into_iter()
-            .flatten()
-            .chain(keys.filter(|key| !settings::is_of_connection(key)))
-            .next()
-        {
-            Some(name) => Err(Failure::usage(format!(
+        if let Some(name) = first_bench_option(args) {
+            return Err(Failure::usage(format!(
                 "{name} is the same for all workers; give it to the bench"
-            ))),
-            None => Self::new(args),
+            )));
         }
+        Self::new(args)
     }
 
     /// The cluster of a process that was started with
@@ -124,14 +112,16 @@ impl Cluster {
                 .check_deletion("give --kafka-topic, or --keep-data to leave a topic for each rate")
                 .await?;
         }
-        let records = info
-            .payload_file
-            .as_ref()
-            .map(|file| (file.records, file.mean_bytes));
-        let compression = topics.compression.as_deref();
-        compression
-            .and_then(|by| info.message.compression_warning(by, records))
-            .inspect(|text| warn(text));
+
+        if let Some(setting) = &topics.compression {
+            let records = info
+                .payload_file
+                .as_ref()
+                .map(|file| (file.records, file.mean_bytes));
+            if let Some(warning) = info.message.compression_warning(setting, records) {
+                warn(&warning);
+            }
+        }
         Ok((topics.info.clone(), Box::new(topics)))
     }
 
@@ -143,6 +133,24 @@ impl Cluster {
             address: name.parse()?,
         })
     }
+}
+
+/// The name of the first flag or property in `args` that only a bench may set, and not a worker.
+fn first_bench_option(args: &KafkaArgs) -> Option<&str> {
+    if args.kafka_topic.is_some() {
+        return Some("--kafka-topic");
+    }
+    if args.kafka_partitions.is_some() {
+        return Some("--kafka-partitions");
+    }
+    if args.kafka_replication_factor.is_some() {
+        return Some("--kafka-replication-factor");
+    }
+    args.kafka_config
+        .iter()
+        .filter_map(Property::split)
+        .map(|(key, _)| key)
+        .find(|key| !settings::is_connection_property(key))
 }
 
 pub(crate) struct KafkaTopic {
@@ -157,23 +165,24 @@ impl Topic for KafkaTopic {
     type Error = ReceiveError;
 
     async fn sender(&self, args: &ProducerArgs, _: &Anchor) -> Result<TopicSender, Failure> {
-        // A bench has done this for its producers.
-        if self.address.is_of_a_bench() {
+        // A bench has already checked the topic, and fitted the settings to it.
+        if self.address.belongs_to_bench() {
             return TopicSender::open(self, args.producer_id).await;
         }
+
         Probe::new(&self.settings)?
             .layout(&self.address.topic)
             .await?;
         let configuration = Admin::new(&self.settings)?
             .configuration(ResourceSpecifier::Topic(&self.address.topic))
             .await;
-        let compression = self
-            .settings
-            .compression(&configuration)
-            .filter(|_| args.payload_file.payload_file.is_none());
-        compression
-            .and_then(|by| args.message.compression_warning(&by, None))
-            .inspect(|text| warn(text));
+        if args.payload_file.payload_file.is_none()
+            && let Some(setting) = self.settings.compression(&configuration)
+            && let Some(warning) = args.message.compression_warning(&setting, None)
+        {
+            warn(&warning);
+        }
+
         let topic = Self {
             settings: self.settings.for_topic_config(&configuration),
             address: self.address.clone(),

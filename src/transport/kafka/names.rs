@@ -7,7 +7,7 @@ use crate::exit::Failure;
 
 pub(super) const PREFIX: &str = "s3mq-bench-";
 
-/// A topic, and whose messages in it count. As text, it is `TOPIC` or `TOPIC/RUN`.
+/// A topic, and the run whose messages count in that topic. As text, it is `TOPIC` or `TOPIC/RUN`.
 #[derive(Clone, Debug)]
 pub(super) struct Address {
     pub(super) topic: String,
@@ -16,16 +16,24 @@ pub(super) struct Address {
 }
 
 impl Address {
-    /// A new run, in an `existing` topic or in one of its own.
-    pub(super) fn random(existing: Option<&str>) -> Self {
-        let run = rand::random_range(1..=u32::MAX);
+    /// A new run, in a topic that is named after the run.
+    pub(super) fn in_new_topic() -> Self {
+        let run = random_run();
         Self {
-            topic: existing.map_or_else(|| format!("{PREFIX}{run:08x}"), str::to_owned),
+            topic: format!("{PREFIX}{run:08x}"),
             run,
         }
     }
 
-    pub(super) fn is_of_a_bench(&self) -> bool {
+    /// A new run, in a topic of the user.
+    pub(super) fn in_existing_topic(topic: &str) -> Self {
+        Self {
+            topic: topic.to_owned(),
+            run: random_run(),
+        }
+    }
+
+    pub(super) fn belongs_to_bench(&self) -> bool {
         self.run != 0
     }
 
@@ -49,17 +57,29 @@ impl FromStr for Address {
     type Err = Failure;
 
     fn from_str(text: &str) -> Result<Self, Failure> {
-        let of_a_bench = text
-            .split_once('/')
-            .and_then(|(topic, run)| Some((topic, parse_run(run)?)));
-        let (topic, run) = of_a_bench.unwrap_or((text, 0));
-        check_topic(topic).map(|()| Self {
-            topic: topic.to_owned(),
-            run,
-        })
+        let address = if let Some((topic, suffix)) = text.split_once('/')
+            && let Some(run) = parse_run(suffix)
+        {
+            Self {
+                topic: topic.to_owned(),
+                run,
+            }
+        } else {
+            Self {
+                topic: text.to_owned(),
+                run: 0,
+            }
+        };
+        check_topic(&address.topic)?;
+        Ok(address)
     }
 }
 
+fn random_run() -> u32 {
+    rand::random_range(1..=u32::MAX)
+}
+
+/// Parses the number of a run, which is exactly eight hexadecimal digits in lower case.
 fn parse_run(text: &str) -> Option<u32> {
     u32::from_str_radix(text, 16)
         .ok()

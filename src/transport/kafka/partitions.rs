@@ -1,5 +1,5 @@
-//! Which partition a message goes to, and which clients write and read it. A partition has one of
-//! each, which keeps its order.
+//! Which partition a message goes to, and which clients write and read that partition. A producer
+//! or a consumer uses only one of its clients for a partition, so that the messages stay in order.
 //!
 //! Where Kafka's Java client needs one client for all partitions, librdkafka needs several to be as
 //! fast.
@@ -8,18 +8,23 @@ use std::collections::BTreeMap;
 
 /// The most clients of a producer. A client has threads of its own, and one more for each broker.
 const MAX_WRITERS: usize = 24;
+/// The most connections of a producer, unless a single client needs more to reach every broker.
 const MAX_CONNECTIONS: usize = 96;
 /// The most clients of a consumer. Each client has a queue of its own.
 const MAX_READERS: usize = 8;
-const PARTITIONS_A_FETCH: usize = 24;
+/// A consumer gets another client if a fetch from one broker would name more partitions than this.
+const PARTITIONS_PER_FETCH: usize = 24;
 
-/// The producer's client of each partition, counted from 0, given the broker that leads it.
+/// For each partition, the index of the producer's client that writes to it. `leaders` has the
+/// broker that leads each partition.
 ///
 /// Java sends one request with the batches of all partitions of a broker. librdkafka sends one for
 /// each partition, and five at a time on a connection, so that the others wait for round trips.
 pub(super) fn writers(leaders: &[i32], brokers: usize) -> Vec<usize> {
     let clients = (MAX_CONNECTIONS / brokers.max(1)).clamp(1, MAX_WRITERS);
-    places(leaders).map(|place| place % clients).collect()
+    ranks_by_leader(leaders)
+        .map(|rank| rank % clients)
+        .collect()
 }
 
 /// Like `writers`, for a consumer outside a group.
@@ -27,17 +32,21 @@ pub(super) fn writers(leaders: &[i32], brokers: usize) -> Vec<usize> {
 /// Java's fetches name only the partitions that have changed (KIP-227). librdkafka's name all, and
 /// with many of them the broker pauses often to collect garbage.
 pub(super) fn readers(leaders: &[i32]) -> Vec<usize> {
-    let clients = (places(leaders).max().unwrap_or(0) / PARTITIONS_A_FETCH + 1).min(MAX_READERS);
-    places(leaders).map(|place| place % clients).collect()
+    let highest_rank = ranks_by_leader(leaders).max().unwrap_or(0);
+    let clients = (highest_rank / PARTITIONS_PER_FETCH + 1).min(MAX_READERS);
+    ranks_by_leader(leaders)
+        .map(|rank| rank % clients)
+        .collect()
 }
 
-/// The place of each partition among those of its leader.
-fn places(leaders: &[i32]) -> impl Iterator<Item = usize> {
-    let mut led = BTreeMap::<i32, usize>::new();
+/// For each partition, the number of earlier partitions that have the same leader.
+fn ranks_by_leader(leaders: &[i32]) -> impl Iterator<Item = usize> {
+    let mut counts = BTreeMap::<i32, usize>::new();
     leaders.iter().map(move |leader| {
-        *led.entry(*leader)
-            .and_modify(|place| *place += 1)
-            .or_default()
+        let count = counts.entry(*leader).or_default();
+        let rank = *count;
+        *count += 1;
+        rank
     })
 }
 
@@ -45,21 +54,27 @@ fn places(leaders: &[i32]) -> impl Iterator<Item = usize> {
 /// sign.
 pub(super) fn hash(key: &str) -> usize {
     const SEED: u32 = 0x9747_b28c;
-    let times = |value: u32| value.wrapping_mul(0x5bd1_e995);
-    let (words, rest) = key.as_bytes().as_chunks();
-    let mut hash = words.iter().fold(SEED ^ key.len() as u32, |hash, word| {
-        let word = times(u32::from_le_bytes(*word));
-        times(hash) ^ times(word ^ word >> 24)
-    });
-    if !rest.is_empty() {
-        hash = times(
-            hash ^ rest
-                .iter()
-                .rfold(0, |word, byte| word << 8 | u32::from(*byte)),
-        );
+    const MULTIPLIER: u32 = 0x5bd1_e995;
+
+    let mut hash = SEED ^ key.len() as u32;
+    let (words, tail) = key.as_bytes().as_chunks();
+    for bytes in words {
+        let mut word = u32::from_le_bytes(*bytes).wrapping_mul(MULTIPLIER);
+        word ^= word >> 24;
+        hash = hash.wrapping_mul(MULTIPLIER) ^ word.wrapping_mul(MULTIPLIER);
     }
-    hash = times(hash ^ hash >> 13);
-    ((hash ^ hash >> 15) & 0x7fff_ffff) as usize
+
+    if !tail.is_empty() {
+        for (index, byte) in tail.iter().enumerate() {
+            hash ^= u32::from(*byte) << (8 * index);
+        }
+        hash = hash.wrapping_mul(MULTIPLIER);
+    }
+
+    hash ^= hash >> 13;
+    hash = hash.wrapping_mul(MULTIPLIER);
+    hash ^= hash >> 15;
+    (hash & 0x7fff_ffff) as usize
 }
 
 #[cfg(test)]

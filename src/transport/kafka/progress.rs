@@ -1,11 +1,13 @@
-//! How far a partition was read. A group saves all of it with the offset, so that the member who
-//! takes over knows which streams have ended and notices what is missing.
+//! How far a partition was read. A member of a group commits the state of the streams together with
+//! the offset, so that the member who takes over knows which streams have ended, and notices
+//! missing messages.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use rdkafka::error::KafkaResult;
 use rdkafka::{Offset, TopicPartitionList};
+use serde_json::json;
 
 use super::record::{Kind, RecordHeader, Records, WriterId};
 
@@ -24,47 +26,74 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Skips the messages that should have come before `tag`, and returns their numbers.
-    pub(super) fn skip_to(&mut self, tag: RecordHeader) -> Option<Range<u64>> {
-        let next = self
-            .open_streams
-            .get_mut(&tag.writer)
-            .filter(|next| **next < tag.number)?;
-        Some(std::mem::replace(next, tag.number)..tag.number)
+    /// A start at `offset`, where nothing is known of any stream.
+    pub(super) fn at(offset: i64) -> Self {
+        Self {
+            offset,
+            ..Self::default()
+        }
     }
 
-    pub(super) fn pass(&mut self, records: &Records) {
+    /// Skips the messages that should have come before `header`, and returns their numbers.
+    pub(super) fn skip_to(&mut self, header: RecordHeader) -> Option<Range<u64>> {
+        let next = self.open_streams.get_mut(&header.writer)?;
+        let missing = *next..header.number;
+        if missing.is_empty() {
+            return None;
+        }
+        *next = header.number;
+        Some(missing)
+    }
+
+    pub(super) fn advance_past(&mut self, records: &Records) {
         self.offset = records.last_offset + 1;
-        match records.tag {
-            Some(RecordHeader {
-                kind: Kind::End,
-                writer,
-                ..
-            }) => {
-                self.open_streams.remove(&writer);
-                self.ended_streams += 1;
-            }
-            Some(RecordHeader { writer, number, .. }) => {
-                let next = self.open_streams.entry(writer).or_default();
-                *next = (number + records.count()).max(*next);
-            }
-            None => {}
+        let Some(header) = records.header else {
+            return;
+        };
+        if header.kind == Kind::End {
+            self.open_streams.remove(&header.writer);
+            self.ended_streams += 1;
+        } else {
+            let next = self.open_streams.entry(header.writer).or_default();
+            *next = (header.number + records.count()).max(*next);
+        }
+    }
+
+    /// The text that is committed with the offset: `[ENDED, [[[PRODUCER, NONCE], NEXT], …]]`.
+    fn to_metadata(&self) -> String {
+        let open_streams: Vec<_> = self
+            .open_streams
+            .iter()
+            .take(MAX_SAVED_STREAMS)
+            .map(|(writer, next)| json!([[writer.producer, writer.nonce], next]))
+            .collect();
+        json!([self.ended_streams, open_streams]).to_string()
+    }
+
+    /// Reads what [`Self::to_metadata`] has written.
+    fn from_metadata(offset: i64, metadata: &str) -> Self {
+        // Kafka's tools leave no metadata when they reset an offset.
+        let (ended_streams, saved_streams): (usize, Vec<_>) =
+            serde_json::from_str(metadata).unwrap_or_default();
+        let open_streams = saved_streams
+            .into_iter()
+            .map(|((producer, nonce), next)| (WriterId { producer, nonce }, next))
+            .collect();
+        Self {
+            offset,
+            ended_streams,
+            open_streams,
         }
     }
 }
 
-/// The list to assign or to commit.
+/// Converts `partitions` to the list that a client assigns or commits.
 pub(super) fn to_list(topic: &str, partitions: &Partitions) -> KafkaResult<TopicPartitionList> {
     let mut list = TopicPartitionList::new();
     for (partition, progress) in partitions {
-        let open: Vec<_> = progress
-            .open_streams
-            .iter()
-            .take(MAX_SAVED_STREAMS)
-            .collect();
         let mut element = list.add_partition(topic, *partition);
         element.set_offset(Offset::Offset(progress.offset))?;
-        element.set_metadata(serde_json::json!([progress.ended_streams, open]).to_string());
+        element.set_metadata(progress.to_metadata());
     }
     Ok(list)
 }
@@ -74,21 +103,10 @@ pub(super) fn from_list(list: &TopicPartitionList) -> KafkaResult<Partitions> {
     let mut partitions = Partitions::new();
     for element in list.elements() {
         element.error()?;
-        let Offset::Offset(offset) = element.offset() else {
-            continue;
-        };
-        // Kafka's tools leave no metadata when they reset an offset.
-        let (ended_streams, open): (usize, Vec<_>) =
-            serde_json::from_str(element.metadata()).unwrap_or_default();
-        let open_streams = open.into_iter().collect();
-        partitions.insert(
-            element.partition(),
-            Progress {
-                offset,
-                ended_streams,
-                open_streams,
-            },
-        );
+        if let Offset::Offset(offset) = element.offset() {
+            let progress = Progress::from_metadata(offset, element.metadata());
+            partitions.insert(element.partition(), progress);
+        }
     }
     Ok(partitions)
 }

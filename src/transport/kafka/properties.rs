@@ -2,7 +2,6 @@
 //!
 //! No error repeats a secret.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 
@@ -10,6 +9,7 @@ use rdkafka::ClientConfig;
 use rdkafka::error::KafkaError;
 use rdkafka::types::RDKafkaConfRes;
 
+use super::login::parse_jaas;
 use super::settings::BOOTSTRAP;
 use crate::exit::Failure;
 use crate::input;
@@ -24,6 +24,14 @@ pub(super) struct Entry {
 }
 
 impl Entry {
+    fn new(key: &str, value: &str, origin: &str) -> Self {
+        Self {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            origin: origin.to_owned(),
+        }
+    }
+
     pub(super) fn invalid(&self, problem: impl Display) -> Failure {
         Failure::usage(format!("{}: {problem}", self.origin))
     }
@@ -33,8 +41,8 @@ impl Entry {
         let Self { key, value, .. } = self;
         if key.starts_with("ssl.truststore.") {
             return Err(self.invalid(format!(
-                "{key}: s3mq reads no Java truststore; delete the line if the brokers have public certificates, as on \
-                 MSK, or give their CA's PEM file as ssl.ca.location"
+                "{key}: s3mq reads no Java truststore; delete the line if the brokers have public \
+                 certificates, as on MSK, or give their CA's PEM file as ssl.ca.location"
             )));
         }
         if value.starts_with("{{ ") && value.ends_with(" }}") {
@@ -42,19 +50,20 @@ impl Entry {
                 "{key} is still the template's placeholder; fill it in"
             )));
         }
-        match ClientConfig::new().set(key, value).create_native_config() {
-            Ok(_) => Ok(()),
-            Err(KafkaError::ClientConfig(RDKafkaConfRes::RD_KAFKA_CONF_UNKNOWN, why, ..)) => {
-                Err(self.invalid(format!(
+
+        let Err(error) = ClientConfig::new().set(key, value).create_native_config() else {
+            return Ok(());
+        };
+        let reveals_secret = |why: &str| is_secret(key) && why.contains(value);
+        match error {
+            KafkaError::ClientConfig(RDKafkaConfRes::RD_KAFKA_CONF_UNKNOWN, why, ..) => Err(self
+                .invalid(format!(
                     "{key}: {why}; give librdkafka's name, as for kcat, or leave it out"
-                )))
-            }
-            Err(KafkaError::ClientConfig(_, why, ..))
-                if !(is_secret(key) && why.contains(value)) =>
-            {
+                ))),
+            KafkaError::ClientConfig(_, why, ..) if !reveals_secret(&why) => {
                 Err(self.invalid(format!("{key}: {why}")))
             }
-            Err(_) => Err(self.invalid(format!("librdkafka doesn't take this {key}"))),
+            _ => Err(self.invalid(format!("librdkafka doesn't take this {key}"))),
         }
     }
 }
@@ -72,10 +81,9 @@ pub(super) fn from_file(path: &Path) -> Result<Vec<Entry>, Failure> {
     let text =
         input::read_text(path).map_err(|error| Failure::usage(format!("{file}: {error}")))?;
     let text = text.replace("\r\n", "\n");
-    let (mut lines, mut entries) = (
-        (1..).zip(text.split(['\n', '\r']).map(str::trim)),
-        Vec::new(),
-    );
+    let mut lines = (1..).zip(text.split(['\n', '\r']).map(str::trim));
+
+    let mut entries = Vec::new();
     while let Some((number, line)) = lines.next() {
         if line.is_empty() || line.starts_with(['#', '!']) {
             continue;
@@ -85,139 +93,70 @@ pub(super) fn from_file(path: &Path) -> Result<Vec<Entry>, Failure> {
         // backslash could draw a password into a value that results show.
         while line.starts_with("sasl.jaas.config") && line.ends_with('\\') {
             line.pop();
-            line.extend(lines.next().map(|(_, next)| next));
+            if let Some((_, continuation)) = lines.next() {
+                line.push_str(continuation);
+            }
         }
-        // Java's tools write these escapes. They write none of librdkafka's passwords, so passwords
-        // stay as they are.
-        if !line
-            .split('=')
-            .next()
-            .is_some_and(|key| key.contains("password"))
-        {
-            line = line.replace("\\:", ":").replace("\\=", "=");
+
+        let property = Property::from(unescape(line).as_str());
+        for entry in translate(&property, &format!("{file}: line {number}"))? {
+            if !is_serialization_property(&entry.key) {
+                entries.push(entry);
+            }
         }
-        let property = line.as_str().into();
-        let translated = translate(&property, &format!("{file}: line {number}"))?;
-        entries.extend(
-            translated
-                .into_iter()
-                .filter(|entry| !is_of_serialization(&entry.key)),
-        );
     }
     Ok(entries)
 }
 
-/// Whether a property is about serialization. Confluent's files also say how to reach the schema
-/// registry.
-fn is_of_serialization(key: &str) -> bool {
+/// Removes the escapes that Java's tools write. A password stays as it is, because those tools
+/// write none of librdkafka's passwords.
+fn unescape(line: String) -> String {
+    let key = line.split('=').next().unwrap_or_default();
+    if key.contains("password") {
+        return line;
+    }
+    line.replace("\\:", ":").replace("\\=", "=")
+}
+
+/// Whether a property is about serializers or the schema registry. Confluent's files have such
+/// properties, and s3mq ignores them.
+fn is_serialization_property(key: &str) -> bool {
     key.starts_with("schema.registry.")
         || key.starts_with("basic.auth.")
         || key.ends_with("serializer")
 }
 
+/// Converts a property, which may be the Java client's, to the properties that librdkafka takes.
 fn translate(property: &Property, origin: &str) -> Result<Vec<Entry>, Failure> {
-    let wrong = |problem: &str| Failure::usage(format!("{origin}: {problem}"));
-    let entry = |key: &str, value: &str| Entry {
-        key: key.to_owned(),
-        value: value.to_owned(),
-        origin: origin.to_owned(),
+    let Some((key, value)) = property.split() else {
+        return Err(Failure::usage(format!("{origin}: expected KEY=VALUE")));
     };
-    Ok(
-        match property
-            .split()
-            .ok_or_else(|| wrong("expected KEY=VALUE"))?
-        {
-            ("sasl.jaas.config", value) => {
-                let [user, password] = login(value).map_err(|problem| wrong(&problem))?;
-                vec![
-                    entry("sasl.username", &user),
-                    entry("sasl.password", &password),
-                ]
-            }
-            (key @ "ssl.endpoint.identification.algorithm", "") => vec![entry(key, "none")],
-            (key, value) => vec![entry(canonical(key), value)],
-        },
-    )
-}
-
-/// The mechanisms that this client lacks: `sasl.mechanism`, its class in `sasl.jaas.config`, and
-/// what people call it.
-const LACKING: [(&str, &str, &str); 3] = [
-    ("AWS_MSK_IAM", "IAMLoginModule", "IAM"),
-    ("OAUTHBEARER", "OAuthBearerLoginModule", "OIDC or IAM"),
-    ("GSSAPI", "Krb5LoginModule", "Kerberos"),
-];
-
-fn lacks((mechanism, _, name): (&str, &str, &str)) -> String {
-    format!(
-        "s3mq can't log in with {name} ({mechanism}); use sasl.mechanism PLAIN or SCRAM-SHA-512, or a TLS certificate"
-    )
-}
-
-/// Refuses a way of logging in that this client lacks.
-pub(super) fn check_mechanism(all: &BTreeMap<String, String>) -> Result<(), Failure> {
-    let get = |key| all.get(key).map(|value: &String| value.to_uppercase());
-    // In this build, librdkafka can only make its own unsecured tokens for tests.
-    let has_token =
-        get("enable.sasl.oauthbearer.unsecure.jwt").is_some_and(|value| value == "TRUE");
-    if has_token || !get("security.protocol").is_some_and(|protocol| protocol.starts_with("SASL")) {
-        return Ok(());
-    }
-    let mechanism = get("sasl.mechanism").unwrap_or("GSSAPI".to_owned());
-    let lacking = LACKING.into_iter().find(|(name, ..)| *name == mechanism);
-    lacking.map_or(Ok(()), |lacking| Err(Failure::usage(lacks(lacking))))
-}
-
-/// The user and the password in `CLASS required username="…" password="…";`.
-fn login(jaas: &str) -> Result<[String; 2], String> {
-    let words = jaas_words(jaas).unwrap_or_default();
-    let is = |class| words.first().is_some_and(|first| first.ends_with(class));
-    if let Some(lacking) = LACKING.into_iter().find(|(_, class, _)| is(*class)) {
-        return Err(lacks(lacking));
-    }
-    let options = words.get(2..).unwrap_or_default().as_chunks::<2>();
-    match options {
-        ([[a, user], [b, password]] | [[b, password], [a, user]], [])
-            if a == "username" && b == "password" =>
-        {
-            Some([user.clone(), password.clone()])
+    match key {
+        "sasl.jaas.config" => {
+            let credentials =
+                parse_jaas(value).map_err(|error| Failure::usage(format!("{origin}: {error}")))?;
+            Ok(vec![
+                Entry::new("sasl.username", &credentials.username, origin),
+                Entry::new("sasl.password", &credentials.password, origin),
+            ])
         }
-        _ => None,
-    }
-    .filter(|_| is("PlainLoginModule") || is("ScramLoginModule"))
-    .ok_or_else(|| {
-        "sasl.jaas.config must be a PlainLoginModule or ScramLoginModule with just a username and a password"
-            .to_owned()
-    })
-}
-
-/// The class, the flag, and the name and value of each option. `None` if a quote isn't closed.
-fn jaas_words(jaas: &str) -> Option<Vec<String>> {
-    let is_separator = |c: &char| c.is_whitespace() || "=;".contains(*c);
-    let (mut rest, mut words) = (jaas.chars().peekable(), Vec::new());
-    while let Some(first) = rest.find(|c| !is_separator(c)) {
-        let mut word = String::new();
-        if "\"'".contains(first) {
-            while let Some(c) = Some(rest.next()?).filter(|c| *c != first) {
-                word.push(if c == '\\' { rest.next()? } else { c });
-            }
-        } else {
-            word.push(first);
-            word.extend(std::iter::from_fn(|| rest.next_if(|c| !is_separator(c))));
+        "ssl.endpoint.identification.algorithm" if value.is_empty() => {
+            Ok(vec![Entry::new(key, "none", origin)])
         }
-        words.push(word);
+        _ => Ok(vec![Entry::new(canonical(key), value, origin)]),
     }
-    Some(words)
 }
 
 /// The canonical name of a property. If two aliases were both set, chance would decide which value
 /// holds.
 fn canonical(key: &str) -> &str {
-    // kcat takes the properties of topics with a prefix too.
-    let of_topic = key
-        .strip_prefix("topic.")
-        .filter(|key| !key.starts_with("metadata.") && *key != "blacklist");
-    match of_topic.unwrap_or(key) {
+    // kcat takes the properties of topics with the prefix `topic.` too. In `topic.metadata.*` and
+    // `topic.blacklist`, that prefix is part of librdkafka's own name.
+    let key = match key.strip_prefix("topic.") {
+        Some(rest) if !rest.starts_with("metadata.") && rest != "blacklist" => rest,
+        _ => key,
+    };
+    match key {
         "compression.codec" => "compression.type",
         "fetch.message.max.bytes" => "max.partition.fetch.bytes",
         "max.in.flight" => "max.in.flight.requests.per.connection",
@@ -237,7 +176,8 @@ mod tests {
     use crate::model::kafka::KafkaArgs;
 
     const HEAD: &str = "# Required\nbootstrap.servers=unused\\:9092\nsecurity.protocol=SASL_SSL\n";
-    const PLAIN: &str = "sasl.mechanism=PLAIN\nsasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required";
+    const PLAIN: &str = "sasl.mechanism=PLAIN\n\
+        sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required";
 
     fn read(bytes: impl AsRef<[u8]>) -> Result<Settings, String> {
         let file = tempfile::NamedTempFile::new().unwrap();
@@ -253,11 +193,13 @@ mod tests {
     fn files_for_the_java_client_give_the_login() {
         let registry =
             "schema.registry.url={{ URL }}\nbasic.auth.user.info=a:b\nvalue.serializer=Avro";
-        let scram = "sasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule";
+        let scram = "sasl.mechanism=SCRAM-SHA-512\n\
+            sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule";
         for (text, password) in [
             (
                 format!(
-                    "{PLAIN} username='ann' password='a+b/c=';\nclient.dns.lookup=use_all_dns_ips\n{registry}"
+                    "{PLAIN} username='ann' \
+                     password='a+b/c=';\nclient.dns.lookup=use_all_dns_ips\n{registry}"
                 ),
                 "a+b/c=",
             ),
@@ -298,7 +240,8 @@ mod tests {
         for (text, words) in [
             (
                 format!(
-                    "{truststore}\nsasl.mechanism=AWS_MSK_IAM\nsasl.client.callback.handler.class=a.B"
+                    "{truststore}\nsasl.mechanism=AWS_MSK_IAM\n\
+                     sasl.client.callback.handler.class=a.B"
                 ),
                 "IAM (AWS_MSK_IAM)",
             ),

@@ -18,14 +18,15 @@ use rdkafka::{ClientContext, Offset, TopicPartitionList};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::admin::{ATTEMPT, Offsets, Probe, offsets};
-use super::client::{Client, RETRY_PAUSE, blocking, cannot, code_of, is_refusal};
+use super::client::{ATTEMPT_TIMEOUT, Client, RETRY_PAUSE, blocking, cannot, code_of, is_refusal};
 use super::fetchers::{Fetcher, Fetchers};
-use super::limits::{StatsWatcher, watched};
+use super::limits::{StatsWatcher, config_with_statistics};
 use super::names::Address;
 use super::partitions::readers;
+use super::probe::{Offsets, Probe, query_offsets};
 use super::progress::{Partitions, Progress, from_list, to_list};
 use super::record::{Kind, Records};
+use super::settings::Settings;
 use super::{KafkaTopic, ReceiveError};
 use crate::exit::Failure;
 use crate::measure::Follows;
@@ -39,57 +40,65 @@ use s3mq_clock::Anchor;
 use s3mq_queue::StartAt;
 
 pub(super) struct TopicReceiver {
-    /// This channel is dropped before the client of a member, which then leaves its group without
-    /// us.
+    /// This field must be dropped before `clients`. A client that leaves its group then finds the
+    /// channel closed, and answers the last rebalance itself.
     rebalances: mpsc::UnboundedReceiver<Rebalance>,
     /// The change that is under way. It is kept here, since `next` may be cancelled.
-    change: Option<BoxFuture<'static, KafkaResult<Change>>>,
-    clients: Fetchers<Callbacks>,
+    pending_change: Option<BoxFuture<'static, KafkaResult<Change>>>,
+    clients: Fetchers<ConsumerCallbacks>,
     address: Address,
     anchor: Anchor,
     follows: Follows,
-    /// Where each partition is begun unless the group has an offset.
+    /// Where reading starts in each partition, unless the group has committed an offset.
     starts: Partitions,
-    reading: Reading,
+    reading: ReadState,
     fetched: VecDeque<Records>,
     has_joined: bool,
-    /// Whether this consumer's own partitions are done.
-    is_through: bool,
+    /// Whether all streams have ended in the partitions that this consumer is assigned.
+    has_finished_own_partitions: bool,
     /// Whether more messages are to come, for the metric of the lag.
-    is_awaiting: Arc<AtomicBool>,
-    missed: u64,
+    expects_messages: Arc<AtomicBool>,
+    /// How many messages were skipped as gaps in their streams.
+    missed_messages: u64,
     activity: Activity,
     cold_open: Duration,
 }
 
-struct Reading {
+/// The part of a receiver's state that its [`Health`] is judged by.
+struct ReadState {
     assigned: Partitions,
     /// Where the partitions ended when the consumer began, or went on after its pause.
-    backlog: Offsets,
-    watch: Arc<StatsWatcher>,
+    backlog_ends: Offsets,
+    stats: Arc<StatsWatcher>,
 }
 
-impl Reading {
+impl ReadState {
+    /// Whether any of `partitions` has not reached the end of its backlog.
     fn is_behind(&self, partitions: &Partitions) -> bool {
-        partitions
-            .iter()
-            .any(|(partition, progress)| Some(&progress.offset) < self.backlog.get(partition))
+        partitions.iter().any(|(partition, progress)| {
+            self.backlog_ends
+                .get(partition)
+                .is_some_and(|end| progress.offset < *end)
+        })
     }
 }
 
-impl Health for Reading {
+impl Health for ReadState {
     fn has_backlog(&self) -> bool {
         self.is_behind(&self.assigned)
     }
 
     fn limits(&self) -> KafkaLimits {
-        self.watch.limits()
+        self.stats.limits()
     }
 }
 
+/// An event after which the clients must be assigned their partitions again.
 enum Change {
+    /// The consumer got these partitions.
     Assigned(Partitions),
-    Resumed { at_us: i64, backlog: Offsets },
+    /// The pause of a restart is over.
+    Resumed { at_us: i64, backlog_ends: Offsets },
 }
 
 impl TopicReceiver {
@@ -98,112 +107,95 @@ impl TopicReceiver {
         args: &ConsumerArgs,
         anchor: &Anchor,
     ) -> Result<Self, Failure> {
-        let (KafkaTopic { settings, address }, began) = (topic, Instant::now());
-        let start = match args.start {
-            StartAt::Earliest if !address.is_of_a_bench() => Offset::Beginning,
-            StartAt::Earliest | StartAt::Latest => Offset::End,
-            _ => {
-                return Err(Failure::usage(
-                    "Kafka has no versions, and s3mq can't start it from a time; give --start earliest or latest",
-                ));
-            }
-        };
+        let began = Instant::now();
+        let KafkaTopic { settings, address } = topic;
+        let start = start_offset(args, address)?;
+
         let probe = Probe::new(settings)?;
         probe.brokers().await?;
-        let backlog = probe.offsets(&address.topic, Offset::End).await?;
+        let backlog_ends = probe.offsets(&address.topic, Offset::End).await?;
         let starts = probe.offsets(&address.topic, start).await?;
+
         let group = args
             .subscription
             .subscription
             .as_ref()
             .map(|name| address.group(name));
-        let follows = match group {
-            Some(_) => Follows::APart,
-            None if address.is_of_a_bench() || starts.values().all(|offset| *offset == 0) => {
-                Follows::All
-            }
-            None => Follows::FromTheFirst,
+        let follows = if group.is_some() {
+            Follows::APart
+        } else if address.belongs_to_bench() || starts.values().all(|offset| *offset == 0) {
+            Follows::All
+        } else {
+            Follows::FromTheFirst
         };
+
         let (to_receiver, rebalances) = mpsc::unbounded_channel();
-        let watch = Arc::new(StatsWatcher::new(settings));
+        let stats = Arc::new(StatsWatcher::new(settings));
+        let callbacks = ConsumerCallbacks {
+            to_receiver,
+            stats: stats.clone(),
+        };
         // librdkafka wants a group's name even from a consumer that never joins or commits.
-        let name = group.as_deref().unwrap_or("s3mq");
-        // A member is one client, since the group would count each.
+        let group_id = group.as_deref().unwrap_or("s3mq");
+        // A member of a consumer group uses a single client, because the broker would count each
+        // further client as another member.
         let client_of = if group.is_some() {
             Vec::new()
         } else {
             readers(&probe.layout(&address.topic).await?.leaders)
         };
-        let clients = Fetchers::new(client_of, |index| {
-            // A quota throttles all clients alike, so the statistics of one client are enough to
-            // show it.
-            let mut config = if index == 0 {
-                watched(settings, 1, starts.len())
-            } else {
-                settings.config()
-            };
-            Client::new(
-                config.set("group.id", name),
-                Callbacks {
-                    to_receiver: to_receiver.clone(),
-                    watch: watch.clone(),
-                },
-            )
-        })?;
-        let at = |(partition, offset)| {
-            (
-                partition,
-                Progress {
-                    offset,
-                    ..Progress::default()
-                },
-            )
-        };
+        let clients = open_clients(settings, group_id, starts.len(), client_of, &callbacks)?;
+
         let mut receiver = Self {
             rebalances,
-            change: None,
+            pending_change: None,
             clients,
             address: address.clone(),
             anchor: anchor.clone(),
             follows,
-            starts: starts.into_iter().map(at).collect(),
-            reading: Reading {
+            starts: starts
+                .into_iter()
+                .map(|(partition, offset)| (partition, Progress::at(offset)))
+                .collect(),
+            reading: ReadState {
                 assigned: Partitions::new(),
-                backlog,
-                watch,
+                backlog_ends,
+                stats,
             },
             fetched: VecDeque::new(),
             has_joined: false,
-            is_through: false,
-            is_awaiting: Arc::default(),
-            missed: 0,
+            has_finished_own_partitions: false,
+            expects_messages: Arc::default(),
+            missed_messages: 0,
             activity: Activity::default(),
             cold_open: Duration::ZERO,
         };
-        match timeout(args.wait_timeout_seconds.as_duration(), receiver.join()).await {
-            Ok(joined) => joined.map_err(|error| receiver.failure(&error))?,
-            Err(_) => {
-                return Err(cannot(
-                    &format!("join the group `{name}`"),
-                    Code::OperationTimedOut,
-                ));
-            }
-        }
-        let is_awaiting = receiver.is_awaiting.clone();
-        metrics::watch_transport(move || is_awaiting.load(Relaxed));
-        Ok(Self {
-            cold_open: began.elapsed(),
-            ..receiver
-        })
+
+        let Ok(joined) = timeout(args.wait_timeout_seconds.as_duration(), receiver.join()).await
+        else {
+            return Err(cannot(
+                &format!("join the group `{group_id}`"),
+                Code::OperationTimedOut,
+            ));
+        };
+        joined.map_err(|error| receiver.failure(&error))?;
+
+        let expects_messages = receiver.expects_messages.clone();
+        metrics::watch_transport(move || expects_messages.load(Relaxed));
+        receiver.cold_open = began.elapsed();
+        Ok(receiver)
     }
 
+    /// Takes all partitions, or joins the group and waits for the first assignment.
     async fn join(&mut self) -> KafkaResult<()> {
         self.clients
             .find_leaders(&self.address.topic, self.starts.len())
             .await;
         if !self.is_member() {
-            return self.apply(Change::Assigned(self.starts.clone())).map(drop);
+            self.apply(Change::Assigned(self.starts.clone()))?;
+            return Ok(());
         }
+
         self.clients.first().subscribe(&[&self.address.topic])?;
         while !self.has_joined {
             self.step().await?;
@@ -222,11 +214,12 @@ impl TopicReceiver {
         )
     }
 
-    /// Does the next thing that there is to do. Cancel safe.
+    /// Completes the pending change, or else delivers fetched records, or else waits for a
+    /// rebalance or for more records. Cancel safe.
     async fn step(&mut self) -> KafkaResult<Option<Received<Records>>> {
-        if let Some(change) = &mut self.change {
+        if let Some(change) = &mut self.pending_change {
             let change = change.await;
-            self.change = None;
+            self.pending_change = None;
             return self.apply(change?);
         }
         if let Some(records) = self.fetched.pop_front() {
@@ -237,7 +230,9 @@ impl TopicReceiver {
             biased;
             Some(rebalance) = self.rebalances.recv() => self.rebalance(rebalance)?,
             fetched = self.clients.fetch(self.address.run, &mut self.fetched) => {
-                fetched.or_else(|error| self.tolerate(error))?;
+                if let Err(error) = fetched {
+                    self.tolerate(error)?;
+                }
             }
         }
         Ok(None)
@@ -257,65 +252,91 @@ impl TopicReceiver {
         Ok(())
     }
 
+    /// Converts fetched records to what the consumer receives. Returns `None` for a marker that
+    /// begins a stream, for records of other programs, and for a partition that isn't assigned.
     fn deliver(&mut self, records: Records) -> Option<Received<Records>> {
         let progress = self.reading.assigned.get_mut(&records.partition)?;
-        let Some(tag) = records.tag else {
-            progress.pass(&records);
+        let Some(header) = records.header else {
+            progress.advance_past(&records);
             return None;
         };
-        let by = tag.writer.stream(records.partition);
-        if let Some(numbers) = progress.skip_to(tag) {
-            self.missed = self.missed.saturating_add(numbers.end - numbers.start);
+
+        let stream = header.writer.stream(records.partition);
+        if let Some(numbers) = progress.skip_to(header) {
+            self.missed_messages = self
+                .missed_messages
+                .saturating_add(numbers.end - numbers.start);
+            // The gap is reported first, and the next step delivers the records.
             self.fetched.push_front(records);
-            return Some(Received::Skipped(by, numbers));
+            return Some(Received::Skipped(stream, numbers));
         }
-        if tag.kind == Kind::Message {
-            return Some(Received::Batch(records));
+
+        match header.kind {
+            Kind::Message => Some(Received::Batch(records)),
+            Kind::Begin => {
+                progress.advance_past(&records);
+                None
+            }
+            Kind::End => {
+                progress.advance_past(&records);
+                Some(Received::End(EndOfStream {
+                    by: stream,
+                    count: header.number,
+                    committed_us: None,
+                    version: records.last_offset as u64,
+                }))
+            }
         }
-        progress.pass(&records);
-        let end = EndOfStream {
-            by,
-            count: tag.number,
-            committed_us: None,
-            version: records.last_offset as u64,
-        };
-        (tag.kind == Kind::End).then_some(Received::End(end))
     }
 
     fn rebalance(&mut self, rebalance: Rebalance) -> KafkaResult<()> {
-        let Rebalance::Assign(partitions) = rebalance else {
-            self.commit();
-            self.reading.assigned.clear();
-            self.has_joined = false;
-            return self.clients.unassign();
-        };
-        let start = |partition| {
-            (
-                partition,
-                self.starts.get(&partition).cloned().unwrap_or_default(),
-            )
-        };
-        let starts: Partitions = partitions.into_iter().map(start).collect();
-        let (client, topic) = (self.clients.first().clone(), self.address.topic.clone());
-        self.change = Some(Box::pin(async move {
+        match rebalance {
+            Rebalance::Assign(partitions) => {
+                self.begin_assignment(partitions);
+                Ok(())
+            }
+            Rebalance::Revoke => {
+                self.commit();
+                self.reading.assigned.clear();
+                self.has_joined = false;
+                self.clients.unassign()
+            }
+        }
+    }
+
+    /// Sets up the change that asks the group where to go on in these partitions.
+    fn begin_assignment(&mut self, partitions: Vec<i32>) {
+        let mut starts = Partitions::new();
+        for partition in partitions {
+            let start = self.starts.get(&partition).cloned().unwrap_or_default();
+            starts.insert(partition, start);
+        }
+
+        let client = self.clients.first().clone();
+        let topic = self.address.topic.clone();
+        self.pending_change = Some(Box::pin(async move {
             loop {
-                match committed(&client, &topic, starts.clone()).await {
-                    Err(error) if !is_refusal(code_of(&error)) => sleep(RETRY_PAUSE).await,
-                    answer => return answer.map(Change::Assigned),
+                match committed_progress(&client, &topic, starts.clone()).await {
+                    Ok(partitions) => return Ok(Change::Assigned(partitions)),
+                    Err(error) if is_refusal(code_of(&error)) => return Err(error),
+                    Err(_) => sleep(RETRY_PAUSE).await,
                 }
             }
         }));
-        Ok(())
     }
 
     fn apply(&mut self, change: Change) -> KafkaResult<Option<Received<Records>>> {
         let received = match change {
             Change::Assigned(partitions) => {
-                (self.reading.assigned, self.has_joined) = (partitions, true);
+                self.reading.assigned = partitions;
+                self.has_joined = true;
                 None
             }
-            Change::Resumed { at_us, backlog } => {
-                self.reading.backlog = backlog;
+            Change::Resumed {
+                at_us,
+                backlog_ends,
+            } => {
+                self.reading.backlog_ends = backlog_ends;
                 Some(Received::Resumed(at_us))
             }
         };
@@ -324,10 +345,12 @@ impl TopicReceiver {
         Ok(received)
     }
 
-    /// Moves past the markers of others' transactions, which have offsets but aren't delivered.
-    fn pass_markers(&mut self) {
-        // Otherwise the client is ahead by records that are still to be counted.
-        if !self.fetched.is_empty() || self.change.is_some() {
+    /// Moves past the markers of other programs' transactions, which have offsets but aren't
+    /// delivered.
+    fn skip_transaction_markers(&mut self) {
+        // While records or a change are pending, a client's position may be past records that are
+        // still to be counted.
+        if !self.fetched.is_empty() || self.pending_change.is_some() {
             return;
         }
         for (partition, offset) in self.clients.positions() {
@@ -337,33 +360,63 @@ impl TopicReceiver {
         }
     }
 
-    /// What a member has to commit.
-    fn positions(&self) -> Option<TopicPartitionList> {
-        let list = to_list(&self.address.topic, &self.reading.assigned).ok();
-        list.filter(|list| self.is_member() && list.count() > 0)
+    /// The offsets that a member commits; `None` outside a group, and without partitions.
+    fn offsets_to_commit(&self) -> Option<TopicPartitionList> {
+        if !self.is_member() || self.reading.assigned.is_empty() {
+            return None;
+        }
+        to_list(&self.address.topic, &self.reading.assigned).ok()
     }
 
     /// Commits the offsets without waiting. If that fails, the next commit makes up for it, or the
     /// ledger counts duplicates.
     fn commit(&mut self) {
-        if self.positions().is_some_and(|list| {
-            self.clients
-                .first()
-                .commit(&list, CommitMode::Async)
-                .is_ok()
-        }) {
+        let Some(list) = self.offsets_to_commit() else {
+            return;
+        };
+        let started = self.clients.first().commit(&list, CommitMode::Async);
+        if started.is_ok() {
             self.activity.cursor_writes += 1;
+        }
+    }
+
+    /// Tells the metric of the lag whether more messages are to come.
+    fn update_expects_messages(&self) {
+        let has_open_streams = self
+            .reading
+            .assigned
+            .values()
+            .any(|progress| !progress.open_streams.is_empty());
+        let expects_messages = has_open_streams || !self.has_joined || self.reading.has_backlog();
+        self.expects_messages.store(expects_messages, Relaxed);
+    }
+
+    /// Warns once of each producer that has not ended one of its streams.
+    fn warn_of_open_streams(&self) {
+        let producers: BTreeSet<_> = self
+            .reading
+            .assigned
+            .values()
+            .flat_map(|progress| progress.open_streams.keys())
+            .map(|writer| writer.producer)
+            .collect();
+        for producer in producers {
+            warn(&format!(
+                "producer {producer} had not ended its stream; if it is still sending, raise \
+                 --producers"
+            ));
         }
     }
 
     /// Asks where this consumer's partitions begin or end. The result is empty if there is no
     /// answer.
     fn offsets(&self, which: Offset) -> impl Future<Output = Offsets> + use<> {
-        let (client, topic) = (self.clients.first().clone(), self.address.topic.clone());
+        let client = self.clients.first().clone();
+        let topic = self.address.topic.clone();
         let partitions: Vec<_> = self.reading.assigned.keys().copied().collect();
         async move {
             blocking(&client, move |client| {
-                offsets(&**client, &topic, partitions, which)
+                query_offsets(&**client, &topic, partitions, which)
             })
             .await
             .unwrap_or_default()
@@ -371,22 +424,75 @@ impl TopicReceiver {
     }
 }
 
-/// Replaces the progress of those `partitions` for which the group has committed one.
-async fn committed(
-    client: &Fetcher<Callbacks>,
+/// Whether a consumer starts at the beginning or at the end of its partitions.
+fn start_offset(args: &ConsumerArgs, address: &Address) -> Result<Offset, Failure> {
+    match args.start {
+        // A bench starts its consumers before its producers, so no earlier record belongs to it.
+        StartAt::Earliest if address.belongs_to_bench() => Ok(Offset::End),
+        StartAt::Earliest => Ok(Offset::Beginning),
+        StartAt::Latest => Ok(Offset::End),
+        _ => Err(Failure::usage(
+            "Kafka has no versions, and s3mq can't start it from a time; give --start earliest or \
+             latest",
+        )),
+    }
+}
+
+/// Makes the clients of a consumer. `client_of` has the index of each partition's client.
+fn open_clients(
+    settings: &Settings,
+    group_id: &str,
+    partition_count: usize,
+    client_of: Vec<usize>,
+    callbacks: &ConsumerCallbacks,
+) -> Result<Fetchers<ConsumerCallbacks>, Failure> {
+    Fetchers::new(client_of, |index| {
+        // Only the first client reports statistics, because a quota throttles all clients alike.
+        let mut config = if index == 0 {
+            config_with_statistics(settings, 1, partition_count)
+        } else {
+            settings.config()
+        };
+        config.set("group.id", group_id);
+        Client::new(&config, callbacks.clone())
+    })
+}
+
+/// Replaces the progress of each of `partitions` with what the group has committed, if anything.
+async fn committed_progress(
+    client: &Fetcher<ConsumerCallbacks>,
     topic: &str,
     mut partitions: Partitions,
 ) -> KafkaResult<Partitions> {
-    if !partitions.is_empty() {
-        let list = to_list(topic, &partitions)?;
-        partitions.extend(
-            blocking(client, |client| {
-                from_list(&client.committed_offsets(list, ATTEMPT)?)
-            })
-            .await?,
+    if partitions.is_empty() {
+        return Ok(partitions);
+    }
+    let list = to_list(topic, &partitions)?;
+    let committed = blocking(client, |client| {
+        from_list(&client.committed_offsets(list, ATTEMPT_TIMEOUT)?)
+    })
+    .await?;
+    partitions.extend(committed);
+    Ok(partitions)
+}
+
+/// Commits a member's last offsets, waits for the answer, and warns if the commit fails.
+async fn commit_last_offsets(client: &Fetcher<ConsumerCallbacks>, list: TopicPartitionList) {
+    let commit = blocking(client, move |client| client.commit(&list, CommitMode::Sync));
+    let outcome = timeout(ATTEMPT_TIMEOUT, commit).await;
+    if !matches!(outcome, Ok(Ok(()))) {
+        warn(
+            "the last offsets could not be committed; the group's next consumer may get messages \
+             again",
         );
     }
-    Ok(partitions)
+}
+
+/// Whether the streams of this many producers have ended in each of `partitions`.
+fn have_ended(partitions: &Partitions, producers: usize) -> bool {
+    partitions
+        .values()
+        .all(|progress| progress.ended_streams >= producers)
 }
 
 #[async_trait]
@@ -408,12 +514,10 @@ impl Receiver for TopicReceiver {
 
     async fn next(&mut self) -> Result<Received<Records>, ReceiveError> {
         loop {
-            if let Some(received) = self
-                .step()
-                .await
-                .map_err(|error| ReceiveError(self.failure(&error)))?
-            {
-                return Ok(received);
+            match self.step().await {
+                Ok(Some(received)) => return Ok(received),
+                Ok(None) => {}
+                Err(error) => return Err(ReceiveError(self.failure(&error))),
             }
         }
     }
@@ -421,23 +525,22 @@ impl Receiver for TopicReceiver {
     fn acknowledge(&mut self, records: Records) {
         self.activity.acknowledged += records.count();
         if let Some(progress) = self.reading.assigned.get_mut(&records.partition) {
-            progress.pass(&records);
+            progress.advance_past(&records);
         }
     }
 
     fn restart(&mut self, _: Records, pause: Duration) {
         self.fetched.clear();
-        let (stopped, anchor, backlog) = (
-            self.clients.unassign(),
-            self.anchor.clone(),
-            self.offsets(Offset::End),
-        );
-        self.change = Some(Box::pin(async move {
-            stopped?;
+        let unassigned = self.clients.unassign();
+        let anchor = self.anchor.clone();
+        // This future asks for the offsets only when it is awaited, which is after the pause.
+        let backlog_ends = self.offsets(Offset::End);
+        self.pending_change = Some(Box::pin(async move {
+            unassigned?;
             sleep(pause).await;
             Ok(Change::Resumed {
                 at_us: anchor.now_us(),
-                backlog: backlog.await,
+                backlog_ends: backlog_ends.await,
             })
         }));
     }
@@ -450,87 +553,77 @@ impl Receiver for TopicReceiver {
     }
 
     fn is_standby(&self) -> bool {
-        self.has_joined && (self.is_through || self.reading.assigned.is_empty())
+        self.has_joined && (self.has_finished_own_partitions || self.reading.assigned.is_empty())
     }
 
     async fn has_all(&mut self, until: Until, seen: Seen) -> Result<bool, ReceiveError> {
         if seen.is_tick {
-            self.pass_markers();
+            self.skip_transaction_markers();
             self.commit();
-            let is_open = self
-                .reading
-                .assigned
-                .values()
-                .any(|one| !one.open_streams.is_empty());
-            self.is_awaiting.store(
-                is_open || !self.has_joined || self.reading.has_backlog(),
-                Relaxed,
-            );
+            self.update_expects_messages();
         }
         let producers = match until {
-            Until::Messages(count) => return Ok(seen.messages.saturating_add(self.missed) >= count),
+            Until::Messages(count) => {
+                return Ok(seen.messages.saturating_add(self.missed_messages) >= count);
+            }
             Until::Producers(count) => count,
         };
-        let have_ended = |partitions: &Partitions| {
-            partitions
-                .values()
-                .all(|one| one.ended_streams >= producers)
-        };
-        self.is_through = have_ended(&self.reading.assigned);
-        if !self.is_member() || !self.is_through {
-            return Ok(self.is_through);
+
+        self.has_finished_own_partitions = have_ended(&self.reading.assigned, producers);
+        if !self.has_finished_own_partitions {
+            return Ok(false);
         }
+        if !self.is_member() {
+            return Ok(true);
+        }
+
+        // A member waits for its whole group. It asks the broker about the group once a tick.
         if !seen.is_tick {
             return Ok(false);
         }
-        let all = committed(
-            self.clients.first(),
-            &self.address.topic,
-            self.starts.clone(),
-        )
-        .await;
-        Ok(all.is_ok_and(|all| have_ended(&all) && !self.reading.is_behind(&all)))
+        let client = self.clients.first();
+        match committed_progress(client, &self.address.topic, self.starts.clone()).await {
+            Ok(group) => Ok(have_ended(&group, producers) && !self.reading.is_behind(&group)),
+            Err(_) => Ok(false),
+        }
     }
 
     async fn deleted_unread(&mut self) -> Vec<Lost> {
-        let firsts = self.offsets(Offset::Beginning).await;
-        let deleted = self.reading.assigned.iter().filter_map(|(partition, Progress { offset, .. })| {
-            let records = firsts.get(partition).filter(|first| *first > offset)? - offset;
-            tracing::error!(
-                "partition {partition}: {records} records from offset {offset} on were deleted unread"
-            );
-            // Nothing is left that says how many of the deleted records were our messages.
-            Some(Lost { position: *offset as u64, messages: 0, numbers: None })
-        });
-        deleted.collect()
+        let oldest_offsets = self.offsets(Offset::Beginning).await;
+        let mut lost = Vec::new();
+        for (partition, progress) in &self.reading.assigned {
+            let offset = progress.offset;
+            if let Some(&oldest) = oldest_offsets.get(partition)
+                && oldest > offset
+            {
+                let records = oldest - offset;
+                tracing::error!(
+                    "partition {partition}: {records} records from offset {offset} on were \
+                     deleted unread"
+                );
+                // Nothing is left that says how many of the deleted records were our messages.
+                lost.push(Lost {
+                    position: offset as u64,
+                    messages: 0,
+                    numbers: None,
+                });
+            }
+        }
+        lost
     }
 
     async fn close(mut self: Box<Self>, ended: Ended) -> Result<Closed, ReceiveError> {
-        // At the end of the streams, the group is known to have committed the offsets.
-        if let Some(list) = self.positions().filter(|_| ended != Ended::EndOfStream) {
-            let commit = blocking(self.clients.first(), move |client| {
-                client.commit(&list, CommitMode::Sync)
-            });
-            if !matches!(timeout(ATTEMPT, commit).await, Ok(Ok(()))) {
-                warn(
-                    "the last offsets could not be committed; the group's next consumer may get messages again",
-                );
-            }
-        }
         if ended == Ended::EndOfStream {
+            // This commit isn't awaited, because `has_all` has seen that the group has committed
+            // the ends of the streams.
             self.commit();
-            let open = self
-                .reading
-                .assigned
-                .values()
-                .flat_map(|progress| progress.open_streams.keys());
-            for producer in open.map(|writer| writer.0).collect::<BTreeSet<_>>() {
-                warn(&format!(
-                    "producer {producer} had not ended its stream; if it is still sending, raise --producers"
-                ));
-            }
+            self.warn_of_open_streams();
+        } else if let Some(list) = self.offsets_to_commit() {
+            commit_last_offsets(self.clients.first(), list).await;
         }
-        // Answers a rebalance that is under way, without which the client can't leave its group.
+
+        // Unassigning answers a pending rebalance. Without that answer, the client can't leave its
+        // group.
         let _ = self.clients.unassign();
         Ok(Closed {
             cold_open: Some(self.cold_open),
@@ -546,18 +639,19 @@ enum Rebalance {
 }
 
 /// Leaves a rebalance to the receiver, which first delivers what it has fetched.
-struct Callbacks {
+#[derive(Clone)]
+struct ConsumerCallbacks {
     to_receiver: mpsc::UnboundedSender<Rebalance>,
-    watch: Arc<StatsWatcher>,
+    stats: Arc<StatsWatcher>,
 }
 
-impl ClientContext for Callbacks {
+impl ClientContext for ConsumerCallbacks {
     fn stats_raw(&self, statistics: &[u8]) {
-        self.watch.take(statistics);
+        self.stats.record(statistics);
     }
 }
 
-impl ConsumerContext for Callbacks {
+impl ConsumerContext for ConsumerCallbacks {
     fn rebalance(
         &self,
         client: &BaseConsumer<Self>,

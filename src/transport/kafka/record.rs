@@ -6,7 +6,7 @@
 //! | bytes | field |
 //! |---|---|
 //! | 4 | the run of a bench, or 0 |
-//! | 4, 4 | the producer's id, and a number that its process has drawn |
+//! | 4, 4 | the producer's id, and a random number of its process |
 //! | 1 | 0 for a message; 1 and 2 for the markers that begin and end a stream |
 //! | 7 | how many messages of the stream came before |
 //! | 8 | only with `--payload-file`: the due time, in Unix microseconds |
@@ -16,10 +16,9 @@ use std::ffi::CStr;
 
 use rdkafka::Message;
 use rdkafka::message::BorrowedMessage;
-use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::native::header;
+use super::native;
 use crate::model::events::ProducerEpoch;
 use crate::transport::{Batch, Delivery, Head};
 
@@ -27,26 +26,31 @@ pub(super) const HEADER: &CStr = c"s3mq";
 /// How many bits hold a message's number. The bits above them hold the record's kind.
 const NUMBER_BITS: u32 = 56;
 
-/// A producer's id, and a number that its process has drawn.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct WriterId(pub(super) i32, pub(super) u32);
+/// Identifies one process of a producer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct WriterId {
+    pub(super) producer: i32,
+    /// A random number, which tells apart the processes that use the same producer id.
+    pub(super) nonce: u32,
+}
 
 impl WriterId {
-    /// This writer's stream in a partition. The epoch begins with the drawn number and ends with
-    /// the partition.
+    /// This writer's stream in a partition. The epoch begins with the nonce and ends with the
+    /// partition.
     pub(super) fn stream(self, partition: i32) -> ProducerEpoch {
         ProducerEpoch {
-            producer: self.0,
-            epoch: Uuid::from_u64_pair(u64::from(self.1) << 32, partition as u64),
+            producer: self.producer,
+            epoch: Uuid::from_u64_pair(u64::from(self.nonce) << 32, partition as u64),
         }
     }
 }
 
+/// A record is a message, or a marker that begins or ends a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    Message,
-    Begin,
-    End,
+    Message = 0,
+    Begin = 1,
+    End = 2,
 }
 
 /// The content of the header.
@@ -62,55 +66,73 @@ pub(super) struct RecordHeader {
 }
 
 impl RecordHeader {
-    /// A buffer that begins with the header's value, and the length of that value.
-    pub(super) fn encode(&self) -> ([u8; 28], usize) {
-        let mut bytes = [0; 28];
-        bytes[..4].copy_from_slice(&self.run.to_be_bytes());
-        bytes[4..8].copy_from_slice(&self.writer.0.to_be_bytes());
-        bytes[8..12].copy_from_slice(&self.writer.1.to_be_bytes());
-        bytes[12..20]
-            .copy_from_slice(&((self.kind as u64) << NUMBER_BITS | self.number).to_be_bytes());
-        bytes[20..].copy_from_slice(&self.due_us.unwrap_or(0).to_be_bytes());
-        (bytes, if self.due_us.is_some() { 28 } else { 20 })
+    pub(super) fn encode(&self) -> EncodedHeader {
+        let kind_and_number = ((self.kind as u64) << NUMBER_BITS) | self.number;
+        let mut buffer = [0; 28];
+        buffer[..4].copy_from_slice(&self.run.to_be_bytes());
+        buffer[4..8].copy_from_slice(&self.writer.producer.to_be_bytes());
+        buffer[8..12].copy_from_slice(&self.writer.nonce.to_be_bytes());
+        buffer[12..20].copy_from_slice(&kind_and_number.to_be_bytes());
+        buffer[20..].copy_from_slice(&self.due_us.unwrap_or(0).to_be_bytes());
+        let length = if self.due_us.is_some() { 28 } else { 20 };
+        EncodedHeader { buffer, length }
     }
 
     /// Parses a record's header; `None` for the record of another program.
     pub(super) fn parse(record: &BorrowedMessage<'_>) -> Option<Self> {
-        let (run, bytes) = header(record, HEADER)?.split_first_chunk()?;
+        let bytes = native::header(record, HEADER)?;
+        let (run, bytes) = bytes.split_first_chunk()?;
         let (producer, bytes) = bytes.split_first_chunk()?;
-        let (drawn, bytes) = bytes.split_first_chunk()?;
-        let (number, bytes) = bytes.split_first_chunk()?;
+        let (nonce, bytes) = bytes.split_first_chunk()?;
+        let (kind_and_number, bytes) = bytes.split_first_chunk()?;
+
+        let kind_and_number = u64::from_be_bytes(*kind_and_number);
+        let kind = match kind_and_number >> NUMBER_BITS {
+            0 => Kind::Message,
+            1 => Kind::Begin,
+            2 => Kind::End,
+            _ => return None,
+        };
         Some(Self {
             run: u32::from_be_bytes(*run),
-            writer: WriterId(i32::from_be_bytes(*producer), u32::from_be_bytes(*drawn)),
-            number: u64::from_be_bytes(*number) % (1 << NUMBER_BITS),
-            kind: *[Kind::Message, Kind::Begin, Kind::End].get(usize::from(number[0]))?,
+            writer: WriterId {
+                producer: i32::from_be_bytes(*producer),
+                nonce: u32::from_be_bytes(*nonce),
+            },
+            kind,
+            number: kind_and_number % (1 << NUMBER_BITS),
             due_us: bytes.first_chunk().map(|us| i64::from_be_bytes(*us)),
         })
     }
 }
 
-/// Consecutive records of a partition: messages of one writer, one marker, or records of others.
+/// A header's value on the stack. The value is the first `length` bytes of `buffer`.
+pub(super) struct EncodedHeader {
+    pub(super) buffer: [u8; 28],
+    pub(super) length: usize,
+}
+
+/// Consecutive records of a partition: messages of one writer, one marker, or records of other
+/// programs.
 pub(crate) struct Records {
     pub(super) partition: i32,
     pub(super) last_offset: i64,
     /// The header of the first record; `None` for records of other programs.
-    pub(super) tag: Option<RecordHeader>,
+    pub(super) header: Option<RecordHeader>,
     batch: Batch,
     numbers: Vec<i64>,
 }
 
 impl Records {
-    pub(super) fn new(record: &BorrowedMessage<'_>, tag: Option<RecordHeader>) -> Self {
-        let (partition, batch) = (record.partition(), Batch::default());
+    pub(super) fn new(record: &BorrowedMessage<'_>, header: Option<RecordHeader>) -> Self {
         let mut records = Self {
-            partition,
+            partition: record.partition(),
             last_offset: 0,
-            tag,
-            batch,
+            header,
+            batch: Batch::default(),
             numbers: Vec::new(),
         };
-        records.push(record, tag);
+        records.push(record, header);
         records
     }
 
@@ -119,32 +141,36 @@ impl Records {
         self.numbers.len() as u64
     }
 
-    pub(super) fn is_continued_by(&self, partition: i32, tag: Option<RecordHeader>) -> bool {
-        let follows = |first: RecordHeader, next: RecordHeader| {
-            (first.kind, next.kind) == (Kind::Message, Kind::Message)
-                && (first.writer, first.due_us.is_some()) == (next.writer, next.due_us.is_some())
-                && first.number + self.count() == next.number
-        };
-        partition == self.partition
-            && self.tag.map_or(tag.is_none(), |first| {
-                tag.is_some_and(|next| follows(first, next))
-            })
+    /// Whether a record of this partition and with this header can be appended to these records.
+    pub(super) fn is_continued_by(&self, partition: i32, header: Option<RecordHeader>) -> bool {
+        if partition != self.partition {
+            return false;
+        }
+        match (self.header, header) {
+            (Some(first), Some(next)) => {
+                first.kind == Kind::Message
+                    && next.kind == Kind::Message
+                    && first.writer == next.writer
+                    && first.due_us.is_some() == next.due_us.is_some()
+                    && first.number + self.count() == next.number
+            }
+            (None, None) => true,
+            _ => false,
+        }
     }
 
-    pub(super) fn push(&mut self, record: &BorrowedMessage<'_>, tag: Option<RecordHeader>) {
+    pub(super) fn push(&mut self, record: &BorrowedMessage<'_>, header: Option<RecordHeader>) {
         self.last_offset = record.offset();
-        let Some(RecordHeader {
-            kind: Kind::Message,
-            number,
-            due_us,
-            ..
-        }) = tag
-        else {
+        let Some(header) = header else {
             return;
         };
+        if header.kind != Kind::Message {
+            return;
+        }
+
         self.batch.push(record.payload().unwrap_or_default());
-        self.numbers.push(number as i64);
-        if let Some(due_us) = due_us {
+        self.numbers.push(header.number as i64);
+        if let Some(due_us) = header.due_us {
             self.batch.push_due_us(due_us);
         }
     }
@@ -155,7 +181,9 @@ impl Delivery for Records {
         Head {
             position: self.last_offset as u64,
             indexes: 0..self.numbers.len(),
-            stream: self.tag.map(|tag| tag.writer.stream(self.partition)),
+            stream: self
+                .header
+                .map(|header| header.writer.stream(self.partition)),
             ..Head::default()
         }
     }
@@ -165,9 +193,12 @@ impl Delivery for Records {
     }
 
     fn due_us(&self) -> Option<impl Iterator<Item = Option<i64>>> {
-        self.batch
-            .due_us(0)
-            .map(|_| (0..self.batch.len()).map(|index| self.batch.due_us(index)))
+        // Either all of these messages have a due time, or none has.
+        let has_due_times = self.batch.due_us(0).is_some();
+        if !has_due_times {
+            return None;
+        }
+        Some((0..self.batch.len()).map(|index| self.batch.due_us(index)))
     }
 
     fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>> {

@@ -1,57 +1,73 @@
-//! Sends messages to a topic. It chooses their partitions itself, since it numbers them in each.
+//! Sends messages to a topic. The sender chooses each message's partition itself, because it
+//! numbers the messages within each partition.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use rdkafka::ClientConfig;
 use rdkafka::error::RDKafkaErrorCode as Code;
-use rdkafka::producer::{DeliveryResult, Producer, ProducerContext};
-use rdkafka::{ClientContext, Message};
+use rdkafka::producer::Producer;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::KafkaTopic;
-use super::admin::Probe;
-use super::client::{Client, TIMEOUT, cannot, close_all, code_of, lock};
-use super::limits::{StatsWatcher, watched};
+use super::client::{Client, TIMEOUT, cannot, close_all, lock};
+use super::delivery::{DeliveryReports, ProducerCallbacks};
+use super::limits::{StatsWatcher, config_with_statistics};
 use super::names::Address;
 use super::partitions::{self, hash};
+use super::probe::Probe;
 use super::record::{Kind, RecordHeader, WriterId};
+use super::settings::Settings;
 use super::writer::{Content, Writer};
 use crate::exit::Failure;
-use crate::measure::Latencies;
-use crate::model::events::StoreStalls;
 use crate::model::kafka::KafkaLimits;
 use crate::transport::{Acknowledged, Appended, Batch, Health, Sender, Sent, Traffic};
 use s3mq_clock::{monotonic_ns, wall_us};
 
 /// This many messages share a reading of the clock, and the acknowledgement of the first is timed.
-const CHUNK: usize = 1_000;
-/// The pause between two looks at a queue that is full, or is to be empty.
+const MESSAGES_PER_TIMING: usize = 1_000;
+/// How often the sender checks a queue while it waits for room, or for the queue to drain.
 const QUEUE_PAUSE: Duration = Duration::from_millis(1);
 
 pub(crate) struct TopicSender {
-    clients: Vec<Writer<Callbacks>>,
-    /// Which client writes to each partition.
+    clients: Vec<Writer<ProducerCallbacks>>,
+    /// The index of the client that writes to each partition.
     client_of: Vec<usize>,
-    reports: Arc<Reports>,
+    reports: Arc<DeliveryReports>,
     address: Address,
     writer: WriterId,
-    /// Messages sent to each partition.
-    counts: Vec<u64>,
-    /// The partition for messages without a key, and until when.
-    sticky: (usize, u64),
-    sticky_ns: u64,
-    /// Messages and markers that the clients have taken.
-    taken: Amount,
-    /// How much of `taken` was acknowledged at the last look.
+    /// How many messages were sent to each partition.
+    message_counts: Vec<u64>,
+    sticky: StickyPartition,
+    /// The messages and markers that the clients have accepted.
+    enqueued: Amount,
+    /// How much of `enqueued` was acknowledged when `reports` was last read.
     acknowledged: Amount,
     /// How much all clients together may hold.
-    queue: Amount,
-    batches: watch::Sender<u64>,
+    capacity: Amount,
+    batch_count: watch::Sender<u64>,
     cold_open: Duration,
     compresses: bool,
+}
+
+/// Messages without a key go to one partition for a while, and then to the next partition.
+struct StickyPartition {
+    /// The current partition is this number modulo the number of partitions.
+    turn: usize,
+    until_ns: u64,
+    duration_ns: u64,
+}
+
+impl StickyPartition {
+    fn advance_if_due(&mut self, now_ns: u64) {
+        if now_ns > self.until_ns {
+            self.turn += 1;
+            self.until_ns = now_ns + self.duration_ns;
+        }
+    }
 }
 
 #[derive(Clone, Copy, Default)]
@@ -63,172 +79,173 @@ struct Amount {
 impl TopicSender {
     pub(super) async fn open(topic: &KafkaTopic, producer_id: i32) -> Result<Self, Failure> {
         let began = Instant::now();
-        let (settings, reports) = (&topic.settings, Arc::<Reports>::default());
+        let settings = &topic.settings;
         let probe = Probe::new(settings)?;
-        let brokers = probe.brokers().await?.len();
-        let client_of =
-            partitions::writers(&probe.layout(&topic.address.topic).await?.leaders, brokers);
-        let (partitions, clients) = (
-            client_of.len(),
-            client_of.iter().max().map_or(1, |last| last + 1),
-        );
-        let client = |_| {
-            let callbacks = Callbacks {
-                reports: reports.clone(),
-                watch: StatsWatcher::new(settings),
-            };
-            let name = &topic.address.topic;
-            Writer::new(
-                Client::new(&watched(settings, clients, partitions), callbacks)?,
-                name,
-            )
-            .map_err(|code| cannot(&format!("write to the topic `{name}`"), code))
-        };
-        // To librdkafka, 0 is no limit.
-        let limit = |key| {
-            settings
-                .get(key)
-                .parse::<u32>()
-                .ok()
-                .filter(|limit| *limit > 0)
-                .unwrap_or(u32::MAX)
-        };
+        let broker_count = probe.brokers().await?.len();
+        let layout = probe.layout(&topic.address.topic).await?;
+
+        let client_of = partitions::writers(&layout.leaders, broker_count);
+        let partition_count = client_of.len();
+        let client_count = client_of.iter().max().map_or(1, |last| last + 1);
+        let config = config_with_statistics(settings, client_count, partition_count);
+        let reports = Arc::<DeliveryReports>::default();
+        let clients = (0..client_count)
+            .map(|_| open_client(topic, &config, &reports))
+            .collect::<Result<_, _>>()?;
+
         let mut sender = Self {
-            clients: (0..clients).map(client).collect::<Result<_, _>>()?,
+            clients,
             client_of,
             reports,
             address: topic.address.clone(),
-            writer: WriterId(producer_id, rand::random()),
-            counts: vec![0; partitions],
+            writer: WriterId {
+                producer: producer_id,
+                nonce: rand::random(),
+            },
+            message_counts: vec![0; partition_count],
             compresses: !settings
                 .get("compression.type")
                 .eq_ignore_ascii_case("none"),
-            sticky: (producer_id.unsigned_abs() as usize, 0),
-            sticky_ns: settings.sticky_time().as_nanos() as u64,
-            taken: Amount::default(),
-            acknowledged: Amount::default(),
-            queue: Amount {
-                records: limit("queue.buffering.max.messages").into(),
-                bytes: u64::from(limit("queue.buffering.max.kbytes")) << 10,
+            sticky: StickyPartition {
+                turn: producer_id.unsigned_abs() as usize,
+                until_ns: 0,
+                duration_ns: settings.sticky_time().as_nanos() as u64,
             },
-            batches: watch::Sender::new(0),
+            enqueued: Amount::default(),
+            acknowledged: Amount::default(),
+            capacity: Amount {
+                records: queue_limit(settings, "queue.buffering.max.messages"),
+                bytes: queue_limit(settings, "queue.buffering.max.kbytes") << 10,
+            },
+            batch_count: watch::Sender::new(0),
             cold_open: Duration::ZERO,
         };
-        // The markers wait for the producer's id and for the connection to each leader, so that no
-        // message does.
-        timeout(TIMEOUT, sender.mark(Kind::Begin))
+
+        // A client's first record waits for a producer id from the broker, and for the connection
+        // to the leader. The markers go first, so that no message has this wait in its latency.
+        timeout(TIMEOUT, sender.send_markers(Kind::Begin))
             .await
             .map_err(|_| sender.failure(Code::MessageTimedOut))??;
         sender.cold_open = began.elapsed();
         Ok(sender)
     }
 
+    /// The failure to write. If a client has a fatal error, that is the cause, and replaces `code`.
     fn failure(&self, code: Code) -> Failure {
         let fatal = self
             .clients
             .iter()
             .find_map(|client| client.client().fatal_error());
-        cannot(
-            &format!("write to the topic `{}`", self.address.topic),
-            fatal.map_or(code, |(cause, _)| cause),
-        )
+        let cause = fatal.map_or(code, |(cause, _)| cause);
+        cannot_write(&self.address.topic, cause)
     }
 
-    /// How many records await their acknowledgement. Fails if one was refused.
-    fn outstanding(&mut self) -> Result<u64, Failure> {
-        let Reports {
-            records,
-            bytes,
-            failed,
-            ..
-        } = &*self.reports;
+    /// Updates `acknowledged` from the delivery reports. Fails if a record wasn't delivered.
+    fn read_reports(&mut self) -> Result<(), Failure> {
         self.acknowledged = Amount {
-            records: records.load(Ordering::Acquire),
-            bytes: bytes.load(Ordering::Relaxed),
+            records: self.reports.acknowledged_records.load(Ordering::Acquire),
+            bytes: self.reports.acknowledged_bytes.load(Ordering::Relaxed),
         };
-        let outstanding = self.taken.records - self.acknowledged.records;
-        failed
-            .get()
-            .map_or(Ok(outstanding), |code| Err(self.failure(*code)))
+        match self.reports.first_error.get() {
+            Some(code) => Err(self.failure(*code)),
+            None => Ok(()),
+        }
     }
 
     /// The approximate bytes of all requests; 0 without compression, or before the first
     /// statistics.
     fn compressed_bytes(&self) -> u64 {
-        let sent = self
-            .clients
-            .iter()
-            .map(|client| client.context().watch.sent());
-        match sent.fold((0, 0), |all, one| (all.0 + one.0, all.1 + one.1)) {
-            (messages @ 1.., bytes) if self.compresses => {
-                (bytes as f64 / messages as f64 * self.taken.records as f64) as u64
-            }
-            _ => 0,
+        let mut messages = 0;
+        let mut request_bytes = 0;
+        for client in &self.clients {
+            let sent = client.context().stats.sent();
+            messages += sent.messages;
+            request_bytes += sent.request_bytes;
         }
+        if !self.compresses || messages == 0 {
+            return 0;
+        }
+        let bytes_per_message = request_bytes as f64 / messages as f64;
+        (bytes_per_message * self.enqueued.records as f64) as u64
     }
 
+    /// Whether the clients together are at their capacity, by the reports that were last read.
     fn is_full(&self) -> bool {
-        self.taken.records - self.acknowledged.records >= self.queue.records
-            || self.taken.bytes - self.acknowledged.bytes >= self.queue.bytes
+        self.enqueued.records - self.acknowledged.records >= self.capacity.records
+            || self.enqueued.bytes - self.acknowledged.bytes >= self.capacity.bytes
     }
 
-    /// Gives the partition's client a record. Returns false if its queue is full.
-    fn offer(
+    fn client_for(&self, partition: usize) -> &Writer<ProducerCallbacks> {
+        &self.clients[self.client_of[partition]]
+    }
+
+    /// Gives the partition's client a record. Returns false if the client's queue is full.
+    fn try_enqueue(
         &mut self,
         partition: usize,
         kind: Kind,
         content: Content<'_>,
     ) -> Result<bool, Failure> {
-        let Content { value, due_us, .. } = content;
-        let tag = RecordHeader {
+        let header = RecordHeader {
             run: self.address.run,
             writer: self.writer,
             kind,
-            number: self.counts[partition],
-            due_us,
+            number: self.message_counts[partition],
+            due_us: content.due_us,
         };
-        match self.clients[self.client_of[partition]].write(partition as i32, tag, content) {
+        let client = self.client_for(partition);
+        match client.write(partition as i32, header, content) {
             Ok(()) => {
-                self.taken = Amount {
-                    records: self.taken.records + 1,
-                    bytes: self.taken.bytes + value.len() as u64,
-                }
+                self.enqueued.records += 1;
+                self.enqueued.bytes += content.value.len() as u64;
+                Ok(true)
             }
-            Err(Code::QueueFull) => return self.outstanding().map(|_| false),
-            Err(code) => return Err(self.failure(code)),
+            Err(Code::QueueFull) => {
+                self.read_reports()?;
+                Ok(false)
+            }
+            Err(code) => Err(self.failure(code)),
         }
-        Ok(true)
     }
 
+    /// Gives the partition's client a record, and waits for room if necessary.
     async fn enqueue(
         &mut self,
         partition: usize,
         kind: Kind,
         content: Content<'_>,
     ) -> Result<(), Failure> {
-        while self.is_full() && self.outstanding().map(|_| self.is_full())? {
-            sleep(QUEUE_PAUSE).await;
+        while self.is_full() {
+            self.read_reports()?;
+            if self.is_full() {
+                sleep(QUEUE_PAUSE).await;
+            }
         }
+
         let mut was_empty = false;
-        while !self.offer(partition, kind, content)? {
+        while !self.try_enqueue(partition, kind, content)? {
+            // A record that doesn't fit into an empty queue will never fit.
             if was_empty {
                 return Err(self.failure(Code::MessageSizeTooLarge));
             }
             sleep(QUEUE_PAUSE).await;
-            was_empty = self.clients[self.client_of[partition]].in_flight_count() == 0;
+            was_empty = self.client_for(partition).in_flight_count() == 0;
         }
         Ok(())
     }
 
     /// Sends a marker to each partition, and waits until everything is acknowledged.
-    async fn mark(&mut self, kind: Kind) -> Result<(), Failure> {
-        for partition in 0..self.counts.len() {
+    async fn send_markers(&mut self, kind: Kind) -> Result<(), Failure> {
+        for partition in 0..self.message_counts.len() {
             self.enqueue(partition, kind, Content::default()).await?;
         }
-        while self.outstanding()? > 0 {
+        loop {
+            self.read_reports()?;
+            if self.acknowledged.records == self.enqueued.records {
+                return Ok(());
+            }
             sleep(QUEUE_PAUSE).await;
         }
-        Ok(())
     }
 }
 
@@ -240,11 +257,10 @@ impl Drop for TopicSender {
 
 impl Health for TopicSender {
     fn limits(&self) -> KafkaLimits {
-        let limits = self
-            .clients
+        self.clients
             .iter()
-            .map(|client| client.context().watch.limits());
-        limits.fold(KafkaLimits::default(), KafkaLimits::and)
+            .map(|client| client.context().stats.limits())
+            .fold(KafkaLimits::default(), KafkaLimits::and)
     }
 }
 
@@ -258,34 +274,31 @@ impl Sender for TopicSender {
     }
 
     fn backpressure(&self) -> watch::Receiver<u64> {
-        self.batches.subscribe()
+        self.batch_count.subscribe()
     }
 
     async fn send(&mut self, batch: Batch) -> Result<(), Failure> {
-        self.outstanding()?;
-        self.batches.send_modify(|batches| *batches += 1);
+        self.read_reports()?;
+        self.batch_count.send_modify(|count| *count += 1);
+
         let created_ms = wall_us() / 1_000;
         for index in 0..batch.len() {
-            let timed_from_ns = if index % CHUNK == 0 {
-                monotonic_ns()
-            } else {
-                0
-            };
-            if timed_from_ns > self.sticky.1 {
-                self.sticky = (self.sticky.0 + 1, timed_from_ns + self.sticky_ns);
+            let mut timed_from_ns = 0;
+            if index % MESSAGES_PER_TIMING == 0 {
+                timed_from_ns = monotonic_ns();
+                self.sticky.advance_if_due(timed_from_ns);
             }
-            let (key, value, due_us) =
-                (batch.key(index), batch.message(index), batch.due_us(index));
-            let partition = key.map_or(self.sticky.0, hash) % self.counts.len();
+
             let content = Content {
-                key,
-                value,
-                due_us,
+                key: batch.key(index),
+                value: batch.message(index),
+                due_us: batch.due_us(index),
                 created_ms,
                 timed_from_ns,
             };
+            let partition = content.key.map_or(self.sticky.turn, hash) % self.message_counts.len();
             self.enqueue(partition, Kind::Message, content).await?;
-            self.counts[partition] += 1;
+            self.message_counts[partition] += 1;
         }
         Ok(())
     }
@@ -299,18 +312,19 @@ impl Sender for TopicSender {
     }
 
     async fn finish(&mut self) -> Result<(), Failure> {
-        self.mark(Kind::End).await
+        self.send_markers(Kind::End).await
     }
 
     fn into_sent(mut self) -> Sent {
         let stalls = lock(&self.reports.times).stalls;
-        let unacknowledged = self.taken.records - self.reports.records.load(Ordering::Acquire);
-        let messages: u64 = self.counts.iter().sum();
+        let acknowledged_records = self.reports.acknowledged_records.load(Ordering::Acquire);
+        let unacknowledged = self.enqueued.records - acknowledged_records;
+        let messages: u64 = self.message_counts.iter().sum();
         Sent {
             by: self.writer.stream(0),
             appended: Appended {
                 messages: messages.saturating_sub(unacknowledged),
-                data_bytes: self.taken.bytes,
+                data_bytes: self.enqueued.bytes,
                 file_bytes: self.compressed_bytes(),
                 ..Appended::default()
             },
@@ -326,78 +340,29 @@ impl Sender for TopicSender {
     }
 }
 
-/// The delivery reports of all clients.
-#[derive(Default)]
-struct Reports {
-    /// What was acknowledged.
-    records: AtomicU64,
-    bytes: AtomicU64,
-    failed: OnceLock<Code>,
-    times: Mutex<Times>,
+/// Makes a client that writes to `topic`, and adds its delivery reports to `reports`.
+fn open_client(
+    topic: &KafkaTopic,
+    config: &ClientConfig,
+    reports: &Arc<DeliveryReports>,
+) -> Result<Writer<ProducerCallbacks>, Failure> {
+    let callbacks = ProducerCallbacks {
+        reports: reports.clone(),
+        stats: StatsWatcher::new(&topic.settings),
+    };
+    let client = Client::new(config, callbacks)?;
+    let name = &topic.address.topic;
+    Writer::new(client, name).map_err(|code| cannot_write(name, code))
 }
 
-struct Callbacks {
-    reports: Arc<Reports>,
-    watch: StatsWatcher,
-}
-
-impl ClientContext for Callbacks {
-    fn stats_raw(&self, statistics: &[u8]) {
-        self.watch.take(statistics);
+/// The limit that the property `key` puts on a client's queue. To librdkafka, 0 is no limit.
+fn queue_limit(settings: &Settings, key: &str) -> u64 {
+    match settings.get(key).parse::<u32>() {
+        Ok(0) | Err(_) => u64::from(u32::MAX),
+        Ok(limit) => u64::from(limit),
     }
 }
 
-impl ProducerContext for Callbacks {
-    type DeliveryOpaque = usize;
-
-    fn delivery(&self, result: &DeliveryResult<'_>, timed_from_ns: usize) {
-        let Reports {
-            records,
-            bytes,
-            failed,
-            times,
-        } = &*self.reports;
-        match result {
-            Ok(record) => {
-                if timed_from_ns > 0 {
-                    lock(times).record(timed_from_ns as u64);
-                }
-                bytes.fetch_add(
-                    record.payload().map_or(0, <[u8]>::len) as u64,
-                    Ordering::Relaxed,
-                );
-                records.fetch_add(1, Ordering::Release);
-            }
-            // Keep only the code: librdkafka 2.16 has freed the text of
-            // `rd_kafka_message_produce_errstr` by now.
-            Err((error, _)) => {
-                failed.get_or_init(|| code_of(error));
-            }
-        }
-    }
-}
-
-/// How long acknowledgements took.
-#[derive(Default)]
-struct Times {
-    latencies: Latencies,
-    last_ns: u64,
-    stalls: StoreStalls,
-}
-
-impl Times {
-    fn record(&mut self, sent_ns: u64) {
-        // Read the clock under the lock, so that this time isn't before the time of another
-        // client's report.
-        let now_ns = monotonic_ns();
-        self.latencies
-            .record(((now_ns - sent_ns) / 1_000) as i64, 1);
-        let silence = Duration::from_nanos(now_ns - sent_ns.max(self.last_ns));
-        self.last_ns = now_ns;
-        if silence >= StoreStalls::threshold(Duration::ZERO) {
-            self.stalls.count += 1;
-            self.stalls.total_seconds += silence.as_secs_f64();
-            self.stalls.longest_seconds = self.stalls.longest_seconds.max(silence.as_secs_f64());
-        }
-    }
+fn cannot_write(topic: &str, code: Code) -> Failure {
+    cannot(&format!("write to the topic `{topic}`"), code)
 }

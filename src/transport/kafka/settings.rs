@@ -5,27 +5,32 @@ use std::time::Duration;
 
 use rdkafka::ClientConfig;
 
+use super::login::check_mechanism;
 use super::properties::{self, Entry};
 use crate::exit::Failure;
-use crate::model::kafka::{BATCH_SIZES, KafkaArgs, LATER_DEFAULTS, STICKY_MS, is_secret};
+use crate::model::kafka::{
+    JAVA_BATCH_SIZE, KafkaArgs, LATER_DEFAULTS, LIBRDKAFKA_BATCH_SIZE, STICKY_MS, is_secret,
+};
 
 type Properties = BTreeMap<String, String>;
 
-/// Gives a child the properties of its connection, as a JSON object.
-const VARIABLE: &str = "S3MQ_KAFKA_CONNECTION";
+/// The environment variable that gives a child the properties of its connection, as a JSON object.
+const CONNECTION_VARIABLE: &str = "S3MQ_KAFKA_CONNECTION";
 pub(super) const BOOTSTRAP: &str = "bootstrap.servers";
 const CA_LOCATION: &str = "ssl.ca.location";
 
 /// Our defaults, together with [`LATER_DEFAULTS`]. They match Kafka's Java client, except for
 /// these:
 ///
-/// | property | why |
-/// |---|---|
-/// | `reconnect.backoff.*`, `fetch.error.backoff.ms` | librdkafka would add up to 10 s to an outage; Java begins with 50 ms |
-/// | `metadata.recovery.strategy` | librdkafka would bootstrap again without a backoff, and keep the machine busy in an outage |
-/// | `socket.nagle.disable`, `fetch.queue.backoff.ms` | small requests and a full fetch queue cause no pause |
-/// | `heartbeat.interval.ms` | a group forms quickly |
-/// | `queue.buffering.max.*`, `queued.max.messages.kbytes` | limit the memory of a producer, and of each client of a consumer |
+/// - `reconnect.backoff.*`, `fetch.error.backoff.ms`: librdkafka would add up to 10 s to an outage.
+///   Java begins with 50 ms.
+/// - `metadata.recovery.strategy`: librdkafka would bootstrap again without a backoff, and keep the
+///   machine busy in an outage.
+/// - `socket.nagle.disable`, `fetch.queue.backoff.ms`: with our values, small requests and a full
+///   fetch queue cause no pause.
+/// - `heartbeat.interval.ms`: a short interval lets a group form quickly.
+/// - `queue.buffering.max.*`, `queued.max.messages.kbytes`: these limit the memory of a producer,
+///   and of each client of a consumer.
 const DEFAULTS: [(&str, &str); 13] = [
     ("acks", "all"),
     ("client.id", "s3mq"),
@@ -66,148 +71,105 @@ pub(super) struct Settings(Properties);
 
 impl Settings {
     pub(super) fn new(args: &KafkaArgs) -> Result<Self, Failure> {
-        let mut given = Vec::new();
-        if let Some(path) = &args.kafka_properties {
-            // The file may serve other programs too.
-            given.extend(
-                properties::from_file(path)?
-                    .into_iter()
-                    .filter(|entry| !is_reserved(&entry.key)),
-            );
+        let given = given_properties(args)?;
+        let mut settings = Self(Properties::new());
+        for (key, value) in DEFAULTS.iter().chain(&LATER_DEFAULTS) {
+            settings.set(key, value);
         }
-        for entry in properties::from_flags(&args.kafka_config)? {
-            if is_reserved(&entry.key) {
-                return Err(
-                    entry.invalid(format!("s3mq decides {} itself; leave it out", entry.key))
-                );
-            }
-            given.push(entry);
+        for entry in &given {
+            settings.set(&entry.key, &entry.value);
         }
-        let defaults = DEFAULTS.iter().chain(&LATER_DEFAULTS);
-        let mut all: Properties = defaults
-            .map(|&(key, value)| (key.to_owned(), value.to_owned()))
-            .collect();
-        all.extend(
-            given
-                .iter()
-                .map(|entry| (entry.key.clone(), entry.value.clone())),
-        );
+
         // Check the mechanism first, since correcting anything else would be in vain.
-        properties::check_mechanism(&all)?;
-        given.iter().try_for_each(Entry::check)?;
-        all.extend(
-            args.kafka_bootstrap
-                .clone()
-                .map(|brokers| (BOOTSTRAP.to_owned(), brokers)),
-        );
-        let mut settings = Self(all);
-        let is_idempotent = settings.waits_for_replicas().to_string();
-        settings
-            .0
-            .entry("enable.idempotence".to_owned())
-            .or_insert(is_idempotent);
-        settings.0.insert(
-            STICKY_MS.to_owned(),
-            settings.sticky_time().as_millis().to_string(),
-        );
-        match settings.bootstrap().trim() {
-            "" => Err(Failure::usage(
-                "Kafka needs an address: give --kafka-bootstrap HOST:PORT",
-            )),
-            brokers if brokers.contains('@') => Err(Failure::usage(
-                "--kafka-bootstrap takes HOST:PORT; put sasl.username and sasl.password into --kafka-properties",
-            )),
-            brokers
-                if ["http://", "https://"]
-                    .iter()
-                    .any(|web| brokers.to_lowercase().contains(web)) =>
-            {
-                Err(Failure::usage(
-                    "--kafka-bootstrap takes HOST:PORT, not a URL; for TLS, add --kafka-config security.protocol=ssl",
-                ))
-            }
-            _ => Ok(settings),
+        check_mechanism(&settings.0).map_err(|error| Failure::usage(error.to_string()))?;
+        for entry in &given {
+            entry.check()?;
+        }
+
+        if let Some(brokers) = &args.kafka_bootstrap {
+            settings.set(BOOTSTRAP, brokers);
+        }
+        settings.set_unless_given("enable.idempotence", settings.waits_for_replicas());
+        settings.set(STICKY_MS, settings.sticky_time().as_millis());
+        check_bootstrap(settings.bootstrap())?;
+        Ok(settings)
+    }
+
+    fn set(&mut self, key: &str, value: impl ToString) {
+        self.0.insert(key.to_owned(), value.to_string());
+    }
+
+    fn set_unless_given(&mut self, key: &str, value: impl ToString) {
+        if !self.0.contains_key(key) {
+            self.set(key, value);
         }
     }
 
     /// The settings of a child process. The connection's properties come from this host, whatever
     /// was `recorded`.
     pub(super) fn for_child(recorded: &Properties) -> Result<Self, Failure> {
-        let connection = std::env::var(VARIABLE)
+        let connection = std::env::var(CONNECTION_VARIABLE)
             .ok()
             .and_then(|text| serde_json::from_str(&text).ok());
-        let mut all: Properties = connection.ok_or_else(|| {
-            Failure::usage("this host has no address of Kafka; give it --kafka-bootstrap")
-        })?;
-        all.extend(
-            recorded
-                .clone()
-                .into_iter()
-                .filter(|(key, _)| !is_of_connection(key) && !is_reserved(key)),
-        );
-        Ok(Self(all))
+        let Some(connection) = connection else {
+            return Err(Failure::usage(
+                "this host has no address of Kafka; give it --kafka-bootstrap",
+            ));
+        };
+
+        let mut settings = Self(connection);
+        for (key, value) in recorded {
+            if !is_connection_property(key) && !is_reserved(key) {
+                settings.set(key, value);
+            }
+        }
+        Ok(settings)
     }
 
+    /// The name and the value of the environment variable that [`Self::for_child`] reads.
     pub(super) fn connection_variable(&self) -> (String, String) {
-        let connection = self
-            .0
-            .clone()
-            .into_iter()
-            .filter(|(key, _)| is_of_connection(key));
-        (
-            VARIABLE.to_owned(),
-            connection.collect::<serde_json::Value>().to_string(),
-        )
+        let mut connection = self.0.clone();
+        connection.retain(|key, _| is_connection_property(key));
+        let object: serde_json::Value = connection.into_iter().collect();
+        (CONNECTION_VARIABLE.to_owned(), object.to_string())
     }
 
     /// Adds a batch size, unless the user gave one. It is librdkafka's default if the
     /// `configuration` of the topic or its broker is known to allow that, and otherwise the Java
-    /// client's default. librdkafka needs larger batches, since a request has only one.
+    /// client's default. librdkafka needs larger batches, since it sends only one batch in a
+    /// request.
     pub(super) fn for_topic_config(&self, configuration: &Properties) -> Self {
-        let limit = ["max.message.bytes", "message.max.bytes"]
-            .iter()
-            .find_map(|key| configuration.get(*key));
-        let limit = limit.and_then(|bytes| bytes.parse().ok());
-        let [of_librdkafka, of_java] = BATCH_SIZES;
-        let bytes = limit.map_or(of_java, |limit| {
-            if limit >= of_librdkafka {
-                of_librdkafka
-            } else {
-                of_java.min(limit)
-            }
-        });
+        let limit = configuration
+            .get("max.message.bytes")
+            .or_else(|| configuration.get("message.max.bytes"))
+            .and_then(|bytes| bytes.parse::<u32>().ok());
+        let batch_size = match limit {
+            Some(limit) if limit >= LIBRDKAFKA_BATCH_SIZE => LIBRDKAFKA_BATCH_SIZE,
+            Some(limit) => JAVA_BATCH_SIZE.min(limit),
+            None => JAVA_BATCH_SIZE,
+        };
+
         let mut fitted = self.clone();
-        fitted
-            .0
-            .entry("batch.size".to_owned())
-            .or_insert(bytes.to_string());
+        fitted.set_unless_given("batch.size", batch_size);
         fitted
     }
 
     /// The setting by which the client or the broker with this `configuration` compresses messages.
     pub(super) fn compression(&self, configuration: &Properties) -> Option<String> {
-        let codecs = [&self.0, configuration]
-            .into_iter()
-            .filter_map(|one| one.get("compression.type"));
-        let mut codecs = codecs.map(|codec| codec.to_lowercase());
-        let codec = codecs.find(|codec| {
-            !["none", "inherit", "producer", "uncompressed"].contains(&codec.as_str())
-        })?;
+        let codec = codec(&self.0).or_else(|| codec(configuration))?;
         Some(format!("Kafka's compression.type={codec}"))
     }
 
     /// The properties that results may show.
     pub(super) fn recorded(&self) -> Properties {
-        let is_shown = |key: &str| {
-            !is_of_connection(key) || ["security.protocol", "sasl.mechanism"].contains(&key)
-        };
-        self.0
-            .clone()
-            .into_iter()
-            .filter(|(key, _)| is_shown(key))
-            .collect()
+        let mut shown = self.0.clone();
+        shown.retain(|key, _| {
+            !is_connection_property(key) || key == "security.protocol" || key == "sasl.mechanism"
+        });
+        shown
     }
 
+    /// The value of a property; empty if the property isn't set.
     pub(super) fn get(&self, key: &str) -> &str {
         self.0.get(key).map_or("", String::as_str)
     }
@@ -217,9 +179,8 @@ impl Settings {
     }
 
     pub(super) fn waits_for_replicas(&self) -> bool {
-        ["all", "-1"]
-            .iter()
-            .any(|all| self.get("acks").eq_ignore_ascii_case(all))
+        let acks = self.get("acks");
+        acks.eq_ignore_ascii_case("all") || acks == "-1"
     }
 
     /// How long messages without a key go to one partition: twice the linger, as with librdkafka's
@@ -233,22 +194,75 @@ impl Settings {
         self.config_with(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))
     }
 
+    /// The client's configuration. `has_variable` says whether an environment variable is set.
     fn config_with(&self, has_variable: impl Fn(&str) -> bool) -> ClientConfig {
-        let ours = RESERVED
-            .iter()
-            .filter_map(|&(key, value)| Some((key.to_owned(), value?.to_owned())));
-        let mut config: ClientConfig = self.0.clone().into_iter().chain(ours).collect();
+        let mut config: ClientConfig = self.0.clone().into_iter().collect();
+        for (key, value) in RESERVED {
+            if let Some(value) = value {
+                config.set(key, value);
+            }
+        }
+
         // OpenSSL looks for certificates where the machine that built it has them, unless its
         // variables say where. librdkafka can search the places of all systems, but then ignores
         // those variables.
         if self.get(CA_LOCATION).is_empty()
-            && !["SSL_CERT_FILE", "SSL_CERT_DIR"]
-                .into_iter()
-                .any(has_variable)
+            && !has_variable("SSL_CERT_FILE")
+            && !has_variable("SSL_CERT_DIR")
         {
             config.set(CA_LOCATION, "probe");
         }
         config
+    }
+}
+
+/// The user's properties: first those of the file, and then those of the flags.
+fn given_properties(args: &KafkaArgs) -> Result<Vec<Entry>, Failure> {
+    let mut given = match &args.kafka_properties {
+        Some(path) => properties::from_file(path)?,
+        None => Vec::new(),
+    };
+    // A reserved property in the file is no error, because the file may serve other programs too.
+    given.retain(|entry| !is_reserved(&entry.key));
+
+    for entry in properties::from_flags(&args.kafka_config)? {
+        if is_reserved(&entry.key) {
+            return Err(entry.invalid(format!("s3mq decides {} itself; leave it out", entry.key)));
+        }
+        given.push(entry);
+    }
+    Ok(given)
+}
+
+/// Refuses a list of brokers that is empty, or has credentials or a URL.
+fn check_bootstrap(brokers: &str) -> Result<(), Failure> {
+    let brokers = brokers.trim().to_lowercase();
+    if brokers.is_empty() {
+        return Err(Failure::usage(
+            "Kafka needs an address: give --kafka-bootstrap HOST:PORT",
+        ));
+    }
+    if brokers.contains('@') {
+        return Err(Failure::usage(
+            "--kafka-bootstrap takes HOST:PORT; put sasl.username and sasl.password into \
+             --kafka-properties",
+        ));
+    }
+    if brokers.contains("http://") || brokers.contains("https://") {
+        return Err(Failure::usage(
+            "--kafka-bootstrap takes HOST:PORT, not a URL; for TLS, add --kafka-config \
+             security.protocol=ssl",
+        ));
+    }
+    Ok(())
+}
+
+/// The codec that the properties of a client, a topic or a broker name, if they name one.
+fn codec(properties: &Properties) -> Option<String> {
+    let name = properties.get("compression.type")?.to_lowercase();
+    match name.as_str() {
+        "none" | "inherit" | "producer" | "uncompressed" => None,
+        _ => Some(name),
     }
 }
 
@@ -258,7 +272,7 @@ fn is_reserved(key: &str) -> bool {
 
 /// Whether a property belongs to a host and not to a run: an address, a credential, a file or a
 /// program.
-pub(super) fn is_of_connection(key: &str) -> bool {
+pub(super) fn is_connection_property(key: &str) -> bool {
     let words = [
         BOOTSTRAP,
         "broker.list",

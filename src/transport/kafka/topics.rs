@@ -1,4 +1,4 @@
-//! The topics and groups of a bench. It deletes only what it has named itself.
+//! The topics and groups of a bench. A bench deletes only what it has named itself.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -10,9 +10,11 @@ use rdkafka::Offset;
 use rdkafka::admin::ResourceSpecifier;
 use rdkafka::error::RDKafkaErrorCode as Code;
 
-use super::admin::{Admin, Probe, cannot_delete};
+use super::admin::{Admin, cannot_delete};
 use super::client::{Refusal, TIMEOUT, cannot, lock};
 use super::names::Address;
+use super::native::CreateMode;
+use super::probe::Probe;
 use super::settings::Settings;
 use super::{Cluster, KafkaTopic, TopicReceiver, TopicSender};
 use crate::exit::Failure;
@@ -24,10 +26,16 @@ use crate::output::console::{say, warn};
 use crate::transport::{Batch, Received, Receiver, Sender, Transport};
 use s3mq_clock::Anchor;
 
-const PARTITIONS: u16 = 6;
-const REPLICAS: usize = 3;
+const DEFAULT_PARTITIONS: u16 = 6;
+const DEFAULT_REPLICAS: usize = 3;
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(4);
-const CLEAN: &str = "`s3mq clean --transport kafka` removes what is left";
+const CLEAN_ADVICE: &str = "`s3mq clean --transport kafka` removes what is left";
+
+/// What a trial writes between the markers that begin and end its streams.
+pub(super) enum TrialStream {
+    Empty,
+    OneMessage { bytes: usize },
+}
 
 pub(super) struct Topics {
     pub(super) info: KafkaInfo,
@@ -36,85 +44,89 @@ pub(super) struct Topics {
     settings: Settings,
     probe: Probe,
     admin: Admin,
-    existing: Option<String>,
+    /// The user's `--kafka-topic`, which takes the place of new topics and is never deleted.
+    existing_topic: Option<String>,
     /// The topics that no rate uses yet. Each is noted before it is created, since an interruption
     /// may come in between.
     unused: Mutex<Vec<Address>>,
-    rate_table: Mutex<BTreeMap<Rate, Vec<Address>>>,
+    addresses_by_rate: Mutex<BTreeMap<Rate, Vec<Address>>>,
 }
 
 impl Topics {
     /// Finds out what the topics will be like, for a group with this many `members`.
     pub(super) async fn open(cluster: &Cluster, members: u16) -> Result<Self, Failure> {
         let Cluster { args, settings } = cluster;
-        let (probe, admin) = (Probe::new(settings)?, Admin::new(settings)?);
+        let probe = Probe::new(settings)?;
+        let admin = Admin::new(settings)?;
         let brokers = probe.brokers().await?;
-        let (partitions, replicas, resource) = match &args.kafka_topic {
-            Some(topic) => {
-                let layout = probe.layout(topic).await?;
-                (
-                    layout.leaders.len(),
-                    layout.replicas,
-                    ResourceSpecifier::Topic(topic),
-                )
-            }
-            None => (
-                args.kafka_partitions
-                    .unwrap_or(PARTITIONS.max(members))
-                    .into(),
-                args.kafka_replication_factor
-                    .map_or(REPLICAS.min(brokers.len()), usize::from),
-                ResourceSpecifier::Broker(brokers.first().copied().unwrap_or(0)),
-            ),
-        };
+
+        let partitions;
+        let replicas;
+        let resource;
+        if let Some(topic) = &args.kafka_topic {
+            let layout = probe.layout(topic).await?;
+            partitions = layout.leaders.len();
+            replicas = layout.replicas;
+            resource = ResourceSpecifier::Topic(topic);
+        } else {
+            let default_partitions = DEFAULT_PARTITIONS.max(members);
+            let default_replicas = DEFAULT_REPLICAS.min(brokers.len());
+            partitions = usize::from(args.kafka_partitions.unwrap_or(default_partitions));
+            replicas = args
+                .kafka_replication_factor
+                .map_or(default_replicas, usize::from);
+            // A new topic inherits the configuration of the brokers.
+            resource = ResourceSpecifier::Broker(brokers.first().copied().unwrap_or(0));
+        }
+
         let configuration = admin.configuration(resource).await;
-        let (settings, compression) = (
-            settings.for_topic_config(&configuration),
-            settings.compression(&configuration),
-        );
-        let (durability, is_durable) = durability(&settings, replicas, &configuration);
+        let compression = settings.compression(&configuration);
+        let settings = settings.for_topic_config(&configuration);
+        let durability = durability(&settings, replicas, &configuration);
         let info = KafkaInfo {
             librdkafka_version: rdkafka::util::get_rdkafka_version().1,
             brokers: brokers.len(),
             partitions,
             replication_factor: replicas,
             settings: settings.recorded(),
-            durability,
-            is_durable,
+            durability: durability.description,
+            is_durable: durability.is_durable,
         };
-        let existing = args.kafka_topic.clone();
-        if existing.is_none() {
-            let topic = Address::random(None).topic;
+
+        if args.kafka_topic.is_none() {
+            let topic = Address::in_new_topic().topic;
             admin
-                .create_topic(&topic, &info, true)
+                .create_topic(&topic, &info, CreateMode::ValidateOnly)
                 .await
                 .map_err(|refusal| cannot_create(&topic, refusal))?;
         }
         if configuration.is_empty() && cluster.settings.get("batch.size").is_empty() {
             say(
-                "the topic's max.message.bytes can't be read, so batches are small; for high rates, give --kafka-config batch.size",
+                "the topic's max.message.bytes can't be read, so batches are small; for high \
+                 rates, give --kafka-config batch.size",
             );
         }
-        let (unused, rate_table) = Default::default();
+
         Ok(Self {
             info,
             compression,
             settings,
             probe,
             admin,
-            existing,
-            unused,
-            rate_table,
+            existing_topic: args.kafka_topic.clone(),
+            unused: Mutex::default(),
+            addresses_by_rate: Mutex::default(),
         })
     }
 
     /// Fails with this `advice` if a new topic could never be deleted. Finds out by asking to
     /// delete a topic that doesn't exist.
     pub(super) async fn check_deletion(&self, advice: &str) -> Result<(), Failure> {
-        if self.existing.is_some() {
+        if self.existing_topic.is_some() {
             return Ok(());
         }
-        let why = match self.admin.delete_topic(&Address::random(None).topic).await {
+        let absent_topic = Address::in_new_topic().topic;
+        let why = match self.admin.delete_topic(&absent_topic).await {
             Err(Code::TopicDeletionDisabled) => {
                 "the cluster has delete.topic.enable=false".to_owned()
             }
@@ -129,81 +141,102 @@ impl Topics {
     }
 
     /// Writes a stream to each partition of an unused topic, and lets each consumer read it back.
-    /// The stream is empty, or has one message of the given size.
     pub(super) async fn write_and_read(
         &self,
         consumers: &[ConsumerArgs],
-        bytes: Option<usize>,
+        stream: TrialStream,
     ) -> Result<(), Failure> {
         let topic = KafkaTopic {
             settings: self.settings.clone(),
             address: self.ensure_topic().await?,
         };
+
         let anchor = Anchor::now();
-        // All consumers are awaited, so that none joins a group after it was deleted.
-        let opened = join_all(
-            consumers
-                .iter()
-                .map(|args| TopicReceiver::open(&topic, args, &anchor)),
-        )
-        .await;
+        let opening = consumers
+            .iter()
+            .map(|args| TopicReceiver::open(&topic, args, &anchor));
+        // Wait for all consumers even if one fails, so that none joins a group after it was
+        // deleted.
+        let opened = join_all(opening).await;
         let receivers = opened.into_iter().collect::<Result<Vec<_>, _>>()?;
-        let (mut sender, mut batch) = (TopicSender::open(&topic, 1).await?, Batch::default());
-        bytes.inspect(|bytes| batch.push(&vec![b'x'; *bytes]));
+
+        let producer_id = 1;
+        let mut sender = TopicSender::open(&topic, producer_id).await?;
+        let mut batch = Batch::default();
+        if let TrialStream::OneMessage { bytes } = stream {
+            batch.push(&vec![b'x'; bytes]);
+        }
         sender.send(batch).await?;
         sender.finish().await?;
-        for mut receiver in receivers {
-            let mut open = self.info.partitions;
-            while open > 0 {
-                let received = tokio::time::timeout(TIMEOUT, receiver.next()).await;
-                match received
-                    .map_err(|_| cannot("read what was written", Code::OperationTimedOut))??
-                {
-                    Received::Batch(records) => receiver.acknowledge(records),
-                    Received::End(_) => open -= 1,
-                    _ => {}
-                }
+
+        for receiver in receivers {
+            self.read_to_end(receiver).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads until the stream of each partition has ended.
+    async fn read_to_end(&self, mut receiver: TopicReceiver) -> Result<(), Failure> {
+        let mut open_streams = self.info.partitions;
+        while open_streams > 0 {
+            let Ok(received) = tokio::time::timeout(TIMEOUT, receiver.next()).await else {
+                return Err(cannot("read what was written", Code::OperationTimedOut));
+            };
+            match received? {
+                Received::Batch(records) => receiver.acknowledge(records),
+                Received::End(_) => open_streams -= 1,
+                _ => {}
             }
         }
         Ok(())
     }
 
-    /// Returns a topic whose partitions all have a leader.
+    /// Returns the address of a new run, once all partitions of its topic have a leader. Creates
+    /// the topic, unless the user has named one.
     async fn ensure_topic(&self) -> Result<Address, Failure> {
-        let address = Address::random(self.existing.as_deref());
+        let address = match &self.existing_topic {
+            Some(topic) => Address::in_existing_topic(topic),
+            None => Address::in_new_topic(),
+        };
         lock(&self.unused).push(address.clone());
-        if self.existing.is_none()
-            && let Err(refusal) = self
+
+        if self.existing_topic.is_none() {
+            let created = self
                 .admin
-                .create_topic(&address.topic, &self.info, false)
-                .await
-        {
-            if refusal.code == Code::TopicAlreadyExists {
-                lock(&self.unused).pop();
+                .create_topic(&address.topic, &self.info, CreateMode::Create)
+                .await;
+            if let Err(refusal) = created {
+                // A topic that exists already is someone else's, and must not be deleted.
+                if refusal.code == Code::TopicAlreadyExists {
+                    lock(&self.unused).pop();
+                }
+                return Err(cannot_create(&address.topic, refusal));
             }
-            return Err(cannot_create(&address.topic, refusal));
         }
+
         self.probe.offsets(&address.topic, Offset::End).await?;
         Ok(address)
     }
 
     pub(super) async fn delete_unused(&self) -> Result<(), Failure> {
         let unused = std::mem::take(&mut *lock(&self.unused));
-        self.delete(&unused).await
+        self.delete_topics(&unused).await
     }
 
     /// Whether a group may exist. A failed deletion doesn't tell: a user who may not join a group
     /// may not delete it either, even if it doesn't exist.
-    async fn may_exist(&self, group: &str) -> bool {
-        self.probe
-            .groups()
-            .await
-            .map_or(true, |groups| groups.iter().any(|(name, _)| name == group))
+    async fn group_may_exist(&self, name: &str) -> bool {
+        match self.probe.groups().await {
+            Ok(groups) => groups.iter().any(|group| group.name == name),
+            Err(_) => true,
+        }
     }
 
-    async fn delete(&self, addresses: &[Address]) -> Result<(), Failure> {
-        let own = addresses.iter().filter(|_| self.existing.is_none());
-        let deletions = own.map(|Address { topic, .. }| async move {
+    async fn delete_topics(&self, addresses: &[Address]) -> Result<(), Failure> {
+        if self.existing_topic.is_some() {
+            return Ok(());
+        }
+        let deletions = addresses.iter().map(|Address { topic, .. }| async move {
             self.admin
                 .delete_topic(topic)
                 .await
@@ -212,9 +245,12 @@ impl Topics {
         join_all(deletions).await.into_iter().collect()
     }
 
-    /// Deletes the topics and the groups of a `run`.
-    async fn remove(&self, run: &RunArgs, addresses: &[Address]) -> Result<(), Failure> {
-        let deleted = self.delete(addresses).await;
+    async fn delete_topics_and_groups(
+        &self,
+        run: &RunArgs,
+        addresses: &[Address],
+    ) -> Result<(), Failure> {
+        let deleted = self.delete_topics(addresses).await;
         let groups: Vec<_> = addresses
             .iter()
             .flat_map(|address| run.subscription.names().map(|name| address.group(name)))
@@ -222,7 +258,7 @@ impl Topics {
         for group in groups {
             // A failure here is no reason to end a sweep: a group holds no messages.
             if let Err(failure) = self.admin.delete_group(&group).await
-                && self.may_exist(&group).await
+                && self.group_may_exist(&group).await
             {
                 warn(&format!(
                     "{}; Kafka removes it when its offsets expire",
@@ -237,36 +273,38 @@ impl Topics {
 #[async_trait]
 impl Transport for Topics {
     async fn check(&self, run: &RunArgs, _: &[Rate]) -> Result<(), Failure> {
-        match self.existing.is_some() && run.processes.tables > 1 {
-            true => Err(Failure::usage(
+        if self.existing_topic.is_some() && run.processes.tables > 1 {
+            return Err(Failure::usage(
                 "--tables needs a topic for each table; leave out either --tables or --kafka-topic",
-            )),
-            false => Ok(()),
+            ));
         }
+        Ok(())
     }
 
     async fn rehearse(&self, info: &RunInfo, keeps_data: bool) -> Result<(), Failure> {
-        // Each group may have permissions of its own.
-        let of_group = |subscription| ConsumerArgs {
-            subscription,
-            ..defaults()
-        };
-        let mut consumers: Vec<_> = info.run.subscription.each().map(of_group).collect();
+        // Every group is tried, because each may have permissions of its own.
+        let subscriptions = info.run.subscription.each();
+        let mut consumers: Vec<_> = subscriptions
+            .map(|subscription| ConsumerArgs {
+                subscription,
+                ..defaults()
+            })
+            .collect();
         if consumers.is_empty() {
             consumers.push(defaults());
         }
-        let tried = self
-            .write_and_read(&consumers, Some(info.message.bytes()))
-            .await;
-        let used = lock(&self.unused).clone();
-        let removed = self.remove(&info.run, &used).await;
+        let stream = TrialStream::OneMessage {
+            bytes: info.message.bytes(),
+        };
+        let trial = self.write_and_read(&consumers, stream).await;
+
+        let addresses = lock(&self.unused).clone();
+        let deletion = self.delete_topics_and_groups(&info.run, &addresses).await;
         lock(&self.unused).clear();
-        // Whoever keeps the data needn't be able to delete it.
-        if keeps_data {
-            tried
-        } else {
-            tried.and(removed)
-        }
+
+        trial?;
+        // A user who keeps the data needs no permission to delete it.
+        if keeps_data { Ok(()) } else { deletion }
     }
 
     async fn prepare(&self, run: &RunArgs, rate: Rate) -> Result<Vec<String>, Failure> {
@@ -274,16 +312,17 @@ impl Transport for Topics {
         for _ in 0..run.processes.tables {
             names.push(self.ensure_topic().await?.to_string());
         }
-        lock(&self.rate_table).insert(rate, std::mem::take(&mut *lock(&self.unused)));
+        let addresses = std::mem::take(&mut *lock(&self.unused));
+        lock(&self.addresses_by_rate).insert(rate, addresses);
         Ok(names)
     }
 
     async fn clean_up(&self, run: &RunArgs, rate: Rate) -> Result<(), Failure> {
-        let addresses = lock(&self.rate_table)
+        let addresses = lock(&self.addresses_by_rate)
             .get(&rate)
             .cloned()
             .unwrap_or_default();
-        self.remove(run, &addresses).await
+        self.delete_topics_and_groups(run, &addresses).await
     }
 
     async fn abandon(&self, run: &RunArgs, rate: Rate) {
@@ -295,11 +334,12 @@ impl Transport for Topics {
     }
 }
 
+/// Gives a deletion a short time, and only warns if the deletion fails or takes longer.
 async fn with_short_timeout(deletion: impl Future<Output = Result<(), Failure>>) {
     match tokio::time::timeout(ABANDON_TIMEOUT, deletion).await {
         Ok(Ok(())) => {}
-        Ok(Err(failure)) => warn(&format!("{}; {CLEAN}", failure.message)),
-        Err(_) => warn(&format!("Kafka doesn't answer; {CLEAN}")),
+        Ok(Err(failure)) => warn(&format!("{}; {CLEAN_ADVICE}", failure.message)),
+        Err(_) => warn(&format!("Kafka doesn't answer; {CLEAN_ADVICE}")),
     }
 }
 
@@ -307,40 +347,55 @@ fn cannot_create(topic: &str, refusal: Refusal) -> Failure {
     cannot(&format!("create the topic `{topic}`"), refusal)
 }
 
-/// [`KafkaInfo::durability`] and [`KafkaInfo::is_durable`], given the `configuration` of a topic or
-/// a broker.
+/// The values of [`KafkaInfo::durability`] and [`KafkaInfo::is_durable`].
+struct Durability {
+    description: String,
+    is_durable: bool,
+}
+
+/// How safe an acknowledged message is, given the `configuration` of a topic or a broker.
 fn durability(
     settings: &Settings,
     replicas: usize,
     configuration: &BTreeMap<String, String>,
-) -> (String, bool) {
-    let flush = ["flush.messages", "log.flush.interval.messages"]
-        .iter()
-        .find_map(|key| configuration.get(*key));
-    let is_synced = flush.map(|messages| messages == "1");
-    let fsync = match is_synced {
-        Some(true) => "with fsync",
-        Some(false) => "without fsync",
+) -> Durability {
+    if settings.get("acks") == "0" {
+        return Durability {
+            description: "no acknowledgement (acks=0)".to_owned(),
+            is_durable: false,
+        };
+    }
+
+    let flush_interval = configuration
+        .get("flush.messages")
+        .or_else(|| configuration.get("log.flush.interval.messages"));
+    let is_synced = flush_interval.is_some_and(|messages| messages == "1");
+    let fsync = match flush_interval {
+        Some(_) if is_synced => "with fsync",
+        Some(_) => "without fsync",
         None => "with an unknown fsync setting",
     };
-    match replicas {
-        _ if settings.get("acks") == "0" => ("no acknowledgement (acks=0)".to_owned(), false),
-        1 => (format!("one replica {fsync}"), is_synced == Some(true)),
-        // A follower that lacks the message may become the leader.
-        _ if !settings.waits_for_replicas() => (
-            format!("one of {replicas} replicas (acks=1) {fsync}"),
-            false,
-        ),
-        _ => {
-            let least = configuration
-                .get("min.insync.replicas")
-                .map_or("unknown", String::as_str);
-            let is_replicated = least.parse().is_ok_and(|least: u16| least > 1);
-            (
-                format!("{replicas} replicas (min.insync.replicas {least}) {fsync}"),
-                is_replicated || is_synced == Some(true),
-            )
-        }
+    if replicas == 1 {
+        return Durability {
+            description: format!("one replica {fsync}"),
+            is_durable: is_synced,
+        };
+    }
+    if !settings.waits_for_replicas() {
+        // Even fsync doesn't help, because a follower that lacks the message may become the leader.
+        return Durability {
+            description: format!("one of {replicas} replicas (acks=1) {fsync}"),
+            is_durable: false,
+        };
+    }
+
+    let min_in_sync = configuration
+        .get("min.insync.replicas")
+        .map_or("unknown", String::as_str);
+    let is_replicated = min_in_sync.parse::<u16>().is_ok_and(|count| count > 1);
+    Durability {
+        description: format!("{replicas} replicas (min.insync.replicas {min_in_sync}) {fsync}"),
+        is_durable: is_replicated || is_synced,
     }
 }
 
@@ -365,12 +420,12 @@ mod tests {
                 ..KafkaArgs::default()
             })
             .unwrap();
-            let (words, found) = durability(
+            let found = durability(
                 &settings,
                 replicas,
                 &[(key.to_owned(), value.to_owned())].into(),
             );
-            assert_eq!(found, is_durable, "{words}");
+            assert_eq!(found.is_durable, is_durable, "{}", found.description);
         }
     }
 }

@@ -59,13 +59,12 @@ impl<C: ProducerContext<DeliveryOpaque = usize>> Writer<C> {
     pub(super) fn write(
         &self,
         partition: i32,
-        tag: RecordHeader,
+        header: RecordHeader,
         content: Content<'_>,
     ) -> Result<(), Code> {
-        let (key, key_bytes) = content
-            .key
-            .map_or((null(), 0), |key| (key.as_ptr(), key.len()));
-        let (header, header_bytes) = tag.encode();
+        let key = content.key.map_or(null(), str::as_ptr);
+        let key_bytes = content.key.map_or(0, str::len);
+        let header = header.encode();
         // SAFETY: each field is followed by the types that rdkafka.h gives for it, and all bytes
         // are copied. The context takes the opaque pointer as a number.
         check(unsafe {
@@ -89,8 +88,8 @@ impl<C: ProducerContext<DeliveryOpaque = usize>> Writer<C> {
                 content.created_ms,
                 Field::RD_KAFKA_VTYPE_HEADER,
                 HEADER.as_ptr(),
-                header.as_ptr(),
-                header_bytes as isize,
+                header.buffer.as_ptr(),
+                header.length as isize,
                 Field::RD_KAFKA_VTYPE_END,
             )
         })

@@ -13,7 +13,7 @@ use rdkafka::error::RDKafkaErrorCode as Code;
 use tokio::time::Instant;
 
 use crate::exit::Failure;
-use crate::profile::{OffsetTime, Record, RecordRange};
+use crate::profile::{OffsetTime, ReadLimit, Record, RecordRange};
 use crate::transport::kafka::client::{Client, TIMEOUT};
 use crate::transport::kafka::native::{Queue, check, slice, text};
 use crate::transport::kafka::settings::Settings;
@@ -21,7 +21,7 @@ use crate::transport::kafka::settings::Settings;
 const PROPERTIES: [(&str, &str); 11] = [
     // Records that expire meanwhile must not be taken for a gap of compaction.
     ("auto.offset.reset", "error"),
-    // Open transactions hold nothing back.
+    // An open transaction must not hold back the records that follow it.
     ("isolation.level", "read_uncommitted"),
     ("enable.partition.eof", "true"),
     // Little is fetched ahead, and no fetch at the end of a partition delays the next stretch.
@@ -30,7 +30,7 @@ const PROPERTIES: [(&str, &str); 11] = [
     ("fetch.queue.backoff.ms", "1"),
     ("fetch.min.bytes", "1"),
     ("fetch.wait.max.ms", "10"),
-    // `note` parses this debug log.
+    // `note_markers_and_codec` parses this debug log.
     ("debug", "fetch"),
     ("log_level", "7"),
     ("log.queue", "true"),
@@ -44,51 +44,49 @@ pub(super) struct Fetcher {
 impl Fetcher {
     pub(super) fn new(settings: &Settings, topic: CString) -> Result<Self, Failure> {
         let mut config = settings.config();
-        config.extend(PROPERTIES.map(|(key, value)| (key.to_owned(), value.to_owned())));
-        Ok(Self {
-            client: Client::new(
-                config.set_log_level(RDKafkaLogLevel::Debug),
-                DefaultConsumerContext,
-            )?,
-            topic,
-        })
+        for (key, value) in PROPERTIES {
+            config.set(key, value);
+        }
+        config.set_log_level(RDKafkaLogLevel::Debug);
+        let client = Client::new(&config, DefaultConsumerContext)?;
+        Ok(Self { client, topic })
     }
 
     pub(super) fn read(
         &self,
         partition: i32,
         offsets: Range<i64>,
-        max_records: usize,
-        max_bytes: usize,
+        limit: ReadLimit,
     ) -> Result<RecordRange, Code> {
-        let (client, log) = (
-            self.client.client().native_ptr(),
-            Queue::new(self.client.client()),
-        );
+        let client = self.client.client().native_ptr();
+        let log = Queue::new(self.client.client());
         // SAFETY: the client outlives the call. The topic is destroyed once, after its consumer has
         // stopped.
         let mut stretch = unsafe {
-            check(c::rd_kafka_set_log_queue(client, log.0))?;
+            check(c::rd_kafka_set_log_queue(client, log.as_ptr()))?;
             let topic = c::rd_kafka_topic_new(client, self.topic.as_ptr(), null_mut());
             if topic.is_null() {
                 return Err(Code::InvalidTopic);
             }
             let mut stretch = Err(Code::Fail);
             if c::rd_kafka_consume_start(topic, partition, offsets.start) == 0 {
-                stretch = consume(topic, partition, offsets, max_records, max_bytes);
+                stretch = consume(topic, partition, offsets, limit);
                 c::rd_kafka_consume_stop(topic, partition);
             }
             c::rd_kafka_topic_destroy(topic);
             stretch?
         };
-        while let Some(event) = log.next(0) {
-            let (mut facility, mut line, mut level) = (null(), null(), 0);
+
+        while let Some(event) = log.poll(0) {
+            let mut facility = null();
+            let mut line = null();
+            let mut level = 0;
             // SAFETY: the event owns the line, which stays null if it has none.
             let line = unsafe {
-                c::rd_kafka_event_log(event.event(), &mut facility, &mut line, &mut level);
+                c::rd_kafka_event_log(event.as_ptr(), &mut facility, &mut line, &mut level);
                 text(line)
             };
-            note(&line.to_string_lossy(), &mut stretch);
+            note_markers_and_codec(&line.to_string_lossy(), &mut stretch);
         }
         Ok(stretch)
     }
@@ -97,7 +95,7 @@ impl Fetcher {
 /// Notes markers and the codec, which librdkafka reveals only in its log: `Enqueue 5 message(s) …
 /// (…, 1 ctrl msgs, 0 aborted msgsets, lz4)`. Cargo.lock pins librdkafka's version, and a test on a
 /// broker checks the wording.
-fn note(line: &str, stretch: &mut RecordRange) {
+fn note_markers_and_codec(line: &str, stretch: &mut RecordRange) {
     let Some((before, after)) = line.split_once(" ctrl msgs, ") else {
         return;
     };
@@ -108,66 +106,67 @@ fn note(line: &str, stretch: &mut RecordRange) {
     stretch.compression = stretch.compression.or(codec);
 }
 
+/// Takes records until the end of `offsets`, or until the `limit` is reached.
+///
 /// # Safety
 /// The partition of `topic` is being consumed.
 unsafe fn consume(
     topic: *mut c::rd_kafka_topic_t,
     partition: i32,
     offsets: Range<i64>,
-    max_records: usize,
-    max_bytes: usize,
+    limit: ReadLimit,
 ) -> Result<RecordRange, Code> {
-    let (deadline, mut stretch, mut bytes) = (Instant::now() + TIMEOUT, RecordRange::default(), 0);
-    let mut next = offsets.start;
-    while next < offsets.end && stretch.records.len() < max_records && bytes < max_bytes {
-        let left_ms = deadline
-            .saturating_duration_since(Instant::now())
-            .as_millis() as i32;
-        // SAFETY: the caller guarantees that the partition is being consumed. The message is
-        // destroyed once, after it has been copied.
-        let (offset, record) = unsafe {
-            let message = c::rd_kafka_consume(topic, partition, left_ms);
-            let copied = message
-                .as_ref()
-                .map(|message| (message.offset, check(message.err).map(|()| copy(message))));
-            let copied = copied.ok_or(Code::OperationTimedOut)?;
-            c::rd_kafka_message_destroy(message);
-            copied
-        };
-        match record {
-            Ok(record) if offset < offsets.end => {
+    let deadline = Instant::now() + TIMEOUT;
+    let mut stretch = RecordRange::default();
+    let mut bytes = 0;
+    let mut next_offset = offsets.start;
+    while next_offset < offsets.end && stretch.records.len() < limit.records && bytes < limit.bytes
+    {
+        // SAFETY: the caller guarantees that the partition is being consumed.
+        match unsafe { next_record(topic, partition, deadline) } {
+            Ok(record) if record.mark.offset < offsets.end => {
+                next_offset = record.mark.offset + 1;
                 bytes += record.bytes();
                 stretch.records.push(record);
-                next = offset + 1;
             }
-            Ok(_) | Err(Code::PartitionEOF) => next = offsets.end,
+            Ok(_) | Err(Code::PartitionEOF) => next_offset = offsets.end,
+            // The records have expired meanwhile.
             Err(Code::AutoOffsetReset) => break,
             Err(code) => return Err(code),
         }
     }
-    stretch.offsets = next - offsets.start;
+    stretch.offset_count = next_offset - offsets.start;
     Ok(stretch)
 }
 
+/// Waits for a partition's next record.
+///
 /// # Safety
-/// The message is librdkafka's, and no error.
-unsafe fn copy(message: &c::rd_kafka_message_t) -> Record {
-    let (mut headers, mut header_bytes) = (null_mut(), Vec::new());
-    // SAFETY: each pointer is used only after the call that sets it has succeeded. The message owns
-    // what they point to.
+/// The partition of `topic` is being consumed.
+unsafe fn next_record(
+    topic: *mut c::rd_kafka_topic_t,
+    partition: i32,
+    deadline: Instant,
+) -> Result<Record, Code> {
+    let time_left = deadline.saturating_duration_since(Instant::now());
+    // SAFETY: the caller guarantees that the partition is being consumed. The message is destroyed
+    // once, after it has been copied.
     unsafe {
-        if check(c::rd_kafka_message_headers(message, &mut headers)).is_ok() {
-            let (mut at, mut name, mut value, mut size) = (0, null(), null::<c_void>(), 0);
-            while check(c::rd_kafka_header_get_all(
-                headers, at, &mut name, &mut value, &mut size,
-            ))
-            .is_ok()
-            {
-                header_bytes.extend(text(name).to_bytes());
-                header_bytes.extend(slice(value.cast::<u8>(), size).unwrap_or_default());
-                at += 1;
-            }
+        let message = c::rd_kafka_consume(topic, partition, time_left.as_millis() as i32);
+        if message.is_null() {
+            return Err(Code::OperationTimedOut);
         }
+        let record = check((*message).err).map(|()| copy_record(&*message));
+        c::rd_kafka_message_destroy(message);
+        record
+    }
+}
+
+/// # Safety
+/// `message` comes from librdkafka, and holds a record and not an error.
+unsafe fn copy_record(message: &c::rd_kafka_message_t) -> Record {
+    // SAFETY: the caller guarantees a record, which owns its key, its value and its headers.
+    unsafe {
         Record {
             mark: OffsetTime {
                 offset: message.offset,
@@ -175,7 +174,36 @@ unsafe fn copy(message: &c::rd_kafka_message_t) -> Record {
             },
             key: slice(message.key.cast::<u8>(), message.key_len).map(<[u8]>::to_vec),
             value: slice(message.payload.cast::<u8>(), message.len).map(<[u8]>::to_vec),
-            headers: header_bytes,
+            headers: copy_headers(message),
         }
     }
+}
+
+/// The names and values of a record's headers, one after the other.
+///
+/// # Safety
+/// `message` comes from librdkafka, and holds a record and not an error.
+unsafe fn copy_headers(message: &c::rd_kafka_message_t) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    // SAFETY: each pointer is used only after the call that sets it has succeeded. The message owns
+    // what they point to.
+    unsafe {
+        let mut headers = null_mut();
+        if check(c::rd_kafka_message_headers(message, &mut headers)).is_err() {
+            return bytes;
+        }
+        for index in 0.. {
+            let mut name = null();
+            let mut value = null::<c_void>();
+            let mut size = 0;
+            let status =
+                c::rd_kafka_header_get_all(headers, index, &mut name, &mut value, &mut size);
+            if check(status).is_err() {
+                break;
+            }
+            bytes.extend(text(name).to_bytes());
+            bytes.extend(slice(value.cast::<u8>(), size).unwrap_or_default());
+        }
+    }
+    bytes
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ffi::{CStr, CString};
 
 use rdkafka::error::RDKafkaErrorCode as Code;
-use rdkafka::{Offset, bindings as c};
+use rdkafka::{Offset, TopicPartitionList, bindings as c};
 use tokio::time::Instant;
 
 use super::Inspector;
@@ -14,95 +14,138 @@ use crate::transport::kafka::client::TIMEOUT;
 use crate::transport::kafka::names::is_bench_group;
 use crate::transport::kafka::native::{Request, array, check_error, slice, text};
 
-const IN_FLIGHT: usize = 50;
+/// How many groups are asked about at once.
+const GROUPS_IN_FLIGHT: usize = 50;
 
-/// A broker lists only the groups that the user may describe, and doesn't say if there are others.
+/// Finds the groups of the inspector's topic. A broker lists only the groups that the user may
+/// describe, and doesn't say if there are others.
 pub(super) fn describe(inspector: &Inspector) -> Groups {
     let deadline = Instant::now() + TIMEOUT;
-    let mut groups = Groups::default();
-    let (names, listed) = list(inspector).unwrap_or_else(|code| (Vec::new(), Err(code)));
-    let mut failure = listed.err();
-    let partitions = inspector.list(
-        &Vec::from_iter(0..inspector.shape.partitions),
-        Offset::Invalid,
-    );
-    let partitions = match partitions {
+    let listing = list_groups(inspector).unwrap_or_else(|code| Listing {
+        names: Vec::new(),
+        error: Some(code),
+    });
+    let partitions = match inspector.partition_list(&inspector.all_partitions(), Offset::Invalid) {
         Ok(partitions) => partitions,
         Err(code) => {
             return Groups {
+                by_name: BTreeMap::new(),
                 problem: Some(code.to_string()),
-                ..groups
             };
         }
     };
-    for names in names.chunks(IN_FLIGHT) {
+
+    let mut by_name = BTreeMap::new();
+    let mut error = listing.error;
+    for names in listing.names.chunks(GROUPS_IN_FLIGHT) {
         if Instant::now() >= deadline {
-            failure = Some(Code::OperationTimedOut);
+            error = Some(Code::OperationTimedOut);
             break;
         }
-        // SAFETY: each request copies its arguments.
-        let send = |name: &CString| unsafe {
-            let described = Request::send(&inspector.admin, |client, options, queue| {
-                c::rd_kafka_DescribeConsumerGroups(client, &mut name.as_ptr(), 1, options, queue);
-            });
-            let committed = Request::send(&inspector.admin, |client, options, queue| {
-                let mut wanted =
-                    c::rd_kafka_ListConsumerGroupOffsets_new(name.as_ptr(), partitions.ptr());
-                c::rd_kafka_ListConsumerGroupOffsets(client, &mut wanted, 1, options, queue);
-                c::rd_kafka_ListConsumerGroupOffsets_destroy(wanted);
-            });
-            (described, committed)
-        };
-        for (name, (described, committed)) in
-            names.iter().zip(Vec::from_iter(names.iter().map(send)))
-        {
-            let (members, offsets) = (members(described, &inspector.topic), offsets(committed));
-            // A group may have ended since it was listed.
-            let error = members.err().or(offsets.as_ref().err().copied());
-            failure = failure.or(error.filter(|code| *code != Code::GroupIdNotFound));
-            let offsets = offsets.unwrap_or_default();
-            let Members { reading, waiting } = members.unwrap_or_default();
-            if reading > 0 || !offsets.is_empty() {
-                let members = if reading > 0 {
-                    reading
-                } else {
-                    waiting.min(inspector.shape.partitions)
-                };
-                groups.by_name.insert(
-                    name.to_string_lossy().into_owned(),
-                    Group { members, offsets },
-                );
+        let queries: Vec<_> = names
+            .iter()
+            .map(|name| GroupQuery::send(inspector, name, &partitions))
+            .collect();
+        for (name, query) in names.iter().zip(queries) {
+            let answer = query.answer(inspector);
+            error = error.or(answer.error);
+            if let Some(group) = answer.group {
+                by_name.insert(name.to_string_lossy().into_owned(), group);
             }
         }
     }
     Groups {
-        problem: failure.map(|code| format!("not all groups could be asked: {code}")),
-        ..groups
+        by_name,
+        problem: error.map(|code| format!("not all groups could be asked: {code}")),
     }
 }
 
-/// The names of the groups, and whether all brokers answered.
-fn list(inspector: &Inspector) -> Result<(Vec<CString>, Result<(), Code>), Code> {
-    // SAFETY: the answer is of this kind, and owns the listings and errors.
+/// The two requests about one group.
+struct GroupQuery<'a> {
+    description: Request<'a>,
+    committed_offsets: Request<'a>,
+}
+
+/// What a [`GroupQuery`] has found. If one request fails, the other may still show the group.
+struct GroupAnswer {
+    /// The group, if it reads the topic.
+    group: Option<Group>,
+    error: Option<Code>,
+}
+
+impl<'a> GroupQuery<'a> {
+    fn send(inspector: &'a Inspector, name: &CStr, partitions: &TopicPartitionList) -> Self {
+        // SAFETY: the request copies the name.
+        let description = Request::send(&inspector.admin, |client, options, queue| unsafe {
+            c::rd_kafka_DescribeConsumerGroups(client, &mut name.as_ptr(), 1, options, queue);
+        });
+        // SAFETY: the request copies the name and the partitions.
+        let committed_offsets = Request::send(&inspector.admin, |client, options, queue| unsafe {
+            let mut wanted =
+                c::rd_kafka_ListConsumerGroupOffsets_new(name.as_ptr(), partitions.ptr());
+            c::rd_kafka_ListConsumerGroupOffsets(client, &mut wanted, 1, options, queue);
+            c::rd_kafka_ListConsumerGroupOffsets_destroy(wanted);
+        });
+        Self {
+            description,
+            committed_offsets,
+        }
+    }
+
+    /// Blocks until both requests are answered or have timed out.
+    fn answer(self, inspector: &Inspector) -> GroupAnswer {
+        let members = await_members(self.description, &inspector.topic);
+        let offsets = await_offsets(self.committed_offsets);
+        let first_error = members.err().or(offsets.as_ref().err().copied());
+        // A missing group is no error, because the group may have ended since it was listed.
+        let error = first_error.filter(|code| *code != Code::GroupIdNotFound);
+
+        let members = members.unwrap_or_default();
+        let offsets = offsets.unwrap_or_default();
+        let group = if members.reading > 0 {
+            Some(Group {
+                members: members.reading,
+                offsets,
+            })
+        } else if !offsets.is_empty() {
+            Some(Group {
+                members: members.waiting.min(inspector.metadata.partitions),
+                offsets,
+            })
+        } else {
+            None
+        };
+        GroupAnswer { group, error }
+    }
+}
+
+struct Listing {
+    names: Vec<CString>,
+    /// The first error, if a broker didn't list its groups.
+    error: Option<Code>,
+}
+
+/// Lists the cluster's groups, except for the groups of benches.
+fn list_groups(inspector: &Inspector) -> Result<Listing, Code> {
+    // SAFETY: the answer is that of `ListConsumerGroups`, and owns the listings and errors.
     unsafe {
         let request = Request::send(&inspector.admin, |client, options, queue| {
             c::rd_kafka_ListConsumerGroups(client, options, queue);
         });
         let answer = request.answer()?;
         let listed =
-            array(|count| c::rd_kafka_ListConsumerGroups_result_valid(answer.event(), count));
+            array(|count| c::rd_kafka_ListConsumerGroups_result_valid(answer.as_ptr(), count));
         let errors =
-            array(|count| c::rd_kafka_ListConsumerGroups_result_errors(answer.event(), count));
+            array(|count| c::rd_kafka_ListConsumerGroups_result_errors(answer.as_ptr(), count));
+
         let names = listed
             .iter()
-            .map(|group| text(c::rd_kafka_ConsumerGroupListing_group_id(*group)));
-        let names = names
+            .map(|group| text(c::rd_kafka_ConsumerGroupListing_group_id(*group)))
             .filter(|name| !is_bench_group(&name.to_string_lossy()))
-            .map(CStr::to_owned);
-        Ok((
-            names.collect(),
-            errors.iter().try_for_each(|error| check_error(*error)),
-        ))
+            .map(CStr::to_owned)
+            .collect();
+        let error = errors.iter().find_map(|error| check_error(*error).err());
+        Ok(Listing { names, error })
     }
 }
 
@@ -115,53 +158,54 @@ struct Members {
     waiting: usize,
 }
 
-fn members(described: Request<'_>, topic: &str) -> Result<Members, Code> {
-    let answer = described.answer()?;
-    // SAFETY: the answer is of this kind, and owns the description with its members and their
-    // partitions.
+/// Waits for a group's description, and counts the group's members.
+fn await_members(request: Request<'_>, topic: &str) -> Result<Members, Code> {
+    let answer = request.answer()?;
+    // SAFETY: the answer is that of `DescribeConsumerGroups`, and owns the description with its
+    // members and their partitions.
     unsafe {
         let groups =
-            array(|count| c::rd_kafka_DescribeConsumerGroups_result_groups(answer.event(), count));
+            array(|count| c::rd_kafka_DescribeConsumerGroups_result_groups(answer.as_ptr(), count));
         let group = *groups.first().ok_or(Code::BadMessage)?;
         check_error(c::rd_kafka_ConsumerGroupDescription_error(group))?;
-        let assigned = Vec::from_iter(
-            (0..c::rd_kafka_ConsumerGroupDescription_member_count(group)).map(|at| {
-                let member = c::rd_kafka_ConsumerGroupDescription_member(group, at);
-                elements(c::rd_kafka_MemberAssignment_partitions(
-                    c::rd_kafka_MemberDescription_assignment(member),
-                ))
-            }),
-        );
-        let is_ours = |partition: &c::rd_kafka_topic_partition_t| {
-            text(partition.topic).to_bytes() == topic.as_bytes()
-        };
-        Ok(Members {
-            reading: assigned
+
+        let member_count = c::rd_kafka_ConsumerGroupDescription_member_count(group);
+        let mut reading = 0;
+        let mut is_rebalancing = true;
+        for index in 0..member_count {
+            let member = c::rd_kafka_ConsumerGroupDescription_member(group, index);
+            let assignment = c::rd_kafka_MemberDescription_assignment(member);
+            let partitions = elements(c::rd_kafka_MemberAssignment_partitions(assignment));
+            if !partitions.is_empty() {
+                is_rebalancing = false;
+            }
+            let reads_topic = partitions
                 .iter()
-                .filter(|partitions| partitions.iter().any(is_ours))
-                .count(),
-            waiting: if assigned.iter().all(|partitions| partitions.is_empty()) {
-                assigned.len()
-            } else {
-                0
-            },
-        })
+                .any(|partition| text(partition.topic).to_bytes() == topic.as_bytes());
+            if reads_topic {
+                reading += 1;
+            }
+        }
+        let waiting = if is_rebalancing { member_count } else { 0 };
+        Ok(Members { reading, waiting })
     }
 }
 
-fn offsets(committed: Request<'_>) -> Result<BTreeMap<usize, i64>, Code> {
-    let answer = committed.answer()?;
-    // SAFETY: the answer is of this kind, and owns the result with its partitions.
+/// Waits for a group's committed offsets. Partitions without a commit are left out.
+fn await_offsets(request: Request<'_>) -> Result<BTreeMap<usize, i64>, Code> {
+    let answer = request.answer()?;
+    // SAFETY: the answer is that of `ListConsumerGroupOffsets`, and owns the result with its
+    // partitions.
     unsafe {
         let groups = array(|count| {
-            c::rd_kafka_ListConsumerGroupOffsets_result_groups(answer.event(), count)
+            c::rd_kafka_ListConsumerGroupOffsets_result_groups(answer.as_ptr(), count)
         });
         let group = *groups.first().ok_or(Code::BadMessage)?;
         check_error(c::rd_kafka_group_result_error(group))?;
         let partitions = elements(c::rd_kafka_group_result_partitions(group)).iter();
         Ok(partitions
-            .filter(|one| one.offset >= 0)
-            .map(|one| (one.partition as usize, one.offset))
+            .filter(|element| element.offset >= 0)
+            .map(|element| (element.partition as usize, element.offset))
             .collect())
     }
 }

@@ -1,13 +1,14 @@
 //! Looks at a topic for `s3mq profile`. Every request here only reads.
 //!
 //! This module uses librdkafka's C interface, since rdkafka lacks the times of offsets, the offsets
-//! of others' groups, and fetching without a group.
+//! of other programs' groups, and fetching without a group.
 
 #![allow(unsafe_code, reason = "rdkafka doesn't have these calls")]
 
 mod fetch;
 mod groups;
 
+use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,23 +20,31 @@ use rdkafka::{Offset, TopicPartitionList, bindings as c};
 use tokio::time::Instant;
 
 use super::Cluster;
-use super::admin::{Admin, Probe};
+use super::admin::Admin;
 use super::client::{Client, RETRY_PAUSE, TIMEOUT, cannot, code_of, is_refusal};
 use super::native::{Request, array, check};
+use super::probe::Probe;
 use crate::exit::Failure;
-use crate::profile::{Groups, OffsetTime, RecordRange, Source, TopicMetadata};
+use crate::profile::{
+    Groups, OffsetTime, ReadError, ReadLimit, RecordRange, Source, TopicMetadata,
+};
 
 use fetch::Fetcher;
 
-/// The look-ups that are sent at once. A broker answers one request after the other, and each must
-/// not time out.
+/// How many look-ups are sent at once. A broker answers one request after the other, so the last of
+/// too many requests would time out.
 const LOOKUPS_IN_FLIGHT: usize = 200;
+/// The most requests that are sent at once. A request has one look-up for each partition.
+const MAX_REQUESTS_IN_FLIGHT: usize = 16;
+
+/// The record that was found in each of the partitions that a request asked about.
+type FoundRecords = Vec<Option<OffsetTime>>;
 
 struct Inspector {
     admin: Arc<Client<AdminClient<DefaultClientContext>>>,
     fetcher: Fetcher,
     topic: String,
-    shape: TopicMetadata,
+    metadata: TopicMetadata,
 }
 
 impl Cluster {
@@ -50,7 +59,7 @@ impl Cluster {
             admin: Client::new(&self.settings.config(), DefaultClientContext)?,
             fetcher: Fetcher::new(&self.settings, CString::new(topic).unwrap_or_default())?,
             topic: topic.to_owned(),
-            shape: TopicMetadata {
+            metadata: TopicMetadata {
                 partitions: layout.leaders.len(),
                 replicas: layout.replicas,
                 configuration,
@@ -60,7 +69,16 @@ impl Cluster {
 }
 
 impl Inspector {
-    fn list(&self, partitions: &[usize], offset: Offset) -> Result<TopicPartitionList, Code> {
+    fn all_partitions(&self) -> Vec<usize> {
+        (0..self.metadata.partitions).collect()
+    }
+
+    /// A list for a request, with the same `offset` for each of `partitions`.
+    fn partition_list(
+        &self,
+        partitions: &[usize],
+        offset: Offset,
+    ) -> Result<TopicPartitionList, Code> {
         let mut list = TopicPartitionList::with_capacity(partitions.len());
         for partition in partitions {
             list.add_partition(&self.topic, *partition as i32)
@@ -70,73 +88,103 @@ impl Inspector {
         Ok(list)
     }
 
-    /// Looks up offsets. Retries for up to [`TIMEOUT`], since leaders change.
+    /// Looks up each of `targets` in each of `partitions`. A target is a time, the beginning or the
+    /// end.
     fn look_up(
         &self,
-        places: &[Offset],
+        targets: &[Offset],
         partitions: &[usize],
-    ) -> Result<Vec<Vec<Option<OffsetTime>>>, Failure> {
+    ) -> Result<Vec<FoundRecords>, Failure> {
+        let requests_in_flight =
+            (LOOKUPS_IN_FLIGHT / partitions.len().max(1)).clamp(1, MAX_REQUESTS_IN_FLIGHT);
         let mut found = Vec::new();
-        for places in places.chunks((LOOKUPS_IN_FLIGHT / partitions.len().max(1)).clamp(1, 16)) {
-            let deadline = Instant::now() + TIMEOUT;
-            found.extend(loop {
-                match self.try_to_look_up(places, partitions) {
-                    Ok(marks) => break marks,
-                    Err(code) if is_refusal(code) || Instant::now() >= deadline => {
-                        return Err(cannot(
-                            &format!("look up offsets of the topic `{}`", self.topic),
-                            code,
-                        ));
-                    }
-                    Err(_) => std::thread::sleep(RETRY_PAUSE),
-                }
-            });
+        for chunk in targets.chunks(requests_in_flight) {
+            found.extend(self.look_up_with_retries(chunk, partitions)?);
         }
         Ok(found)
     }
 
+    /// Repeats the look-ups for up to [`TIMEOUT`], since leaders change.
+    fn look_up_with_retries(
+        &self,
+        targets: &[Offset],
+        partitions: &[usize],
+    ) -> Result<Vec<FoundRecords>, Failure> {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            match self.try_to_look_up(targets, partitions) {
+                Ok(found) => return Ok(found),
+                Err(code) if is_refusal(code) || Instant::now() >= deadline => {
+                    return Err(self.cannot_look_up(code));
+                }
+                Err(_) => std::thread::sleep(RETRY_PAUSE),
+            }
+        }
+    }
+
+    /// Sends a request for each target, and then waits for all the answers.
     fn try_to_look_up(
         &self,
-        places: &[Offset],
+        targets: &[Offset],
         partitions: &[usize],
-    ) -> Result<Vec<Vec<Option<OffsetTime>>>, Code> {
-        let send = |place: &Offset| {
-            let list = self.list(partitions, *place)?;
-            // SAFETY: the list is copied.
-            Ok(Request::send(
-                &self.admin,
-                |client, options, queue| unsafe {
-                    c::rd_kafka_ListOffsets(client, list.ptr(), options, queue);
-                },
-            ))
-        };
-        let marks = |request: Request<'_>| {
-            let (answer, mut marks) = (request.answer()?, vec![None; self.shape.partitions]);
-            // SAFETY: the answer is of this kind, and owns the results.
-            unsafe {
-                for info in
-                    array(|count| c::rd_kafka_ListOffsets_result_infos(answer.event(), count))
-                {
-                    let found = &*c::rd_kafka_ListOffsetsResultInfo_topic_partition(*info);
-                    check(found.err)?;
-                    let time_ms = c::rd_kafka_ListOffsetsResultInfo_timestamp(*info);
-                    let mark = marks
-                        .get_mut(found.partition as usize)
-                        .ok_or(Code::BadMessage)?;
-                    *mark = Some((found.offset >= 0).then_some(OffsetTime {
-                        offset: found.offset,
-                        time_ms,
-                    }));
-                }
-            }
-            partitions
-                .iter()
-                .map(|at| marks[*at].ok_or(Code::LeaderNotAvailable))
-                .collect()
-        };
-        let requests = places.iter().map(send).collect::<Result<Vec<_>, Code>>()?;
-        requests.into_iter().map(marks).collect()
+    ) -> Result<Vec<FoundRecords>, Code> {
+        let mut requests = Vec::new();
+        for target in targets {
+            let list = self.partition_list(partitions, *target)?;
+            // SAFETY: the request copies the list.
+            let request = Request::send(&self.admin, |client, options, queue| unsafe {
+                c::rd_kafka_ListOffsets(client, list.ptr(), options, queue);
+            });
+            requests.push(request);
+        }
+        requests
+            .into_iter()
+            .map(|request| await_look_up(request, partitions, self.metadata.partitions))
+            .collect()
     }
+
+    fn cannot_look_up(&self, code: Code) -> Failure {
+        cannot(
+            &format!("look up offsets of the topic `{}`", self.topic),
+            code,
+        )
+    }
+}
+
+/// Waits for the answer to a `ListOffsets` request for some `partitions` of a topic.
+fn await_look_up(
+    request: Request<'_>,
+    partitions: &[usize],
+    partition_count: usize,
+) -> Result<FoundRecords, Code> {
+    let answer = request.answer()?;
+    let mut by_partition = BTreeMap::new();
+    // SAFETY: the answer is that of `ListOffsets`, and owns the results.
+    unsafe {
+        for info in array(|count| c::rd_kafka_ListOffsets_result_infos(answer.as_ptr(), count)) {
+            let result = &*c::rd_kafka_ListOffsetsResultInfo_topic_partition(*info);
+            check(result.err)?;
+            let partition = result.partition as usize;
+            if partition >= partition_count {
+                return Err(Code::BadMessage);
+            }
+            let record = OffsetTime {
+                offset: result.offset,
+                time_ms: c::rd_kafka_ListOffsetsResultInfo_timestamp(*info),
+            };
+            by_partition.insert(partition, record);
+        }
+    }
+
+    let mut found = Vec::new();
+    for partition in partitions {
+        let record = *by_partition
+            .get(partition)
+            .ok_or(Code::LeaderNotAvailable)?;
+        // A negative offset means that the broker has found no record.
+        found.push((record.offset >= 0).then_some(record));
+    }
+    Ok(found)
 }
 
 impl Source for Inspector {
@@ -144,53 +192,47 @@ impl Source for Inspector {
         s3mq_clock::wall_us() / 1000
     }
 
-    fn shape(&self) -> &TopicMetadata {
-        &self.shape
+    fn metadata(&self) -> &TopicMetadata {
+        &self.metadata
     }
 
     fn offsets(&self) -> Result<Vec<Range<i64>>, Failure> {
-        let found = self.look_up(
-            &[Offset::Beginning, Offset::End],
-            &Vec::from_iter(0..self.shape.partitions),
-        )?;
-        let ranges = found[0].iter().zip(&found[1]).map(|(start, end)| {
-            start
-                .zip(*end)
-                .map(|(start, end)| start.offset.min(end.offset)..end.offset)
-        });
-        let ranges: Option<_> = ranges.collect();
-        ranges.ok_or_else(|| {
-            cannot(
-                &format!("look up offsets of the topic `{}`", self.topic),
-                Code::OffsetNotAvailable,
-            )
-        })
+        let found = self.look_up(&[Offset::Beginning, Offset::End], &self.all_partitions())?;
+        let starts = &found[0];
+        let ends = &found[1];
+
+        let mut ranges = Vec::new();
+        for bounds in starts.iter().zip(ends) {
+            let (Some(start), Some(end)) = bounds else {
+                return Err(self.cannot_look_up(Code::OffsetNotAvailable));
+            };
+            ranges.push(start.offset.min(end.offset)..end.offset);
+        }
+        Ok(ranges)
     }
 
     fn first_since(
         &self,
         times_ms: &[i64],
         partitions: &[usize],
-    ) -> Result<Vec<Vec<Option<OffsetTime>>>, Failure> {
-        self.look_up(
-            &Vec::from_iter(times_ms.iter().map(|ms| Offset::Offset(*ms))),
-            partitions,
-        )
+    ) -> Result<Vec<FoundRecords>, Failure> {
+        // librdkafka takes a time in the place of an offset.
+        let targets: Vec<_> = times_ms.iter().map(|ms| Offset::Offset(*ms)).collect();
+        self.look_up(&targets, partitions)
     }
 
     fn read(
         &self,
         partition: usize,
         offsets: Range<i64>,
-        max_records: usize,
-        max_bytes: usize,
-    ) -> Result<RecordRange, String> {
-        self.fetcher
-            .read(partition as i32, offsets, max_records, max_bytes)
-            .map_err(|code| match code {
-                Code::TopicAuthorizationFailed => "this user may not read the topic".to_owned(),
-                code => format!("cannot fetch records: {code}"),
-            })
+        limit: ReadLimit,
+    ) -> Result<RecordRange, ReadError> {
+        let reason = match self.fetcher.read(partition as i32, offsets, limit) {
+            Ok(records) => return Ok(records),
+            Err(Code::TopicAuthorizationFailed) => "this user may not read the topic".to_owned(),
+            Err(code) => format!("cannot fetch records: {code}"),
+        };
+        Err(ReadError { reason })
     }
 
     fn groups(&self) -> Groups {
