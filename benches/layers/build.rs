@@ -4,25 +4,22 @@
 use std::process::Command;
 
 fn main() {
-    let unknown = || "unknown".to_owned();
-    println!(
-        "cargo:rustc-env=S3MQ_BUILD_RUSTC={}",
-        rustc().unwrap_or_else(unknown)
-    );
-    let flags = std::env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
-    println!(
-        "cargo:rustc-env=S3MQ_BUILD_RUSTFLAGS={}",
-        flags.replace('\u{1f}', " ")
-    );
-    println!(
-        "cargo:rustc-env=S3MQ_BUILD_OBJECT_STORE={}",
-        object_store().unwrap_or_else(unknown)
-    );
+    let rustc = rustc_version().unwrap_or_else(|| "unknown".to_owned());
+    println!("cargo:rustc-env=S3MQ_BUILD_RUSTC={rustc}");
+
+    // Cargo separates the flags with the ASCII unit separator.
+    let encoded_flags = std::env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
+    let flags = encoded_flags.replace('\u{1f}', " ");
+    println!("cargo:rustc-env=S3MQ_BUILD_RUSTFLAGS={flags}");
+
+    let object_store = object_store_version().unwrap_or_else(|| "unknown".to_owned());
+    println!("cargo:rustc-env=S3MQ_BUILD_OBJECT_STORE={object_store}");
+
     println!("cargo:rerun-if-changed=build.rs");
     println!("cargo:rerun-if-changed=../../Cargo.lock");
 }
 
-fn rustc() -> Option<String> {
+fn rustc_version() -> Option<String> {
     let output = Command::new(std::env::var_os("RUSTC")?)
         .arg("--version")
         .output()
@@ -31,13 +28,16 @@ fn rustc() -> Option<String> {
 }
 
 /// The version of `object_store`, or all of them if there are several.
-fn object_store() -> Option<String> {
+fn object_store_version() -> Option<String> {
     let lock = std::fs::read_to_string("../../Cargo.lock").ok()?;
     let packages = lock.split("name = \"object_store\"\nversion = \"").skip(1);
-    let versions: Option<Vec<_>> = packages
-        .map(|package| Some(package.split_once('"')?.0))
-        .collect();
-    versions
-        .filter(|versions| !versions.is_empty())
-        .map(|versions| versions.join(", "))
+    let mut versions = Vec::new();
+    for package in packages {
+        let (version, _) = package.split_once('"')?;
+        versions.push(version);
+    }
+    if versions.is_empty() {
+        return None;
+    }
+    Some(versions.join(", "))
 }

@@ -18,7 +18,8 @@ use s3mq_server::{Config, Server};
 use tokio::runtime::Runtime;
 
 const BUCKET: &str = "bench";
-/// The batches of one iteration. Its time includes opening and closing the producer or consumer.
+/// The number of batches in one iteration. An iteration's time includes opening and closing the
+/// producer or consumer.
 const BATCHES: usize = 100;
 
 /// A queue on a server of its own.

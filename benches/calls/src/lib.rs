@@ -13,7 +13,9 @@ use uuid::Uuid;
 /// The number of messages in each batch.
 pub const BATCH_MESSAGES: usize = 1_000;
 const MESSAGE: [u8; 100] = [b'x'; 100];
+/// The number of different message keys.
 const KEYS: usize = 64;
+/// An interval longer than any run, so that its timer never fires.
 const NEVER: Duration = Duration::from_secs(3_600);
 
 /// What a program does with each message.
@@ -75,11 +77,10 @@ async fn receive(queue: &Queue, messages: usize) -> Result<(), Error> {
 async fn acknowledge(queue: &Queue, kind: SubscriptionType, messages: usize) -> Result<(), Error> {
     // Each call takes a new name, since an existing subscription has acknowledged all messages.
     let name = format!("reader-{}", Uuid::new_v4().simple());
-    let builder = queue
+    let mut subscription = queue
         .subscription(&name)
         .subscription_type(kind)
-        .start(StartAt::Earliest);
-    let mut subscription = builder
+        .start(StartAt::Earliest)
         .poll_interval(NEVER)
         .lease(NEVER)
         .ack_interval(NEVER)

@@ -2,22 +2,28 @@
 //! have the same endpoint, credentials, deadlines and request counting, and both sign bodies or
 //! neither does.
 
+use aws_sdk_s3::operation::get_object::GetObjectError;
 use aws_sdk_s3::primitives::ByteStream;
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{Error, ObjectStoreExt, PutMode};
 
-use super::job::Layer;
 use s3mq::cli::Failure;
 use s3mq_queue::storage::{Prefix, Store, one_line};
+
+/// The library that sends the requests.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Library {
+    AwsSdk,
+    ObjectStore,
+}
 
 /// PUTs and GETs objects below a prefix.
 #[derive(Clone, Debug)]
 pub(super) struct Client {
     pub(super) store: Store,
     pub(super) prefix: Prefix,
-    /// Which client: [`Layer::RawSdk`] or [`Layer::Raw`].
-    pub(super) layer: Layer,
+    pub(super) library: Library,
 }
 
 impl Client {
@@ -30,66 +36,86 @@ impl Client {
     /// PUTs an object, with `If-None-Match: *` if `mode` is [`PutMode::Create`].
     pub(super) async fn put(&self, name: &str, body: Bytes, mode: PutMode) -> Result<(), Failure> {
         let key = self.key(name);
-        if self.layer != Layer::RawSdk {
-            let put = self
-                .store
-                .objects()
-                .put_opts(&key, body.into(), mode.into())
-                .await;
-            return put.map(drop).map_err(|error| failed("PUT", &key, &error));
+        match self.library {
+            Library::AwsSdk => self.put_with_sdk(&key, body, mode).await,
+            Library::ObjectStore => self.put_with_object_store(&key, body, mode).await,
         }
-        let (client, config) = (self.store.admin().client(), self.store.config());
-        let condition = (mode == PutMode::Create).then(|| "*".to_owned());
-        let request = client.put_object().bucket(&config.bucket).key(key.as_ref());
-        let request = request
-            .set_if_none_match(condition)
-            .body(ByteStream::from(body))
-            .customize();
-        let request = if config.unsigned_payload() {
-            request.disable_payload_signing()
-        } else {
-            request
-        };
-        request
-            .send()
-            .await
-            .map(drop)
-            .map_err(|error| failed("PUT", &key, &error))
     }
 
-    /// GETs an object; `None` if it doesn't exist.
+    /// GETs an object. Returns `None` if it doesn't exist.
     pub(super) async fn get(&self, name: &str) -> Result<Option<Bytes>, Failure> {
         let key = self.key(name);
-        if self.layer != Layer::RawSdk {
-            return match self.store.objects().get(&key).await {
-                Ok(object) => object
-                    .bytes()
-                    .await
-                    .map(Some)
-                    .map_err(|error| failed("GET", &key, &error)),
-                Err(Error::NotFound { .. }) => Ok(None),
-                Err(error) => Err(failed("GET", &key, &error)),
-            };
+        match self.library {
+            Library::AwsSdk => self.get_with_sdk(&key).await,
+            Library::ObjectStore => self.get_with_object_store(&key).await,
         }
-        let request = self.store.admin().client().get_object();
-        match request
-            .bucket(&self.store.config().bucket)
+    }
+
+    async fn put_with_object_store(
+        &self,
+        key: &Path,
+        body: Bytes,
+        mode: PutMode,
+    ) -> Result<(), Failure> {
+        let objects = self.store.objects();
+        match objects.put_opts(key, body.into(), mode.into()).await {
+            Ok(_) => Ok(()),
+            Err(error) => Err(failed("PUT", key, &error)),
+        }
+    }
+
+    async fn put_with_sdk(&self, key: &Path, body: Bytes, mode: PutMode) -> Result<(), Failure> {
+        let client = self.store.admin().client();
+        let config = self.store.config();
+        let mut request = client
+            .put_object()
+            .bucket(&config.bucket)
             .key(key.as_ref())
-            .send()
-            .await
-        {
-            Ok(object) => match object.body.collect().await {
-                Ok(body) => Ok(Some(body.into_bytes())),
-                Err(error) => Err(failed("GET", &key, &error)),
-            },
-            Err(error)
-                if error
-                    .as_service_error()
-                    .is_some_and(|error| error.is_no_such_key()) =>
-            {
-                Ok(None)
+            .body(ByteStream::from(body));
+        if mode == PutMode::Create {
+            request = request.if_none_match("*");
+        }
+        let mut request = request.customize();
+        if config.unsigned_payload() {
+            request = request.disable_payload_signing();
+        }
+
+        match request.send().await {
+            Ok(_) => Ok(()),
+            Err(error) => Err(failed("PUT", key, &error)),
+        }
+    }
+
+    async fn get_with_object_store(&self, key: &Path) -> Result<Option<Bytes>, Failure> {
+        let object = match self.store.objects().get(key).await {
+            Ok(object) => object,
+            Err(Error::NotFound { .. }) => return Ok(None),
+            Err(error) => return Err(failed("GET", key, &error)),
+        };
+        match object.bytes().await {
+            Ok(body) => Ok(Some(body)),
+            Err(error) => Err(failed("GET", key, &error)),
+        }
+    }
+
+    async fn get_with_sdk(&self, key: &Path) -> Result<Option<Bytes>, Failure> {
+        let client = self.store.admin().client();
+        let request = client
+            .get_object()
+            .bucket(&self.store.config().bucket)
+            .key(key.as_ref());
+        let object = match request.send().await {
+            Ok(object) => object,
+            Err(error) => {
+                if let Some(GetObjectError::NoSuchKey(_)) = error.as_service_error() {
+                    return Ok(None);
+                }
+                return Err(failed("GET", key, &error));
             }
-            Err(error) => Err(failed("GET", &key, &error)),
+        };
+        match object.body.collect().await {
+            Ok(body) => Ok(Some(body.into_bytes())),
+            Err(error) => Err(failed("GET", key, &error)),
         }
     }
 }

@@ -3,9 +3,11 @@
 
 use std::time::Duration;
 
-use super::job::Job;
+use super::job::{Job, Load};
 use s3mq::producer::Payload;
 use s3mq_clock::{Timer, monotonic_ns};
+
+const PAYLOAD_SEED: u64 = 1;
 
 /// Produces the messages of a job, batch by batch.
 #[derive(Debug)]
@@ -15,8 +17,8 @@ pub(super) struct Feed {
     start_ns: u64,
     interval_ns: u64,
     /// The number of the next message.
-    next: u64,
-    /// When the next batch is closed; only for paced jobs.
+    next_message: u64,
+    /// When the next batch of a paced job is closed.
     boundary_ns: u64,
     timer: Timer,
 }
@@ -25,15 +27,20 @@ impl Feed {
     /// Starts the schedule: the first message is due now. A paced job has a batch for each
     /// `interval`.
     pub(super) fn start(job: &Job, interval: Duration) -> Self {
-        let (start_ns, interval_ns) = (monotonic_ns(), interval.as_nanos() as u64);
+        let start_ns = monotonic_ns();
+        let interval_ns = interval.as_nanos() as u64;
         let boundary_ns = start_ns + interval_ns;
-        let payload = Payload::new(Some(job.message_bytes()), job.args.message.payload, 1);
+        let payload = Payload::new(
+            Some(job.message_bytes()),
+            job.args.message.payload,
+            PAYLOAD_SEED,
+        );
         Self {
             job: job.clone(),
             payload,
             start_ns,
             interval_ns,
-            next: 0,
+            next_message: 0,
             boundary_ns,
             timer: Timer::new(),
         }
@@ -41,27 +48,47 @@ impl Feed {
 
     /// Waits until the next batch is closed, and calls `push` with the due time of each of its
     /// messages. Returns whether there was a batch.
-    pub(super) async fn next(&mut self, mut push: impl FnMut(&mut Payload, i64)) -> bool {
-        let (rate, messages, before) = (self.job.args.rate, self.job.messages, self.next);
-        if !self.job.is_paced {
-            let stamp_us = self.job.anchor.now_us();
-            self.next = (before + self.job.batch_messages()).min(messages);
-            (before..self.next).for_each(|_| push(&mut self.payload, stamp_us));
+    pub(super) async fn next(&mut self, push: impl FnMut(&mut Payload, i64)) -> bool {
+        let first_message = self.next_message;
+        match self.job.load {
+            Load::Flood => self.push_flood_batch(push),
+            Load::Paced => self.push_paced_batch(push).await,
         }
+        self.next_message > first_message
+    }
+
+    /// Pushes a full batch, or the rest of the job. All of its messages are due now.
+    fn push_flood_batch(&mut self, mut push: impl FnMut(&mut Payload, i64)) {
+        let now_us = self.job.anchor.now_us();
+        let end = (self.next_message + self.job.batch_messages()).min(self.job.messages);
+        for _ in self.next_message..end {
+            push(&mut self.payload, now_us);
+        }
+        self.next_message = end;
+    }
+
+    /// Waits for the end of the next interval that has a message, and pushes all that are due.
+    async fn push_paced_batch(&mut self, mut push: impl FnMut(&mut Payload, i64)) {
+        let rate = self.job.args.rate;
+        let messages = self.job.messages;
+        let first_message = self.next_message;
         let start_us = self.job.anchor.at_us(self.start_ns);
         // The last batch is closed when its last message is due, not at the end of its interval.
         let last_due_ns = self.start_ns + rate.due_us(messages - 1) as u64 * 1_000;
-        while self.next == before && self.next < messages {
+
+        while self.next_message == first_message && self.next_message < messages {
             self.timer.until_ns(self.boundary_ns.min(last_due_ns)).await;
+
             let elapsed_ns = monotonic_ns() - self.start_ns;
-            while self.next < messages && rate.due_us(self.next) <= (elapsed_ns / 1_000) as i64 {
-                push(&mut self.payload, start_us + rate.due_us(self.next));
-                self.next += 1;
+            let elapsed_us = (elapsed_ns / 1_000) as i64;
+            while self.next_message < messages && rate.due_us(self.next_message) <= elapsed_us {
+                push(&mut self.payload, start_us + rate.due_us(self.next_message));
+                self.next_message += 1;
             }
-            self.boundary_ns =
-                self.start_ns + (elapsed_ns / self.interval_ns + 1) * self.interval_ns;
+
+            let elapsed_intervals = elapsed_ns / self.interval_ns;
+            self.boundary_ns = self.start_ns + (elapsed_intervals + 1) * self.interval_ns;
         }
-        before < self.next
     }
 }
 
@@ -86,7 +113,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_flood_comes_in_equal_batches_and_a_rest() {
-        let flood = job(false, 250, "--batch-messages 100");
+        let flood = job(Load::Flood, 250, "--batch-messages 100");
         let sizes: Vec<_> = batches(&flood).await.iter().map(Vec::len).collect();
         assert_eq!(sizes, [100, 100, 50]);
     }
@@ -94,7 +121,7 @@ mod tests {
     #[tokio::test]
     async fn paced_messages_are_due_by_the_schedule_however_batches_fall() {
         let rate: Rate = "2000".parse().unwrap();
-        let paced = job(true, 101, "--rate 2000 --autocommit-duration-ms 10");
+        let paced = job(Load::Paced, 101, "--rate 2000 --autocommit-duration-ms 10");
         let due = batches(&paced).await.concat();
         assert_eq!(due.len(), 101);
         assert!(

@@ -37,7 +37,8 @@ impl Metric {
     /// The value of this metric in a run of its job.
     pub(super) fn value(self, run: &Outcome, half_interval_us: f64) -> f64 {
         let latency = run.latency.as_ref();
-        let (p50_us, p99_us) = latency.map_or((0, 0), |latency| (latency.p50_us, latency.p99_us));
+        let p50_us = latency.map_or(0, |latency| latency.p50_us);
+        let p99_us = latency.map_or(0, |latency| latency.p99_us);
         match self {
             Self::MessagesPerSecond => run.messages_per_second,
             Self::CpuUsPerMessage | Self::PacedCpuUsPerMessage => run.cpu_us_per_message,
@@ -57,15 +58,15 @@ pub(super) struct Row {
     pub(super) median: f64,
     pub(super) worst: f64,
     rounds: Vec<f64>,
+    /// The share of the median's time that the store's own round trips take.
     store_share: Option<f64>,
+    /// Whether the store's share is at least a half.
     pub(super) store_bound: bool,
 }
 
 impl Row {
-    /// The row of `rounds`, which must not be empty. `store_share` returns the time of the store's
-    /// own round trips for a batch, as a share of the time that a value stands for. It returns
-    /// `None` for processor time, since the store uses none of it, and for a latency that isn't
-    /// above zero.
+    /// Summarizes `rounds`, which must not be empty. `store_share` is given their median, and
+    /// returns the store's share of it, if the metric has one.
     pub(super) fn new(
         layer: Layer,
         metric: Metric,
@@ -73,11 +74,13 @@ impl Row {
         store_share: impl Fn(f64) -> Option<f64>,
     ) -> Self {
         let sorted = sorted(rounds.clone());
-        let (last, median) = (sorted.len() - 1, median(&sorted));
-        let (best, worst) = match metric {
-            Metric::MessagesPerSecond => (sorted[last], sorted[0]),
-            _ => (sorted[0], sorted[last]),
-        };
+        let median = median(&sorted);
+        let lowest = sorted[0];
+        let highest = sorted[sorted.len() - 1];
+        let is_higher_better = metric == Metric::MessagesPerSecond;
+        let best = if is_higher_better { highest } else { lowest };
+        let worst = if is_higher_better { lowest } else { highest };
+
         let store_share = store_share(median);
         let store_bound = store_share.is_some_and(|share| share >= 0.5);
         Self {
@@ -121,26 +124,37 @@ pub(super) struct PairedRatio {
 }
 
 impl PairedRatio {
-    /// `None` with fewer than six rounds, or if a value isn't above zero.
+    /// Returns `None` with fewer than six rounds, or if a value isn't above zero.
     fn new(upper: &[f64], lower: &[f64]) -> Option<Self> {
-        let ratio = |(upper, lower): (&f64, &f64)| (upper.min(*lower) > 0.0).then(|| upper / lower);
-        let sorted = sorted(
-            std::iter::zip(upper, lower)
-                .map(ratio)
-                .collect::<Option<_>>()?,
-        );
-        // The sign test: the number of rounds below the true median is binomial, whatever their
-        // distribution.
-        let below = Binomial::new(0.5, sorted.len() as u64).ok()?;
-        let excluded = (0..sorted.len())
-            .take_while(|count| below.cdf(*count as u64) <= 0.025)
-            .last()?;
+        let mut ratios = Vec::new();
+        for (&upper, &lower) in std::iter::zip(upper, lower) {
+            let are_positive = upper.min(lower) > 0.0;
+            if !are_positive {
+                return None;
+            }
+            ratios.push(upper / lower);
+        }
+
+        let ratios = sorted(ratios);
+        let excluded = excluded_at_each_end(ratios.len())?;
         Some(Self {
-            median: median(&sorted),
-            low: sorted[excluded],
-            high: sorted[sorted.len() - 1 - excluded],
+            median: median(&ratios),
+            low: ratios[excluded],
+            high: ratios[ratios.len() - 1 - excluded],
         })
     }
+}
+
+/// How many of the sorted rounds lie outside the median's 95 % confidence interval, at each end.
+/// Returns `None` if there are too few rounds for an interval.
+///
+/// This is the sign test: the number of rounds below the true median is binomial, whatever their
+/// distribution.
+fn excluded_at_each_end(rounds: usize) -> Option<usize> {
+    let rounds_below_median = Binomial::new(0.5, rounds as u64).ok()?;
+    (0..rounds)
+        .take_while(|&count| rounds_below_median.cdf(count as u64) <= 0.025)
+        .last()
 }
 
 fn sorted(mut values: Vec<f64>) -> Vec<f64> {
@@ -154,8 +168,8 @@ fn median(sorted: &[f64]) -> f64 {
 
 impl Comparison {
     /// Two layers are indistinguishable if there was only one round, or if their medians differ by
-    /// less than the rounds of either differ among themselves. Then there is no ratio. Nor is there
-    /// one if a median isn't above zero, as for a latency below half the interval.
+    /// less than the rounds of either differ among themselves. Such layers have no ratio. A ratio
+    /// also needs both medians above zero, which a latency minus half the interval may not be.
     pub(super) fn new(upper: &Row, lower: &Row) -> Self {
         let difference = (upper.median - lower.median).abs();
         let one_round = upper.rounds.len().min(lower.rounds.len()) < 2;
@@ -261,7 +275,7 @@ mod tests {
             (100, Some((40, 61))),
         ];
         for (rounds, ranks) in ranks {
-            let upper = Vec::from_iter((1..=rounds).rev().map(f64::from));
+            let upper: Vec<_> = (1..=rounds).rev().map(f64::from).collect();
             let paired = PairedRatio::new(&upper, &vec![1.0; upper.len()]);
             assert_eq!(
                 paired.map(|paired| (paired.low as u32, paired.high as u32)),

@@ -2,17 +2,21 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::RemoteHandle;
 use serde::{Deserialize, Serialize};
 
-use super::Args;
+use super::args::Args;
 use s3mq::cli::Failure;
 use s3mq::exit::Exit;
 use s3mq::measure::LatencySummary;
 use s3mq_clock::Anchor;
 use s3mq_queue::{ConsumerOptions, Poll, ProducerOptions};
+
+/// If a reader receives nothing for this long, something was lost.
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What carries the messages, from the lowest layer up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
@@ -69,32 +73,52 @@ impl Layer {
     }
 }
 
+/// When the messages of a job are sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Load {
+    /// Messages are sent as fast as the layer takes them, to measure throughput.
+    Flood,
+    /// Messages are due at a fixed rate, to measure latency.
+    Paced,
+}
+
+impl Load {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Flood => "flood",
+            Self::Paced => "paced",
+        }
+    }
+}
+
+/// The messages that a layer has to carry in one run.
 #[derive(Clone, Debug)]
 pub(super) struct Job {
     pub(super) args: Arc<Args>,
-    /// Whether messages are due at a fixed rate. Otherwise they are sent as fast as the layer takes
-    /// them.
-    pub(super) is_paced: bool,
+    pub(super) load: Load,
     /// The total number of messages.
     pub(super) messages: u64,
     pub(super) anchor: Anchor,
 }
 
 impl Job {
+    pub(super) fn is_paced(&self) -> bool {
+        self.load == Load::Paced
+    }
+
     pub(super) fn message_bytes(&self) -> usize {
         self.args.message.bytes()
     }
 
-    /// Messages of a full batch.
+    /// The number of messages in a full batch.
     pub(super) fn batch_messages(&self) -> u64 {
-        if !self.is_paced {
-            return self.args.batch_messages;
+        match self.load {
+            Load::Flood => self.args.batch_messages,
+            Load::Paced => (self.args.messages_per_interval().round() as u64).max(1),
         }
-        let due = self.args.rate.per_second() * self.args.commit_interval().as_secs_f64();
-        (due.round() as u64).max(1)
     }
 
-    /// Bytes of messages in a full batch.
+    /// The total size of the messages in a full batch.
     pub(super) fn batch_bytes(&self) -> usize {
         self.batch_messages() as usize * self.message_bytes()
     }
@@ -130,9 +154,8 @@ impl Job {
 pub(super) struct Outcome {
     pub(super) seconds: f64,
     pub(super) messages_per_second: f64,
-    /// Processor time.
     pub(super) cpu_us_per_message: f64,
-    /// Latency from due to read; only for paced jobs.
+    /// The time from when a message is due until it is read. Only a paced job has a latency.
     pub(super) latency: Option<LatencySummary>,
 }
 
@@ -142,6 +165,11 @@ pub(super) fn incomplete(detail: impl Display) -> Failure {
         exit: Exit::Lossy,
         message: format!("it did not deliver what was sent: {detail}"),
     }
+}
+
+/// The failure of a reader that has waited for [`IDLE_TIMEOUT`] in vain.
+pub(super) fn idle_failure() -> Failure {
+    incomplete("nothing came any more")
 }
 
 /// Spawns a task that is cancelled when its handle is dropped.
@@ -158,14 +186,14 @@ pub(super) mod tests {
     use super::*;
 
     /// A job for tests, with these arguments and this number of messages.
-    pub(crate) fn job(is_paced: bool, messages: u64, arguments: &str) -> Job {
+    pub(crate) fn job(load: Load, messages: u64, arguments: &str) -> Job {
         let arguments = ["s3mq-layers"]
             .into_iter()
             .chain(arguments.split_whitespace());
         let args = Arc::new(clap::Parser::parse_from(arguments));
         Job {
             args,
-            is_paced,
+            load,
             messages,
             anchor: Anchor::now(),
         }
@@ -185,7 +213,11 @@ pub(super) mod tests {
         ] {
             let arguments =
                 format!("--batch-messages {batch_messages} --message-size {message_size}");
-            assert_eq!(job(false, 1, &arguments).max_ahead(), ahead, "{arguments}");
+            assert_eq!(
+                job(Load::Flood, 1, &arguments).max_ahead(),
+                ahead,
+                "{arguments}"
+            );
         }
     }
 
@@ -193,7 +225,7 @@ pub(super) mod tests {
     fn a_paced_batch_is_what_is_due_in_an_interval() {
         let paced = |rate| {
             job(
-                true,
+                Load::Paced,
                 1,
                 &format!("--autocommit-duration-ms 20 --rate {rate}"),
             )

@@ -1,99 +1,144 @@
 //! The tables of BENCHMARKS.md, made from the results alone.
 
+use std::fmt;
+
 use super::figures::{Comparison, Metric, PairedRatio, Row};
 use super::job::Layer;
-use super::report::{Build, Report};
+use super::report::{Build, JobInfo, Report, RoundTripRow};
 use s3mq::machine::Machine;
 use s3mq::units::grouped;
 
 const BEGIN: &str = "<!-- begin: written by `just figures layers` -->\n";
 const END: &str = "<!-- end -->\n";
-const COLUMNS: &str = "flood messages/s | flood CPU us/message | paced p50 less waiting, ms | paced p50, ms | \
-                       paced CPU us/message |";
+const COLUMNS: &str = "flood messages/s | flood CPU us/message | paced p50 less waiting, ms | \
+                       paced p50, ms | paced CPU us/message |";
 
-/// The text of a page before and after its tables, including the marks around them.
-pub(super) fn around_the_tables(page: &str) -> Result<(String, String), String> {
-    let tables = page.find(BEGIN).map(|begin| begin + BEGIN.len());
-    let tables = tables.and_then(|start| Some((start, start + page[start..].find(END)?)));
-    match tables {
-        Some((start, end)) => Ok((page[..start].to_owned(), page[end..].to_owned())),
-        None => Err(format!(
-            "it has no lines `{}` and `{}`",
-            BEGIN.trim(),
-            END.trim()
-        )),
+/// The text of a page around its tables.
+pub(super) struct Page {
+    /// The text up to and including [`BEGIN`].
+    head: String,
+    /// The text from [`END`] on.
+    tail: String,
+}
+
+impl Page {
+    pub(super) fn parse(text: &str) -> Result<Self, MissingMarks> {
+        let start = text.find(BEGIN).ok_or(MissingMarks)? + BEGIN.len();
+        let end = start + text[start..].find(END).ok_or(MissingMarks)?;
+        Ok(Self {
+            head: text[..start].to_owned(),
+            tail: text[end..].to_owned(),
+        })
+    }
+
+    /// The whole text of the page, with these tables between its marks.
+    pub(super) fn with_tables(&self, tables: &str) -> String {
+        format!("{}{tables}{}", self.head, self.tail)
+    }
+}
+
+/// A page lacks the two lines between which the tables belong.
+#[derive(Debug)]
+pub(super) struct MissingMarks;
+
+impl fmt::Display for MissingMarks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "it has no lines `{}` and `{}`", BEGIN.trim(), END.trim())
     }
 }
 
 /// The tables, in Markdown.
 pub(super) fn tables(report: &Report) -> String {
-    let layers = report
-        .layers
-        .chunk_by(|a, b| a.layer == b.layer)
-        .map(|rows| {
-            let cells: Vec<_> = rows
-                .iter()
-                .filter(|row| is_shown(row.metric))
-                .map(figures)
-                .collect();
-            format!("| `{}` | {} |", rows[0].layer.name(), cells.join(" | "))
-        });
-    let pairs = report
-        .comparisons
-        .chunk_by(|a, b| (a.upper, a.lower) == (b.upper, b.lower))
-        .map(|rows| {
-            let cells: Vec<_> = rows
-                .iter()
-                .filter(|row| is_shown(row.metric))
-                .map(multiple)
-                .collect();
-            format!(
-                "| `{}` to `{}` | {} |",
-                rows[0].upper.name(),
-                rows[0].lower.name(),
-                cells.join(" | ")
-            )
-        });
-    let (before, after): (Vec<_>, Vec<_>) = report
-        .round_trip
-        .iter()
-        .partition(|row| row.when == "before");
-    let round_trips = before.iter().zip(after).map(|(before, after)| {
+    let setup = describe_setup(report);
+    let job = describe_job(&report.job);
+    let mut text = format!("\n{setup}\n\n{job}\n\n");
+    // Where other layers are missing too, `--only` has left them out.
+    if missing_layers(report) == [Layer::RawSdk] {
+        text += "`raw_sdk` is left out; it needs the optimized AWS SDK of `just layers`.\n\n";
+    }
+
+    text += &layers_table(&report.layers);
+    if !report.comparisons.is_empty() {
+        text += &comparisons_table(&report.comparisons);
+    }
+    text += &round_trips_table(&report.round_trip);
+    text
+}
+
+/// The layers for which the report has no figures.
+fn missing_layers(report: &Report) -> Vec<Layer> {
+    Layer::ALL
+        .into_iter()
+        .filter(|layer| report.layers.iter().all(|row| row.layer != *layer))
+        .collect()
+}
+
+/// The table with a line for each layer, and a column for each metric.
+fn layers_table(rows: &[Row]) -> String {
+    let mut lines = Vec::new();
+    for layer_rows in rows.chunk_by(|a, b| a.layer == b.layer) {
+        let layer = layer_rows[0].layer.name();
+        let cells: Vec<_> = layer_rows
+            .iter()
+            .filter(|row| is_shown(row.metric))
+            .map(figures_cell)
+            .collect();
+        lines.push(format!("| `{layer}` | {} |", cells.join(" | ")));
+    }
+    table(
+        "Each cell has the median of the rounds, and then the best and the worst round:",
+        &format!("| layer | {COLUMNS}"),
+        &lines,
+    )
+}
+
+/// The table with a line for each pair of layers, and a column for each metric.
+fn comparisons_table(comparisons: &[Comparison]) -> String {
+    let mut lines = Vec::new();
+    for pair_rows in comparisons.chunk_by(|a, b| a.upper == b.upper && a.lower == b.lower) {
+        let upper = pair_rows[0].upper.name();
+        let lower = pair_rows[0].lower.name();
+        let cells: Vec<_> = pair_rows
+            .iter()
+            .filter(|row| is_shown(row.metric))
+            .map(ratio_cell)
+            .collect();
+        lines.push(format!(
+            "| `{upper}` to `{lower}` | {} |",
+            cells.join(" | ")
+        ));
+    }
+    table(
+        "The next table gives one layer as a multiple of another, \
+         with the 95 % confidence interval:",
+        &format!("| | {COLUMNS}"),
+        &lines,
+    )
+}
+
+/// The table with a line for each kind and size of request.
+fn round_trips_table(rows: &[RoundTripRow]) -> String {
+    let rows_before = rows.iter().filter(|row| row.when == "before");
+    let rows_after = rows.iter().filter(|row| row.when != "before");
+    let mut lines = Vec::new();
+    for (before, after) in rows_before.zip(rows_after) {
         let request = &before.request;
         let body_bytes = match request.as_str() {
             "conditional PUT" => "1".to_owned(),
             "absent GET" => "none".to_owned(),
             _ => grouped(before.body_bytes as u64),
         };
-        let p50s = format!("{} | {}", ms(before.p50_us), ms(after.p50_us));
-        format!("| {request} | {body_bytes} | {p50s} |")
-    });
-    let mut text = format!("\n{}\n\n", describe(report));
-    // Where other layers are missing too, `--only` has left them out.
-    let missing = Layer::ALL
-        .into_iter()
-        .filter(|layer| report.layers.iter().all(|row| row.layer != *layer));
-    if missing.eq([Layer::RawSdk]) {
-        text += "`raw_sdk` is left out; it needs the optimized AWS SDK of `just layers`.\n\n";
+        let before_ms = ms(before.p50_us);
+        let after_ms = ms(after.p50_us);
+        lines.push(format!(
+            "| {request} | {body_bytes} | {before_ms} | {after_ms} |"
+        ));
     }
-    text += &table(
-        "Each cell has the median of the rounds, and then the best and the worst round:",
-        &format!("| layer | {COLUMNS}"),
-        layers,
-    );
-    if !report.comparisons.is_empty() {
-        text += &table(
-            "The next table gives one layer as a multiple of another, with the 95 % confidence interval:",
-            &format!("| | {COLUMNS}"),
-            pairs,
-        );
-    }
-    text += &table(
+    table(
         "Single requests took these times on the idle store, before and after the rounds:",
         "| request | body, bytes | p50 before, ms | p50 after, ms |",
-        round_trips,
-    );
-    text
+        &lines,
+    )
 }
 
 /// A paced job is too short for a p99 that could be quoted, so only the results file has that
@@ -102,30 +147,31 @@ fn is_shown(metric: Metric) -> bool {
     metric != Metric::LatencyP99Us
 }
 
+/// Formats microseconds as milliseconds.
 pub(super) fn ms(us: u64) -> String {
     format!("{:.2}", us as f64 / 1e3)
 }
 
-fn table(title: &str, header: &str, rows: impl Iterator<Item = String>) -> String {
-    let rule = "|---".repeat(header.matches('|').count() - 1);
-    let rows: Vec<_> = rows.collect();
-    format!("{title}\n\n{header}\n{rule}|\n{}\n\n", rows.join("\n"))
+fn table(title: &str, header: &str, lines: &[String]) -> String {
+    let columns = header.matches('|').count() - 1;
+    let rule = "|---".repeat(columns);
+    format!("{title}\n\n{header}\n{rule}|\n{}\n\n", lines.join("\n"))
 }
 
-fn describe(report: &Report) -> String {
-    let Report {
-        machine,
-        store,
-        store_server,
-        job,
-        ..
-    } = report;
+/// The paragraph on the machine, the store and the build.
+fn describe_setup(report: &Report) -> String {
     let Machine {
         processors,
         cpu,
         os,
         ..
-    } = machine;
+    } = &report.machine;
+    let memory_gib = report.machine.memory_bytes >> 30;
+    let store = match &report.store_server {
+        Some(server) => format!("{server}, {}", report.store),
+        None => report.store.clone(),
+    };
+
     let Build {
         version,
         rustc,
@@ -135,56 +181,69 @@ fn describe(report: &Report) -> String {
         aws_sdk_s3,
     } = &report.build;
     let version = version.split(' ').next().unwrap_or_default();
-    let server = store_server
-        .as_ref()
-        .map(|server| format!("{server}, "))
-        .unwrap_or_default();
     let flags = if rustflags.is_empty() {
         "none"
     } else {
         rustflags
     };
-    let (flood_messages, batch_messages) =
-        (grouped(job.flood_messages), grouped(job.batch_messages));
+
     format!(
-        "{processors} processors ({cpu}), {} GiB, {os}; store: {server}{store}; s3mq {version}, {rustc}, flags: {flags}; \
-         delta-rs {deltalake}, object_store {object_store}, aws-sdk-s3 {aws_sdk_s3}.\n\n\
-         Messages of {} bytes. Flood: {flood_messages} messages in batches of {batch_messages}. Paced: {} messages a \
-         second, commits every {} ms. {} rounds; polling every {} ms.",
-        machine.memory_bytes >> 30,
-        job.message_bytes,
-        job.rate,
-        job.autocommit_duration_ms,
-        job.rounds,
-        job.poll_interval_ms,
+        "{processors} processors ({cpu}), {memory_gib} GiB, {os}; store: {store}; \
+         s3mq {version}, {rustc}, flags: {flags}; \
+         delta-rs {deltalake}, object_store {object_store}, aws-sdk-s3 {aws_sdk_s3}."
     )
 }
 
-fn figures(row: &Row) -> String {
-    let show = |value: f64| match row.metric {
+/// The paragraph on the settings of the flood and of the paced job.
+fn describe_job(job: &JobInfo) -> String {
+    let JobInfo {
+        message_bytes,
+        rate,
+        autocommit_duration_ms,
+        rounds,
+        poll_interval_ms,
+        ..
+    } = job;
+    let flood_messages = grouped(job.flood_messages);
+    let batch_messages = grouped(job.batch_messages);
+    format!(
+        "Messages of {message_bytes} bytes. \
+         Flood: {flood_messages} messages in batches of {batch_messages}. \
+         Paced: {rate} messages a second, commits every {autocommit_duration_ms} ms. \
+         {rounds} rounds; polling every {poll_interval_ms} ms."
+    )
+}
+
+/// The median of a row, with its best and its worst round.
+fn figures_cell(row: &Row) -> String {
+    let median = format_value(row.metric, row.median);
+    let best = format_value(row.metric, row.best);
+    let worst = format_value(row.metric, row.worst);
+    let mark = if row.store_bound { "*" } else { "" };
+    format!("{median}{mark} ({best} to {worst})")
+}
+
+/// Formats a value in the unit of its column. Latencies are shown in milliseconds.
+fn format_value(metric: Metric, value: f64) -> String {
+    match metric {
         Metric::MessagesPerSecond => grouped(value.round() as u64),
         Metric::CpuUsPerMessage => format!("{value:.3}"),
         Metric::PacedCpuUsPerMessage => format!("{value:.1}"),
         _ => format!("{:.2}", value / 1e3),
-    };
-    let mark = if row.store_bound { "*" } else { "" };
-    format!(
-        "{}{mark} ({} to {})",
-        show(row.median),
-        show(row.best),
-        show(row.worst)
-    )
+    }
 }
 
-fn multiple(row: &Comparison) -> String {
+/// The ratio of two layers, with its confidence interval if it has one.
+fn ratio_cell(row: &Comparison) -> String {
     let mark = if row.store_bound { "*" } else { "" };
-    match (row.paired, row.ratio) {
-        (Some(PairedRatio { median, low, high }), _) => {
-            format!("{median:.2}{mark} ({low:.2} to {high:.2})")
-        }
-        (_, Some(ratio)) => format!("{ratio:.2}{mark}"),
-        _ if row.indistinguishable => format!("indistinguishable{mark}"),
-        _ => format!("no multiple{mark}"),
+    if let Some(PairedRatio { median, low, high }) = row.paired {
+        format!("{median:.2}{mark} ({low:.2} to {high:.2})")
+    } else if let Some(ratio) = row.ratio {
+        format!("{ratio:.2}{mark}")
+    } else if row.indistinguishable {
+        format!("indistinguishable{mark}")
+    } else {
+        format!("no multiple{mark}")
     }
 }
 
@@ -196,27 +255,25 @@ mod tests {
     use super::*;
 
     fn committed(name: &str) -> String {
-        fs::read_to_string(
-            Path::new(env!("CARGO_MANIFEST_DIR"))
-                .join("../..")
-                .join(name),
-        )
-        .unwrap()
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        fs::read_to_string(root.join(name)).unwrap()
     }
 
     fn report() -> Report {
         serde_json::from_str(&committed("benches/results/layers.json")).unwrap()
     }
 
-    fn anew(page: &str, report: &Report) -> String {
-        let (head, tail) = around_the_tables(page).unwrap();
-        format!("{head}{}{tail}", tables(report))
+    fn rewritten(page: &str, report: &Report) -> String {
+        Page::parse(page).unwrap().with_tables(&tables(report))
     }
 
     #[test]
     fn the_committed_page_shows_the_committed_results() {
         let page = committed("BENCHMARKS.md");
-        assert!(anew(&page, &report()) == page, "run `just layers --stored`");
+        assert!(
+            rewritten(&page, &report()) == page,
+            "run `just layers --stored`"
+        );
         for layer in Layer::ALL
             .into_iter()
             .filter(|layer| *layer != Layer::RawSdk)
@@ -246,14 +303,14 @@ mod tests {
     #[test]
     fn only_what_is_between_the_marks_changes() {
         let report = report();
-        let page = anew(&format!("head\n{BEGIN}old\n{END}tail\n"), &report);
+        let page = rewritten(&format!("head\n{BEGIN}old\n{END}tail\n"), &report);
         assert!(
             page.starts_with("head\n") && page.ends_with("tail\n") && !page.contains("old"),
             "{page}"
         );
-        assert_eq!(anew(&page, &report), page);
+        assert_eq!(rewritten(&page, &report), page);
         for broken in ["", BEGIN, END, &format!("{END}{BEGIN}")] {
-            assert!(around_the_tables(broken).is_err());
+            assert!(Page::parse(broken).is_err());
         }
     }
 
@@ -268,9 +325,9 @@ mod tests {
             store_bound: true,
             paired: None,
         };
-        assert_eq!(multiple(&comparison), "indistinguishable*");
+        assert_eq!(ratio_cell(&comparison), "indistinguishable*");
         assert_eq!(
-            multiple(&Comparison {
+            ratio_cell(&Comparison {
                 ratio: Some(1.234),
                 store_bound: false,
                 ..comparison
@@ -283,7 +340,7 @@ mod tests {
             high: 1.2,
         });
         assert_eq!(
-            multiple(&Comparison {
+            ratio_cell(&Comparison {
                 paired,
                 ..comparison
             }),

@@ -1,9 +1,11 @@
 //! The loop of `raw_loop.rs` over the queue: append replaces the PUTs, the tail or a subscription
 //! replaces the GETs.
 
+use futures::future::RemoteHandle;
+use tokio::time::timeout;
+
 use super::feed::Feed;
-use super::job::{Job, Layer, Outcome, incomplete, spawn};
-use super::raw_loop::IDLE_TIMEOUT;
+use super::job::{IDLE_TIMEOUT, Job, Layer, Outcome, idle_failure, incomplete, spawn};
 use super::reading::Reading;
 use s3mq::cli::Failure;
 use s3mq::producer::Payload;
@@ -18,58 +20,65 @@ const KEYS: usize = 64;
 /// Carries the job through the table of `lake`, which doesn't exist yet.
 pub(super) async fn run(lake: Lake, job: Job, layer: Layer) -> Result<Outcome, Failure> {
     let has_keys = layer == Layer::KeyShared;
+    let columns = if has_keys {
+        vec![OptionalColumn::Key]
+    } else {
+        Vec::new()
+    };
     let options = ProducerOptions {
         data_format: job.args.message.data_format(),
-        columns: has_keys
-            .then_some(OptionalColumn::Key)
-            .into_iter()
-            .collect(),
+        columns,
         anchor: job.anchor.clone(),
         checkpoint_interval: 0,
         ..ProducerOptions::default()
     };
     let producer = Producer::open(&lake, options).await?;
-    let reading = Reading::new(&job);
-    let subscription_type = match layer {
-        Layer::Exclusive => Some(SubscriptionType::Exclusive),
-        Layer::KeyShared => Some(SubscriptionType::KeyShared),
-        _ => None,
-    };
-    let reader = match subscription_type {
-        None => {
-            let consumer = Consumer::open(&lake, job.consumer_options()).await?;
-            spawn(async move { read(consumer, reading).await })
-        }
-        Some(subscription_type) => {
-            let consumer = job.consumer_options();
-            let options = SubscriptionOptions {
-                subscription_type,
-                consumer,
-                ..SubscriptionOptions::default()
-            };
-            let name = "layers"
-                .parse()
-                .map_err(|error: String| Failure::runtime(error))?;
-            let subscription = Subscription::open(&lake, name, options).await?;
-            spawn(async move { read_subscription(subscription, reading).await })
-        }
-    };
+
+    let reader = spawn_reader(&lake, &job, layer).await?;
     let writer = spawn(write(producer, job, has_keys));
     let (reading, ()) = tokio::try_join!(reader, writer)?;
     reading.outcome()
 }
 
+/// Opens the layer's subscription or consumer, and starts a task that reads it to the end.
+async fn spawn_reader(
+    lake: &Lake,
+    job: &Job,
+    layer: Layer,
+) -> Result<RemoteHandle<Result<Reading, Failure>>, Failure> {
+    let reading = Reading::new(job);
+    let subscription_type = match layer {
+        Layer::Exclusive => SubscriptionType::Exclusive,
+        Layer::KeyShared => SubscriptionType::KeyShared,
+        _ => {
+            let consumer = Consumer::open(lake, job.consumer_options()).await?;
+            return Ok(spawn(read(consumer, reading)));
+        }
+    };
+
+    let options = SubscriptionOptions {
+        subscription_type,
+        consumer: job.consumer_options(),
+        ..SubscriptionOptions::default()
+    };
+    let name = "layers"
+        .parse()
+        .map_err(|error: String| Failure::runtime(error))?;
+    let subscription = Subscription::open(lake, name, options).await?;
+    Ok(spawn(read_subscription(subscription, reading)))
+}
+
+/// Appends all batches of the job, and then ends the stream.
 async fn write(mut producer: Producer, job: Job, has_keys: bool) -> Result<(), Failure> {
     let mut feed = Feed::start(&job, job.args.commit_interval());
-    let empty = || Batch::with_capacity(job.batch_messages() as usize, job.batch_bytes());
-    let mut batch = empty();
+    let empty_batch = || Batch::with_capacity(job.batch_messages() as usize, job.batch_bytes());
+    let mut batch = empty_batch();
     while feed
         .next(|payload, due_us| push(&mut batch, payload, due_us, has_keys))
         .await
     {
-        producer
-            .append(std::mem::replace(&mut batch, empty()))
-            .await?;
+        let full_batch = std::mem::replace(&mut batch, empty_batch());
+        producer.append(full_batch).await?;
     }
     producer.finish().await?;
     Ok(())
@@ -85,8 +94,8 @@ fn push(batch: &mut Batch, payload: &mut Payload, due_us: i64, has_keys: bool) {
 /// Reads to the end of the stream, which comes after the window has closed.
 async fn read(mut consumer: Consumer, mut reading: Reading) -> Result<Reading, Failure> {
     loop {
-        let Ok(received) = tokio::time::timeout(IDLE_TIMEOUT, consumer.next()).await else {
-            return Err(incomplete("nothing came any more"));
+        let Ok(received) = timeout(IDLE_TIMEOUT, consumer.next()).await else {
+            return Err(idle_failure());
         };
         match received? {
             Received::Batch(batch) => reading.read(batch.messages())?,
@@ -102,10 +111,8 @@ async fn read_subscription(
     mut reading: Reading,
 ) -> Result<Reading, Failure> {
     loop {
-        let Ok(delivery) =
-            tokio::time::timeout(IDLE_TIMEOUT, subscription.receive(usize::MAX)).await
-        else {
-            return Err(incomplete("nothing came any more"));
+        let Ok(delivery) = timeout(IDLE_TIMEOUT, subscription.receive(usize::MAX)).await else {
+            return Err(idle_failure());
         };
         match delivery? {
             Delivery::Messages(messages) => {

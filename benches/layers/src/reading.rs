@@ -9,13 +9,22 @@ use s3mq_clock::monotonic_ns;
 
 /// The clock is read once for this many messages of a batch, and at least once a batch, as in the
 /// consumer role.
-const MESSAGES_A_CLOCK_READ: u64 = 1_000;
+const MESSAGES_PER_CLOCK_READ: u64 = 1_000;
 
-/// Monotonic nanoseconds, and the processor time so far in seconds.
-type Moment = (u64, f64);
+/// The time, and the processor time that this process has used until then.
+#[derive(Clone, Copy, Debug)]
+struct Moment {
+    monotonic_ns: u64,
+    cpu_seconds: f64,
+}
 
-fn now() -> Moment {
-    (monotonic_ns(), cpu_seconds())
+impl Moment {
+    fn now() -> Self {
+        Self {
+            monotonic_ns: monotonic_ns(),
+            cpu_seconds: cpu_seconds(),
+        }
+    }
 }
 
 /// Counts messages and their bytes, in the window from the first delivery to the last message.
@@ -24,9 +33,10 @@ pub(super) struct Reading {
     job: Job,
     messages: u64,
     bytes: u64,
-    opened: Option<Moment>,
-    closed: Option<Moment>,
-    warm_from_us: Option<i64>,
+    window_start: Option<Moment>,
+    window_end: Option<Moment>,
+    /// Messages that are due before this time don't count for the latency.
+    warmup_end_us: Option<i64>,
     latencies: Latencies,
 }
 
@@ -36,23 +46,23 @@ impl Reading {
             job: job.clone(),
             messages: 0,
             bytes: 0,
-            opened: None,
-            closed: None,
-            warm_from_us: None,
+            window_start: None,
+            window_end: None,
+            warmup_end_us: None,
             latencies: Latencies::default(),
         }
     }
 
     /// Notes that something was delivered. The first delivery opens the window.
-    pub(super) fn delivered(&mut self) {
-        self.opened.get_or_insert_with(now);
+    pub(super) fn note_delivery(&mut self) {
+        self.window_start.get_or_insert_with(Moment::now);
     }
 
     /// Counts messages that were read. The last one closes the window.
     pub(super) fn count(&mut self, messages: u64) {
         self.messages += messages;
         if self.messages == self.job.messages {
-            self.closed = Some(now());
+            self.window_end = Some(Moment::now());
         }
     }
 
@@ -61,25 +71,30 @@ impl Reading {
         &mut self,
         batch: impl Iterator<Item = &'a [u8]>,
     ) -> Result<(), Failure> {
-        self.delivered();
-        let (mut messages, mut bytes) = (0, 0);
-        if self.job.is_paced {
-            let (warmup_us, mut now_us) = (self.job.args.warmup().as_micros() as i64, 0);
+        self.note_delivery();
+        let mut messages = 0;
+        let mut bytes = 0;
+        if self.job.is_paced() {
+            let warmup_us = self.job.args.warmup().as_micros() as i64;
+            let mut now_us = 0;
             for message in batch {
-                if messages % MESSAGES_A_CLOCK_READ == 0 {
+                if messages % MESSAGES_PER_CLOCK_READ == 0 {
                     now_us = self.job.anchor.now_us();
                 }
                 let due_us =
                     due_us(message).ok_or_else(|| incomplete("a message has no readable stamp"))?;
-                if due_us >= *self.warm_from_us.get_or_insert(due_us + warmup_us) {
+                let warmup_end_us = *self.warmup_end_us.get_or_insert(due_us + warmup_us);
+                if due_us >= warmup_end_us {
                     self.latencies.record(now_us - due_us, 1);
                 }
-                (messages, bytes) = (messages + 1, bytes + message.len() as u64);
+                messages += 1;
+                bytes += message.len() as u64;
             }
         } else {
             // A flood has no latencies, so its messages are only counted.
             for message in batch {
-                (messages, bytes) = (messages + 1, bytes + message.len() as u64);
+                messages += 1;
+                bytes += message.len() as u64;
             }
         }
         self.bytes += bytes;
@@ -95,46 +110,51 @@ impl Reading {
     /// The outcome with the latencies measured here. Fails unless exactly what was sent has
     /// arrived.
     pub(super) fn outcome(self) -> Result<Outcome, Failure> {
-        let bytes = self.job.messages * self.job.message_bytes() as u64;
-        if (self.messages, self.bytes) != (self.job.messages, bytes) {
+        let sent_bytes = self.job.messages * self.job.message_bytes() as u64;
+        if self.messages != self.job.messages || self.bytes != sent_bytes {
             return Err(incomplete(format!(
-                "{} messages of {} bytes in all came, {} of {bytes} were sent",
+                "{} messages of {} bytes in all came, {} of {sent_bytes} were sent",
                 self.messages, self.bytes, self.job.messages
             )));
         }
-        self.window(self.latencies.summary())
+        self.outcome_with(self.latencies.summary())
     }
 
     /// The outcome of all messages, with the given latencies.
-    pub(super) fn window(&self, latency: Option<LatencySummary>) -> Result<Outcome, Failure> {
-        let messages = self.messages.saturating_sub(self.job.batch_messages()) as f64;
-        match self.opened.zip(self.closed) {
-            Some(((from_ns, cpu_from), (to_ns, cpu_to))) if to_ns > from_ns && messages > 0.0 => {
-                let seconds = (to_ns - from_ns) as f64 / 1e9;
-                let cpu_us_per_message = (cpu_to - cpu_from) * 1e6 / messages;
-                let messages_per_second = messages / seconds;
-                Ok(Outcome {
-                    seconds,
-                    messages_per_second,
-                    cpu_us_per_message,
-                    latency,
-                })
-            }
-            _ => Err(incomplete(
-                "everything came at once; there is no window to measure",
-            )),
+    pub(super) fn outcome_with(&self, latency: Option<LatencySummary>) -> Result<Outcome, Failure> {
+        let (Some(start), Some(end)) = (self.window_start, self.window_end) else {
+            return Err(no_window());
+        };
+        // The first batch doesn't count, since it had already arrived when the window opened.
+        let messages = self.messages.saturating_sub(self.job.batch_messages());
+        if end.monotonic_ns <= start.monotonic_ns || messages == 0 {
+            return Err(no_window());
         }
+
+        let seconds = (end.monotonic_ns - start.monotonic_ns) as f64 / 1e9;
+        let cpu_us = (end.cpu_seconds - start.cpu_seconds) * 1e6;
+        Ok(Outcome {
+            seconds,
+            messages_per_second: messages as f64 / seconds,
+            cpu_us_per_message: cpu_us / messages as f64,
+            latency,
+        })
     }
+}
+
+fn no_window() -> Failure {
+    incomplete("everything came at once; there is no window to measure")
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::job::Load;
     use super::super::job::tests::job;
     use super::*;
     use s3mq::exit::Exit;
 
     fn flood() -> Job {
-        job(false, 4, "--batch-messages 2")
+        job(Load::Flood, 4, "--batch-messages 2")
     }
 
     const MESSAGE: &[u8] = b"1724403133.066217";
@@ -175,8 +195,8 @@ mod tests {
 
     #[test]
     fn a_paced_job_has_latencies_after_its_warm_up_and_reads_stamps() {
-        // A tenth of the seconds.
-        let paced = |seconds| job(true, 4, &format!("--rate 100 --seconds {seconds}"));
+        // The warm-up is a tenth of the seconds.
+        let paced = |seconds| job(Load::Paced, 4, &format!("--rate 100 --seconds {seconds}"));
         let outcome = reading(&paced("0.000001"), &[2, 2]).outcome().unwrap();
         assert!(outcome.latency.unwrap().p50_us > 1_000_000);
         let outcome = reading(&paced("10"), &[2, 2]).outcome().unwrap();

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Args;
+use super::args::Args;
 use super::figures::{Comparison, Metric, Row};
 use super::job::{Job, Layer, Outcome};
 use s3mq::cli::VERSION;
@@ -66,17 +66,47 @@ pub(super) struct RoundTripRow {
     pub(super) p99_us: u64,
 }
 
-/// The pairs of layers that are compared. They show the cost of the queue, of the whole stack and
-/// of the harness, the difference between the two HTTP clients, and the cost of the two types of
-/// subscription and of single calls.
-const PAIRS: [(Layer, Layer); 7] = [
-    (Layer::Queue, Layer::Raw),
-    (Layer::Service, Layer::Raw),
-    (Layer::Service, Layer::Queue),
-    (Layer::RawSdk, Layer::Raw),
-    (Layer::Exclusive, Layer::Queue),
-    (Layer::KeyShared, Layer::Queue),
-    (Layer::SingleCalls, Layer::Exclusive),
+/// Two layers that are compared. The upper layer is given as a multiple of the lower layer.
+struct Pair {
+    upper: Layer,
+    lower: Layer,
+}
+
+const PAIRS: [Pair; 7] = [
+    // The cost of the queue.
+    Pair {
+        upper: Layer::Queue,
+        lower: Layer::Raw,
+    },
+    // The cost of the whole stack.
+    Pair {
+        upper: Layer::Service,
+        lower: Layer::Raw,
+    },
+    // The cost of the harness.
+    Pair {
+        upper: Layer::Service,
+        lower: Layer::Queue,
+    },
+    // The difference between the two HTTP clients.
+    Pair {
+        upper: Layer::RawSdk,
+        lower: Layer::Raw,
+    },
+    // The cost of each type of subscription.
+    Pair {
+        upper: Layer::Exclusive,
+        lower: Layer::Queue,
+    },
+    Pair {
+        upper: Layer::KeyShared,
+        lower: Layer::Queue,
+    },
+    // The cost of single calls.
+    Pair {
+        upper: Layer::SingleCalls,
+        lower: Layer::Exclusive,
+    },
 ];
 
 /// The outcomes of all rounds of a job, by layer.
@@ -104,75 +134,15 @@ impl Report {
         flood: &Rounds,
         paced: &Rounds,
     ) -> Self {
-        let half_interval_us = args.commit_interval().as_secs_f64() * 1e6 / 2.0;
-        let small_us = batch_us(
-            &round_trip,
-            paced.job.batch_bytes(),
-            paced.job.batch_bytes(),
-        );
-        let large_us = batch_us(
-            &round_trip,
-            flood.job.batch_bytes(),
-            paced.job.batch_bytes(),
-        );
-        let row = |layer: Layer, metric: Metric| {
-            let runs = if metric.is_from_flood() { flood } else { paced };
-            let runs = runs.outcomes[layer as usize].iter();
-            let rounds = runs
-                .map(|run| metric.value(run, half_interval_us))
-                .collect();
-            Row::new(layer, metric, rounds, |median| match metric {
-                Metric::MessagesPerSecond => {
-                    Some(large_us * median / (args.batch_messages as f64 * 1e6))
-                }
-                Metric::CpuUsPerMessage | Metric::PacedCpuUsPerMessage => None,
-                _ => (median > 0.0).then(|| small_us / median),
-            })
-        };
-        let layers = args
-            .layers()
-            .into_iter()
-            .filter(|layer| layer.has_figures());
-        let layers: Vec<_> = layers
-            .flat_map(|layer| Metric::ALL.map(|metric| row(layer, metric)))
-            .collect();
-        let rows = |layer: Layer| layers.iter().filter(move |row| row.layer == layer);
-        let pairs = PAIRS
-            .into_iter()
-            .flat_map(|(upper, lower)| rows(upper).zip(rows(lower)));
-        let comparisons = pairs
-            .map(|(upper, lower)| Comparison::new(upper, lower))
-            .collect();
+        let store_times = StoreTimes::new(&round_trip, &flood.job, &paced.job);
+        let layers = layer_rows(args, flood, paced, &store_times);
+        let comparisons = compare_pairs(&layers);
         Self {
-            build: Build {
-                version: VERSION.to_owned(),
-                rustc: env!("S3MQ_BUILD_RUSTC").to_owned(),
-                rustflags: env!("S3MQ_BUILD_RUSTFLAGS").to_owned(),
-                deltalake: deltalake_version().to_owned(),
-                object_store: env!("S3MQ_BUILD_OBJECT_STORE").to_owned(),
-                aws_sdk_s3: aws_sdk_s3::meta::PKG_VERSION.to_owned(),
-            },
+            build: Build::this(),
             machine: Machine::this(),
             store: store.config().describe(),
             store_server: store.server(),
-            job: JobInfo {
-                message_bytes: args.message.bytes(),
-                payload: format!("{:?}", args.message.payload).to_lowercase(),
-                data_encoding: format!("{:?}", args.message.data_encoding).to_lowercase(),
-                unsigned_payload: store.config().unsigned_payload(),
-                flood_messages: flood.job.messages,
-                batch_messages: args.batch_messages,
-                paced_messages: paced.job.messages,
-                rate: args.rate.per_second(),
-                autocommit_duration_ms: args.autocommit_duration_ms as f64,
-                warmup_seconds: args.warmup().as_secs_f64(),
-                least_seconds: args.seconds.as_f64(),
-                shortest_flood_seconds: flood.shortest_seconds(),
-                rounds: args.rounds,
-                poll_interval_ms: args.poll_interval_ms as f64,
-                max_inflight_batches: flood.job.max_inflight(),
-                max_batches_ahead: flood.job.max_ahead(),
-            },
+            job: JobInfo::new(args, store, flood, paced),
             round_trip,
             layers,
             comparisons,
@@ -180,20 +150,127 @@ impl Report {
     }
 }
 
+impl Build {
+    /// The build of this program.
+    fn this() -> Self {
+        Self {
+            version: VERSION.to_owned(),
+            rustc: env!("S3MQ_BUILD_RUSTC").to_owned(),
+            rustflags: env!("S3MQ_BUILD_RUSTFLAGS").to_owned(),
+            deltalake: deltalake_version().to_owned(),
+            object_store: env!("S3MQ_BUILD_OBJECT_STORE").to_owned(),
+            aws_sdk_s3: aws_sdk_s3::meta::PKG_VERSION.to_owned(),
+        }
+    }
+}
+
+impl JobInfo {
+    fn new(args: &Args, store: &Store, flood: &Rounds, paced: &Rounds) -> Self {
+        Self {
+            message_bytes: args.message.bytes(),
+            payload: format!("{:?}", args.message.payload).to_lowercase(),
+            data_encoding: format!("{:?}", args.message.data_encoding).to_lowercase(),
+            unsigned_payload: store.config().unsigned_payload(),
+            flood_messages: flood.job.messages,
+            batch_messages: args.batch_messages,
+            paced_messages: paced.job.messages,
+            rate: args.rate.per_second(),
+            autocommit_duration_ms: args.autocommit_duration_ms as f64,
+            warmup_seconds: args.warmup().as_secs_f64(),
+            least_seconds: args.seconds.as_f64(),
+            shortest_flood_seconds: flood.shortest_seconds(),
+            rounds: args.rounds,
+            poll_interval_ms: args.poll_interval_ms as f64,
+            max_inflight_batches: flood.job.max_inflight(),
+            max_batches_ahead: flood.job.max_ahead(),
+        }
+    }
+}
+
+/// A row for each metric of each layer that has figures.
+fn layer_rows(args: &Args, flood: &Rounds, paced: &Rounds, store_times: &StoreTimes) -> Vec<Row> {
+    let half_interval_us = args.commit_interval().as_secs_f64() * 1e6 / 2.0;
+    let mut rows = Vec::new();
+    for layer in args.layers() {
+        if !layer.has_figures() {
+            continue;
+        }
+        for metric in Metric::ALL {
+            let rounds = if metric.is_from_flood() { flood } else { paced };
+            let values = rounds.outcomes[layer as usize]
+                .iter()
+                .map(|outcome| metric.value(outcome, half_interval_us))
+                .collect();
+            let store_share = |median| store_times.share_of(metric, median);
+            rows.push(Row::new(layer, metric, values, store_share));
+        }
+    }
+    rows
+}
+
+/// Compares each of the [`PAIRS`] metric by metric, if both of its layers have rows.
+fn compare_pairs(rows: &[Row]) -> Vec<Comparison> {
+    let mut comparisons = Vec::new();
+    for pair in PAIRS {
+        let upper_rows = rows.iter().filter(|row| row.layer == pair.upper);
+        let lower_rows = rows.iter().filter(|row| row.layer == pair.lower);
+        for (upper, lower) in upper_rows.zip(lower_rows) {
+            comparisons.push(Comparison::new(upper, lower));
+        }
+    }
+    comparisons
+}
+
+/// How long the store's own round trips take for one batch of each job.
+struct StoreTimes {
+    paced_batch_us: f64,
+    flood_batch_us: f64,
+    flood_batch_messages: f64,
+}
+
+impl StoreTimes {
+    fn new(round_trips: &[RoundTripRow], flood: &Job, paced: &Job) -> Self {
+        // The GET of a log entry isn't measured, so the GET of a paced batch stands in for it.
+        let entry_bytes = paced.batch_bytes();
+        Self {
+            paced_batch_us: batch_us(round_trips, paced.batch_bytes(), entry_bytes),
+            flood_batch_us: batch_us(round_trips, flood.batch_bytes(), entry_bytes),
+            flood_batch_messages: flood.batch_messages() as f64,
+        }
+    }
+
+    /// The round trips of a batch as a share of a latency, or of the time that a batch takes at a
+    /// throughput. Returns `None` for processor time, since the store uses none of it, and for a
+    /// latency that isn't above zero.
+    fn share_of(&self, metric: Metric, value: f64) -> Option<f64> {
+        match metric {
+            Metric::MessagesPerSecond => {
+                Some(self.flood_batch_us * value / (self.flood_batch_messages * 1e6))
+            }
+            Metric::CpuUsPerMessage | Metric::PacedCpuUsPerMessage => None,
+            _ if value > 0.0 => Some(self.paced_batch_us / value),
+            _ => None,
+        }
+    }
+}
+
 /// The total of a batch's round trips in microseconds: the PUT of its data (`body_bytes`), the
 /// conditional PUT, and the reader's GETs of the log entry (about `entry_bytes`) and of the data.
 fn batch_us(round_trips: &[RoundTripRow], body_bytes: usize, entry_bytes: usize) -> f64 {
-    let mean = |request: &str, body_bytes: usize| {
-        let trips = round_trips
-            .iter()
-            .filter(|trip| trip.request == request && trip.body_bytes == body_bytes);
-        let times: Vec<_> = trips.map(|trip| trip.p50_us as f64).collect();
-        times.iter().sum::<f64>() / times.len().max(1) as f64
-    };
-    mean("PUT", body_bytes)
-        + mean("conditional PUT", body_bytes)
-        + mean("GET", entry_bytes)
-        + mean("GET", body_bytes)
+    mean_p50_us(round_trips, "PUT", body_bytes)
+        + mean_p50_us(round_trips, "conditional PUT", body_bytes)
+        + mean_p50_us(round_trips, "GET", entry_bytes)
+        + mean_p50_us(round_trips, "GET", body_bytes)
+}
+
+/// The mean of a request's p50 before and after the rounds, or zero if it wasn't measured.
+fn mean_p50_us(round_trips: &[RoundTripRow], request: &str, body_bytes: usize) -> f64 {
+    let times_us: Vec<_> = round_trips
+        .iter()
+        .filter(|trip| trip.request == request && trip.body_bytes == body_bytes)
+        .map(|trip| trip.p50_us as f64)
+        .collect();
+    times_us.iter().sum::<f64>() / times_us.len().max(1) as f64
 }
 
 #[cfg(test)]
@@ -201,11 +278,10 @@ mod tests {
     use super::*;
 
     fn trip(when: &str, body_bytes: usize, request: &str, p50_us: u64) -> RoundTripRow {
-        let (when, request) = (when.to_owned(), request.to_owned());
         RoundTripRow {
-            when,
+            when: when.to_owned(),
             body_bytes,
-            request,
+            request: request.to_owned(),
             count: 1,
             p50_us,
             p99_us: p50_us,

@@ -4,11 +4,12 @@
 use std::future::pending;
 use std::sync::Arc;
 
-use super::clients::Client;
-use super::job::{Job, Layer, Outcome};
+use super::args::Args;
+use super::clients::{Client, Library};
+use super::job::{Job, Layer, Load, Outcome};
 use super::page::ms;
 use super::report::{Report, RoundTripRow, Rounds};
-use super::{Args, queue_loop, raw_loop, service, single_calls};
+use super::{queue_loop, raw_loop, service, single_calls};
 use s3mq::cli::{Failure, say};
 use s3mq::units::grouped;
 use s3mq_clock::Anchor;
@@ -31,13 +32,18 @@ const MAX_TRIES: usize = 5;
 pub(super) async fn measure(args: &Arc<Args>, store: &Store) -> Result<Report, Failure> {
     let bench = Bench { args, store };
     let mut round_trips = bench.round_trips("before").await?;
-    let flood = bench.rounds("flood", bench.trial().await?).await?;
-    let paced = bench.rounds("paced", bench.paced()).await?;
+    let flood_job = bench.flood_job().await?;
+    let flood = bench.rounds(flood_job).await?;
+    let paced = bench.rounds(bench.paced_job()).await?;
     round_trips.extend(bench.round_trips("after").await?);
     Ok(Report::new(args, store, round_trips, &flood, &paced))
 }
 
-type Round = Vec<(Layer, Outcome)>;
+/// One layer's part of a round.
+struct Run {
+    layer: Layer,
+    outcome: Outcome,
+}
 
 struct Bench<'a> {
     args: &'a Arc<Args>,
@@ -45,16 +51,16 @@ struct Bench<'a> {
 }
 
 impl Bench<'_> {
-    fn say(&self, line: &str) {
+    fn print_progress(&self, line: &str) {
         if !self.args.quiet {
             say(line);
         }
     }
 
-    fn job(&self, is_paced: bool, messages: u64) -> Job {
+    fn job(&self, load: Load, messages: u64) -> Job {
         Job {
             args: self.args.clone(),
-            is_paced,
+            load,
             messages,
             anchor: Anchor::now(),
         }
@@ -67,9 +73,10 @@ impl Bench<'_> {
         ((messages / batch_messages as f64).ceil() as u64).max(TRIAL_BATCHES) * batch_messages
     }
 
-    fn paced(&self) -> Job {
+    /// Returns a paced job that lasts for `--seconds` after its warm-up.
+    fn paced_job(&self) -> Job {
         let rate = self.args.rate.per_second();
-        let job = self.job(true, 0);
+        let job = self.job(Load::Paced, 0);
         // The first batch opens the window. The messages after it last for the warm-up and the
         // measured seconds.
         let seconds = self.args.seconds.as_f64() + self.args.warmup().as_secs_f64();
@@ -80,33 +87,40 @@ impl Bench<'_> {
     }
 
     /// Returns a flood that lasts long enough even for the fastest layer.
-    async fn trial(&self) -> Result<Job, Failure> {
-        let least = self.args.seconds.as_f64();
-        let mut fastest = 0f64;
+    async fn flood_job(&self) -> Result<Job, Failure> {
+        let mut max_speed = 0f64;
         for layer in self.args.layers() {
-            let mut job = self.job(false, TRIAL_BATCHES * self.args.batch_messages);
-            let outcome = loop {
-                let outcome = self.carry(layer, &job).await?;
-                if outcome.seconds >= TRIAL_SECONDS.min(least) {
-                    break outcome;
-                }
-                job.messages *= 4;
-            };
-            fastest = fastest.max(outcome.messages_per_second);
+            max_speed = max_speed.max(self.trial_speed(layer).await?);
         }
-        let job = self.job(false, self.whole_batches(fastest * least * MARGIN));
-        let (speed, messages) = (grouped(fastest as u64), grouped(job.messages));
-        self.say(&format!(
+        let needed_messages = max_speed * self.args.seconds.as_f64() * MARGIN;
+        let job = self.job(Load::Flood, self.whole_batches(needed_messages));
+
+        let speed = grouped(max_speed as u64);
+        let messages = grouped(job.messages);
+        self.print_progress(&format!(
             "trial: {speed} messages/s at most, so a flood is {messages} messages"
         ));
         Ok(job)
     }
 
+    /// Measures a layer's messages a second, with ever larger floods until one lasts long enough.
+    async fn trial_speed(&self, layer: Layer) -> Result<f64, Failure> {
+        let min_seconds = TRIAL_SECONDS.min(self.args.seconds.as_f64());
+        let mut job = self.job(Load::Flood, TRIAL_BATCHES * self.args.batch_messages);
+        loop {
+            let outcome = self.run_layer(layer, &job).await?;
+            if outcome.seconds >= min_seconds {
+                return Ok(outcome.messages_per_second);
+            }
+            job.messages *= 4;
+        }
+    }
+
     /// Runs all rounds of a job.
-    async fn rounds(&self, name: &str, mut job: Job) -> Result<Rounds, Failure> {
+    async fn rounds(&self, mut job: Job) -> Result<Rounds, Failure> {
         let mut outcomes: [Vec<Outcome>; Layer::COUNT] = Default::default();
         for round in 0..usize::from(self.args.rounds) {
-            for (layer, outcome) in self.long_round(name, round, &mut job).await? {
+            for Run { layer, outcome } in self.long_enough_round(round, &mut job).await? {
                 outcomes[layer as usize].push(outcome);
             }
         }
@@ -114,52 +128,54 @@ impl Bench<'_> {
     }
 
     /// Runs a round, again with a larger flood if a run was too short. Later rounds keep that size.
-    async fn long_round(&self, name: &str, round: usize, job: &mut Job) -> Result<Round, Failure> {
-        let least = self.args.seconds.as_f64();
+    async fn long_enough_round(&self, round: usize, job: &mut Job) -> Result<Vec<Run>, Failure> {
+        let min_seconds = self.args.seconds.as_f64();
         for _ in 0..MAX_TRIES {
-            let runs = self.round(name, round, job).await?;
+            let runs = self.round(round, job).await?;
             let shortest = runs
                 .iter()
-                .map(|(_, run)| run.seconds)
+                .map(|run| run.outcome.seconds)
                 .fold(f64::INFINITY, f64::min);
-            if job.is_paced || shortest >= least {
+            if job.is_paced() || shortest >= min_seconds {
                 return Ok(runs);
             }
-            self.say(&format!(
+            self.print_progress(&format!(
                 "a run lasted {shortest:.2} s only; once more with a larger flood"
             ));
-            job.messages = self.whole_batches(job.messages as f64 * least / shortest * MARGIN);
+            job.messages =
+                self.whole_batches(job.messages as f64 * min_seconds / shortest * MARGIN);
         }
         Err(Failure::runtime(format!(
-            "a run was shorter than {least} s, however large it was made: the store gets faster meanwhile; try again \
-             when it is at rest"
+            "a run was shorter than {min_seconds} s, however large it was made: \
+             the store gets faster meanwhile; try again when it is at rest"
         )))
     }
 
     /// Runs each layer once. Each round begins with the next layer.
-    async fn round(&self, name: &str, round: usize, job: &Job) -> Result<Round, Failure> {
-        let (layers, mut runs) = (self.args.layers(), Vec::new());
+    async fn round(&self, round: usize, job: &Job) -> Result<Vec<Run>, Failure> {
+        let layers = self.args.layers();
+        let mut runs = Vec::new();
         for &layer in layers.iter().cycle().skip(round).take(layers.len()) {
-            let outcome = self.carry(layer, job).await?;
+            let outcome = self.run_layer(layer, job).await?;
             if layer.has_figures() {
-                self.say(&format!(
-                    "{name}, round {}: {}, {}",
+                self.print_progress(&format!(
+                    "{}, round {}: {}, {}",
+                    job.load.name(),
                     round + 1,
                     layer.name(),
-                    in_words(&outcome)
+                    describe_outcome(&outcome)
                 ));
             }
-            runs.push((layer, outcome));
+            runs.push(Run { layer, outcome });
         }
         Ok(runs)
     }
 
-    /// Runs a layer once, in a directory that has nothing but the marker before and is empty
-    /// afterwards.
-    async fn carry(&self, layer: Layer, job: &Job) -> Result<Outcome, Failure> {
+    /// Runs a layer once. The layer's directory is emptied and marked as ours before the run, and
+    /// is emptied again after a run that succeeds.
+    async fn run_layer(&self, layer: Layer, job: &Job) -> Result<Outcome, Failure> {
         self.refuse_too_large(job)?;
-        let prefix = self.args.prefix.child(layer.name());
-        let lake = Lake::new(self.store, prefix.clone())?;
+        let lake = Lake::new(self.store, self.args.prefix.child(layer.name()))?;
         if let Some(foreign) = s3mq_queue::empty_directory(&lake).await? {
             return Err(QueueError::Foreign {
                 place: lake.describe(),
@@ -168,22 +184,14 @@ impl Bench<'_> {
             .into());
         }
         s3mq_queue::mark_directory(&lake).await?;
+
         let job = Job {
             anchor: Anchor::now(),
             ..job.clone()
         };
         let outcome = match layer {
-            Layer::RawSdk | Layer::Raw => {
-                raw_loop::run(
-                    Client {
-                        store: self.store.clone(),
-                        prefix,
-                        layer,
-                    },
-                    job,
-                )
-                .await
-            }
+            Layer::RawSdk => raw_loop::run(self.client(layer, Library::AwsSdk), job).await,
+            Layer::Raw => raw_loop::run(self.client(layer, Library::ObjectStore), job).await,
             Layer::Queue | Layer::Exclusive | Layer::KeyShared => {
                 queue_loop::run(lake.clone(), job, layer).await
             }
@@ -194,8 +202,18 @@ impl Bench<'_> {
             exit,
             message: format!("the layer {} failed: {message}", layer.name()),
         })?;
+
         s3mq_queue::empty_directory(&lake).await?;
         Ok(outcome)
+    }
+
+    /// A client for plain requests in the layer's directory.
+    fn client(&self, layer: Layer, library: Library) -> Client {
+        Client {
+            store: self.store.clone(),
+            prefix: self.args.prefix.child(layer.name()),
+            library,
+        }
     }
 
     /// Refuses a job that would take more than half of the memory in the embedded store.
@@ -204,23 +222,26 @@ impl Bench<'_> {
         // bytes.
         const OVERHEAD_BYTES: u64 = 5;
         let bytes = job.messages * (job.message_bytes() as u64 + OVERHEAD_BYTES);
-        match s3mq_limits::memory_bytes().map(|memory| memory / 2) {
-            Some(max_bytes) if self.args.is_embedded() && bytes > max_bytes => {
-                Err(Failure::usage(format!(
-                    "a flood would put {} MB into the embedded store, which may have {} MB; lower --seconds",
-                    grouped(bytes >> 20),
-                    grouped(max_bytes >> 20)
-                )))
-            }
-            _ => Ok(()),
+        let Some(memory_bytes) = s3mq_limits::memory_bytes() else {
+            return Ok(());
+        };
+        let max_bytes = memory_bytes / 2;
+        if self.args.is_embedded() && bytes > max_bytes {
+            return Err(Failure::usage(format!(
+                "a flood would put {} MB into the embedded store, which may have {} MB; \
+                 lower --seconds",
+                grouped(bytes >> 20),
+                grouped(max_bytes >> 20)
+            )));
         }
+        Ok(())
     }
 
     /// Measures the store's own round trips, with bodies as large as the batches of both jobs.
     async fn round_trips(&self, when: &str) -> Result<Vec<RoundTripRow>, Failure> {
         let mut rows = Vec::new();
-        for is_paced in [true, false] {
-            let body_bytes = self.job(is_paced, 0).batch_bytes();
+        for load in [Load::Paced, Load::Flood] {
+            let body_bytes = self.job(load, 0).batch_bytes();
             let trips = round_trips(
                 self.store,
                 &self.args.prefix,
@@ -229,25 +250,27 @@ impl Bench<'_> {
                 pending(),
             )
             .await?;
-            // Leave out LIST, which a consumer sends only if no commits come.
-            let trips = trips
-                .into_iter()
-                .flatten()
-                .filter(|trip| trip.request != "LIST");
-            rows.extend(trips.map(|trip| RoundTripRow {
-                when: when.to_owned(),
-                body_bytes,
-                request: trip.request.to_owned(),
-                count: trip.sorted_us.len(),
-                p50_us: trip.percentile_us(50.0),
-                p99_us: trip.percentile_us(99.0),
-            }));
+            for trip in trips.into_iter().flatten() {
+                // LIST is left out, since a consumer sends it only if no commits come.
+                if trip.request == "LIST" {
+                    continue;
+                }
+                rows.push(RoundTripRow {
+                    when: when.to_owned(),
+                    body_bytes,
+                    request: trip.request.to_owned(),
+                    count: trip.sorted_us.len(),
+                    p50_us: trip.percentile_us(50.0),
+                    p99_us: trip.percentile_us(99.0),
+                });
+            }
         }
         Ok(rows)
     }
 }
 
-fn in_words(outcome: &Outcome) -> String {
+/// The main figures of a run, for its line of progress.
+fn describe_outcome(outcome: &Outcome) -> String {
     match &outcome.latency {
         Some(latency) => format!(
             "p50 {} ms, p99 {} ms",

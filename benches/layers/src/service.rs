@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::job::{Job, Outcome, incomplete, spawn};
-use super::raw_loop::IDLE_TIMEOUT;
+use super::job::{IDLE_TIMEOUT, Job, Load, Outcome, incomplete, spawn};
 use super::reading::Reading;
 use s3mq::CancellationToken;
 use s3mq::cli::Failure;
@@ -22,26 +21,33 @@ const NEVER: Duration = Duration::from_secs(3_600);
 /// Carries the job through the table of `lake`, which doesn't exist yet.
 pub(super) async fn run(lake: Lake, job: Job) -> Result<Outcome, Failure> {
     let stop = CancellationToken::new();
-    let (ready, is_ready) = oneshot::channel();
-    let (table, stop_too, config) = (lake.clone(), stop.clone(), consumer_config(&job));
-    let mut watch = Watch {
-        ready: Some(ready),
+    let (ready_sender, consumer_ready) = oneshot::channel();
+
+    let config = consumer_config(&job);
+    let consumer_lake = lake.clone();
+    let consumer_stop = stop.clone();
+    let mut sink = WindowSink {
+        ready_sender: Some(ready_sender),
         reading: Reading::new(&job),
     };
     let consumer = spawn(async move {
-        let consumed = consumer::run(config, &table, stop_too, &mut watch).await?;
-        Ok::<_, Failure>((consumed.summary, watch.reading))
+        let consumed = consumer::run(config, &consumer_lake, consumer_stop, &mut sink).await?;
+        Ok::<_, Failure>((consumed.summary, sink.reading))
     });
+
     let config = producer_config(&job);
     let producer = spawn(async move {
         // An error means that the consumer has failed. `try_join!` below returns its failure.
-        let _ = is_ready.await;
-        let at_once = async { Ok::<_, Failure>(s3mq_clock::monotonic_ns()) };
-        producer::run(config, &lake, stop, at_once, |_| {}).await
+        let _ = consumer_ready.await;
+        let start_at_once = async { Ok::<_, Failure>(s3mq_clock::monotonic_ns()) };
+        producer::run(config, &lake, stop, start_at_once, |_event| {}).await
     });
+
     let ((received, reading), sent) = tokio::try_join!(consumer, producer)?;
-    let counts = (received.received, sent.summary.committed);
-    if counts != (job.messages, job.messages) || !received.is_whole() {
+    let is_complete = received.received == job.messages
+        && sent.summary.committed == job.messages
+        && received.is_whole();
+    if !is_complete {
         return Err(incomplete(format!(
             "{} messages came, {} were committed, {} lost, {} were to be sent",
             received.received,
@@ -50,24 +56,36 @@ pub(super) async fn run(lake: Lake, job: Job) -> Result<Outcome, Failure> {
             job.messages
         )));
     }
-    reading.window(received.latency.filter(|_| job.is_paced))
+
+    let latency = match job.load {
+        Load::Paced => received.latency,
+        Load::Flood => None,
+    };
+    reading.outcome_with(latency)
 }
 
 fn producer_config(job: &Job) -> producer::Config {
-    let (args, messages) = (&job.args, job.messages);
-    let (schedule, commit_interval, max_batch_bytes) = if job.is_paced {
-        let (rate, arrival) = (args.rate, Arrival::Uniform);
-        let schedule = Schedule::Paced {
-            rate,
+    let args = &job.args;
+    let messages = job.messages;
+    let schedule = match job.load {
+        Load::Paced => Schedule::Paced {
+            rate: args.rate,
             messages,
-            arrival,
+            arrival: Arrival::Uniform,
             seed: 0,
             share: Share::WHOLE,
-        };
-        (schedule, args.commit_interval(), MAX_BATCH_BYTES)
-    } else {
-        (Schedule::Flood { messages }, NEVER, job.batch_bytes())
+        },
+        Load::Flood => Schedule::Flood { messages },
     };
+    let commit_interval = match job.load {
+        Load::Paced => args.commit_interval(),
+        Load::Flood => NEVER,
+    };
+    let max_batch_bytes = match job.load {
+        Load::Paced => MAX_BATCH_BYTES,
+        Load::Flood => job.batch_bytes(),
+    };
+
     producer::Config {
         queue: ProducerOptions {
             data_format: args.message.data_format(),
@@ -92,9 +110,9 @@ fn consumer_config(job: &Job) -> consumer::Config {
         queue: job.consumer_options(),
         expected_messages: None,
         producers: 1,
-        // About one row every half second, as in a bench.
+        // The consumer logs about one row every half second, as in a bench.
         log_frequency: (job.messages as f64 / job.args.seconds.as_f64() / 2.0).max(1.0) as u64,
-        warmup: if job.is_paced {
+        warmup: if job.is_paced() {
             job.args.warmup()
         } else {
             Duration::ZERO
@@ -111,15 +129,17 @@ fn consumer_config(job: &Job) -> consumer::Config {
 }
 
 /// Notes when the consumer is ready, and when the first and the last message arrive.
-struct Watch {
-    ready: Option<oneshot::Sender<()>>,
+struct WindowSink {
+    ready_sender: Option<oneshot::Sender<()>>,
     reading: Reading,
 }
 
-impl Sink for Watch {
+impl Sink for WindowSink {
     fn report(&mut self, event: Event) {
-        if let (Event::Ready, Some(ready)) = (event, self.ready.take()) {
-            let _ = ready.send(());
+        if let Some(ready_sender) = self.ready_sender.take()
+            && matches!(event, Event::Ready)
+        {
+            let _ = ready_sender.send(());
         }
     }
 
@@ -128,7 +148,7 @@ impl Sink for Watch {
     }
 
     fn message(&mut self, _: i64, _: i64) -> io::Result<()> {
-        self.reading.delivered();
+        self.reading.note_delivery();
         self.reading.count(1);
         Ok(())
     }

@@ -4,54 +4,59 @@ use std::iter::once;
 use std::time::Duration;
 
 use super::feed::Feed;
-use super::job::{Job, Outcome, incomplete, spawn};
-use super::raw_loop::IDLE_TIMEOUT;
+use super::job::{IDLE_TIMEOUT, Job, Load, Outcome, idle_failure, spawn};
 use super::reading::Reading;
 use s3mq::cli::Failure;
 use s3mq_queue::{Lake, Queue, QueueProducer, QueueSubscription, SubscriptionType};
 
-/// How often the messages that have become due are sent, as by the bench's pacer. The producer cuts
-/// its own batches.
+/// The interval at which due messages are sent, the same as in the bench's pacer. It doesn't decide
+/// the size of batches, since the producer cuts its own.
 const TICK: Duration = Duration::from_millis(1);
 
 /// Carries the job through the table of `lake`, which doesn't exist yet.
 pub(super) async fn run(lake: Lake, job: Job) -> Result<Outcome, Failure> {
     let queue = Queue::of_checked(lake);
-    let producer = queue
+    let producer = open_producer(&queue, &job).await?;
+    let subscription = queue
+        .subscription("layers")
+        .subscription_type(SubscriptionType::Exclusive)
+        .poll_interval(job.args.poll_interval())
+        .open()
+        .await?;
+
+    let reader = spawn(read(subscription, Reading::new(&job)));
+    let writer = spawn(write(producer, job));
+    let (reading, ()) = tokio::try_join!(reader, writer)?;
+    reading.outcome()
+}
+
+/// Opens a producer that closes batches by time for a paced job, and by size for a flood.
+async fn open_producer(queue: &Queue, job: &Job) -> Result<QueueProducer, Failure> {
+    let builder = queue
         .producer()
         .keys(false)
         .checkpoint_interval(0)
         .encoding(job.args.message.data_encoding);
-    let producer = match job.is_paced {
-        true => producer.commit_interval(job.args.commit_interval()),
-        // Only its size closes a batch.
-        false => producer
+    let builder = match job.load {
+        Load::Paced => builder.commit_interval(job.args.commit_interval()),
+        Load::Flood => builder
             .commit_interval(IDLE_TIMEOUT)
             .max_batch_bytes(job.batch_bytes()),
     };
-    let producer = producer.open().await?;
-    let subscription = queue
-        .subscription("layers")
-        .subscription_type(SubscriptionType::Exclusive);
-    let subscription = subscription
-        .poll_interval(job.args.poll_interval())
-        .open()
-        .await?;
-    let reader = spawn(read(subscription, Reading::new(&job)));
-    let (reading, ()) = tokio::try_join!(reader, spawn(write(producer, job)))?;
-    reading.outcome()
+    Ok(builder.open().await?)
 }
 
 async fn write(producer: QueueProducer, job: Job) -> Result<(), Failure> {
-    let (mut feed, mut due) = (Feed::start(&job, TICK), Vec::new());
+    let mut feed = Feed::start(&job, TICK);
+    let mut due_messages = Vec::new();
     while feed
-        .next(|payload, due_us| payload.write(due_us, &mut due))
+        .next(|payload, due_us| payload.write(due_us, &mut due_messages))
         .await
     {
-        for message in due.chunks(job.message_bytes()) {
+        for message in due_messages.chunks(job.message_bytes()) {
             producer.send(message).await?;
         }
-        due.clear();
+        due_messages.clear();
     }
     Ok(producer.close().await?)
 }
@@ -62,7 +67,7 @@ async fn read(
 ) -> Result<Reading, Failure> {
     while !reading.is_complete() {
         let message = subscription.receive_timeout(IDLE_TIMEOUT).await?;
-        let message = message.ok_or_else(|| incomplete("nothing came any more"))?;
+        let message = message.ok_or_else(idle_failure)?;
         reading.read(once(message.data()))?;
         message.ack();
     }

@@ -1,4 +1,5 @@
-//! The benchmark on a small scale: its files, and that nothing is lost. No speeds.
+//! Runs the benchmark on a small scale, to check its files and that nothing is lost. No test checks
+//! a speed.
 #![allow(clippy::unwrap_used, clippy::expect_used, missing_docs)]
 
 use std::fs;
@@ -16,7 +17,7 @@ use tempfile::TempDir;
 
 const SMALL: &str =
     "--rounds 1 --seconds 0.2 --rate 2000 --batch-messages 500 --output results/layers.json";
-/// Without `raw_sdk`, since the tests' build doesn't optimize the SDK.
+/// `raw_sdk` is missing, since the tests' build doesn't optimize the SDK.
 const LAYERS: [&str; 6] = [
     "raw",
     "queue",
@@ -59,16 +60,14 @@ impl Layers {
         Self { command, directory }
     }
 
-    /// Runs the benchmark to its end, and returns its standard error.
-    fn run(&mut self, expected: i32) -> String {
+    /// Runs the benchmark to its end, checks its exit code, and returns its standard error.
+    fn run(&mut self, exit_code: i32) -> String {
         let output = self.command.output().unwrap();
-        let (stdout, stderr) = (
-            String::from_utf8_lossy(&output.stdout),
-            String::from_utf8_lossy(&output.stderr),
-        );
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(
             output.status.code(),
-            Some(expected),
+            Some(exit_code),
             "{:?}\n{stdout}\n{stderr}",
             self.command
         );
@@ -164,13 +163,10 @@ fn only_the_chosen_layers_are_measured_and_compared() {
     assert_eq!(layers.read("page.md"), "as it was");
     let results = layers.results();
     let column = |table: &str, field: &str| {
-        Vec::from_iter(
-            results[table]
-                .as_array()
-                .unwrap()
-                .iter()
-                .map(|row| row[field].as_str().unwrap()),
-        )
+        let rows = results[table].as_array().unwrap();
+        rows.iter()
+            .map(|row| row[field].as_str().unwrap())
+            .collect::<Vec<_>>()
     };
     let (queue, service) = (["queue"; METRICS.len()], ["service"; METRICS.len()]);
     assert_eq!(column("layers", "layer"), [queue, service].concat());
