@@ -9,10 +9,9 @@ pub(crate) fn parts(answer: &[u8]) -> (String, &[u8]) {
         .windows(4)
         .position(|bytes| bytes == b"\r\n\r\n")
         .unwrap_or(answer.len() - 2);
-    (
-        String::from_utf8_lossy(&answer[..end + 2]).into_owned(),
-        answer.get(end + 4..).unwrap_or_default(),
-    )
+    let head = String::from_utf8_lossy(&answer[..end + 2]).into_owned();
+    let body = answer.get(end + 4..).unwrap_or_default();
+    (head, body)
 }
 
 /// The answer without its header of this name.
@@ -25,15 +24,15 @@ pub(crate) fn without_header(answer: &[u8], name: &str) -> Vec<u8> {
 
 /// The answer with this body in place of its own.
 pub(crate) fn with_body(answer: &[u8], body: &str) -> Vec<u8> {
-    let without = without_header(answer, "content-length");
-    let (head, _) = parts(&without);
+    let without_length = without_header(answer, "content-length");
+    let (head, _) = parts(&without_length);
     format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).into_bytes()
 }
 
 /// The answer in chunks, so that nobody knows its length beforehand.
 pub(crate) fn in_chunks(answer: &[u8]) -> Vec<u8> {
-    let without = without_header(answer, "content-length");
-    let (head, body) = parts(&without);
+    let without_length = without_header(answer, "content-length");
+    let (head, body) = parts(&without_length);
     let head = format!(
         "{head}Transfer-Encoding: chunked\r\n\r\n{:x}\r\n",
         body.len()
@@ -41,21 +40,21 @@ pub(crate) fn in_chunks(answer: &[u8]) -> Vec<u8> {
     [head.as_bytes(), body, b"\r\n0\r\n\r\n"].concat()
 }
 
-/// S3 Express One Zone and Storj list in an order of their own.
+/// A gateway that reverses each page of a listing, since S3 Express One Zone and Storj don't list
+/// keys in sorted order.
 pub(crate) fn before_an_unsorted_store(store: &Store) -> Gateway {
     Gateway::changing(store.endpoint(), |head, answer| {
         let (_, body) = parts(&answer);
         let text = String::from_utf8_lossy(body).into_owned();
-        let (Some(first), Some(last)) = (text.find("<Contents>"), text.rfind("</Contents>")) else {
+        let (Some(start), Some(last)) = (text.find("<Contents>"), text.rfind("</Contents>")) else {
             return answer;
         };
         assert!(head.contains("list-type=2"), "{head}");
-        let last = last + "</Contents>".len();
-        let mut contents: Vec<_> = text[first..last].split_inclusive("</Contents>").collect();
-        contents.reverse();
-        with_body(
-            &answer,
-            &format!("{}{}{}", &text[..first], contents.concat(), &text[last..]),
-        )
+
+        let end = last + "</Contents>".len();
+        let mut entries: Vec<_> = text[start..end].split_inclusive("</Contents>").collect();
+        entries.reverse();
+        let reversed = format!("{}{}{}", &text[..start], entries.concat(), &text[end..]);
+        with_body(&answer, &reversed)
     })
 }

@@ -20,11 +20,11 @@ pub(crate) fn without_figures(text: &str) -> String {
         (r" +(\\?~)?[0-9]+\.[0-9] (ms|s|%|a second)", " ${1}[N] $2"),
         (r"[1-9][0-9]* by ", "[N] by "),
     ];
-    figures
-        .iter()
-        .fold(text.to_owned(), |text, (pattern, mask)| {
-            masked(&text, pattern, mask)
-        })
+    let mut text = text.to_owned();
+    for (pattern, mask) in figures {
+        text = masked(&text, pattern, mask);
+    }
+    text
 }
 
 /// The lines of a command that ran with `--json`.
@@ -36,15 +36,14 @@ pub(crate) fn json_lines(finished: &Finished) -> Vec<Value> {
         .collect()
 }
 
-/// Has scripts/checks/decisions.py check a decision against the files that a command left.
+/// Runs scripts/checks/decisions.py to check a decision against the files that a command left.
 pub(crate) fn recompute(finished: &Finished, arguments: &str) {
     let mut script = interpreter();
     script
         .args(["-m", "scripts.checks.decisions"])
-        .env("PYTHONPATH", crate::ROOT);
-    script.args(arguments.split(' '));
-    script
+        .args(arguments.split(' '))
         .args(["--binary", crate::PROGRAM])
+        .env("PYTHONPATH", crate::ROOT)
         .current_dir(finished.path("."));
     let output = script.output().unwrap();
     finished.check(
@@ -53,7 +52,8 @@ pub(crate) fn recompute(finished: &Finished, arguments: &str) {
     );
 }
 
-/// A file outside the directory of the command that reads it.
+/// Writes a file outside the directory of the command that reads it. The file is deleted when the
+/// returned directory is dropped.
 pub(crate) fn toml_file(text: &str) -> (TempDir, PathBuf) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("file.toml");
@@ -71,16 +71,15 @@ pub(crate) fn counts(accounts: &Value, field: &str) -> Vec<u64> {
         .collect()
 }
 
-/// When the messages were due that these raw files have, in microseconds after the first.
+/// The sorted due times of the messages in these raw files, in microseconds after the first.
 pub(crate) fn due_us(finished: &Finished, names: &[&str]) -> Vec<i64> {
     let mut due_us = Vec::new();
     for name in names {
         let text = finished.read(&format!("benchmark-results/{name}.raw.csv"));
-        due_us.extend(
-            text.lines()
-                .skip(1)
-                .map(|line| line.split_once(',').unwrap().0.parse::<i64>().unwrap()),
-        );
+        for row in text.lines().skip(1) {
+            let (first_cell, _) = row.split_once(',').unwrap();
+            due_us.push(first_cell.parse::<i64>().unwrap());
+        }
     }
     due_us.sort_unstable();
     let first_us = due_us[0];
@@ -89,7 +88,9 @@ pub(crate) fn due_us(finished: &Finished, names: &[&str]) -> Vec<i64> {
 
 /// The headline of a report's page.
 pub(crate) fn headline(page: &str) -> &str {
-    &page[page.find("<h1").unwrap()..page.find("</h1>").unwrap() + "</h1>".len()]
+    let start = page.find("<h1").unwrap();
+    let end = page.find("</h1>").unwrap() + "</h1>".len();
+    &page[start..end]
 }
 
 /// The commands for production that a report suggests. Only a sustained rate has them, so a
@@ -99,6 +100,7 @@ pub(crate) struct Production {
     /// The options of the bench that describe its messages.
     pub(crate) messages: &'static str,
     pub(crate) commands: &'static [&'static str],
+    /// The standard output of the commands.
     pub(crate) printed: &'static str,
 }
 
@@ -134,7 +136,8 @@ pub(crate) fn write_rows(command: &S3mq) {
     fs::write(command.path("row.json"), ROW).unwrap();
 }
 
-/// A model of constant times, outside the directory of the command that reads it.
+/// Writes a latency model with constant times as a [`toml_file`], after `change` has edited its
+/// text.
 pub(crate) fn model_file(change: impl Fn(String) -> String) -> (TempDir, PathBuf) {
     let times_ms = [
         ("get", 20),
@@ -145,12 +148,11 @@ pub(crate) fn model_file(change: impl Fn(String) -> String) -> (TempDir, PathBuf
         ("list", 10),
         ("delete", 10),
     ];
-    let tables =
-        times_ms.map(|(name, ms)| format!("[operations.{name}]\np50_ms = {ms}\np99_ms = {ms}\n"));
-    toml_file(&change(format!(
-        "name = 'constant'\nseed = 3\n{}",
-        tables.concat()
-    )))
+    let mut model = "name = 'constant'\nseed = 3\n".to_owned();
+    for (operation, ms) in times_ms {
+        model += &format!("[operations.{operation}]\np50_ms = {ms}\np99_ms = {ms}\n");
+    }
+    toml_file(&change(model))
 }
 
 /// The verdict in the result file of a rate. Asserts that summary.csv agrees.

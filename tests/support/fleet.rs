@@ -22,11 +22,12 @@ pub(crate) fn leader(store: &Store, command: &str) -> S3mq {
         .env_remove("MINIO_S3_BUCKET")
 }
 
-/// Runs the last line of a leader, and returns its arguments.
+/// Runs the command that a leader has printed as its last line, and checks that it writes the
+/// report. Returns the command's arguments.
 #[track_caller]
 pub(crate) fn fetch_report(store: &Store, leader: &Finished) -> String {
-    let last = leader.stdout.lines().last().unwrap_or_default();
-    let arguments = last.trim().strip_prefix("s3mq ").expect(last);
+    let last_line = leader.stdout.lines().last().unwrap_or_default();
+    let arguments = last_line.trim().strip_prefix("s3mq ").expect(last_line);
     store.s3mq(arguments).run().exits(0).read("report.html");
     arguments.to_owned()
 }

@@ -33,7 +33,7 @@ impl Gateway {
         store: &str,
         answer: impl Fn(&str) -> Option<String> + Send + Sync + 'static,
     ) -> Self {
-        Self::with(store, Arc::new(answer), Arc::new(|_, answer| answer))
+        Self::start(store, Arc::new(answer), Arc::new(|_, answer| answer))
     }
 
     /// A gateway in front of `store` that changes the store's answers.
@@ -41,22 +41,24 @@ impl Gateway {
         store: &str,
         change: impl Fn(&str, Vec<u8>) -> Vec<u8> + Send + Sync + 'static,
     ) -> Self {
-        Self::with(store, Arc::new(|_| None), Arc::new(change))
+        Self::start(store, Arc::new(|_| None), Arc::new(change))
     }
 
-    fn with(store: &str, answer: Arc<Answer>, change: Arc<Change>) -> Self {
+    fn start(store: &str, answer: Arc<Answer>, change: Arc<Change>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (address, heads) = (
-            listener.local_addr().unwrap(),
-            Arc::new(Mutex::new(Vec::new())),
-        );
-        let store = store.trim_start_matches("http://").to_owned();
-        let noted = heads.clone();
+        let address = listener.local_addr().unwrap();
+        let heads = Arc::new(Mutex::new(Vec::new()));
+        let handler = Handler {
+            store_address: store.trim_start_matches("http://").to_owned(),
+            answer,
+            change,
+            heads: heads.clone(),
+        };
+
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                let (store, noted) = (store.clone(), noted.clone());
-                let (answer, change) = (answer.clone(), change.clone());
-                std::thread::spawn(move || serve(client, &store, &*answer, &*change, &noted));
+                let handler = handler.clone();
+                std::thread::spawn(move || handler.serve(client));
             }
         });
         Self { address, heads }
@@ -77,8 +79,8 @@ impl Gateway {
     }
 }
 
-/// An answer with this status line's end, further header lines (each with its line break), and
-/// body.
+/// An HTTP answer. `status` is a code with its phrase, such as `200 OK`. `headers` has further
+/// header lines, each with its line break.
 pub(crate) fn answer(status: &str, headers: &str, body: &str) -> String {
     format!(
         "HTTP/1.1 {status}\r\nContent-Length: {}\r\n{headers}Connection: close\r\n\r\n{body}",
@@ -86,7 +88,7 @@ pub(crate) fn answer(status: &str, headers: &str, body: &str) -> String {
     )
 }
 
-/// S3's way to refuse something.
+/// An HTTP answer with an error in S3's XML format.
 pub(crate) fn refusal(status: &str, code: &str, message: &str) -> String {
     let body = format!(
         "<?xml version=\"1.0\"?><Error><Code>{code}</Code><Message>{message}</Message></Error>"
@@ -94,54 +96,85 @@ pub(crate) fn refusal(status: &str, code: &str, message: &str) -> String {
     answer(status, "Content-Type: application/xml\r\n", &body)
 }
 
-/// One request a connection: whoever answers closes it.
-fn serve(
-    mut client: TcpStream,
-    store: &str,
-    answer: &Answer,
-    change: &Change,
-    heads: &Mutex<Vec<String>>,
-) -> Option<()> {
-    let mut request = Vec::new();
-    let mut some = [0; 16 << 10];
-    let head_bytes = loop {
-        match client.read(&mut some) {
-            Ok(0) | Err(_) => return None,
-            Ok(read) => request.extend_from_slice(&some[..read]),
-        }
-        if let Some(end) = request.windows(4).position(|bytes| bytes == b"\r\n\r\n") {
-            break end + 4;
-        }
-    };
-    let head = String::from_utf8_lossy(&request[..head_bytes]).into_owned();
-    let length = head.lines().find_map(|line| {
-        line.to_lowercase()
-            .strip_prefix("content-length:")?
-            .trim()
-            .parse()
-            .ok()
-    });
-    while request.len() < head_bytes + length.unwrap_or(0) {
-        match client.read(&mut some) {
-            Ok(0) | Err(_) => return None,
-            Ok(read) => request.extend_from_slice(&some[..read]),
-        }
+/// Serves the connections of a gateway.
+#[derive(Clone)]
+struct Handler {
+    store_address: String,
+    answer: Arc<Answer>,
+    change: Arc<Change>,
+    heads: Arc<Mutex<Vec<String>>>,
+}
+
+impl Handler {
+    /// Answers one request, and closes the connection. Returns `None` if a connection breaks.
+    fn serve(&self, mut client: TcpStream) -> Option<()> {
+        let request = Request::read(&mut client)?;
+        self.heads.lock().unwrap().push(request.head.clone());
+        let answer = match (self.answer)(&request.head) {
+            Some(own_answer) => own_answer.into_bytes(),
+            None => self.forward(&request)?,
+        };
+        client.write_all(&answer).ok()
     }
-    heads.lock().unwrap().push(head.clone());
-    let answer = match answer(&head) {
-        Some(answer) => answer.into_bytes(),
-        None => {
-            let first_line = head.find("\r\n")? + 2;
-            let mut upstream = TcpStream::connect(store).ok()?;
-            upstream.write_all(&request[..first_line]).ok()?;
-            upstream.write_all(b"Connection: close\r\n").ok()?;
-            upstream.write_all(&request[first_line..]).ok()?;
-            let mut answer = Vec::new();
-            upstream.read_to_end(&mut answer).ok()?;
-            change(&head, answer)
+
+    /// Sends a request to the store, and returns the changed answer. The store is asked to close
+    /// the connection, so that its answer ends where the stream ends.
+    fn forward(&self, request: &Request) -> Option<Vec<u8>> {
+        let first_line_bytes = request.head.find("\r\n")? + 2;
+        let (first_line, rest) = request.bytes.split_at(first_line_bytes);
+        let mut upstream = TcpStream::connect(&self.store_address).ok()?;
+        upstream.write_all(first_line).ok()?;
+        upstream.write_all(b"Connection: close\r\n").ok()?;
+        upstream.write_all(rest).ok()?;
+
+        let mut answer = Vec::new();
+        upstream.read_to_end(&mut answer).ok()?;
+        Some((self.change)(&request.head, answer))
+    }
+}
+
+struct Request {
+    head: String,
+    /// The head and the body, as they arrived.
+    bytes: Vec<u8>,
+}
+
+impl Request {
+    /// Reads a whole request. Returns `None` if the connection ends first.
+    fn read(client: &mut TcpStream) -> Option<Self> {
+        let mut bytes = Vec::new();
+        let head_bytes = loop {
+            read_more(client, &mut bytes)?;
+            if let Some(end) = bytes.windows(4).position(|window| window == b"\r\n\r\n") {
+                break end + 4;
+            }
+        };
+        let head = String::from_utf8_lossy(&bytes[..head_bytes]).into_owned();
+
+        let body_bytes = head.lines().find_map(content_length).unwrap_or(0);
+        while bytes.len() < head_bytes + body_bytes {
+            read_more(client, &mut bytes)?;
         }
-    };
-    client.write_all(&answer).ok()
+        Some(Self { head, bytes })
+    }
+}
+
+/// Appends the next bytes of a connection to `bytes`. Returns `None` if the connection has ended.
+fn read_more(client: &mut TcpStream, bytes: &mut Vec<u8>) -> Option<()> {
+    let mut buffer = [0; 16 << 10];
+    let count = client.read(&mut buffer).ok()?;
+    if count == 0 {
+        return None;
+    }
+    bytes.extend_from_slice(&buffer[..count]);
+    Some(())
+}
+
+/// The value of a header line, if the header is `Content-Length`.
+fn content_length(line: &str) -> Option<usize> {
+    let line = line.to_lowercase();
+    let value = line.strip_prefix("content-length:")?;
+    value.trim().parse().ok()
 }
 
 /// Starts a TLS proxy on loopback in front of `store` (`http://HOST:PORT`), and returns its
@@ -152,6 +185,24 @@ pub(crate) fn tls_door(store: &str) -> String {
 
 /// Like `tls_door`, on another address.
 pub(crate) fn tls_door_on(address: &str, store: &str) -> String {
+    let acceptor = tls_acceptor();
+    let listener = TcpListener::bind((address, 0)).unwrap();
+    let address = listener.local_addr().unwrap();
+    listener.set_nonblocking(true).unwrap();
+
+    let store_address = store.trim_start_matches("http://").to_owned();
+    std::thread::spawn(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
+        runtime.block_on(proxy_tls(listener, acceptor, store_address));
+    });
+    format!("https://{address}")
+}
+
+/// The server's side of TLS, with the certificate in `tests/tls`.
+fn tls_acceptor() -> TlsAcceptor {
     let pem = |name: &str| format!("{}/tests/tls/{name}", env!("CARGO_MANIFEST_DIR"));
     let chain = CertificateDer::pem_file_iter(pem("server.pem"))
         .unwrap()
@@ -164,27 +215,19 @@ pub(crate) fn tls_door_on(address: &str, store: &str) -> String {
         .with_no_client_auth()
         .with_single_cert(chain, key)
         .unwrap();
-    let acceptor = TlsAcceptor::from(Arc::new(config));
-    let listener = TcpListener::bind((address, 0)).unwrap();
-    let address = listener.local_addr().unwrap();
-    listener.set_nonblocking(true).unwrap();
-    let store = store.trim_start_matches("http://").to_owned();
-    std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .unwrap();
-        runtime.block_on(async move {
-            let listener = tokio::net::TcpListener::from_std(listener).unwrap();
-            while let Ok((client, _)) = listener.accept().await {
-                let (acceptor, store) = (acceptor.clone(), store.clone());
-                tokio::spawn(async move {
-                    let mut client = acceptor.accept(client).await?;
-                    let mut upstream = tokio::net::TcpStream::connect(store).await?;
-                    tokio::io::copy_bidirectional(&mut client, &mut upstream).await
-                });
-            }
+    TlsAcceptor::from(Arc::new(config))
+}
+
+/// Accepts TLS connections, and connects each of them to the store without TLS.
+async fn proxy_tls(listener: TcpListener, acceptor: TlsAcceptor, store_address: String) {
+    let listener = tokio::net::TcpListener::from_std(listener).unwrap();
+    while let Ok((client, _)) = listener.accept().await {
+        let acceptor = acceptor.clone();
+        let store_address = store_address.clone();
+        tokio::spawn(async move {
+            let mut client = acceptor.accept(client).await?;
+            let mut upstream = tokio::net::TcpStream::connect(store_address).await?;
+            tokio::io::copy_bidirectional(&mut client, &mut upstream).await
         });
-    });
-    format!("https://{address}")
+    }
 }

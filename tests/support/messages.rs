@@ -10,7 +10,8 @@ pub(crate) const LONG_LEASE: &str = "--lease-seconds=45";
 
 /// A script that sends a line and a half. The sender holds the pipe's writing end itself, so its
 /// input never ends.
-pub(crate) const ENDLESS_SEND: &str = "mkfifo pipe; exec 0<>pipe; printf 'a\\nhalf' >&0; exec \"$0\" send --lake-path t --commit-interval 10ms";
+pub(crate) const ENDLESS_SEND: &str = "mkfifo pipe; exec 0<>pipe; printf 'a\\nhalf' >&0; \
+    exec \"$0\" send --lake-path t --commit-interval 10ms";
 
 pub(crate) fn send(store: &Store, options: &str, input: &str) -> Finished {
     store
@@ -19,15 +20,15 @@ pub(crate) fn send(store: &Store, options: &str, input: &str) -> Finished {
         .run()
 }
 
-/// A subscription gets [`LONG_LEASE`], unless the options name a lease.
+/// `s3mq receive` with these options. A subscription gets [`LONG_LEASE`], unless the options name a
+/// lease.
 pub(crate) fn receive(store: &Store, options: &str) -> S3mq {
     let needs_lease = options.contains("--subscription") && !options.contains("--lease-seconds");
-    store.s3mq(&format!(
-        "receive --lake-path t {options} {}",
-        if needs_lease { LONG_LEASE } else { "" }
-    ))
+    let lease = if needs_lease { LONG_LEASE } else { "" };
+    store.s3mq(&format!("receive --lake-path t {options} {lease}"))
 }
 
+/// Runs `s3mq receive`, which must succeed, and returns its standard output.
 #[track_caller]
 pub(crate) fn received(store: &Store, options: &str) -> String {
     receive(store, options).run().exits(0).stdout.clone()
@@ -38,7 +39,7 @@ pub(crate) fn shell(store: &Store, script: &str) -> S3mq {
     store.reached_by(by(&["/bin/sh", "-c", script, crate::PROGRAM], ""))
 }
 
-/// s3mq, for a test that gives it its standard streams.
+/// `s3mq` as a plain [`Command`], so that a test can set up the standard streams itself.
 pub(crate) fn with_streams(store: &Store, arguments: &str) -> Command {
     let mut command = Command::new(crate::PROGRAM);
     command

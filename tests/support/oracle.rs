@@ -1,4 +1,4 @@
-//! Holds the results of a bench against scripts/oracle.py and the published schema.
+//! Checks the results of a bench against scripts/oracle.py and the published schema.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,6 +18,7 @@ pub(crate) struct Results {
 }
 
 impl Results {
+    /// Runs a bench with these flags. It must succeed, and all of its figures must be finite.
     pub(crate) fn from_bench(flags: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let mut command = Command::new(crate::PROGRAM);
@@ -30,13 +31,14 @@ impl Results {
             .output()
             .unwrap();
         assert!(output.status.success(), "{command:?}: {output:?}");
+
         let report = s3mq("report --markdown").arg(directory.path()).run();
         let details = report.exits(0).stdout.replace("\n    ", "\n");
         let results = Self {
             directory,
             stdout: String::from_utf8(output.stdout).unwrap() + &details,
         };
-        results.have_numbers_only();
+        results.assert_all_finite();
         results
     }
 
@@ -48,20 +50,22 @@ impl Results {
         serde_json::from_slice(&fs::read(self.path(&format!("{rate}.json"))).unwrap()).unwrap()
     }
 
-    fn have_numbers_only(&self) {
+    /// Checks that no result file and no output has a NaN or an infinity.
+    fn assert_all_finite(&self) {
         for entry in fs::read_dir(self.directory.path()).unwrap() {
             let path = entry.unwrap().path();
-            // Base64 may spell anything.
+            // A histogram log is skipped, since its Base64 may spell any word.
             if path
                 .extension()
                 .is_some_and(|extension| extension != "hlog")
             {
-                check_numbers(&fs::read_to_string(&path).unwrap(), &path);
+                assert_finite(&fs::read_to_string(&path).unwrap(), &path);
             }
         }
-        check_numbers(&self.stdout, Path::new("standard output"));
+        assert_finite(&self.stdout, Path::new("standard output"));
     }
 
+    /// Checks that the files and the table of this rate have no latencies, and are valid anyway.
     pub(crate) fn have_nothing_measured(&self, rate: &str) {
         let consumer = &self.json(rate)["result"]["consumer"];
         assert_eq!(
@@ -70,6 +74,7 @@ impl Results {
         );
         let rows = fs::read_to_string(self.path(&format!("{rate}.csv"))).unwrap();
         assert_eq!(rows, "time_from_start,p50,p75,p85,p95,p99\n");
+
         let mut table = self
             .stdout
             .lines()
@@ -77,15 +82,12 @@ impl Results {
         let table_row = table
             .find(|line| line.trim_start().starts_with(&format!("{rate} ")))
             .unwrap();
-        assert!(
-            table_row
-                .split_whitespace()
-                .filter(|cell| *cell == "-")
-                .count()
-                >= 6,
-            "{}",
-            self.stdout
-        );
+        let empty_cells = table_row
+            .split_whitespace()
+            .filter(|cell| *cell == "-")
+            .count();
+        assert!(empty_cells >= 6, "{}", self.stdout);
+
         self.agree_with_the_oracle(&[rate]);
         self.are_of_the_schema();
     }
@@ -97,7 +99,7 @@ impl Results {
         assert!(text.contains(right), "{file} has no {right:?}:\n{text}");
         // Change the last occurrence, which in `{rate}.csv` is in the final row.
         let (head, tail) = text.rsplit_once(right).unwrap();
-        self.disagree(file, &format!("{head}{wrong}{tail}"))
+        self.assert_oracle_rejects(file, &format!("{head}{wrong}{tail}"))
     }
 
     /// Checks that the oracle notices if the figure at this pointer of a JSON file is `wrong`.
@@ -105,21 +107,22 @@ impl Results {
         let mut document: Value =
             serde_json::from_slice(&fs::read(self.path(file)).unwrap()).unwrap();
         *document.pointer_mut(pointer).unwrap() = wrong.into();
-        self.disagree(file, &document.to_string())
+        self.assert_oracle_rejects(file, &document.to_string())
     }
 
-    fn disagree(&self, file: &str, with: &str) {
+    /// Checks that the oracle disagrees while a file has this text, and then restores the file.
+    fn assert_oracle_rejects(&self, file: &str, wrong_text: &str) {
         let path = self.path(file);
-        let text = fs::read_to_string(&path).unwrap();
-        fs::write(&path, with).unwrap();
-        let output = self.oracle();
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert_eq!(output.status.code(), Some(1), "{file}: {said}");
-        assert!(said.contains("DISAGREE"), "{file}: {said}");
-        fs::write(&path, text).unwrap();
+        let original_text = fs::read_to_string(&path).unwrap();
+        fs::write(&path, wrong_text).unwrap();
+        let output = self.run_oracle();
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(output.status.code(), Some(1), "{file}: {stdout}");
+        assert!(stdout.contains("DISAGREE"), "{file}: {stdout}");
+        fs::write(&path, original_text).unwrap();
     }
 
-    fn oracle(&self) -> Output {
+    fn run_oracle(&self) -> Output {
         let script = Path::new(crate::ROOT).join("scripts/oracle.py");
         interpreter()
             .arg(script)
@@ -128,29 +131,26 @@ impl Results {
             .unwrap()
     }
 
+    /// Checks that the oracle compares every file of these rates, and finds no difference.
     pub(crate) fn agree_with_the_oracle(&self, rates: &[&str]) {
-        let output = self.oracle();
-        let said = String::from_utf8_lossy(&output.stdout);
+        let output = self.run_oracle();
+        let stdout = String::from_utf8_lossy(&output.stdout);
         assert!(
             output.status.success(),
-            "{said}\n{}",
+            "{stdout}\n{}",
             String::from_utf8_lossy(&output.stderr)
         );
-        for file in rates.iter().flat_map(|rate| {
-            ["json", "csv", "intervals.csv", "hlog"]
-                .map(|kind| format!("{rate}.{kind}"))
-                .into_iter()
-                .chain([format!("summary.csv, rate {rate}")])
-        }) {
-            let compared = said
-                .lines()
-                .any(|line| line.starts_with(&format!("{file}: ")) && line.contains("agree"));
-            assert!(compared, "{file} was not compared:\n{said}");
+        for rate in rates {
+            for extension in ["json", "csv", "intervals.csv", "hlog"] {
+                assert_compared(&stdout, &format!("{rate}.{extension}"));
+            }
+            assert_compared(&stdout, &format!("summary.csv, rate {rate}"));
         }
         // With `--nocapture`, this shows how closely the figures agree.
-        println!("{said}");
+        println!("{stdout}");
     }
 
+    /// Checks all JSON files against the published schema of results.
     pub(crate) fn are_of_the_schema(&self) {
         let files = fs::read_dir(self.directory.path())
             .unwrap()
@@ -189,10 +189,19 @@ for path in map(pathlib.Path, sys.argv[2:]):
     );
 }
 
-fn check_numbers(text: &str, of: &Path) {
+/// Checks that the oracle's output has a line on this file.
+fn assert_compared(stdout: &str, file: &str) {
+    let is_compared = stdout
+        .lines()
+        .any(|line| line.starts_with(&format!("{file}: ")) && line.contains("agree"));
+    assert!(is_compared, "{file} was not compared:\n{stdout}");
+}
+
+/// Checks that no word of a text is a NaN or an infinity.
+fn assert_finite(text: &str, source: &Path) {
     let words = text.split(|c: char| !c.is_alphanumeric());
-    let none = words
+    let non_finite = words
         .map(str::to_lowercase)
         .find(|word| matches!(word.as_str(), "nan" | "inf" | "infinity"));
-    assert_eq!(none, None, "{}:\n{text}", of.display());
+    assert_eq!(non_finite, None, "{}:\n{text}", source.display());
 }

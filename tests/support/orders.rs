@@ -11,25 +11,24 @@ pub(crate) const ORDERS: &str =
 pub(crate) const BENCH: &str =
     "bench --rate 300 --duration 1s --commit-interval 100ms --warmup-seconds 0 --quiet";
 
-pub(crate) fn fields(fields: &[(&str, Value)]) -> Value {
-    let field = |(name, kind): &(&str, Value)| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} });
-    json!({ "type": "struct", "fields": fields.iter().map(field).collect::<Vec<_>>() })
+/// A Delta struct type whose fields have these names and types, and are nullable.
+pub(crate) fn fields(names_and_types: &[(&str, Value)]) -> Value {
+    let fields: Vec<_> = names_and_types
+        .iter()
+        .map(|(name, kind)| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} }))
+        .collect();
+    json!({ "type": "struct", "fields": fields })
 }
 
 /// The schema of the orders, with more columns.
 pub(crate) fn schema(more: &[(&str, Value)]) -> Value {
-    fields(
-        &[
-            &[
-                ("id", json!("long")),
-                ("address", fields(&[("city", json!("string"))])),
-            ],
-            more,
-        ]
-        .concat(),
-    )
+    let address = fields(&[("city", json!("string"))]);
+    let mut columns = vec![("id", json!("long")), ("address", address)];
+    columns.extend_from_slice(more);
+    fields(&columns)
 }
 
+/// Runs a command with this schema and these records as its input files.
 pub(crate) fn with_files(command: S3mq, schema: impl AsRef<[u8]>, records: &str) -> Finished {
     fs::write(command.path("schema"), schema).unwrap();
     fs::write(command.path("orders"), records).unwrap();
@@ -38,6 +37,7 @@ pub(crate) fn with_files(command: S3mq, schema: impl AsRef<[u8]>, records: &str)
         .run()
 }
 
+/// Runs a command with [`ORDERS`] and their schema as its input files.
 pub(crate) fn with_orders(command: S3mq) -> Finished {
     with_files(command, schema(&[]).to_string(), ORDERS)
 }

@@ -22,19 +22,15 @@ pub(crate) fn json(file: &Path) -> Value {
     serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
 }
 
-fn edit(file: &Path, change: impl FnOnce(&mut Value)) {
-    let mut result = json(file);
-    change(&mut result);
-    fs::write(file, result.to_string()).unwrap();
-}
-
 /// The `build_profile` of this build's results, as its version gives it.
 fn build_profile() -> &'static str {
-    match s3mq::cli::VERSION.trim_end_matches(')') {
-        version if version.ends_with("debug build") => "debug",
-        version => version
-            .split_once(", ")
-            .map_or("release", |(_, level)| level),
+    let version = s3mq::cli::VERSION.trim_end_matches(')');
+    if version.ends_with("debug build") {
+        return "debug";
+    }
+    match version.split_once(", ") {
+        Some((_, level)) => level,
+        None => "release",
     }
 }
 
@@ -48,17 +44,19 @@ pub(crate) fn with_results(arguments: &str) -> S3mq {
     command
 }
 
-/// Copies results of a release to a new directory, as if they were made on this machine and profile.
+/// Copies results of a release to a new directory, as if made on this machine and profile.
 pub(crate) fn copy_results(release: &str, name: &str, to: &Path) {
     let from = released(release, name);
     fs::create_dir(to).unwrap();
     for name in files_below(&from) {
         fs::copy(from.join(&name), to.join(&name)).unwrap();
     }
-    edit(&to.join("100.json"), |file| {
-        file["run"]["machine"] = serde_json::to_value(s3mq::machine::Machine::this()).unwrap();
-        if let Some(profile) = file["run"].get_mut("build_profile") {
-            *profile = build_profile().into();
-        }
-    });
+
+    let result_path = to.join("100.json");
+    let mut result = json(&result_path);
+    result["run"]["machine"] = serde_json::to_value(s3mq::machine::Machine::this()).unwrap();
+    if let Some(profile) = result["run"].get_mut("build_profile") {
+        *profile = build_profile().into();
+    }
+    fs::write(result_path, result.to_string()).unwrap();
 }

@@ -11,7 +11,8 @@ use super::harness::Finished;
 #[macro_export]
 macro_rules! snapshot {
     ($texts:expr) => {{
-        let text = $crate::support::snapshots::redacted(&Vec::from_iter($texts).join("\n\n"));
+        let joined = $texts.into_iter().collect::<Vec<_>>().join("\n\n");
+        let text = $crate::support::snapshots::redacted(&joined);
         insta::with_settings!({ omit_expression => true }, { insta::assert_snapshot!(text) });
     }};
 }
@@ -39,22 +40,22 @@ pub(crate) fn redacted(text: &str) -> String {
             .map(|(pattern, name)| (Regex::new(pattern).unwrap(), name))
             .into()
     });
-    let text = text
+
+    let version_number = s3mq::cli::VERSION.split(' ').next().unwrap();
+    let mut text = text
         .replace(crate::PROGRAM, "s3mq")
-        .replace(s3mq::cli::VERSION, "[VERSION]");
-    let text = text.replace(
-        &format!("s3mq/{}", s3mq::cli::VERSION.split(' ').next().unwrap()),
-        "s3mq/[VERSION]",
-    );
-    // Only at the start of a path, since a checkout may be at `/s3mq`.
-    let text = masked(
-        &text,
-        &format!("(^|[ `'=]){}/", regex::escape(crate::ROOT)),
-        "$1[ROOT]/",
-    );
-    VARYING.iter().fold(text, |text, (pattern, name)| {
-        pattern.replace_all(&text, *name).into_owned()
-    })
+        .replace(s3mq::cli::VERSION, "[VERSION]")
+        .replace(&format!("s3mq/{version_number}"), "s3mq/[VERSION]");
+
+    // The root is replaced only at the start of a path. A checkout may be at `/s3mq`, which also
+    // occurs inside other paths.
+    let root_pattern = format!("(^|[ `'=]){}/", regex::escape(crate::ROOT));
+    text = masked(&text, &root_pattern, "$1[ROOT]/");
+
+    for (pattern, placeholder) in VARYING.iter() {
+        text = pattern.replace_all(&text, *placeholder).into_owned();
+    }
+    text
 }
 
 /// Replaces what varies in the text of one test, such as a measured time.
@@ -89,11 +90,11 @@ impl Finished {
     }
 
     fn transcript_with(&self, stdout: &str) -> String {
-        let stderr = String::from_iter(
-            self.complaints()
-                .iter()
-                .map(|line| format!("! {line}").trim_end().to_owned() + "\n"),
-        );
+        let mut stderr = String::new();
+        for line in self.complaints() {
+            stderr.push_str(format!("! {line}").trim_end());
+            stderr.push('\n');
+        }
         format!("$ s3mq {}\n{stdout}{stderr}[{}]", self.command, self.status)
     }
 }

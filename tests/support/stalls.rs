@@ -7,8 +7,7 @@ use serde_json::Value;
 use super::harness::{Finished, S3mq};
 use super::store::{SECRET_KEY, Store};
 
-/// Attempts are given up soon, so that more than one of a request fails in a stall of a few
-/// seconds.
+/// Short timeouts, so that several attempts of a request fail during a stall of a few seconds.
 pub(crate) const IMPATIENT: &str = "--request-timeout-seconds 1 --retry-timeout-seconds 2";
 /// A command must report an unusable store within this time.
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);
@@ -20,7 +19,7 @@ pub(crate) const COMMANDS: [&str; 4] = [
     "check",
 ];
 
-/// Everything that the producer committed came, once and in order.
+/// Asserts that every message that the producer committed has arrived, once and in order.
 #[track_caller]
 pub(crate) fn nothing_is_missing(consumer: &Finished, consumed: &Value, committed: u64) {
     consumer.check(
@@ -28,10 +27,10 @@ pub(crate) fn nothing_is_missing(consumer: &Finished, consumed: &Value, committe
         format_args!("not {committed} received"),
     );
     for stream in consumed["integrity"]["streams"].as_array().unwrap() {
-        for wrong in ["lost", "duplicated", "out_of_order", "beyond_end"] {
+        for fault in ["lost", "duplicated", "out_of_order", "beyond_end"] {
             consumer.check(
-                stream[wrong] == 0,
-                format_args!("{wrong}: {}", stream[wrong]),
+                stream[fault] == 0,
+                format_args!("{fault}: {}", stream[fault]),
             );
         }
     }
@@ -44,8 +43,9 @@ pub(crate) fn each_command_fails(limit: Duration, spoil: impl Fn(S3mq) -> S3mq) 
     let running = COMMANDS.map(|command| spoil(store.s3mq(command)).spawn());
     let all = running.map(|running| running.finish_within(limit));
     for finished in &all {
-        let said = finished.stdout.contains(SECRET_KEY) || finished.stderr.contains(SECRET_KEY);
-        finished.exits(1).check(!said, "it said the secret");
+        let shows_secret =
+            finished.stdout.contains(SECRET_KEY) || finished.stderr.contains(SECRET_KEY);
+        finished.exits(1).check(!shows_secret, "it said the secret");
     }
     assert!(
         store.keys().is_empty(),

@@ -1,12 +1,12 @@
-//! A store for the tests: `s3mq serve`, reached as its own output says.
+//! A store for the tests: `s3mq serve`, reached through the variables that it prints.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use serde_json::Value;
 
-use crate::support::harness::{Finished, Running, S3mq, s3mq};
+use crate::support::harness::{Finished, Running, S3mq, entries_of, s3mq};
 
 pub(crate) const ACCESS_KEY: &str = "test-access-key";
 pub(crate) const SECRET_KEY: &str = "test-secret-key-that-nobody-may-see";
@@ -22,7 +22,8 @@ pub(crate) const VARIABLES: [&str; 4] = [
 /// A running server with an empty bucket, on disk. It ends when it is dropped.
 pub(crate) struct Store {
     server: Running,
-    exports: Vec<(String, String)>,
+    /// The values of [`VARIABLES`], in the same order.
+    values: [String; 4],
 }
 
 impl Store {
@@ -40,19 +41,11 @@ impl Store {
         )
     }
 
-    /// A server that was started, once it has said how to reach it.
+    /// Waits until a server that was started has printed its variables.
     pub(crate) fn from_server(mut server: Running) -> Self {
-        let exports = VARIABLES.map(|name| {
-            let value = server.wait_for_line(name, |line| {
-                let (variable, value) = line.strip_prefix("export ")?.split_once('=')?;
-                (variable == name).then(|| value.to_owned())
-            });
-            (name.to_owned(), value)
-        });
-        Self {
-            server,
-            exports: exports.into(),
-        }
+        let values =
+            VARIABLES.map(|name| server.wait_for_line(name, |line| exported_value(line, name)));
+        Self { server, values }
     }
 
     /// `s3mq` with these arguments and the exported variables.
@@ -61,21 +54,23 @@ impl Store {
     }
 
     /// A command with the exported variables.
-    pub(crate) fn reached_by(&self, command: S3mq) -> S3mq {
-        self.variables()
-            .fold(command, |command, (name, value)| command.env(name, value))
+    pub(crate) fn reached_by(&self, mut command: S3mq) -> S3mq {
+        for (name, value) in self.variables() {
+            command = command.env(name, value);
+        }
+        command
     }
 
     /// The exported variables.
     pub(crate) fn variables(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.exports
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.as_str()))
+        let values = self.values.iter().map(String::as_str);
+        VARIABLES.into_iter().zip(values)
     }
 
     /// The server's URL.
     pub(crate) fn endpoint(&self) -> &str {
-        &self.exports[0].1
+        let [endpoint, ..] = &self.values;
+        endpoint
     }
 
     /// The keys of all objects, sorted.
@@ -84,54 +79,53 @@ impl Store {
     }
 
     /// How many bytes the object of this key has.
-    pub(crate) fn size(&self, of: &str) -> usize {
-        let mut objects = fs::read_dir(self.server.path("data/buckets/s3mq"))
-            .unwrap()
-            .flatten();
-        let object = objects
-            .find(|object| key(&object.path()).is_some_and(|key| key == of))
-            .unwrap();
-        let bytes = fs::read(object.path()).unwrap();
-        bytes.len() - bytes.iter().position(|&byte| byte == b'\n').unwrap() - 1
+    pub(crate) fn size(&self, key: &str) -> usize {
+        let file = self.files_where(|other| other == key).next().unwrap();
+        let bytes = fs::read(file).unwrap();
+        let header_bytes = bytes.iter().position(|&byte| byte == b'\n').unwrap() + 1;
+        bytes.len() - header_bytes
     }
 
     /// The contents of the object whose key ends like this, after a line with its metadata.
     pub(crate) fn read(&self, ending: &str) -> String {
-        let mut objects = fs::read_dir(self.server.path("data/buckets/s3mq"))
-            .unwrap()
-            .flatten();
-        let object =
-            objects.find(|object| key(&object.path()).is_some_and(|key| key.ends_with(ending)));
-        fs::read_to_string(object.unwrap().path()).unwrap()
+        let file = self.files_where(|key| key.ends_with(ending)).next();
+        fs::read_to_string(file.unwrap()).unwrap()
     }
 
     /// Removes the objects whose key matches `is_gone`, and returns their number.
     pub(crate) fn remove(&self, is_gone: impl Fn(&str) -> bool) -> usize {
-        let objects = fs::read_dir(self.server.path("data/buckets/s3mq"))
-            .unwrap()
-            .flatten();
-        let gone = objects.filter(|object| key(&object.path()).is_some_and(|key| is_gone(&key)));
-        gone.map(|object| fs::remove_file(object.path()).unwrap())
-            .count()
+        let mut removed = 0;
+        for file in self.files_where(is_gone) {
+            fs::remove_file(file).unwrap();
+            removed += 1;
+        }
+        removed
     }
 
     /// Zeroes the last eight bytes of the objects whose key ends like this, and returns their
     /// number.
     pub(crate) fn spoil(&self, ending: &str) -> usize {
-        let objects = fs::read_dir(self.server.path("data/buckets/s3mq"))
-            .unwrap()
-            .flatten();
-        objects
-            .filter(|object| key(&object.path()).is_some_and(|key| key.ends_with(ending)))
-            .map(|object| {
-                let mut bytes = fs::read(object.path()).unwrap();
-                let end = bytes.len() - 8;
-                bytes[end..].fill(0);
-                fs::write(object.path(), bytes).unwrap();
-            })
-            .count()
+        let mut spoiled = 0;
+        for file in self.files_where(|key| key.ends_with(ending)) {
+            let mut bytes = fs::read(&file).unwrap();
+            let tail_start = bytes.len() - 8;
+            bytes[tail_start..].fill(0);
+            fs::write(&file, bytes).unwrap();
+            spoiled += 1;
+        }
+        spoiled
     }
 
+    /// The files of the objects whose key `is_wanted` accepts.
+    fn files_where(&self, is_wanted: impl Fn(&str) -> bool) -> impl Iterator<Item = PathBuf> {
+        let entries = fs::read_dir(self.server.path("data/buckets/s3mq")).unwrap();
+        entries
+            .flatten()
+            .map(|entry| entry.path())
+            .filter(move |file| key_of(file).is_some_and(|key| is_wanted(&key)))
+    }
+
+    /// Sends the server a signal. After `SIGSTOP`, waits until the server has stopped.
     pub(crate) fn signal(&self, signal: Signal) {
         self.server.signal(signal);
         if signal == Signal::STOP {
@@ -144,35 +138,36 @@ impl Store {
         }
     }
 
-    /// Stops the server.
+    /// Waits for the server to end.
     pub(crate) fn finish(self) -> Finished {
         self.server.finish()
     }
 }
 
+/// The value in a line `export NAME=value`, if the line sets the variable of this name.
+fn exported_value(line: &str, name: &str) -> Option<String> {
+    let assignment = line.strip_prefix("export ")?;
+    let (variable, value) = assignment.split_once('=')?;
+    (variable == name).then(|| value.to_owned())
+}
+
 /// The sorted keys of all objects in an embedded store's directory, without the locks of prefixes,
 /// which always stay. Empty if the directory doesn't exist yet.
 pub(crate) fn keys_below(data_dir: &Path) -> Vec<String> {
-    let objects = fs::read_dir(data_dir.join("buckets/s3mq"))
-        .into_iter()
-        .flatten()
-        .flatten();
-    let keys = objects.filter_map(|object| key(&object.path()));
-    let mut keys: Vec<_> = keys
+    let mut keys: Vec<_> = entries_of(&data_dir.join("buckets/s3mq"))
+        .iter()
+        .filter_map(|file| key_of(file))
         .filter(|key| !key.ends_with("/.s3mq-bench.lock"))
         .collect();
     keys.sort();
     keys
 }
 
-/// The key of the object in this file: a line of JSON has it, then come the bytes. An object that
-/// is just being deleted has none.
-fn key(file: &Path) -> Option<String> {
+/// The key of the object in this file. The file begins with a line of JSON that has the key, and
+/// the object's bytes follow. Returns `None` for an object that is just being deleted.
+fn key_of(file: &Path) -> Option<String> {
     let bytes = fs::read(file).ok()?;
     let header = bytes.split(|&byte| byte == b'\n').next()?;
-    Some(
-        serde_json::from_slice::<Value>(header).ok()?["key"]
-            .as_str()?
-            .to_owned(),
-    )
+    let metadata: Value = serde_json::from_slice(header).ok()?;
+    metadata["key"].as_str().map(str::to_owned)
 }

@@ -21,38 +21,36 @@ macro_rules! snapshot_of_every_store {
 
 /// `s3mq` with these arguments and the variables of a real store.
 pub(crate) fn s3mq_on(store: &TestStore, arguments: &str) -> S3mq {
-    store
-        .environment()
-        .iter()
-        .fold(s3mq(arguments), |command, (name, value)| {
-            command.env(name, value)
-        })
+    let mut command = s3mq(arguments);
+    for (name, value) in &store.environment() {
+        command = command.env(name, value);
+    }
+    command
 }
 
-/// Everything below a prefix, with what tells one body from another. A lock that was given back is
-/// left out.
+/// The ETags of all objects below a prefix, by key. The prefix's lock is left out if it has been
+/// released.
 pub(crate) async fn objects(store: &TestStore, prefix: &str) -> BTreeMap<String, Option<String>> {
     let listing = store.store.objects().list(Some(&Path::from(prefix)));
     let objects = listing.map_ok(|object| (object.location.to_string(), object.e_tag));
     let mut objects: BTreeMap<_, _> = objects.try_collect().await.unwrap();
-    let lock = format!("{prefix}/.s3mq-bench.lock");
-    if objects.contains_key(&lock) {
-        let holder = store
-            .store
-            .objects()
-            .get(&Path::from(lock.as_str()))
-            .await
-            .unwrap()
-            .bytes()
-            .await
-            .unwrap();
-        if holder.windows(13).any(|bytes| bytes == b"\"holder\":null") {
-            objects.remove(&lock);
-        }
+
+    let lock_key = format!("{prefix}/.s3mq-bench.lock");
+    if objects.contains_key(&lock_key) && is_released(store, &lock_key).await {
+        objects.remove(&lock_key);
     }
     objects
 }
 
+/// Whether the lock with this key has no holder.
+async fn is_released(store: &TestStore, lock_key: &str) -> bool {
+    let path = Path::from(lock_key);
+    let lock = store.store.objects().get(&path).await.unwrap();
+    let body = lock.bytes().await.unwrap();
+    String::from_utf8_lossy(&body).contains("\"holder\":null")
+}
+
+/// Stores an object at each key, as another user of the bucket might.
 pub(crate) async fn put_all(store: &TestStore, keys: impl IntoIterator<Item = String>) {
     for key in keys {
         put(store, &Path::from(key), "somebody's").await;

@@ -17,10 +17,11 @@ pub(crate) trait Role {
     async fn ended(self) -> Finished;
 }
 
-fn role<R: Role>(store: &TestStore, lake: &Lake, arguments: &str) -> R {
+fn start_role<R: Role>(store: &TestStore, lake: &Lake, arguments: &str) -> R {
     R::start(store, &format!("{arguments} --lake-path {}", prefix(lake)))
 }
 
+/// Waits until a role exits with this code, and returns its errors. They must not blame a producer.
 async fn errors(role: impl Role, code: i32) -> String {
     let ended = role.ended().await;
     ended
@@ -32,32 +33,34 @@ async fn errors(role: impl Role, code: i32) -> String {
         .errors()
 }
 
+/// Consumers time out at version 3, which is missing from the log.
 pub(crate) async fn consumers_at_a_gap<R: Role>(store: &TestStore) -> Vec<String> {
     let lake = lake(store, "gap-and-giving-up");
     send_each(&lake, 5).await;
-    // The table can be opened all the same.
-    make_checkpoint(&lake, 5, Default::default())
-        .await
-        .1
-        .unwrap();
+    // The checkpoint lets a consumer open the table in spite of the gap.
+    let (_requests, result) = make_checkpoint(&lake, 5, Default::default()).await;
+    result.unwrap();
     clean(store, &lake, 3..4).await;
-    let mut said = Vec::new();
+
+    let mut transcripts = Vec::new();
     // By itself, the consumer would list the log only after ten seconds.
     for arguments in [
         "consumer --drain-timeout-seconds 0.5",
         "consumer --drain-timeout-seconds 0.5 --expected-messages 1000",
-        // Where the gap is what comes first, nothing was received yet.
+        // This consumer starts at the gap and receives nothing, so the wait timeout applies.
         "consumer --wait-timeout-seconds 0.5 --start 3",
     ] {
-        said.push(errors(role::<R>(store, &lake, arguments), 3).await);
+        let consumer: R = start_role(store, &lake, arguments);
+        transcripts.push(errors(consumer, 3).await);
     }
-    said
+    transcripts
 }
 
+/// While a consumer waits for more messages, its log is deleted and a shorter one is written.
 pub(crate) async fn consumer_of_a_log_made_anew<R: Role>(store: &TestStore) -> String {
     let lake = lake(store, "anew-and-giving-up");
     send_each(&lake, 5).await;
-    let mut consumer: R = role(
+    let mut consumer: R = start_role(
         store,
         &lake,
         "consumer --expected-messages 1000 --drain-timeout-seconds 3",
@@ -68,9 +71,10 @@ pub(crate) async fn consumer_of_a_log_made_anew<R: Role>(store: &TestStore) -> S
     errors(consumer, 3).await
 }
 
+/// The log is deleted after a producer's first commits.
 pub(crate) async fn producer_of_a_deleted_table<R: Role>(store: &TestStore) -> String {
     let lake = lake(store, "deleted-under-a-producer");
-    let producer: R = role(
+    let producer: R = start_role(
         store,
         &lake,
         "producer --rate 20 --messages 60 --autocommit-duration-ms 100",
