@@ -7,64 +7,81 @@ use crate::measure::Percentiles;
 /// The bytes of the file, with these percentiles.
 pub(crate) fn intervals_csv(percentiles: &Percentiles, rows: &[TimelineRow]) -> Vec<u8> {
     let mut writer = csv::Writer::from_writer(Vec::new());
-    let header = columns(percentiles, &TimelineRow::default())
-        .into_iter()
-        .map(|(name, _)| name);
+    let header = cells(percentiles, &TimelineRow::default());
     // Writing to memory can't fail.
-    let _ = writer.write_record(header);
+    let _ = writer.write_record(header.iter().map(|cell| &cell.column));
     for row in rows {
-        let _ = writer.write_record(
-            columns(percentiles, row)
-                .into_iter()
-                .map(|(_, value)| value),
-        );
+        let cells = cells(percentiles, row);
+        let _ = writer.write_record(cells.iter().map(|cell| &cell.text));
     }
     writer.into_inner().unwrap_or_default()
 }
 
-fn columns(percentiles: &Percentiles, row: &TimelineRow) -> Vec<(String, String)> {
-    let count = |name: &str, count: u64| (name.to_owned(), count.to_string());
-    let bytes = |name: &str, bytes: u64| {
-        (
-            name.to_owned(),
-            if bytes > 0 {
-                bytes.to_string()
-            } else {
-                String::new()
-            },
-        )
-    };
-    let seconds = |name: &str, us: Option<i64>| {
-        (
-            name.to_owned(),
-            us.map_or_else(String::new, |us| format!("{:.6}", us as f64 / 1e6)),
-        )
-    };
-    let (latency, delay) = (row.latency.as_ref(), row.send_delay.as_ref());
-    let mut columns = vec![
-        (
-            "time_from_start".to_owned(),
-            format!("{:.6}", row.time_from_start_seconds),
-        ),
-        count("sent", row.sent),
-        count("received", row.received),
+/// A value with the name of its column, so that the header and the rows can't get out of step.
+struct Cell {
+    column: String,
+    text: String,
+}
+
+impl Cell {
+    fn new(column: &str, text: impl ToString) -> Self {
+        Self {
+            column: column.to_owned(),
+            text: text.to_string(),
+        }
+    }
+
+    fn empty(column: &str) -> Self {
+        Self::new(column, "")
+    }
+
+    fn seconds(column: &str, seconds: f64) -> Self {
+        Self::new(column, format!("{seconds:.6}"))
+    }
+
+    /// A time that is given in microseconds and written in seconds.
+    fn from_us(column: &str, us: Option<i64>) -> Self {
+        match us {
+            Some(us) => Self::seconds(column, us as f64 / 1e6),
+            None => Self::empty(column),
+        }
+    }
+
+    /// An amount of memory. The cell is empty for 0 bytes, which stands for unknown.
+    fn memory(column: &str, bytes: u64) -> Self {
+        if bytes > 0 {
+            Self::new(column, bytes)
+        } else {
+            Self::empty(column)
+        }
+    }
+}
+
+fn cells(percentiles: &Percentiles, row: &TimelineRow) -> Vec<Cell> {
+    let mut cells = vec![
+        Cell::seconds("time_from_start", row.time_from_start_seconds),
+        Cell::new("sent", row.sent),
+        Cell::new("received", row.received),
     ];
-    let chosen = percentiles.names().enumerate();
-    columns.extend(
-        chosen.map(|(i, name)| seconds(&name, row.percentiles_us.get(i).map(|&us| us as i64))),
-    );
-    columns.extend([
-        seconds("max", latency.map(|latency| latency.max_us as i64)),
-        count("backlog", row.backlog),
-        seconds("lag", row.lag_us),
-        seconds("send_delay_p50", delay.map(|delay| delay.p50_us as i64)),
-        seconds("send_delay_p99", delay.map(|delay| delay.p99_us as i64)),
-        seconds("send_delay_max", delay.map(|delay| delay.max_us as i64)),
-        count("checkpoints", row.checkpoints),
-        bytes("producer_rss_bytes", row.producer_rss_bytes),
-        bytes("consumer_rss_bytes", row.consumer_rss_bytes),
+    for (index, name) in percentiles.names().enumerate() {
+        let us = row.percentiles_us.get(index).map(|&us| us as i64);
+        cells.push(Cell::from_us(&name, us));
+    }
+
+    let latency = row.latency.as_ref();
+    let delay = row.send_delay.as_ref();
+    cells.extend([
+        Cell::from_us("max", latency.map(|latency| latency.max_us as i64)),
+        Cell::new("backlog", row.backlog),
+        Cell::from_us("lag", row.lag_us),
+        Cell::from_us("send_delay_p50", delay.map(|delay| delay.p50_us as i64)),
+        Cell::from_us("send_delay_p99", delay.map(|delay| delay.p99_us as i64)),
+        Cell::from_us("send_delay_max", delay.map(|delay| delay.max_us as i64)),
+        Cell::new("checkpoints", row.checkpoints),
+        Cell::memory("producer_rss_bytes", row.producer_rss_bytes),
+        Cell::memory("consumer_rss_bytes", row.consumer_rss_bytes),
     ]);
-    columns
+    cells
 }
 
 #[cfg(test)]

@@ -9,6 +9,8 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+const BUFFER_BYTES: usize = 256 * 1024;
+
 /// A file that is written as `NAME.partial` and renamed to `NAME` when it is finished. If it is
 /// dropped before that, the partial file stays, with everything written so far.
 #[derive(Debug)]
@@ -25,22 +27,17 @@ impl PartialFile {
     /// When the file can't be created, another writer has it open, or `target` is a directory.
     pub fn create(target: &Path) -> io::Result<Self> {
         if target.is_dir() {
-            return Err(named(target, &io::ErrorKind::IsADirectory.into()));
+            return Err(with_path(target, &io::ErrorKind::IsADirectory.into()));
         }
         let is_in_place = is_written_in_place(target);
-        let written = if is_in_place {
-            target.to_owned()
+        let file = if is_in_place {
+            File::create(target).map_err(|error| with_path(target, &error))?
         } else {
-            partial_name(target)
+            let partial = partial_name(target);
+            create_locked(&partial).map_err(|error| with_path(&partial, &error))?
         };
-        let opened = if is_in_place {
-            File::create(&written)
-        } else {
-            create_locked(&written)
-        };
-        let file = opened.map_err(|error| named(&written, &error))?;
         Ok(Self {
-            writer: BufWriter::with_capacity(256 << 10, file),
+            writer: BufWriter::with_capacity(BUFFER_BYTES, file),
             target: target.to_owned(),
             is_in_place,
         })
@@ -51,14 +48,12 @@ impl PartialFile {
     /// # Errors
     /// When the file can't be written or renamed.
     pub fn finish(mut self) -> io::Result<()> {
-        self.writer
-            .flush()
-            .map_err(|error| named(&self.target, &error))?;
+        self.flush()?;
         if self.is_in_place {
             return Ok(());
         }
         fs::rename(partial_name(&self.target), &self.target)
-            .map_err(|error| named(&self.target, &error))
+            .map_err(|error| with_path(&self.target, &error))
     }
 
     /// Writes a whole file at once, under its partial name first.
@@ -76,18 +71,19 @@ impl Write for PartialFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.writer
             .write(bytes)
-            .map_err(|error| named(&self.target, &error))
+            .map_err(|error| with_path(&self.target, &error))
     }
 
     fn flush(&mut self) -> io::Result<()> {
         self.writer
             .flush()
-            .map_err(|error| named(&self.target, &error))
+            .map_err(|error| with_path(&self.target, &error))
     }
 }
 
 /// Creates or empties a file, and keeps other writers out of it until it is closed.
 fn create_locked(path: &Path) -> io::Result<File> {
+    // A link is removed, because writing through it would overwrite another file.
     if path.is_symlink() {
         fs::remove_file(path)?;
     }
@@ -96,29 +92,30 @@ fn create_locked(path: &Path) -> io::Result<File> {
         .create(true)
         .truncate(false)
         .open(path)?;
+
     // Some file systems have no locks. The file is then written without one.
-    let is_held = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
+    let is_locked_by_another = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
     // Between the opening and the locking, another writer may have finished this file and renamed
     // it.
     let inode = file.metadata()?.ino();
-    if is_held || !fs::metadata(path).is_ok_and(|named| named.ino() == inode) {
-        let held = "it is being written already; give each output a path of its own";
-        return Err(io::Error::new(io::ErrorKind::ResourceBusy, held));
+    let is_still_at_path = fs::metadata(path).is_ok_and(|metadata| metadata.ino() == inode);
+    if is_locked_by_another || !is_still_at_path {
+        let message = "it is being written already; give each output a path of its own";
+        return Err(io::Error::new(io::ErrorKind::ResourceBusy, message));
     }
+
     file.set_len(0)?;
     Ok(file)
 }
 
 /// Creates a directory for results and proves that files can be written there.
 pub(crate) fn prepare_directory(directory: &Path) -> io::Result<()> {
-    fs::create_dir_all(directory).map_err(|error| named(directory, &error))?;
+    fs::create_dir_all(directory).map_err(|error| with_path(directory, &error))?;
     // Several processes may test the same directory at once, so the file has no name, or a unique
     // one.
     tempfile::tempfile_in(directory).map_err(|error| {
-        io::Error::new(
-            error.kind(),
-            format!("no file can be written to {}: {error}", directory.display()),
-        )
+        let message = format!("no file can be written to {}: {error}", directory.display());
+        io::Error::new(error.kind(), message)
     })?;
     Ok(())
 }
@@ -131,23 +128,21 @@ pub fn prepare_file(file: &Path) -> io::Result<()> {
     if is_written_in_place(file) {
         return Ok(());
     }
-    let directory = file
-        .parent()
-        .filter(|directory| !directory.as_os_str().is_empty());
-    prepare_directory(directory.unwrap_or(Path::new(".")))
+    match file.parent() {
+        Some(directory) if !directory.as_os_str().is_empty() => prepare_directory(directory),
+        _ => prepare_directory(Path::new(".")),
+    }
 }
 
 /// Locks a results directory against other benches until the returned file is closed. The lock is
 /// on the directory itself, so that no lock file is left behind.
 pub(crate) fn lock_directory(directory: &Path) -> io::Result<File> {
-    let lock = File::open(directory).map_err(|error| named(directory, &error))?;
+    let lock = File::open(directory).map_err(|error| with_path(directory, &error))?;
     match lock.try_lock() {
         Err(TryLockError::WouldBlock) => {
-            let held = "another bench writes its results there; choose another, or wait";
-            Err(named(
-                directory,
-                &io::Error::new(io::ErrorKind::WouldBlock, held),
-            ))
+            let message = "another bench writes its results there; choose another, or wait";
+            let error = io::Error::new(io::ErrorKind::WouldBlock, message);
+            Err(with_path(directory, &error))
         }
         // Some file systems have no locks. The bench then runs without one.
         Ok(()) | Err(TryLockError::Error(_)) => Ok(lock),
@@ -162,26 +157,29 @@ pub(crate) fn promote(target: &Path) -> io::Result<()> {
 
 /// Removes a file of an earlier run, whole or partial. Does nothing if there is none.
 pub(crate) fn discard(target: &Path) -> io::Result<()> {
-    remove(&partial_name(target)).and_then(|()| remove(target))
+    remove(&partial_name(target))?;
+    remove(target)
 }
 
-/// Removes the file of this very name. Does nothing if there is none.
+/// Removes `file`, and leaves its partial file alone. Does nothing if `file` doesn't exist.
 pub(crate) fn remove(file: &Path) -> io::Result<()> {
     ignore_not_found(file, fs::remove_file(file))
 }
 
+/// Whether `target` is a device, a pipe or the like, which a rename must not replace.
 fn is_written_in_place(target: &Path) -> bool {
-    // `/dev/stdout` is a link, which leads to a regular file if standard output is redirected to
-    // one.
-    let is_stream = target.starts_with("/dev")
-        && fs::symlink_metadata(target).is_ok_and(|link| link.is_symlink());
-    is_stream || fs::metadata(target).is_ok_and(|target| !target.is_file() && !target.is_dir())
+    // A link in `/dev` is not followed, because `/dev/stdout` leads to a regular file if standard
+    // output is redirected to a file.
+    if target.starts_with("/dev") && target.is_symlink() {
+        return true;
+    }
+    fs::metadata(target).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
 }
 
 /// Adds the file's name to an error, and ignores that the file doesn't exist.
-fn ignore_not_found(path: &Path, done: io::Result<()>) -> io::Result<()> {
-    match done {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(named(path, &error)),
+fn ignore_not_found(path: &Path, result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(with_path(path, &error)),
         _ => Ok(()),
     }
 }
@@ -192,7 +190,8 @@ pub(crate) fn partial_name(target: &Path) -> PathBuf {
     PathBuf::from(name)
 }
 
-fn named(path: &Path, error: &io::Error) -> io::Error {
+/// Puts `path` before the text of an error.
+fn with_path(path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 

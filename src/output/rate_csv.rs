@@ -53,7 +53,8 @@ mod tests {
         let text = String::from_utf8(csv.into_inner().unwrap()).unwrap();
         assert_eq!(
             text,
-            "time_from_start,p50,p75,p85,p95,p99\n12.500000,0.050000,0.075000,0.085000,0.100000,1.234568\n"
+            "time_from_start,p50,p75,p85,p95,p99\n\
+             12.500000,0.050000,0.075000,0.085000,0.100000,1.234568\n"
         );
     }
 }

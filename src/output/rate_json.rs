@@ -1,4 +1,4 @@
-//! `{rate}.json`.
+//! `{rate}.json`: the result of one rate, with the settings of its run.
 
 use serde_json::{Value, json};
 
@@ -6,20 +6,22 @@ use crate::model::result::{FORMAT_VERSION, ResultFile, RunInfo, StepReport};
 
 /// The bytes of the file.
 pub(crate) fn rate_json(info: &RunInfo, step: &StepReport) -> Vec<u8> {
-    rate_json_of(json!(ResultFile {
+    let file = ResultFile {
         format_version: FORMAT_VERSION,
         run: info.clone(),
-        result: step.clone()
-    }))
+        result: step.clone(),
+    };
+    rate_json_of(json!(file))
 }
 
-/// The bytes of a file with these fields, and with the deprecated copies of some.
+/// The bytes of a file with these fields. Some fields are also copied to their deprecated names.
 pub(crate) fn rate_json_of(mut file: Value) -> Vec<u8> {
     let result = &mut file["result"];
     for field in ["producer", "epoch"] {
-        result["producer"][field] = result["producers"]
-            .get(0)
-            .map_or(Value::Null, |first| first[field].clone());
+        result["producer"][field] = match result["producers"].get(0) {
+            Some(first_producer) => first_producer[field].clone(),
+            None => Value::Null,
+        };
     }
     for role in ["producer", "consumer"] {
         result[role]["effort"] = result[role]["resources"].clone();

@@ -18,10 +18,28 @@ pub(crate) use self::role::{observe, set_backlog, watch_transport};
 use crate::model::units::parse_address;
 use s3mq_queue::{Queue, prometheus_text};
 
+/// The pause after a failure to accept a connection. The usual cause is a lack of file descriptors,
+/// which an immediate retry would only meet again.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// The address for the metrics can't be bound.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot serve metrics at {address}: {cause}")]
+pub(crate) struct ListenError {
+    address: SocketAddr,
+    cause: io::Error,
+}
+
+impl From<ListenError> for String {
+    fn from(error: ListenError) -> Self {
+        error.to_string()
+    }
+}
+
 /// Starts to serve a role's metrics at this address. Must be called within a tokio runtime.
-pub(crate) fn listen(address: SocketAddr) -> Result<(), String> {
+pub(crate) fn listen(address: SocketAddr) -> Result<(), ListenError> {
     role::start_collecting();
-    start(address, role::page)
+    spawn_server(address, role::page)
 }
 
 /// The option of the commands that use a [`Queue`].
@@ -33,54 +51,60 @@ pub(crate) struct MetricsArgs {
 }
 
 impl MetricsArgs {
-    /// Starts to serve the metrics of all that `queue` opens, if that was asked for.
-    pub(crate) fn serve(&self, queue: &Queue) -> Result<(), String> {
-        let (Some(address), queue) = (self.metrics_listen, queue.clone()) else {
+    /// Starts to serve the metrics of all clients that `queue` opens, if an address was given.
+    pub(crate) fn serve(&self, queue: &Queue) -> Result<(), ListenError> {
+        let Some(address) = self.metrics_listen else {
             return Ok(());
         };
+        let queue = queue.clone();
         // Rendering the metrics once starts the counting of the backlog, ahead of the first scrape.
         prometheus_text([&queue]);
-        start(address, move || prometheus_text([&queue]))
+        spawn_server(address, move || prometheus_text([&queue]))
     }
 }
 
-fn start(
+fn spawn_server(
     address: SocketAddr,
     page: impl Fn() -> String + Clone + Send + 'static,
-) -> Result<(), String> {
-    let bind = || -> io::Result<_> {
-        let listener = std::net::TcpListener::bind(address)?;
-        listener.set_nonblocking(true)?;
-        TcpListener::from_std(listener)
-    };
-    let listener = bind().map_err(|error| format!("cannot serve metrics at {address}: {error}"))?;
+) -> Result<(), ListenError> {
+    let listener = bind(address).map_err(|cause| ListenError { address, cause })?;
     tokio::spawn(serve(listener, page));
     Ok(())
 }
 
+fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    let listener = std::net::TcpListener::bind(address)?;
+    listener.set_nonblocking(true)?;
+    TcpListener::from_std(listener)
+}
+
 async fn serve(listener: TcpListener, page: impl Fn() -> String + Clone + Send + 'static) {
     let service = service_fn(move |request: Request<_>| {
-        let text = if request.uri().path() == "/health" {
-            "OK".to_owned()
-        } else {
-            page()
-        };
-        let mut response = Response::new(text);
-        response.headers_mut().insert(
-            CONTENT_TYPE,
-            HeaderValue::from_static("text/plain; version=0.0.4"),
-        );
+        let response = respond(request.uri().path(), &page);
         async { Ok::<_, Infallible>(response) }
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new());
+
     loop {
-        match listener.accept().await {
-            Ok((stream, _)) => drop(tokio::spawn(
-                http.serve_connection(TokioIo::new(stream), service.clone()),
-            )),
-            // Usually out of file descriptors, which doesn't pass at once.
-            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
-        }
+        let Ok((stream, _)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+            continue;
+        };
+        let connection = http.serve_connection(TokioIo::new(stream), service.clone());
+        tokio::spawn(connection);
     }
+}
+
+/// Answers `/health` with `OK`, and every other path with the page of metrics.
+fn respond(path: &str, page: impl Fn() -> String) -> Response<String> {
+    let text = if path == "/health" {
+        "OK".to_owned()
+    } else {
+        page()
+    };
+    let mut response = Response::new(text);
+    let content_type = HeaderValue::from_static("text/plain; version=0.0.4");
+    response.headers_mut().insert(CONTENT_TYPE, content_type);
+    response
 }

@@ -6,6 +6,8 @@ use crate::measure::LatencySummary;
 use crate::model::events::{Event, SubscriptionSummary};
 use s3mq_queue::command::prometheus::{Kind, Metric, Page, catalog, with_label};
 
+const NO_LABELS: &str = "";
+
 const SEND_DELAY: Metric = Metric {
     name: "s3mq_send_delay_seconds",
     kind: Kind::Summary,
@@ -32,7 +34,8 @@ const RECEIVER_PERMITS: Metric = Metric {
 /// The metrics of this process. They exist only if they are served.
 static METRICS: OnceLock<Mutex<RoleMetrics>> = OnceLock::new();
 
-static IS_AWAITED: OnceLock<Box<dyn Fn() -> bool + Send + Sync>> = OnceLock::new();
+/// Tells whether messages may be held up in the transport. [`watch_transport`] sets it.
+static IS_HELD_UP: OnceLock<Box<dyn Fn() -> bool + Send + Sync>> = OnceLock::new();
 
 pub(super) fn start_collecting() {
     METRICS.get_or_init(Mutex::default);
@@ -45,19 +48,20 @@ fn metrics() -> Option<MutexGuard<'static, RoleMetrics>> {
 
 /// The text that Prometheus reads.
 pub(super) fn page() -> String {
-    metrics()
-        .map(|metrics| metrics.page.to_string())
-        .unwrap_or_default()
+    match metrics() {
+        Some(metrics) => metrics.page.to_string(),
+        None => String::new(),
+    }
 }
 
 /// Sets how to find out whether messages may be held up in the transport, which tells a stuck
 /// consumer from an idle one.
-pub(crate) fn watch_transport(is_awaited: impl Fn() -> bool + Send + Sync + 'static) {
-    let _ = IS_AWAITED.set(Box::new(is_awaited));
+pub(crate) fn watch_transport(is_held_up: impl Fn() -> bool + Send + Sync + 'static) {
+    let _ = IS_HELD_UP.set(Box::new(is_held_up));
 }
 
 fn is_held_up_in_transport() -> bool {
-    IS_AWAITED.get().is_some_and(|is_awaited| is_awaited())
+    IS_HELD_UP.get().is_some_and(|is_held_up| is_held_up())
 }
 
 /// Updates the metrics from an event, if they are served.
@@ -71,7 +75,7 @@ pub(crate) fn observe(event: &Event) {
 pub(crate) fn set_backlog(messages: Option<u64>) {
     if let Some(mut metrics) = metrics() {
         let value = messages.map_or(f64::NAN, |messages| messages as f64);
-        metrics.page.set(catalog::BACKLOG, "", value);
+        metrics.set(catalog::BACKLOG, value);
     }
 }
 
@@ -88,8 +92,8 @@ impl RoleMetrics {
                 messages,
                 unanswered_seconds,
             } => {
-                self.page.set(catalog::MESSAGES, "", *messages as f64);
-                self.page.set(catalog::UNANSWERED, "", *unanswered_seconds);
+                self.set(catalog::MESSAGES, *messages as f64);
+                self.set(catalog::UNANSWERED, *unanswered_seconds);
             }
             Event::Sent(interval) => {
                 self.set_percentiles(SEND_DELAY, interval.send_delays.summary());
@@ -102,7 +106,7 @@ impl RoleMetrics {
                     let lag_us = self
                         .lag
                         .after_interval(interval.messages, age_us, is_held_up);
-                    self.page.set(catalog::LAG, "", lag_us as f64 / 1e6);
+                    self.set(catalog::LAG, lag_us as f64 / 1e6);
                 }
             }
             Event::Subscription(summary) => self.observe_subscription(summary),
@@ -115,22 +119,26 @@ impl RoleMetrics {
         self.lag.has_unacknowledged =
             activity.unacknowledged > 0 || activity.awaiting_redelivery > 0;
 
-        let page = &mut self.page;
-        page.set(catalog::ACKNOWLEDGED, "", activity.acknowledged as f64);
-        page.set(catalog::REDELIVERED, "", activity.redelivered as f64);
-        page.set(catalog::BURIED, "", activity.dead_lettered as f64);
-        page.set(catalog::CURSOR_WRITES, "", activity.cursor_writes as f64);
-        page.set(catalog::WAITS, "", activity.waits as f64);
-        page.set(catalog::UNACKNOWLEDGED, "", activity.unacknowledged as f64);
-        page.set(catalog::AWAITING, "", activity.awaiting_redelivery as f64);
+        self.set(catalog::ACKNOWLEDGED, activity.acknowledged as f64);
+        self.set(catalog::REDELIVERED, activity.redelivered as f64);
+        self.set(catalog::BURIED, activity.dead_lettered as f64);
+        self.set(catalog::CURSOR_WRITES, activity.cursor_writes as f64);
+        self.set(catalog::WAITS, activity.waits as f64);
+        self.set(catalog::UNACKNOWLEDGED, activity.unacknowledged as f64);
+        self.set(catalog::AWAITING, activity.awaiting_redelivery as f64);
         for (receiver, permits) in summary.permits.iter().enumerate() {
-            let labels = with_label("", "receiver", &receiver.to_string());
-            page.set(RECEIVER_PERMITS, &labels, *permits as f64);
+            let labels = with_label(NO_LABELS, "receiver", &receiver.to_string());
+            self.page.set(RECEIVER_PERMITS, &labels, *permits as f64);
         }
         for (reason, seconds) in &activity.waited_seconds {
-            let labels = with_label("", "reason", reason.into());
-            page.set(catalog::WAITED, &labels, *seconds);
+            let labels = with_label(NO_LABELS, "reason", reason.into());
+            self.page.set(catalog::WAITED, &labels, *seconds);
         }
+    }
+
+    /// Sets a metric that has no labels.
+    fn set(&mut self, metric: Metric, value: f64) {
+        self.page.set(metric, NO_LABELS, value);
     }
 
     /// Sets the percentiles of the last interval that has ended.
@@ -141,27 +149,29 @@ impl RoleMetrics {
             ("0.95", latency.p95_us),
             ("0.99", latency.p99_us),
         ] {
-            let labels = with_label("", "quantile", quantile);
+            let labels = with_label(NO_LABELS, "quantile", quantile);
             self.page.set(metric, &labels, us as f64 / 1e6);
         }
     }
 }
 
-/// The age of the last delivered message, without the time in which nothing waited.
+/// A consumer's lag: the age of the last delivered message. Time in which no message was waiting
+/// is left out, because an idle consumer isn't behind.
 #[derive(Default)]
 struct Lag {
     /// The message's age when the consumer was last seen idle.
-    idle_us: i64,
+    age_when_idle_us: i64,
     has_unacknowledged: bool,
 }
 
 impl Lag {
+    /// Returns the lag in microseconds after an interval that delivered this many `messages`.
     fn after_interval(&mut self, messages: u64, age_us: i64, is_held_up: bool) -> i64 {
         if messages > 0 {
-            self.idle_us = 0;
+            self.age_when_idle_us = 0;
         } else if !is_held_up && !self.has_unacknowledged {
-            self.idle_us = age_us;
+            self.age_when_idle_us = age_us;
         }
-        age_us - self.idle_us
+        age_us - self.age_when_idle_us
     }
 }
