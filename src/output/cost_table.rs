@@ -1,6 +1,7 @@
 //! The printed table of what each rate needs of a store, and what that costs.
 
-use super::table::{Row, aligned, or_dash};
+use super::cells::or_dash;
+use super::table::{Row, aligned};
 use crate::analysis::{Deployment, Footprint, Stored, cost_mark};
 use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::result::{Outcome, RunInfo, StepReport};
@@ -12,52 +13,92 @@ pub(super) const NO_NAT: &str =
 /// The requests a second of each rate, and what it stores in production.
 pub(super) fn footprint_table(info: &RunInfo, steps: &[StepReport]) -> String {
     let retention_seconds = info.run.retention.retention.map(Seconds::as_f64);
-    let rows = steps.iter().map(|step| {
-        let Footprint { load, stored } = Footprint::new(step, &Deployment::new(info));
-        vec![
-            ("rate/s", step.rate.to_string()),
-            ("PUT/s", format!("{:.1}", load.puts)),
-            ("GET/s", format!("{:.1}", load.gets)),
-            ("LIST/s", format!("{:.1}", load.lists)),
-            ("stored", stored.size()),
-            ("objects", stored.count()),
-        ]
-    });
-    let average = billed_at(info.average_rate);
-    format!(
-        "in production, {}:\n{}{average}\n",
-        Stored::when(retention_seconds),
-        aligned(rows, &[])
-    )
+    let when = Stored::when(retention_seconds);
+    let table = aligned(steps.iter().map(|step| footprint_row(info, step)), &[]);
+    let note = billed_at(info.average_rate);
+    format!("in production, {when}:\n{table}{note}\n")
+}
+
+fn footprint_row(info: &RunInfo, step: &StepReport) -> Row {
+    let Footprint { load, stored } = Footprint::new(step, &Deployment::new(info));
+    vec![
+        ("rate/s", step.rate.to_string()),
+        ("PUT/s", format!("{:.1}", load.puts)),
+        ("GET/s", format!("{:.1}", load.gets)),
+        ("LIST/s", format!("{:.1}", load.lists)),
+        ("stored", stored.size()),
+        ("objects", stored.count()),
+    ]
 }
 
 /// A line that says for which rate storage and cost are calculated.
 pub(super) fn billed_at(average: Option<Rate>) -> String {
     match average {
-        Some(rate) => {
-            format!(
-                "storage and cost assume the average of {rate} messages/s, or the row's rate if that is lower"
-            )
-        }
-        None => "storage and cost assume this rate all month long; if it is your peak, give --average-rate"
+        Some(rate) => format!(
+            "storage and cost assume the average of {rate} messages/s, or the row's rate if that \
+             is lower"
+        ),
+        None => "storage and cost assume this rate all month long; if it is your peak, give \
+                 --average-rate"
             .to_owned(),
     }
 }
 
 /// The cost of each rate, below the name and date of the price table.
 pub(super) fn cost_table(info: &RunInfo, steps: &[StepReport]) -> String {
-    let (prices, processes) = (&info.prices, &info.run.processes);
-    let (producers, consumers) = (processes.producers, info.run.all_consumers());
+    let mut text = cost_heading(info);
+    text.push_str(&aligned(steps.iter().map(|step| cost_row(info, step)), &[]));
+    text.push_str(&request_notes(info, steps));
+    text.push_str(&deployment_notes(info, steps));
+    text
+}
+
+fn cost_heading(info: &RunInfo) -> String {
+    let producers = info.run.processes.producers;
+    let consumers = info.run.all_consumers();
     let plural = |count| if count == 1 { "" } else { "s" };
-    let mut text = format!(
-        "$/month at the prices of {} as of {}, without a NAT gateway, transfer out of the region and replication, {producers} producer{}, \
-         {consumers} consumer{}:\n",
-        prices.name,
-        prices.as_of,
+    format!(
+        "$/month at the prices of {} as of {}, without a NAT gateway, transfer out of the region \
+         and replication, {producers} producer{}, {consumers} consumer{}:\n",
+        info.prices.name,
+        info.prices.as_of,
         plural(producers),
         plural(consumers)
-    );
-    text.push_str(&aligned(steps.iter().map(|step| cost_row(info, step)), &[]));
+    )
+}
+
+/// The bill of a rate, with a column for each charge. A rate that was resumed from an older release
+/// has only the total, so its charges are dashes.
+fn cost_row(info: &RunInfo, step: &StepReport) -> Row {
+    let has_machines = info.prices.machines_hour > 0.0;
+    let mut row = vec![("rate/s", step.rate.to_string())];
+    for (name, usd) in step.bill.unwrap_or_default().parts.named() {
+        if name == "machines" && !has_machines {
+            continue;
+        }
+        if step.bill.is_some() {
+            row.push((name, format!("{usd:.2}")));
+        } else {
+            row.push((name, "-".to_owned()));
+        }
+    }
+
+    let minimum = step.bill.map(|bill| format!("{:.2}", bill.floor.total()));
+    let per_million = step
+        .cost
+        .requests_usd_per_million_messages
+        .map(|usd| format!("{usd:.6}"));
+    row.extend([
+        ("all", format!("{}{:.2}", cost_mark(step), step.total_usd())),
+        ("minimum cost", or_dash(minimum)),
+        ("requests $/million messages", or_dash(per_million)),
+    ]);
+    row
+}
+
+/// Lines on the requests that the costs were calculated from.
+fn request_notes(info: &RunInfo, steps: &[StepReport]) -> String {
+    let mut text = String::new();
     for step in steps.iter().filter(|step| !step.retention.is_empty()) {
         let seconds: f64 = step.retention.iter().map(|round| round.seconds).sum();
         let mean_seconds = seconds / step.retention.len() as f64;
@@ -73,99 +114,89 @@ pub(super) fn cost_table(info: &RunInfo, steps: &[StepReport]) -> String {
     }
     if steps.iter().any(|step| !step.has_steady_state()) {
         text.push_str(
-            "too few commits for a steady state, so the cost includes the run's start and end; raise --duration\n",
+            "too few commits for a steady state, so the cost includes the run's start and end; \
+             raise --duration\n",
         );
     }
-    if steps
+
+    let has_notifications = steps
         .iter()
         .filter_map(|step| step.consumer.discovery.as_ref())
-        .any(|found| found.notified > 0)
-    {
+        .any(|discovery| discovery.notified > 0);
+    if has_notifications {
         text.push_str(
-            "this store notified consumers of commits; cloud stores need polling, which costs more: measure that with --poll adaptive\n",
+            "this store notified consumers of commits; cloud stores need polling, which costs \
+             more: measure that with --poll adaptive\n",
         );
-    }
-    if let Some(step) = steps.last() {
-        if let Some(retention) = info.run.retention.retention {
-            let days = (retention.as_f64() + DELETED_FILE_RETENTION.as_f64()) / 86_400.0;
-            text.push_str(&format!(
-                "storage covers {days:.1} days, since data files are deleted a day after --retention ends; the requests of \
-                 retention are calculated for a table of that age\n"
-            ));
-        }
-        if prices.machines_hour > 0.0 {
-            let usd = step.cost.machines_usd_per_month;
-            text.push_str(&format!(
-                "the machines of the store cost {usd:.2} $/month, whatever their load\n"
-            ));
-        }
-        text.extend(
-            info.broker_usd_per_month
-                .and_then(|usd| broker_line(usd, steps)),
-        );
-        if producers == 1 && consumers == 1 {
-            text.push_str(
-                "to measure the cost of more clients, give --producers and --consumers\n",
-            );
-        }
-        text.extend(step.bill.map(|bill| {
-            format!(
-                "without messages, the consumers' requests cost {:.2} $/month (calculated)\n",
-                bill.idle_usd_per_month
-            )
-        }));
     }
     text
 }
 
-/// The bill of a rate by what it pays for. A resumed rate of an older release has only the sum.
-fn cost_row(info: &RunInfo, step: &StepReport) -> Row {
-    let usd = |usd: Option<f64>| or_dash(usd.map(|usd| format!("{usd:.2}")));
-    let mut row = vec![("rate/s", step.rate.to_string())];
-    let parts = step.bill.unwrap_or_default().parts.named().into_iter();
-    let parts = parts.filter(|(name, _)| *name != "machines" || info.prices.machines_hour > 0.0);
-    row.extend(parts.map(|(name, part)| (name, usd(step.bill.map(|_| part)))));
-    let a_million = step
-        .cost
-        .requests_usd_per_million_messages
-        .map(|usd| format!("{usd:.6}"));
-    row.extend([
-        ("all", format!("{}{:.2}", cost_mark(step), step.total_usd())),
-        (
-            "minimum cost",
-            usd(step.bill.map(|bill| bill.floor.total())),
-        ),
-        ("requests $/million messages", or_dash(a_million)),
-    ]);
-    row
+/// Lines on what else decides the cost in production: retention, machines, a broker and clients.
+fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
+    let Some(last_step) = steps.last() else {
+        return String::new();
+    };
+
+    let mut text = String::new();
+    if let Some(retention) = info.run.retention.retention {
+        let days = (retention.as_f64() + DELETED_FILE_RETENTION.as_f64()) / 86_400.0;
+        text.push_str(&format!(
+            "storage covers {days:.1} days, since data files are deleted a day after --retention \
+             ends; the requests of retention are calculated for a table of that age\n"
+        ));
+    }
+    if info.prices.machines_hour > 0.0 {
+        let usd = last_step.cost.machines_usd_per_month;
+        text.push_str(&format!(
+            "the machines of the store cost {usd:.2} $/month, whatever their load\n"
+        ));
+    }
+    if let Some(broker_usd) = info.broker_usd_per_month
+        && let Some(line) = broker_line(broker_usd, steps)
+    {
+        text.push_str(&line);
+    }
+    if info.run.processes.producers == 1 && info.run.all_consumers() == 1 {
+        text.push_str("to measure the cost of more clients, give --producers and --consumers\n");
+    }
+    if let Some(bill) = last_step.bill {
+        text.push_str(&format!(
+            "without messages, the consumers' requests cost {:.2} $/month (calculated)\n",
+            bill.idle_usd_per_month
+        ));
+    }
+    text
 }
 
-/// Says at which of the sustained rates these prices come to more than a broker's; `None` if no
+/// Says at which of the sustained rates the store costs more than a broker. Returns `None` if no
 /// rate is sustained, or if polling could change which side is cheaper.
 fn broker_line(broker_usd: f64, steps: &[StepReport]) -> Option<String> {
-    let sustained = steps
-        .iter()
-        .filter(|step| step.verdict.outcome == Outcome::Sustained);
-    if sustained
-        .clone()
-        .any(|step| step.polling_decides_against(broker_usd))
-    {
-        return None;
-    }
-    let (dearer, cheaper): (Vec<_>, Vec<_>) =
-        sustained.partition(|step| step.usd_with_polling() > broker_usd);
-    let which = match (dearer.first(), cheaper.last()) {
-        (None, None) => return None,
-        (None, _) => "less at every sustained rate".to_owned(),
-        (_, None) => "more at every sustained rate".to_owned(),
-        (Some(first), Some(last)) if last.rate < first.rate => {
-            format!(
-                "less up to {} messages/s, and more from {} on",
-                last.rate, first.rate
-            )
+    let mut cheaper_rates = Vec::new();
+    let mut costlier_rates = Vec::new();
+    for step in steps {
+        if step.verdict.outcome != Outcome::Sustained {
+            continue;
         }
-        _ => {
-            let rates: Vec<_> = dearer.iter().map(|step| step.rate.to_string()).collect();
+        if step.polling_decides_against(broker_usd) {
+            return None;
+        }
+        if step.usd_with_polling() > broker_usd {
+            costlier_rates.push(step.rate);
+        } else {
+            cheaper_rates.push(step.rate);
+        }
+    }
+
+    let comparison = match (cheaper_rates.last(), costlier_rates.first()) {
+        (None, None) => return None,
+        (Some(_), None) => "less at every sustained rate".to_owned(),
+        (None, Some(_)) => "more at every sustained rate".to_owned(),
+        (Some(last_cheaper), Some(first_costlier)) if last_cheaper < first_costlier => {
+            format!("less up to {last_cheaper} messages/s, and more from {first_costlier} on")
+        }
+        (Some(_), Some(_)) => {
+            let rates: Vec<_> = costlier_rates.iter().map(ToString::to_string).collect();
             format!(
                 "more at {} messages/s, and less at the others",
                 rates.join(", ")
@@ -173,6 +204,6 @@ fn broker_line(broker_usd: f64, steps: &[StepReport]) -> Option<String> {
         }
     };
     Some(format!(
-        "a broker for {broker_usd:.2} $/month: these prices come to {which}\n"
+        "a broker for {broker_usd:.2} $/month: these prices come to {comparison}\n"
     ))
 }

@@ -1,11 +1,13 @@
 //! The details of results as text, and the rows that the terminal, Markdown and HTML share.
 
-use super::console::fitted;
+use super::cells::{Percentile, UNKNOWN, has_objective, latency_ms, one_decimal};
+use super::console::wrap_if_terminal;
 use super::cost_table::{cost_table, footprint_table};
+use super::log_age_table::log_age_table;
 use super::process_table::process_table;
-use super::table::{
-    Row, UNKNOWN, aligned, kafka_settings, latency_ms, log_age_table, runs_table, table,
-};
+use super::rate_table::{kafka_settings, rate_table};
+use super::runs_table::runs_table;
+use super::table::{Row, aligned};
 use crate::analysis::{
     CatchUp, Comparison, Kind, ResultSet, RunContext, Sweep, Traffic, cost_mark, failed,
     interval_name,
@@ -13,16 +15,20 @@ use crate::analysis::{
 use crate::model::result::{RunInfo, StepReport};
 
 /// All tables and notes of each sweep.
-pub(crate) fn details(study: &ResultSet) -> String {
-    let runs = Vec::from_iter(
-        study
-            .sweeps
-            .iter()
-            .map(|sweep| Vec::from_iter(sweep.steps().cloned())),
-    );
-    let mut parts = Vec::from_iter(matches!(study.kind, Kind::Runs).then(|| runs_table(&runs)));
-    for (sweep, steps) in study.sweeps.iter().zip(&runs) {
-        parts.push(sweep.name_of(&study.sweeps, &render_sweep(&sweep.rates[0].run, steps)));
+pub(crate) fn details(results: &ResultSet) -> String {
+    let sweeps = &results.sweeps;
+    let runs: Vec<Vec<StepReport>> = sweeps
+        .iter()
+        .map(|sweep| sweep.steps().cloned().collect())
+        .collect();
+
+    let mut parts = Vec::new();
+    if matches!(results.kind, Kind::Runs) {
+        parts.push(runs_table(&runs));
+    }
+    for (sweep, steps) in sweeps.iter().zip(&runs) {
+        let tables = render_sweep(&sweep.rates[0].run, steps);
+        parts.push(sweep.name_of(sweeps, &tables));
         parts.push(failed(&sweep.context.objective, steps).join("\n"));
     }
     paragraphs(&parts)
@@ -30,7 +36,7 @@ pub(crate) fn details(study: &ResultSet) -> String {
 
 /// The tables and notes of one sweep.
 pub(crate) fn render_sweep(info: &RunInfo, steps: &[StepReport]) -> String {
-    let mut parts = vec![table(info, steps) + &process_table(&info.run, steps)];
+    let mut parts = vec![rate_table(info, steps) + &process_table(&info.run, steps)];
     if steps.iter().all(StepReport::has_store) {
         parts.extend([
             log_age_table(info.run.preload_versions, steps),
@@ -38,45 +44,37 @@ pub(crate) fn render_sweep(info: &RunInfo, steps: &[StepReport]) -> String {
             cost_table(info, steps),
         ]);
     }
-    parts.push(injected(info, steps.iter()).join("\n"));
+    parts.push(simulation_notes(info, steps).join("\n"));
     paragraphs(&parts)
 }
 
+/// Joins the parts that aren't empty, with a blank line between them.
 fn paragraphs(parts: &[String]) -> String {
-    Vec::from_iter(
-        parts
-            .iter()
-            .map(|part| part.trim_end())
-            .filter(|part| !part.is_empty()),
-    )
-    .join("\n\n")
+    let paragraphs: Vec<_> = parts
+        .iter()
+        .map(|part| part.trim_end())
+        .filter(|part| !part.is_empty())
+        .collect();
+    paragraphs.join("\n\n")
 }
 
 /// A line for the store's model and one for its injected faults, if it has them.
-fn injected<'a>(info: &RunInfo, mut steps: impl Iterator<Item = &'a StepReport>) -> Vec<String> {
-    let mut injected = info.injected();
-    if injected.is_empty() && (info.store_traits.is_modelled || info.store_traits.has_faults) {
-        // A store that the bench didn't start says so in its name.
-        let name = steps.find_map(|step| step.producer.store_server.as_ref());
-        injected.extend(name.map(|name| format!("the store calls itself {name}")));
+fn simulation_notes(info: &RunInfo, steps: &[StepReport]) -> Vec<String> {
+    let mut notes = info.injected();
+    let is_simulated = info.store_traits.is_modelled || info.store_traits.has_faults;
+    if notes.is_empty() && is_simulated {
+        // The bench didn't start this store, so only the `Server` header tells what it simulates.
+        let server = steps
+            .iter()
+            .find_map(|step| step.producer.store_server.as_ref());
+        if let Some(server) = server {
+            notes.push(format!("the store calls itself {server}"));
+        }
     }
-    injected
-        .iter()
-        .map(|done| format!("{done}; these figures don't describe a real, healthy store"))
-        .collect()
-}
-
-/// Whether a rate meets its objective; empty if it has none.
-fn objective_cell(context: &RunContext, step: &StepReport) -> String {
-    let has_one = context
-        .objective
-        .iter()
-        .any(|one| one.applies_to(Some(step.rate)));
-    if has_one {
-        <&str>::from(context.decision(step)).to_owned()
-    } else {
-        String::new()
+    for note in &mut notes {
+        note.push_str("; these figures don't describe a real, healthy store");
     }
+    notes
 }
 
 pub(super) fn comparison_rows(comparison: &Comparison) -> Vec<Row> {
@@ -96,128 +94,166 @@ pub(super) fn comparison_rows(comparison: &Comparison) -> Vec<Row> {
 
 /// The table of a comparison, its notes and its verdict.
 pub(crate) fn render_comparison(comparison: &Comparison) -> String {
-    let mut text = String::from_iter(comparison.losses.iter().map(|loss| format!("{loss}\n")));
-    text += &aligned(comparison_rows(comparison).into_iter(), &["95 % interval"]);
-    let verdict = comparison.verdict("the first set", "the second");
-    let sentences = comparison
-        .notes
-        .iter()
-        .cloned()
-        .chain([verdict])
-        .chain(comparison.pass());
-    text + &fitted(&Vec::from_iter(sentences).join("\n"), std::io::stdout())
+    let mut text = String::new();
+    for loss in &comparison.losses {
+        text.push_str(&format!("{loss}\n"));
+    }
+    text.push_str(&aligned(comparison_rows(comparison), &["95 % interval"]));
+
+    let mut sentences = comparison.notes.clone();
+    sentences.push(comparison.verdict("the first set", "the second"));
+    sentences.extend(comparison.pass());
+    text.push_str(&wrap_if_terminal(&sentences.join("\n"), std::io::stdout()));
+    text
 }
 
 /// The main figures of each rate of each sweep.
 pub(super) fn rate_rows(sweeps: &[Sweep]) -> Vec<Row> {
-    let has_objective = sweeps
-        .iter()
-        .any(|sweep| !sweep.context.objective.is_empty());
-    let has_fleet = sweeps
-        .iter()
-        .flat_map(Sweep::steps)
-        .any(|step| step.fleet.is_some());
-    let has_pause = sweeps
-        .iter()
-        .flat_map(Sweep::steps)
-        .any(|step| step.consumer.pause.is_some());
-    let row = |sweep: &Sweep, step: &StepReport| {
-        let ms = |percentile| latency_ms(step, percentile);
-        let mut row = Vec::from_iter((sweeps.len() > 1).then(|| ("sweep", sweep.name.clone())));
-        row.extend([
-            ("rate/s", step.rate.to_string()),
-            ("verdict", step.verdict.to_string()),
-            (
-                "achieved/s",
-                step.producer
-                    .achieved_rate
-                    .map_or_else(String::new, |rate| format!("{rate:.1}")),
-            ),
-            ("p50 ms", ms(50)),
-            ("p99 ms", ms(99)),
-            ("max ms", ms(100)),
-        ]);
-        let margin = step
-            .uncertainty_seconds()
-            .map(|seconds| format!("{:.1}", seconds * 1e3));
-        row.extend(has_fleet.then(|| ("± ms", margin.unwrap_or_default())));
-        let catch_up = CatchUp::new(step).map(|catch_up| catch_up.to_string());
-        row.extend(has_pause.then(|| ("catching up", catch_up.unwrap_or_default())));
-        let requests = step
-            .has_store()
-            .then(|| format!("{:.1}", Traffic::measured(step).load().requests()));
-        let estimate = || {
-            Some(format!(
-                "{:.2} + machines",
-                sweep.context.kafka_estimate(step)?.usd_per_month()
-            ))
-        };
-        let usd = step
-            .usd_per_month()
-            .map(|usd| format!("{}{usd:.2}", cost_mark(step)))
-            .or_else(estimate);
-        row.extend([
-            ("$ a month", usd.unwrap_or_else(|| UNKNOWN.to_owned())),
-            ("requests/s", requests.unwrap_or_default()),
-        ]);
-        row.extend(has_objective.then(|| ("objective", objective_cell(&sweep.context, step))));
-        row
+    let steps = || sweeps.iter().flat_map(Sweep::steps);
+    let extra_columns = ExtraColumns {
+        clock_uncertainty: steps().any(|step| step.fleet.is_some()),
+        catch_up: steps().any(|step| step.consumer.pause.is_some()),
+        objective: sweeps
+            .iter()
+            .any(|sweep| !sweep.context.objective.is_empty()),
     };
-    sweeps
-        .iter()
-        .flat_map(|sweep| sweep.steps().map(|step| row(sweep, step)))
-        .collect()
+
+    let mut rows = Vec::new();
+    for sweep in sweeps {
+        for step in sweep.steps() {
+            let mut row = start_row(sweeps, sweep, step);
+            row.extend(main_figures(&sweep.context, step, &extra_columns));
+            rows.push(row);
+        }
+    }
+    rows
+}
+
+/// The columns that are shown only if some rate has a use for them.
+struct ExtraColumns {
+    clock_uncertainty: bool,
+    catch_up: bool,
+    objective: bool,
+}
+
+/// The first cells of a rate's row: the name of its sweep, if there are several, and the rate.
+pub(super) fn start_row(sweeps: &[Sweep], sweep: &Sweep, step: &StepReport) -> Row {
+    let mut row = Row::new();
+    if sweeps.len() > 1 {
+        row.push(("sweep", sweep.name.clone()));
+    }
+    row.push(("rate/s", step.rate.to_string()));
+    row
+}
+
+fn main_figures(context: &RunContext, step: &StepReport, extra_columns: &ExtraColumns) -> Row {
+    let achieved_rate = step.producer.achieved_rate.map(one_decimal);
+    let mut row = vec![
+        ("verdict", step.verdict.to_string()),
+        ("achieved/s", achieved_rate.unwrap_or_default()),
+        ("p50 ms", latency_ms(step, Percentile::P50)),
+        ("p99 ms", latency_ms(step, Percentile::P99)),
+        ("max ms", latency_ms(step, Percentile::Max)),
+    ];
+    if extra_columns.clock_uncertainty {
+        let margin_ms = step.uncertainty_seconds().map(|seconds| seconds * 1e3);
+        row.push(("± ms", margin_ms.map(one_decimal).unwrap_or_default()));
+    }
+    if extra_columns.catch_up {
+        let catch_up = CatchUp::new(step).map(|catch_up| catch_up.to_string());
+        row.push(("catching up", catch_up.unwrap_or_default()));
+    }
+    row.push(("$ a month", cost_cell(context, step)));
+    row.push(("requests/s", requests_cell(step)));
+    if extra_columns.objective {
+        row.push(("objective", objective_cell(context, step)));
+    }
+    row
+}
+
+/// The monthly cost of a rate or, if it has none, the estimate for Kafka.
+fn cost_cell(context: &RunContext, step: &StepReport) -> String {
+    if let Some(usd) = step.usd_per_month() {
+        return format!("{}{usd:.2}", cost_mark(step));
+    }
+    match context.kafka_estimate(step) {
+        Some(estimate) => format!("{:.2} + machines", estimate.usd_per_month()),
+        None => UNKNOWN.to_owned(),
+    }
+}
+
+/// The requests a second to the store; empty if the rate used no store.
+fn requests_cell(step: &StepReport) -> String {
+    if !step.has_store() {
+        return String::new();
+    }
+    one_decimal(Traffic::measured(step).load().requests())
+}
+
+/// Whether a rate meets its objective; empty if it has none.
+fn objective_cell(context: &RunContext, step: &StepReport) -> String {
+    if !has_objective(context, step) {
+        return String::new();
+    }
+    let decision: &str = context.decision(step).into();
+    decision.to_owned()
 }
 
 /// The settings that the figures depend on most: one line for each sweep, or for each set of runs
 /// that are alike.
-pub(super) fn made_with(study: &ResultSet) -> Vec<String> {
-    let mut sweeps = Vec::from_iter(&study.sweeps);
-    let is_side_by_side = matches!(study.kind, Kind::SideBySide | Kind::Transports);
-    sweeps.dedup_by(|a, b| a.set == b.set && !is_side_by_side);
-    let line = |sweep: &&Sweep| {
-        let run = &sweep.rates[0].run;
-        let name = if is_side_by_side {
-            &sweep.name
-        } else {
-            &sweep.set
-        };
-        let commits = match (&study.kind, &sweep.context.kafka) {
-            (_, Some(kafka)) => format!(", {}", kafka_settings(kafka)),
-            (Kind::Tuning, _) => String::new(),
-            _ => format!(
-                ", commit interval: {}",
-                interval_name(sweep.context.commit_interval())
-            ),
-        };
-        let subscriptions =
-            match Vec::from_iter(run.run.subscription.names().map(ToString::to_string)) {
-                names if names.len() > 1 => format!(" in each of {}", names.join(" and ")),
-                _ => String::new(),
-            };
-        let messages = match run.rows {
-            Some(_) => format!("rows of {} bytes as JSON", run.message.bytes()),
-            None => format!("messages of {} bytes", run.message.bytes()),
-        };
-        format!(
-            "{name}: {}{}; {messages}, producers: {}, consumers: {}{subscriptions}{commits}; begun {}, s3mq {}",
-            run.store,
-            sweep
-                .first()
-                .producer
-                .store_server
-                .as_ref()
-                .map(|server| format!(" ({server})"))
-                .unwrap_or_default(),
-            run.run.processes.producers,
-            run.run.processes.consumers,
-            if run.begun.is_empty() {
-                UNKNOWN
-            } else {
-                &run.begun
-            },
-            run.version
-        )
+pub(super) fn settings_lines(results: &ResultSet) -> Vec<String> {
+    let mut lines = Vec::new();
+    if matches!(results.kind, Kind::SideBySide | Kind::Transports) {
+        for sweep in &results.sweeps {
+            lines.push(settings_line(&sweep.name, sweep, &results.kind));
+        }
+    } else {
+        for runs in results.sweeps.chunk_by(|a, b| a.set == b.set) {
+            let first_run = &runs[0];
+            lines.push(settings_line(&first_run.set, first_run, &results.kind));
+        }
+    }
+    lines
+}
+
+fn settings_line(name: &str, sweep: &Sweep, kind: &Kind) -> String {
+    let info = &sweep.rates[0].run;
+    let mut line = format!("{name}: {}", info.store);
+    if let Some(server) = &sweep.first().producer.store_server {
+        line.push_str(&format!(" ({server})"));
+    }
+    line.push_str(&format!("; {}", describe_workload(info)));
+
+    if let Some(kafka) = &sweep.context.kafka {
+        line.push_str(&format!(", {}", kafka_settings(kafka)));
+    } else if !matches!(kind, Kind::Tuning) {
+        let interval = interval_name(sweep.context.commit_interval());
+        line.push_str(&format!(", commit interval: {interval}"));
+    }
+
+    let begun = if info.begun.is_empty() {
+        UNKNOWN
+    } else {
+        &info.begun
     };
-    sweeps.iter().map(line).collect()
+    line.push_str(&format!("; begun {begun}, s3mq {}", info.version));
+    line
+}
+
+/// The size of the messages, and the numbers of producers and consumers.
+fn describe_workload(info: &RunInfo) -> String {
+    let messages = match info.rows {
+        Some(_) => format!("rows of {} bytes as JSON", info.message.bytes()),
+        None => format!("messages of {} bytes", info.message.bytes()),
+    };
+    let run = &info.run;
+    let mut text = format!(
+        "{messages}, producers: {}, consumers: {}",
+        run.processes.producers, run.processes.consumers
+    );
+    let subscriptions: Vec<_> = run.subscription.names().map(ToString::to_string).collect();
+    if subscriptions.len() > 1 {
+        text.push_str(&format!(" in each of {}", subscriptions.join(" and ")));
+    }
+    text
 }

@@ -1,120 +1,112 @@
 //! Answers and their tables as Markdown, for a pull request.
 
-use super::findings::{comparison_rows, details, made_with, rate_rows};
-use super::table::Row;
-use crate::analysis::{Answer, Comparison, Kind, Production, ResultSet, Sentences, Table};
+use super::findings::{comparison_rows, details, rate_rows, settings_lines};
+use super::table::{Row, column_names, values};
+use crate::analysis::{Answer, Comparison, Kind, Production, ResultSet};
 
 /// The short answer, and then all that it leaves out.
-pub(crate) fn render_results(study: &ResultSet, answer: &Answer) -> String {
-    let rows = match &study.kind {
+pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
+    let rows = match &results.kind {
         Kind::Comparison(comparison) => comparison_rows(comparison),
-        _ => rate_rows(&study.sweeps),
+        _ => rate_rows(&results.sweeps),
     };
-    let Sentences {
-        caveats,
-        remarks,
-        further,
-    } = answer.sentences();
-    let Table { head, rows: cells } = &answer.table;
-    let figures = answer.figures.iter().map(ToString::to_string).collect();
-    let more = [
-        figures,
-        further,
-        vec![answer.measured.clone()],
-        made_with(study),
-    ];
-    let blocks = [
-        grid(head, cells),
-        list(&[caveats, remarks].concat()),
+    let sentences = answer.sentences();
+    let mut main_points = sentences.caveats;
+    main_points.extend(sentences.remarks);
+
+    let mut further_points: Vec<_> = answer.figures.iter().map(ToString::to_string).collect();
+    further_points.extend(sentences.further);
+    further_points.push(answer.measured.clone());
+    further_points.extend(settings_lines(results));
+
+    let mut blocks = vec![
+        table(&answer.table.head, &answer.table.rows),
+        list(&main_points),
         "### In detail".to_owned(),
-        list(&more.concat()),
-        table(&rows),
-        indented(&details(study)),
-        answer
-            .production
-            .as_ref()
-            .map(in_production)
-            .unwrap_or_default(),
+        list(&further_points),
+        table_of_rows(&rows),
+        code_block(&details(results)),
     ];
+    if let Some(production) = &answer.production {
+        blocks.push(production_section(production));
+    }
     document(&format!("{} {}", answer.mark(), answer.headline), &blocks)
 }
 
-fn in_production(production: &Production) -> String {
-    let programs = production
-        .programs()
-        .map(|(language, program)| format!("{language}:\n\n{}", indented(program)));
-    format!(
-        "### In production\n\n{}\n\n{}",
-        production.introduction(),
-        programs.join("\n")
-    )
+/// The example programs that use the measured settings.
+fn production_section(production: &Production) -> String {
+    let mut text = format!("### In production\n\n{}\n", production.introduction());
+    for (language, program) in production.programs() {
+        text.push_str(&format!("\n{language}:\n\n{}", code_block(program)));
+    }
+    text
 }
 
 /// Makes an indented code block. Text from outside could end a fenced block, but not an indented
 /// block.
-fn indented(text: &str) -> String {
-    text.split(['\n', '\r'])
-        .map(|line| format!("    {line}").trim_end().to_owned() + "\n")
-        .collect()
+fn code_block(text: &str) -> String {
+    let mut block = String::new();
+    for line in text.split(['\n', '\r']) {
+        let indented = format!("    {line}");
+        block.push_str(indented.trim_end());
+        block.push('\n');
+    }
+    block
 }
 
+/// The verdict of a comparison, its table and its notes.
 pub(crate) fn render_comparison(comparison: &Comparison) -> String {
-    let failures = comparison
-        .failures
-        .iter()
-        .map(|failure| format!("failed: {failure}"));
-    let notes: Vec<_> = failures
-        .chain(comparison.pass())
-        .chain(comparison.notes.iter().cloned())
-        .collect();
-    document(
-        &comparison.verdict("the first set", "the second"),
-        &[table(&comparison_rows(comparison)), list(&notes)],
-    )
+    let mut notes = Vec::new();
+    for failure in &comparison.failures {
+        notes.push(format!("failed: {failure}"));
+    }
+    notes.extend(comparison.pass());
+    notes.extend_from_slice(&comparison.notes);
+
+    let verdict = comparison.verdict("the first set", "the second");
+    let table = table_of_rows(&comparison_rows(comparison));
+    document(&verdict, &[table, list(&notes)])
 }
 
+/// A bold headline, and then each block that isn't empty.
 fn document(headline: &str, blocks: &[String]) -> String {
     let mut text = format!("**{}**\n", escaped(headline));
-    text.extend(
-        blocks
-            .iter()
-            .filter(|block| !block.is_empty())
-            .map(|block| format!("\n{}\n", block.trim_end())),
-    );
+    for block in blocks {
+        if !block.is_empty() {
+            text.push_str(&format!("\n{}\n", block.trim_end()));
+        }
+    }
     text
 }
 
-fn list(items: &[impl ToString]) -> String {
+fn list(items: &[String]) -> String {
     items
         .iter()
-        .map(|item| format!("- {}\n", escaped(&item.to_string())))
+        .map(|item| format!("- {}\n", escaped(item)))
         .collect()
 }
 
-fn table(rows: &[Row]) -> String {
-    let Some(first) = rows.first() else {
+fn table_of_rows(rows: &[Row]) -> String {
+    let Some(first_row) = rows.first() else {
         return String::new();
     };
-    let cells = rows
-        .iter()
-        .map(|row| row.iter().map(|(_, cell)| cell.clone()).collect());
-    grid(
-        &Vec::from_iter(first.iter().map(|(name, _)| (*name).to_owned())),
-        &Vec::from_iter(cells),
-    )
+    let cells: Vec<_> = rows.iter().map(values).collect();
+    table(&column_names(first_row), &cells)
 }
 
-fn grid(head: &[String], rows: &[Vec<String>]) -> String {
-    let mut text = line(head.iter().map(String::as_str)) + &line(head.iter().map(|_| "--:"));
-    text.extend(rows.iter().map(|row| line(row.iter().map(String::as_str))));
+fn table(head: &[String], rows: &[Vec<String>]) -> String {
+    let right_alignment = vec!["--:".to_owned(); head.len()];
+    let mut text = table_line(head);
+    text.push_str(&table_line(&right_alignment));
+    for row in rows {
+        text.push_str(&table_line(row));
+    }
     text
 }
 
-fn line<'a>(cells: impl Iterator<Item = &'a str>) -> String {
-    format!(
-        "| {} |\n",
-        cells.map(escaped).collect::<Vec<_>>().join(" | ")
-    )
+fn table_line(cells: &[String]) -> String {
+    let cells: Vec<_> = cells.iter().map(|cell| escaped(cell)).collect();
+    format!("| {} |\n", cells.join(" | "))
 }
 
 /// Escapes Markdown and HTML, which text from outside, such as a store's `Server` header, may

@@ -2,11 +2,13 @@
 //! ([`PartialFile`]).
 
 mod answer;
+mod cells;
 pub(crate) mod console;
 mod cost_table;
 pub(crate) mod findings;
 mod hlog;
 mod intervals_csv;
+mod log_age_table;
 pub(crate) mod markdown;
 pub(crate) mod metrics;
 pub(crate) mod page;
@@ -15,6 +17,8 @@ mod plan;
 mod process_table;
 mod rate_csv;
 mod rate_json;
+mod rate_table;
+mod runs_table;
 mod summary_csv;
 mod table;
 #[cfg(test)]
@@ -22,7 +26,7 @@ mod tests;
 mod wrap;
 
 pub(crate) use answer::short_answer;
-pub(crate) use hlog::{Hlog, HlogRun, HlogSum, latencies_of_log, run_line};
+pub(crate) use hlog::{Hlog, HlogRun, HlogSum, run_line};
 pub(crate) use intervals_csv::intervals_csv;
 pub use partial::{PartialFile, prepare_file};
 pub(crate) use partial::{

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use indicatif::HumanDuration;
 
-use super::answer::text_columns;
+use super::answer::text_width;
 use super::cost_table::{NO_NAT, billed_at};
 use super::table::{Row, aligned};
 use super::wrap::wrapped;
@@ -15,7 +15,8 @@ use crate::model::units::grouped;
 
 const MINIMUM_COST: &str =
     "The minimum cost is what the data files and one commit per interval would cost alone.";
-const EXTRA_DAY: &str = "Data files are stored a day longer than the retention, so that readers of older versions can finish.";
+const EXTRA_DAY: &str = "Data files are stored a day longer than the retention, so that \
+                         readers of older versions can finish.";
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -26,100 +27,119 @@ impl fmt::Display for Plan {
         };
         let title = format!("$/month {}{kms}:", Stored::when(self.retention_seconds));
         let table = aligned(self.rates.iter().map(|rate| self.bill_row(rate)), &[]);
-        let fitted = |text: &str| wrapped(text, text_columns());
-        write!(
-            f,
-            "{}\n{table}{}\n\n",
-            fitted(&title),
-            fitted(&billed_at(self.average_rate))
-        )?;
-        let assumptions = self
-            .broker_usd
-            .is_none()
-            .then(|| self.kafka.assumptions() + ".");
-        let sentences = [
-            Some(MINIMUM_COST.to_owned()),
-            self.retention_seconds.map(|_| EXTRA_DAY.to_owned()),
-            Some(NO_NAT.to_owned()),
-            assumptions,
-            self.rates.last().map(|highest| self.replay(highest)),
-            Some(self.bench()),
-        ];
-        sentences
-            .iter()
-            .flatten()
-            .try_for_each(|sentence| writeln!(f, "{}", fitted(sentence)))
+        write_wrapped(f, &title)?;
+        write!(f, "{table}")?;
+        write_wrapped(f, &billed_at(self.average_rate))?;
+        writeln!(f)?;
+
+        write_wrapped(f, MINIMUM_COST)?;
+        if self.retention_seconds.is_some() {
+            write_wrapped(f, EXTRA_DAY)?;
+        }
+        write_wrapped(f, NO_NAT)?;
+        if self.broker_usd.is_none() {
+            write_wrapped(f, &format!("{}.", self.kafka.assumptions()))?;
+        }
+        if let Some(highest_rate) = self.rates.last() {
+            write_wrapped(f, &self.replay_sentence(highest_rate))?;
+        }
+        write_wrapped(f, &self.bench_sentence())
     }
 }
 
 impl Plan {
-    /// The bill by what it pays for, without the parts that no rate has.
+    /// The bill of a rate, with a column for each charge that any rate of the plan has.
     fn bill_row(&self, rate: &RatePlan) -> Row {
-        let usd = |ends: [f64; 2]| span(ends.map(|usd| format!("{usd:.0}")), "-");
-        let [least, most] = rate.bill.map(|bill| bill.parts.named());
-        let is_used = |&part: &usize| {
-            self.rates
-                .iter()
-                .any(|rate| rate.bill[1].parts.named()[part].1 > 0.0)
-        };
+        let [min_bill, max_bill] = &rate.bill;
+        let max_charges = max_bill.parts.named();
+
         let mut row = vec![("rate/s", rate.rate.grouped())];
-        let parts = (0..least.len()).filter(is_used);
-        row.extend(parts.map(|part| (least[part].0, usd([least[part].1, most[part].1]))));
-        row.push(("minimum cost", usd([rate.bill[0].floor.total(); 2])));
-        row.push(("all", usd(rate.bill.map(|bill| bill.usd_per_month))));
+        for (index, (name, min_usd)) in min_bill.parts.named().into_iter().enumerate() {
+            if self.has_charge(index) {
+                let (_, max_usd) = max_charges[index];
+                row.push((name, usd_cell(min_usd, max_usd)));
+            }
+        }
+        row.push(("minimum cost", format!("{:.0}", min_bill.floor.total())));
+        let total = usd_cell(min_bill.usd_per_month, max_bill.usd_per_month);
+        row.push(("all", total));
         row
     }
 
-    fn replay(&self, rate: &RatePlan) -> String {
-        let Replay {
-            gets, seconds, usd, ..
-        } = rate.replay;
+    /// Whether any rate may have to pay the charge with this index in `Charges::named`.
+    fn has_charge(&self, index: usize) -> bool {
+        self.rates.iter().any(|rate| {
+            let [_, max_bill] = &rate.bill;
+            let (_, usd) = max_bill.parts.named()[index];
+            usd > 0.0
+        })
+    }
+
+    /// Says what it takes to read all stored messages again.
+    fn replay_sentence(&self, rate: &RatePlan) -> String {
+        let seconds = rate.replay.seconds;
         let time = match seconds {
             ..100.0 => format!("{seconds:.1} s"),
             ..6_000.0 => format!("{:.1} min", seconds / 60.0),
             _ => format!("{:.1} h", seconds / 3_600.0),
         };
+        let period = if self.retention_seconds.is_some() {
+            "the retention"
+        } else {
+            "a month"
+        };
         format!(
-            "At {}/s, replaying {} takes {time}, {} GETs and ${usd:.2} (assumed: {} GETs and {} MB a second for each table).",
+            "At {}/s, replaying {period} takes {time}, {} GETs and ${:.2} \
+             (assumed: {} GETs and {} MB a second for each table).",
             rate.rate.grouped(),
-            if self.retention_seconds.is_some() {
-                "the retention"
-            } else {
-                "a month"
-            },
-            grouped(gets),
+            grouped(rate.replay.gets),
+            rate.replay.usd,
             grouped(Replay::GETS_PER_SECOND as u64),
             Replay::BYTES_PER_SECOND / 1e6
         )
     }
 
-    fn bench(&self) -> String {
-        let total = |of: &dyn Fn(&RatePlan) -> f64| {
-            self.rates.iter().map(of).sum::<f64>() * f64::from(self.repeat)
-        };
-        let usd =
-            [0, 1].map(|end| format!("${:.2}", total(&|rate| rate.usd[end] + self.preload_usd)));
+    /// Says how much time, money and storage the bench itself needs.
+    fn bench_sentence(&self) -> String {
+        let seconds = self.sum_over_runs(|rate| rate.seconds);
+        let min_usd = self.sum_over_runs(|rate| rate.usd[0] + self.preload_usd);
+        let max_usd = self.sum_over_runs(|rate| rate.usd[1] + self.preload_usd);
         let bytes = self.rates.iter().map(|rate| rate.file_bytes);
-        let most = if self.keeps_data {
+        let peak_bytes = if self.keeps_data {
             bytes.sum()
         } else {
             bytes.max().unwrap_or(0)
         };
         format!(
             "The bench takes {}, {} for requests, and up to {} MB in {}.",
-            HumanDuration(Duration::from_secs_f64(total(&|rate| rate.seconds))),
-            span(usd, " to "),
-            grouped(most / 1_000_000 + 1),
+            HumanDuration(Duration::from_secs_f64(seconds)),
+            range(format!("${min_usd:.2}"), " to ", format!("${max_usd:.2}")),
+            grouped(peak_bytes / 1_000_000 + 1),
             self.place
         )
     }
+
+    /// Adds up a figure over all rates and all repeats.
+    fn sum_over_runs(&self, figure: impl Fn(&RatePlan) -> f64) -> f64 {
+        let one_sweep: f64 = self.rates.iter().map(figure).sum();
+        one_sweep * f64::from(self.repeat)
+    }
 }
 
-/// A range, or its one value if both ends read the same.
-fn span([low, high]: [String; 2], between: &str) -> String {
+fn write_wrapped(f: &mut fmt::Formatter<'_>, sentence: &str) -> fmt::Result {
+    writeln!(f, "{}", wrapped(sentence, text_width()))
+}
+
+/// A range of whole dollars, such as `12-15`.
+fn usd_cell(min_usd: f64, max_usd: f64) -> String {
+    range(format!("{min_usd:.0}"), "-", format!("{max_usd:.0}"))
+}
+
+/// A range, or a single value if both ends read the same.
+fn range(low: String, separator: &str, high: String) -> String {
     if low == high {
         low
     } else {
-        format!("{low}{between}{high}")
+        format!("{low}{separator}{high}")
     }
 }

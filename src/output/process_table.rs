@@ -1,112 +1,94 @@
 //! The printed table with the results of each process of a rate and of all together, for rates with
 //! several processes.
 
-use super::table::{Row, aligned, or_dash, percentile_ms};
+use super::cells::{Percentile, or_dash, percentile_ms};
+use super::table::{Row, aligned};
 use crate::model::config::RunArgs;
 use crate::model::events::{ConsumerSummary, ProducerSummary};
-use crate::model::result::{Process, StepReport};
+use crate::model::result::StepReport;
 use crate::model::role::Kind;
 use crate::model::units::grouped;
 
 /// A table for each rate that has several processes of a role, with one row for each process.
 pub(crate) fn process_table(run: &RunArgs, steps: &[StepReport]) -> String {
-    let several = steps
-        .iter()
-        .filter(|step| step.producers.len() > 1 || step.consumers.len() > 1);
-    several
-        .map(|step| {
-            let receives = match step.consumer.subscription {
-                Some(_) => "the consumers of a subscription share the messages of their table",
-                None => "each consumer receives all messages of its table",
-            };
-            format!(
-                "\nprocesses at rate {}; {receives}:\n{}",
-                step.rate,
-                aligned(rows(run, step), &[])
-            )
-        })
-        .collect()
+    let mut text = String::new();
+    for step in steps {
+        if step.producers.len() <= 1 && step.consumers.len() <= 1 {
+            continue;
+        }
+        let delivery = match step.consumer.subscription {
+            Some(_) => "the consumers of a subscription share the messages of their table",
+            None => "each consumer receives all messages of its table",
+        };
+        text.push_str(&format!("\nprocesses at rate {}; {delivery}:\n", step.rate));
+        text.push_str(&aligned(rows(run, step), &[]));
+    }
+    text
 }
 
-fn rows(run: &RunArgs, step: &StepReport) -> impl Iterator<Item = Row> {
+fn rows(run: &RunArgs, step: &StepReport) -> Vec<Row> {
     let mut rows = Vec::new();
-    for Process {
-        number,
-        table,
-        account,
-        ..
-    } in &step.producers
-    {
-        rows.push(producer_row(
-            &Kind::Producer.name_in(run, *number),
-            table,
-            &account.summary,
-        ));
+    for process in &step.producers {
+        let name = Kind::Producer.name_in(run, process.number);
+        rows.push(producer_row(&name, process.table, &process.account.summary));
     }
     rows.push(producer_row("producers", "all", &step.producer));
-    for Process {
-        number,
-        table,
-        account,
-        ..
-    } in &step.consumers
-    {
-        rows.push(consumer_row(
-            &Kind::Consumer.name_in(run, *number),
-            table,
-            &account.summary,
-        ));
+
+    for process in &step.consumers {
+        let name = Kind::Consumer.name_in(run, process.number);
+        rows.push(consumer_row(&name, process.table, &process.account.summary));
     }
-    // A single subscription has the row of all consumers.
-    for one in step
-        .subscriptions
-        .iter()
-        .filter(|_| step.subscriptions.len() > 1)
-    {
-        rows.push(consumer_row(
-            &format!("consumers ({})", one.name),
-            "all",
-            &one.summary,
-        ));
+    // A single subscription gets no row, because that would repeat the row of all consumers.
+    if step.subscriptions.len() > 1 {
+        for subscription in &step.subscriptions {
+            let name = format!("consumers ({})", subscription.name);
+            rows.push(consumer_row(&name, "all", &subscription.summary));
+        }
     }
-    rows.into_iter()
-        .chain([consumer_row("consumers", "all", &step.consumer)])
+    rows.push(consumer_row("consumers", "all", &step.consumer));
+    rows
+}
+
+/// The figures in a row. A figure is `None` if the role doesn't have it, or if it wasn't measured.
+struct Figures {
+    messages: u64,
+    commits: Option<u64>,
+    conflicts: Option<u64>,
+    p50_ms: Option<String>,
+    p99_ms: Option<String>,
 }
 
 fn producer_row(name: &str, table: impl ToString, producer: &ProducerSummary) -> Row {
-    let [messages, commits, conflicts] =
-        [producer.committed, producer.commits, producer.conflicts].map(grouped);
-    row(
-        name,
-        table,
-        [Some(messages), Some(commits), Some(conflicts), None, None],
-    )
+    let figures = Figures {
+        messages: producer.committed,
+        commits: Some(producer.commits),
+        conflicts: Some(producer.conflicts),
+        p50_ms: None,
+        p99_ms: None,
+    };
+    row(name, table, figures)
 }
 
 fn consumer_row(name: &str, table: impl ToString, consumer: &ConsumerSummary) -> Row {
-    let [p50, p99] = consumer_latencies_ms(consumer);
-    row(
-        name,
-        table,
-        [Some(grouped(consumer.received)), None, None, p50, p99],
-    )
+    let latency = consumer.latency.as_ref();
+    let figures = Figures {
+        messages: consumer.received,
+        commits: None,
+        conflicts: None,
+        p50_ms: percentile_ms(latency, Percentile::P50),
+        p99_ms: percentile_ms(latency, Percentile::P99),
+    };
+    row(name, table, figures)
 }
 
-/// The p50 and the p99, if anything was measured.
-pub(super) fn consumer_latencies_ms(consumer: &ConsumerSummary) -> [Option<String>; 2] {
-    let percentiles = consumer.latency.as_ref().map(|latency| {
-        [(50, latency.p50_us), (99, latency.p99_us)]
-            .map(|(percentile, us)| percentile_ms(&latency.unsupported_percentiles, percentile, us))
-    });
-    percentiles.map_or([None, None], |percentiles| percentiles.map(Some))
-}
-
-fn row(name: &str, table: impl ToString, figures: [Option<String>; 5]) -> Row {
-    let figures = ["messages", "commits", "conflicts", "p50 ms", "p99 ms"]
-        .into_iter()
-        .zip(figures.map(or_dash));
-    [("process", name.to_owned()), ("table", table.to_string())]
-        .into_iter()
-        .chain(figures)
-        .collect()
+fn row(name: &str, table: impl ToString, figures: Figures) -> Row {
+    vec![
+        ("process", name.to_owned()),
+        ("table", table.to_string()),
+        ("messages", grouped(figures.messages)),
+        ("commits", or_dash(figures.commits.map(grouped))),
+        ("conflicts", or_dash(figures.conflicts.map(grouped))),
+        ("p50 ms", or_dash(figures.p50_ms)),
+        ("p99 ms", or_dash(figures.p99_ms)),
+    ]
 }

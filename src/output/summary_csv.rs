@@ -3,37 +3,33 @@
 
 use serde_json::{Map, Value};
 
+use super::cells::{attempts_of_both_roles, has_objective, stage_summary};
 use crate::analysis::{CatchUp, Decision, RunContext, decision};
+use crate::measure::Stage;
 use crate::model::config::{CommitInterval, value_name};
 use crate::model::events::Purpose;
-
-use super::table::discovered;
 use crate::model::result::{RunInfo, StepReport};
 
 /// The bytes of the file; empty if there are no steps.
 pub(crate) fn summary_csv(info: &RunInfo, steps: &[StepReport]) -> Vec<u8> {
     let mut writer = csv::Writer::from_writer(Vec::new());
     for (index, step) in steps.iter().enumerate() {
-        // `columns` returns each name with its value, so that header and rows can't get out of
-        // step.
-        let (names, values): (Vec<_>, Vec<_>) = columns(info, step)
-            .into_iter()
-            .map(|(name, value)| (name, value.text()))
-            .unzip();
+        let row = SummaryRow::new(info, step);
         // Writing to memory can't fail.
         if index == 0 {
-            let _ = writer.write_record(names);
+            let _ = writer.write_record(row.cells.iter().map(|(name, _)| name));
         }
-        let _ = writer.write_record(values);
+        let _ = writer.write_record(row.cells.into_iter().map(|(_, cell)| cell.text()));
     }
     writer.into_inner().unwrap_or_default()
 }
 
 /// The row of a rate as a JSON object; a field is `null` if nothing was measured.
 pub(crate) fn summary_json(info: &RunInfo, step: &StepReport) -> Map<String, Value> {
-    columns(info, step)
+    let row = SummaryRow::new(info, step);
+    row.cells
         .into_iter()
-        .map(|(name, value)| (name, value.json()))
+        .map(|(name, cell)| (name, cell.json()))
         .collect()
 }
 
@@ -68,231 +64,285 @@ impl Cell {
     }
 }
 
-fn columns(info: &RunInfo, step: &StepReport) -> Vec<(String, Cell)> {
-    let (producer, consumer) = (&step.producer, &step.consumer);
-    let latency = consumer.latency.as_ref();
-    let since_handed_over = consumer.latency_since_handed_over.as_ref();
-    let (commit, discovered) = (producer.commit_time.as_ref(), discovered(step));
-    let text = |name: &str, text: &str| (name.to_owned(), Cell::Text(text.to_owned()));
-    let flag = |name: &str, flag: bool| (name.to_owned(), Cell::Flag(flag));
-    let count = |name: &str, count: u64| (name.to_owned(), Cell::Number(count.to_string()));
-    let number = |name: &str, value: Option<f64>, decimals: usize| {
-        (
-            name.to_owned(),
-            Cell::Number(value.map_or_else(String::new, |value| format!("{value:.decimals$}"))),
-        )
-    };
-    let seconds = |name: &str, seconds: Option<f64>| number(name, seconds, 6);
-    let us = |name: &str, us: Option<u64>| seconds(name, us.map(|us| us as f64 / 1e6));
-    let share = |name: &str, share: Option<f64>| number(name, share, 4);
-    // 0 stands for unknown.
-    let memory = |name: &str, bytes: u64| number(name, (bytes > 0).then_some(bytes as f64), 0);
-    let longest_stall = producer
-        .store_stalls
-        .longest_seconds
-        .max(consumer.store_stalls.longest_seconds);
-    let lists =
-        producer.requests.attempts(Purpose::List) + consumer.requests.attempts(Purpose::List);
+/// The row of one rate. Each cell comes with the name of its column, so that the header and the
+/// rows can't get out of step.
+#[derive(Default)]
+struct SummaryRow {
+    cells: Vec<(String, Cell)>,
+}
 
-    let catch_up = CatchUp::new(step);
+impl SummaryRow {
+    /// Adds all columns, in the order of the file.
+    fn new(info: &RunInfo, step: &StepReport) -> Self {
+        let mut row = Self::default();
+        add_verdict_and_counts(&mut row, step);
+        add_latency(&mut row, info, step);
+        add_other_times(&mut row, step);
+        add_requests(&mut row, step);
+        add_memory_and_stalls(&mut row, step);
+        add_settings(&mut row, info, step);
+        add_transport(&mut row, info, step);
+        add_catch_up(&mut row, step);
+        add_confidence(&mut row, step);
+        add_bill_and_objective(&mut row, info, step);
+        row
+    }
 
-    let mut columns = vec![
-        (String::from("rate"), Cell::Number(step.rate.to_string())),
-        text("verdict", step.verdict.outcome.into()),
-        flag("harness_bound", step.verdict.harness_bound),
-        count("planned", producer.planned),
-        count("committed", producer.committed),
-        count("received", consumer.received),
-        count("unsent", step.unsent),
-        count("lost", consumer.lost()),
-        count("duplicated", consumer.integrity.duplicated()),
-        count("out_of_order", consumer.integrity.out_of_order()),
-        count("unreadable", consumer.unreadable),
-        count("negative_latencies", consumer.negative_latencies),
-        number("achieved_rate", producer.achieved_rate, 3),
-        count("measured", latency.map_or(0, |latency| latency.count)),
-    ];
-    columns.extend(info.run.percentiles.percentiles.iter().map(|percentile| {
-        let found = consumer
-            .percentiles
-            .iter()
-            .find(|chosen| chosen.percentile == percentile);
-        us(&format!("p{percentile}"), found.map(|chosen| chosen.us))
-    }));
-    columns.extend([
-        us("max", latency.map(|latency| latency.max_us)),
-        seconds("mean", latency.map(|latency| latency.mean_us / 1e6)),
-        us(
-            "handed_over_p50",
-            since_handed_over.map(|latency| latency.p50_us),
-        ),
-        us(
-            "handed_over_p99",
-            since_handed_over.map(|latency| latency.p99_us),
-        ),
-        us(
-            "send_delay_p99",
-            producer.send_delay.as_ref().map(|delay| delay.p99_us),
-        ),
-        us("commit_p50", commit.map(|time| time.p50_us)),
-        us("commit_p99", commit.map(|time| time.p99_us)),
-        us("discovered_p50", discovered.map(|stage| stage.p50_us)),
-        us("discovered_p99", discovered.map(|stage| stage.p99_us)),
-        seconds("producer_cold_open", Some(producer.cold_open_seconds)),
-        seconds("consumer_cold_open", consumer.cold_open_seconds),
-        count("commits", producer.commits),
-        count("commit_retries", producer.commit_retries),
-        count("conflicts", producer.conflicts),
-        count("wasted_data_puts", producer.wasted_data_puts),
-        count("wasted_commit_puts", producer.wasted_commit_puts),
-        count("data_puts", producer.requests.attempts(Purpose::DataPut)),
-        count(
-            "commit_puts",
-            producer.requests.attempts(Purpose::CommitPut),
-        ),
-        count(
-            "commit_gets_hit",
-            consumer.requests.attempts(Purpose::CommitGetHit),
-        ),
-        count(
-            "commit_gets_miss",
-            consumer.requests.attempts(Purpose::CommitGetMiss),
-        ),
-        count("data_gets", consumer.requests.attempts(Purpose::DataGet)),
-        count("lists", lists),
-        count("checkpoints", producer.checkpoints.made),
-        count("checkpoints_failed", producer.checkpoints.failed),
-        count("checkpoint_requests", producer.checkpoint_requests.total()),
-        memory("producer_peak_rss_bytes", producer.resources.peak_rss_bytes),
-        memory("consumer_peak_rss_bytes", consumer.resources.peak_rss_bytes),
-        count("producer_store_stalls", producer.store_stalls.count),
-        count("consumer_store_stalls", consumer.store_stalls.count),
-        seconds("longest_store_stall", Some(longest_stall)),
-        seconds("recovery", consumer.recovery_seconds),
-        seconds(
-            "pause_caught_up",
-            consumer.pause.and_then(|pause| pause.caught_up_seconds),
-        ),
-        seconds(
-            "pause_messages_per_second",
-            consumer.pause.and_then(|pause| pause.messages_per_second),
-        ),
-        share("producer_rss_growth", step.rss_growth.producer),
-        share("consumer_rss_growth", step.rss_growth.consumer),
-        text("store", &info.store),
-        text("begun", &info.begun),
-        count("producers", info.run.processes.producers.into()),
-        count("consumers", info.run.processes.consumers.into()),
-        count("tables", info.run.processes.tables.into()),
-        match info.run.commit.autocommit_duration_ms {
-            CommitInterval::Ms(ms) => count("autocommit_duration_ms", ms),
-            CommitInterval::Auto => text("autocommit_duration_ms", "auto"),
-        },
-        flag("group_commit", info.run.group_commit.is_on()),
-        count("keys", info.run.keys.keys.unwrap_or(0).into()),
-        text("partition_by", &value_name(&info.run.keys.partition_by)),
-        count("message_bytes", info.message.bytes() as u64),
-        number("megabytes_per_second", info.megabytes_per_second(step), 3),
-        // With a store model or injected faults, the figures aren't those of the store itself.
-        text(
-            "store_model",
-            info.store_model.as_ref().map_or("", |model| &model.name),
-        ),
-        text(
-            "faults",
-            info.faults.as_ref().map_or("", |faults| &faults.file),
-        ),
-        text(
-            "store_server",
-            producer.store_server.as_deref().unwrap_or_default(),
-        ),
-        count(
-            "hedged_gets",
-            producer.requests.attempts(Purpose::HedgedGet)
-                + consumer.requests.attempts(Purpose::HedgedGet),
-        ),
-        count(
-            "hedged_puts",
-            producer.requests.attempts(Purpose::HedgedPut),
-        ),
-        number(
-            "commits_notified",
-            consumer
-                .discovery
-                .as_ref()
-                .map(|found| found.notified as f64),
-            0,
-        ),
-        us("round_trips", step.round_trips_us),
-        text("delays", &info.delays),
-        text("transport", &step.transport.to_string()),
-        seconds("clock_uncertainty", step.uncertainty_seconds()),
-        count("lost_leases", step.lost_leases.len() as u64),
-        number(
-            "catch_up_factor",
-            catch_up.map(|catch_up| catch_up.factor),
-            3,
-        ),
-        match catch_up {
-            Some(catch_up) => flag("catch_up_full_speed", catch_up.is_full_speed),
-            None => number("catch_up_full_speed", None, 0),
-        },
-        us(
-            "p99_low",
-            step.bounds(99.0)
-                .map(|bounds| bounds.low_us)
-                .filter(|&us| us > 0),
-        ),
-        us(
-            "p99_high",
-            step.bounds(99.0).and_then(|bounds| bounds.high_us),
-        ),
-        flag("tentative", step.tentative),
-        count(
-            "subscriptions",
-            info.run.subscription.names().count() as u64,
-        ),
-        number(
-            "billed_rate",
-            Some(info.billed_rate(step.rate).per_second()),
-            3,
-        ),
-        match objective(info, step) {
-            Some(decision) => text("objective", decision),
-            None => number("objective", None, 0),
-        },
-        number(
-            "kafka_estimate_usd_per_month",
-            RunContext::new(info)
-                .kafka_estimate(step)
-                .map(|cost| cost.usd_per_month()),
-            2,
-        ),
-        number(
-            "bill_usd_per_month",
-            step.bill.map(|bill| bill.usd_per_month),
-            2,
-        ),
-        number(
-            "bill_floor_usd_per_month",
-            step.bill.map(|bill| bill.floor.total()),
-            2,
-        ),
-    ]);
-    columns
+    fn push(&mut self, name: &str, cell: Cell) {
+        self.cells.push((name.to_owned(), cell));
+    }
+
+    fn empty(&mut self, name: &str) {
+        self.push(name, Cell::Number(String::new()));
+    }
+
+    fn text(&mut self, name: &str, text: &str) {
+        self.push(name, Cell::Text(text.to_owned()));
+    }
+
+    fn flag(&mut self, name: &str, flag: bool) {
+        self.push(name, Cell::Flag(flag));
+    }
+
+    fn count(&mut self, name: &str, count: u64) {
+        self.push(name, Cell::Number(count.to_string()));
+    }
+
+    fn number(&mut self, name: &str, value: Option<f64>, decimals: usize) {
+        match value {
+            Some(value) => self.push(name, Cell::Number(format!("{value:.decimals$}"))),
+            None => self.empty(name),
+        }
+    }
+
+    fn usd(&mut self, name: &str, usd: Option<f64>) {
+        self.number(name, usd, 2);
+    }
+
+    fn rate(&mut self, name: &str, per_second: Option<f64>) {
+        self.number(name, per_second, 3);
+    }
+
+    fn share(&mut self, name: &str, share: Option<f64>) {
+        self.number(name, share, 4);
+    }
+
+    fn seconds(&mut self, name: &str, seconds: Option<f64>) {
+        self.number(name, seconds, 6);
+    }
+
+    /// Adds a time that is given in microseconds and written in seconds.
+    fn time_us(&mut self, name: &str, us: Option<u64>) {
+        self.seconds(name, us.map(|us| us as f64 / 1e6));
+    }
+
+    /// Adds an amount of memory. The cell is empty for 0 bytes, which stands for unknown.
+    fn memory(&mut self, name: &str, bytes: u64) {
+        if bytes > 0 {
+            self.count(name, bytes);
+        } else {
+            self.empty(name);
+        }
+    }
+}
+
+fn add_verdict_and_counts(row: &mut SummaryRow, step: &StepReport) {
+    let producer = &step.producer;
+    let consumer = &step.consumer;
+    row.push("rate", Cell::Number(step.rate.to_string()));
+    row.text("verdict", step.verdict.outcome.into());
+    row.flag("harness_bound", step.verdict.harness_bound);
+    row.count("planned", producer.planned);
+    row.count("committed", producer.committed);
+    row.count("received", consumer.received);
+    row.count("unsent", step.unsent);
+    row.count("lost", consumer.lost());
+    row.count("duplicated", consumer.integrity.duplicated());
+    row.count("out_of_order", consumer.integrity.out_of_order());
+    row.count("unreadable", consumer.unreadable);
+    row.count("negative_latencies", consumer.negative_latencies);
+    row.rate("achieved_rate", producer.achieved_rate);
+}
+
+/// Adds the latency from due to delivered, with the percentiles that the user chose.
+fn add_latency(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
+    let latency = step.consumer.latency.as_ref();
+    row.count("measured", latency.map_or(0, |latency| latency.count));
+    for percentile in info.run.percentiles.percentiles.iter() {
+        let measured = &step.consumer.percentiles;
+        let value = measured.iter().find(|value| value.percentile == percentile);
+        row.time_us(&format!("p{percentile}"), value.map(|value| value.us));
+    }
+    row.time_us("max", latency.map(|latency| latency.max_us));
+    row.seconds("mean", latency.map(|latency| latency.mean_us / 1e6));
+}
+
+/// Adds parts of the latency, and the times to open the table.
+fn add_other_times(row: &mut SummaryRow, step: &StepReport) {
+    let since_handed_over = step.consumer.latency_since_handed_over.as_ref();
+    row.time_us("handed_over_p50", since_handed_over.map(|time| time.p50_us));
+    row.time_us("handed_over_p99", since_handed_over.map(|time| time.p99_us));
+
+    let send_delay = step.producer.send_delay.as_ref();
+    row.time_us("send_delay_p99", send_delay.map(|delay| delay.p99_us));
+
+    let commit_time = step.producer.commit_time.as_ref();
+    row.time_us("commit_p50", commit_time.map(|time| time.p50_us));
+    row.time_us("commit_p99", commit_time.map(|time| time.p99_us));
+
+    let discovered = stage_summary(step, Stage::Discovered);
+    row.time_us("discovered_p50", discovered.map(|stage| stage.p50_us));
+    row.time_us("discovered_p99", discovered.map(|stage| stage.p99_us));
+
+    row.seconds("producer_cold_open", Some(step.producer.cold_open_seconds));
+    row.seconds("consumer_cold_open", step.consumer.cold_open_seconds);
+}
+
+/// Adds the numbers of commits, requests and checkpoints.
+fn add_requests(row: &mut SummaryRow, step: &StepReport) {
+    let producer = &step.producer;
+    row.count("commits", producer.commits);
+    row.count("commit_retries", producer.commit_retries);
+    row.count("conflicts", producer.conflicts);
+    row.count("wasted_data_puts", producer.wasted_data_puts);
+    row.count("wasted_commit_puts", producer.wasted_commit_puts);
+
+    let by_producers = |purpose| producer.requests.attempts(purpose);
+    let by_consumers = |purpose| step.consumer.requests.attempts(purpose);
+    row.count("data_puts", by_producers(Purpose::DataPut));
+    row.count("commit_puts", by_producers(Purpose::CommitPut));
+    row.count("commit_gets_hit", by_consumers(Purpose::CommitGetHit));
+    row.count("commit_gets_miss", by_consumers(Purpose::CommitGetMiss));
+    row.count("data_gets", by_consumers(Purpose::DataGet));
+    row.count("lists", attempts_of_both_roles(step, Purpose::List));
+
+    row.count("checkpoints", producer.checkpoints.made);
+    row.count("checkpoints_failed", producer.checkpoints.failed);
+    row.count("checkpoint_requests", producer.checkpoint_requests.total());
+}
+
+fn add_memory_and_stalls(row: &mut SummaryRow, step: &StepReport) {
+    let producer = &step.producer;
+    let consumer = &step.consumer;
+    row.memory("producer_peak_rss_bytes", producer.resources.peak_rss_bytes);
+    row.memory("consumer_peak_rss_bytes", consumer.resources.peak_rss_bytes);
+
+    let longest_stall = f64::max(
+        producer.store_stalls.longest_seconds,
+        consumer.store_stalls.longest_seconds,
+    );
+    row.count("producer_store_stalls", producer.store_stalls.count);
+    row.count("consumer_store_stalls", consumer.store_stalls.count);
+    row.seconds("longest_store_stall", Some(longest_stall));
+    row.seconds("recovery", consumer.recovery_seconds);
+
+    let catch_up_seconds = consumer.pause.and_then(|pause| pause.caught_up_seconds);
+    let catch_up_rate = consumer.pause.and_then(|pause| pause.messages_per_second);
+    row.seconds("pause_caught_up", catch_up_seconds);
+    row.number("pause_messages_per_second", catch_up_rate, 6);
+
+    row.share("producer_rss_growth", step.rss_growth.producer);
+    row.share("consumer_rss_growth", step.rss_growth.consumer);
+}
+
+fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
+    let run = &info.run;
+    row.text("store", &info.store);
+    row.text("begun", &info.begun);
+    row.count("producers", run.processes.producers.into());
+    row.count("consumers", run.processes.consumers.into());
+    row.count("tables", run.processes.tables.into());
+    match run.commit.autocommit_duration_ms {
+        CommitInterval::Ms(ms) => row.count("autocommit_duration_ms", ms),
+        CommitInterval::Auto => row.text("autocommit_duration_ms", "auto"),
+    }
+    row.flag("group_commit", run.group_commit.is_on());
+    row.count("keys", run.keys.keys.unwrap_or(0).into());
+    row.text("partition_by", &value_name(&run.keys.partition_by));
+    row.count("message_bytes", info.message.bytes() as u64);
+    row.rate("megabytes_per_second", info.megabytes_per_second(step));
+}
+
+/// Adds what carried the messages, and how it behaved.
+fn add_transport(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
+    // A store model and injected faults are named, because the figures then don't describe the
+    // store itself.
+    let model = info.store_model.as_ref().map(|model| model.name.as_str());
+    let faults = info.faults.as_ref().map(|faults| faults.file.as_str());
+    let server = step.producer.store_server.as_deref();
+    row.text("store_model", model.unwrap_or_default());
+    row.text("faults", faults.unwrap_or_default());
+    row.text("store_server", server.unwrap_or_default());
+
+    let hedged_gets = attempts_of_both_roles(step, Purpose::HedgedGet);
+    let hedged_puts = step.producer.requests.attempts(Purpose::HedgedPut);
+    row.count("hedged_gets", hedged_gets);
+    row.count("hedged_puts", hedged_puts);
+
+    match &step.consumer.discovery {
+        Some(discovery) => row.count("commits_notified", discovery.notified),
+        None => row.empty("commits_notified"),
+    }
+    row.time_us("round_trips", step.round_trips_us);
+    row.text("delays", &info.delays);
+    row.text("transport", &step.transport.to_string());
+    row.seconds("clock_uncertainty", step.uncertainty_seconds());
+    row.count("lost_leases", step.lost_leases.len() as u64);
+}
+
+fn add_catch_up(row: &mut SummaryRow, step: &StepReport) {
+    if let Some(catch_up) = CatchUp::new(step) {
+        row.number("catch_up_factor", Some(catch_up.factor), 3);
+        row.flag("catch_up_full_speed", catch_up.is_full_speed);
+    } else {
+        row.empty("catch_up_factor");
+        row.empty("catch_up_full_speed");
+    }
+}
+
+/// Adds how sure the p99 and the verdict are.
+fn add_confidence(row: &mut SummaryRow, step: &StepReport) {
+    let bounds = step.bounds(99.0);
+    match bounds {
+        Some(bounds) if bounds.low_us > 0 => row.time_us("p99_low", Some(bounds.low_us)),
+        _ => row.empty("p99_low"),
+    }
+    row.time_us("p99_high", bounds.and_then(|bounds| bounds.high_us));
+    row.flag("tentative", step.tentative);
+}
+
+fn add_bill_and_objective(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
+    let subscriptions = info.run.subscription.names().count();
+    let billed_rate = info.billed_rate(step.rate).per_second();
+    row.count("subscriptions", subscriptions as u64);
+    row.rate("billed_rate", Some(billed_rate));
+
+    let context = RunContext::new(info);
+    match objective_word(&context, step) {
+        Some(word) => row.text("objective", word),
+        None => row.empty("objective"),
+    }
+
+    let kafka_usd = context
+        .kafka_estimate(step)
+        .map(|cost| cost.usd_per_month());
+    let bill_usd = step.bill.map(|bill| bill.usd_per_month);
+    let floor_usd = step.bill.map(|bill| bill.floor.total());
+    row.usd("kafka_estimate_usd_per_month", kafka_usd);
+    row.usd("bill_usd_per_month", bill_usd);
+    row.usd("bill_floor_usd_per_month", floor_usd);
 }
 
 /// Whether a rate meets the objective, as a word; `None` if no condition applies to the rate.
-fn objective(info: &RunInfo, step: &StepReport) -> Option<&'static str> {
-    let objective = RunContext::new(info).objective;
-    objective
-        .iter()
-        .any(|one| one.applies_to(Some(step.rate)))
-        .then(|| match decision(&objective, step) {
-            Decision::Met => "met",
-            Decision::Missed => "missed",
-            Decision::Undecided => "undecided",
-        })
+fn objective_word(context: &RunContext, step: &StepReport) -> Option<&'static str> {
+    if !has_objective(context, step) {
+        return None;
+    }
+    match decision(&context.objective, step) {
+        Decision::Met => Some("met"),
+        Decision::Missed => Some("missed"),
+        Decision::Undecided => Some("undecided"),
+    }
 }
 
 #[cfg(test)]

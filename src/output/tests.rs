@@ -1,6 +1,7 @@
-//! A rate of which nothing was measured, in every exporter.
+//! Checks how every exporter shows a rate at which nothing was measured.
 
-use super::table::{log_age_table, table};
+use super::log_age_table::log_age_table;
+use super::rate_table::rate_table;
 use super::*;
 use crate::analysis::fixtures::nothing_measured;
 use crate::measure::{Percentiles, Sample};
@@ -95,7 +96,7 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
         assert_eq!(field.is_empty(), unmeasured, "{name}: {field}");
     }
 
-    let table = table(&info, &steps);
+    let table = rate_table(&info, &steps);
     let cells: Vec<_> = table.lines().nth(2).unwrap().split_whitespace().collect();
     assert_eq!(
         cells,

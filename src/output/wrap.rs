@@ -6,50 +6,72 @@ use terminal_size::{Width, terminal_size_of};
 
 /// The width of the terminal behind `stream` or, if that is unknown, `COLUMNS`. Unlimited if
 /// neither is set.
-pub(super) fn columns(stream: impl AsFd) -> usize {
-    let of_terminal = terminal_size_of(stream).map(|(Width(columns), _)| usize::from(columns));
-    let of_variable = || {
-        std::env::var("COLUMNS")
-            .ok()?
-            .parse()
-            .ok()
-            .filter(|&columns| columns > 0)
-    };
-    of_terminal.or_else(of_variable).unwrap_or(usize::MAX)
+pub(super) fn terminal_width(stream: impl AsFd) -> usize {
+    if let Some((Width(columns), _)) = terminal_size_of(stream) {
+        return usize::from(columns);
+    }
+    let variable = std::env::var("COLUMNS").unwrap_or_default();
+    match variable.parse() {
+        Ok(0) | Err(_) => usize::MAX,
+        Ok(columns) => columns,
+    }
 }
 
 /// Breaks each line of `text` that is wider than `columns`, and indents its continuations. A path
 /// or a `command` stays whole however long it is, so that it can be copied.
 pub(super) fn wrapped(text: &str, columns: usize) -> String {
-    Vec::from_iter(text.split('\n').flat_map(|line| broken(line, columns))).join("\n")
+    let lines: Vec<_> = text
+        .split('\n')
+        .flat_map(|line| wrap_line(line, columns))
+        .collect();
+    lines.join("\n")
 }
 
-fn broken(line: &str, columns: usize) -> Vec<String> {
-    let words = Vec::from_iter(line.split(' '));
-    let mut is_quoted = false;
-    let pieces = words.chunk_by(|word, next| {
-        is_quoted ^= word.matches('`').count() % 2 == 1;
-        is_quoted || belong_together(word, next)
-    });
-    let mut lines = Vec::<String>::new();
-    for piece in pieces.map(|piece| piece.join(" ")) {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + piece.chars().count() < columns => {
-                line.extend([" ", &piece])
-            }
-            Some(_) => lines.push(format!("  {}", piece.trim_start())),
-            None => lines.push(piece),
+fn wrap_line(text: &str, columns: usize) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for piece in unbreakable_pieces(text) {
+        let Some(line) = lines.last_mut() else {
+            lines.push(piece);
+            continue;
+        };
+        let width_with_piece = line.chars().count() + 1 + piece.chars().count();
+        if width_with_piece <= columns {
+            line.push(' ');
+            line.push_str(&piece);
+        } else {
+            lines.push(format!("  {}", piece.trim_start()));
         }
     }
     lines
 }
 
-/// A limit stays in one piece, a figure with its unit, and an option with its number.
+/// Splits a line at the spaces where it may be broken.
+fn unbreakable_pieces(line: &str) -> Vec<String> {
+    let mut pieces = Vec::new();
+    let mut piece = String::new();
+    let mut is_in_backticks = false;
+    let mut words = line.split(' ').peekable();
+    while let Some(word) = words.next() {
+        piece.push_str(word);
+        if word.matches('`').count() % 2 == 1 {
+            is_in_backticks = !is_in_backticks;
+        }
+        match words.peek() {
+            Some(next) if is_in_backticks || belong_together(word, next) => piece.push(' '),
+            _ => pieces.push(std::mem::take(&mut piece)),
+        }
+    }
+    pieces
+}
+
+/// Whether two words must stay on one line, as in `p99 < 800`, `800 ms` and `--duration 5m`. An
+/// empty word comes from repeated spaces, which stay with the next word.
 fn belong_together(word: &str, next: &str) -> bool {
     let is_relation = |word: &str| word.starts_with(['<', '>', '=']);
-    let is_unit = ["ms", "s", "d", "%"].contains(&next.trim_end_matches([',', '.', ':', ';', ')']));
-    let is_value = word.contains("--") && next.starts_with(|c: char| c.is_ascii_digit());
-    word.is_empty() || is_relation(word) || is_relation(next) || is_unit || is_value
+    let next_without_punctuation = next.trim_end_matches([',', '.', ':', ';', ')']);
+    let is_unit = ["ms", "s", "d", "%"].contains(&next_without_punctuation);
+    let is_option_value = word.contains("--") && next.starts_with(|c: char| c.is_ascii_digit());
+    word.is_empty() || is_relation(word) || is_relation(next) || is_unit || is_option_value
 }
 
 #[cfg(test)]

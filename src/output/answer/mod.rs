@@ -5,9 +5,9 @@ mod tests;
 
 use std::path::Path;
 
-use super::table::grid;
-use super::wrap::{columns, wrapped};
-use crate::analysis::{Answer, Sentences, Table};
+use super::table::Layout;
+use super::wrap::{terminal_width, wrapped};
+use crate::analysis::{Answer, Table};
 
 /// The limits of a short answer, without the rows of its table.
 const MAX_LINES: usize = 12;
@@ -15,7 +15,7 @@ const MAX_WORDS: usize = 120;
 const MAX_COLUMNS: usize = 100;
 
 /// The columns that a table can do without if it is too wide, in this order.
-const DISPENSABLE: [&str; 6] = [
+const OPTIONAL_COLUMNS: [&str; 6] = [
     "95 % sure",
     "p50",
     "clocks",
@@ -23,80 +23,89 @@ const DISPENSABLE: [&str; 6] = [
     "objects",
     "requests/s",
 ];
-/// Longer names, such as paths, lose their beginning.
-const MAX_NAME: usize = 26;
+/// Columns of words are aligned left, while figures are aligned right.
+const WORD_COLUMNS: [&str; 4] = ["", "verdict", "a month", "on Kafka"];
+/// The most characters in the name of a row, which may be a long path.
+const MAX_NAME_CHARS: usize = 26;
 
 /// The width of sentences on standard output.
-pub(super) fn text_columns() -> usize {
-    columns(std::io::stdout()).min(MAX_COLUMNS)
+pub(super) fn text_width() -> usize {
+    terminal_width(std::io::stdout()).min(MAX_COLUMNS)
 }
 
 /// The verdict, the table, the caveats and remarks, and where the `report` is.
 pub(crate) fn short_answer(answer: &Answer, report: Option<&Path>) -> String {
-    render(answer, report, text_columns())
+    render(answer, report, text_width())
 }
 
-fn render(answer: &Answer, report: Option<&Path>, columns: usize) -> String {
-    let Sentences {
-        caveats,
-        mut remarks,
-        ..
-    } = answer.sentences();
+fn render(answer: &Answer, report: Option<&Path>, width: usize) -> String {
     let verdict = format!("{} {}", answer.mark(), answer.headline);
+    let sentences = answer.sentences();
+    let caveats = sentences.caveats;
+
     // When much has gone wrong, the last remarks are left to the report.
-    while !remarks.is_empty()
-        && !is_short(&[std::slice::from_ref(&verdict), &caveats, &remarks].concat())
-    {
+    let mut remarks = sentences.remarks;
+    while !remarks.is_empty() && !is_short(&verdict, &caveats, &remarks) {
         remarks.pop();
     }
-    // Kafka's estimate is never shown without its assumptions.
+
+    // Kafka's estimate is never shown without the remark that gives its assumptions.
     let mut table = answer.table.clone();
     if remarks.is_empty() || !answer.explains_estimate() {
         table.hide_estimates();
     }
-    let mut last = Vec::from_iter(
-        caveats
-            .iter()
-            .chain(&remarks)
-            .map(|sentence| wrapped(sentence, columns)),
-    );
-    last.extend(report.map(|file| format!("Report: {}", file.display())));
-    let parts = [
-        vec![wrapped(&verdict, columns)],
-        lines(&table, columns),
-        last,
-    ];
-    Vec::from_iter(
-        parts
-            .iter()
-            .filter(|part| !part.is_empty())
-            .map(|part| part.join("\n")),
-    )
-    .join("\n\n")
+
+    let mut closing_lines = Vec::new();
+    for sentence in caveats.iter().chain(&remarks) {
+        closing_lines.push(wrapped(sentence, width));
+    }
+    if let Some(file) = report {
+        closing_lines.push(format!("Report: {}", file.display()));
+    }
+
+    let mut paragraphs = vec![wrapped(&verdict, width)];
+    for lines in [table_lines(table, width), closing_lines] {
+        if !lines.is_empty() {
+            paragraphs.push(lines.join("\n"));
+        }
+    }
+    paragraphs.join("\n\n")
 }
 
-/// Whether these paragraphs leave room for the blank lines around the table, and for the report's
-/// path.
-fn is_short(paragraphs: &[String]) -> bool {
-    let text = wrapped(&paragraphs.join("\n"), MAX_COLUMNS) + "\n\n\nReport: FILE";
+/// Whether these sentences keep within the limits of a short answer. The blank lines around the
+/// table and the line with the report's path count too.
+fn is_short(verdict: &str, caveats: &[String], remarks: &[String]) -> bool {
+    let mut sentences = vec![verdict.to_owned()];
+    sentences.extend_from_slice(caveats);
+    sentences.extend_from_slice(remarks);
+    let text = wrapped(&sentences.join("\n"), MAX_COLUMNS) + "\n\n\nReport: FILE";
     text.lines().count() <= MAX_LINES && text.split_whitespace().count() <= MAX_WORDS
 }
 
-/// Figures are aligned right, and words left.
-fn lines(table: &Table, max_width: usize) -> Vec<String> {
-    let mut rows = [std::slice::from_ref(&table.head), &table.rows].concat();
-    for name in rows.iter_mut().filter_map(|row| row.first_mut()) {
-        if let Some(excess @ 1..) = name.chars().count().checked_sub(MAX_NAME) {
-            *name = std::iter::once('…')
-                .chain(name.chars().skip(excess + 1))
-                .collect();
+fn table_lines(table: Table, max_width: usize) -> Vec<String> {
+    let mut rows = vec![table.head];
+    rows.extend(table.rows);
+    for row in &mut rows {
+        if let Some(name) = row.first_mut() {
+            *name = shortened(name);
         }
     }
-    grid(
-        &rows,
-        &DISPENSABLE,
-        &["", "verdict", "a month", "on Kafka"],
+
+    let layout = Layout {
+        optional_columns: &OPTIONAL_COLUMNS,
+        left_aligned_columns: &WORD_COLUMNS,
         max_width,
-    )
-    .0
+    };
+    layout.render(&rows).lines
+}
+
+/// Replaces the beginning of a name that is too long with `…`.
+fn shortened(name: &str) -> String {
+    let length = name.chars().count();
+    if length <= MAX_NAME_CHARS {
+        return name.to_owned();
+    }
+    let kept_chars = MAX_NAME_CHARS - 1;
+    let end: String = name.chars().skip(length - kept_chars).collect();
+    format!("…{end}")
 }

@@ -4,7 +4,9 @@ use std::path::PathBuf;
 
 use super::*;
 use crate::analysis::plan::Plan;
-use crate::analysis::{Comparison, Found, Kind, RateResult, ResultSet, RunContext, RunSet, Sweep};
+use crate::analysis::{
+    Comparison, Found, Kind, RateResult, ResultSet, RunContext, RunSet, Sentences, Sweep,
+};
 use crate::compat::formats::upgrade;
 use crate::measure::Stage;
 use crate::model::config::{CommitInterval, defaults};
@@ -17,19 +19,27 @@ use crate::output::markdown;
 use crate::system::machine::MachineLoad;
 use s3mq_queue::WaitReason;
 
+/// The indices of the sweeps in the reference results.
+const STORE_SWEEP: usize = 0;
+const KAFKA_SWEEP: usize = 1;
+
+/// Reads the results in these directories of the repository.
 fn stored(directories: &[&str]) -> ResultSet {
-    let path = |directory| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(directory);
-    ResultSet::read(&Vec::from_iter(directories.iter().map(path)), upgrade).unwrap()
+    let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+    let paths: Vec<_> = directories.iter().map(|name| root.join(name)).collect();
+    ResultSet::read(&paths, upgrade).unwrap()
 }
 
 fn reference() -> ResultSet {
     stored(&["benchmark-results/reference"])
 }
 
-/// The same sweep with other results.
+/// A copy of `sweep` under another name, with `change` applied to each rate.
 fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RateResult)) -> Sweep {
     let mut rates = sweep.rates.clone();
-    rates.iter_mut().for_each(change);
+    for rate in &mut rates {
+        change(rate);
+    }
     let context = RunContext::new(&rates[0].run);
     Sweep {
         name: name.to_owned(),
@@ -41,7 +51,7 @@ fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RateResult)) -> Sweep
     }
 }
 
-/// Returns the answer in one line.
+/// Asserts that an answer keeps within its limits. Returns its text with each sentence on one line.
 #[track_caller]
 fn within_limits(answer: &Answer) -> String {
     let text = render(
@@ -54,7 +64,9 @@ fn within_limits(answer: &Answer) -> String {
         narrow.lines().all(|line| line.chars().count() <= 80),
         "too wide for 80 columns:\n{narrow}"
     );
-    let [verdict, table, rest] = text.split("\n\n").collect::<Vec<_>>()[..] else {
+
+    let paragraphs: Vec<_> = text.split("\n\n").collect();
+    let [verdict, table, rest] = paragraphs[..] else {
         panic!("{text}")
     };
     assert!(
@@ -82,8 +94,7 @@ fn within_limits(answer: &Answer) -> String {
     text.replace("\n  ", " ")
 }
 
-/// The answer for a reference sweep's first rate after a `change`. The store's sweep is 0, and
-/// Kafka's is 1.
+/// The answer for a reference sweep's first rate after a `change`.
 fn first_rate(sweep: usize, change: impl Fn(&mut RateResult)) -> Answer {
     let mut sweep = changed(&reference().sweeps[sweep], "", change);
     sweep.rates.truncate(1);
@@ -103,67 +114,85 @@ fn overload(rate: &mut RateResult) {
     });
 }
 
-/// What can be wrong with a run, and the words that must then be said.
-type Trouble = (fn(&mut RateResult), &'static str);
+fn shorten_run(rate: &mut RateResult) {
+    rate.result.tentative = true;
+    rate.result.producer.files = 3;
+    for bounds in &mut rate.result.confidence_intervals {
+        bounds.high_us = None;
+    }
+}
+
+fn throttle_consumer_cpu(rate: &mut RateResult) {
+    let resources = &mut rate.result.consumers[0].account.summary.resources;
+    resources.cpu_quota = Some(0.5);
+    resources.throttled_share = Some(0.35);
+    rate.result.verdict.harness_bound = true;
+}
+
+fn throttle_kafka(rate: &mut RateResult) {
+    if rate.result.has_store() {
+        return;
+    }
+    let limits = KafkaLimits {
+        held_back_ms: 200,
+        throttled_ms: 900,
+        throttled_total_ms: 9_000,
+    };
+    rate.result.kafka_limits = limits;
+    rate.result.verdict = limits.mark(rate.result.verdict.clone());
+}
+
+fn grow_backlog(rate: &mut RateResult) {
+    let reason = "the backlog grows: the latency rises by 250 ± 10 ms a second, so messages \
+                  arrive at 80 % of the rate";
+    rate.result.verdict.reasons.insert(0, reason.to_owned());
+    rate.result.verdict.outcome = Outcome::Degrading;
+}
+
+/// Something that can be wrong with a run.
+struct Trouble {
+    cause: fn(&mut RateResult),
+    /// The words that the answer must then contain; empty if it needn't mention the trouble.
+    words: &'static str,
+}
 
 const TROUBLES: [Trouble; 9] = [
-    (
-        |rate| rate.run.store_traits.kind = StoreKind::Embedded,
-        "this is a ",
-    ),
-    (
-        |rate| rate.run.store_traits.is_modelled = true,
-        "simulation",
-    ),
-    (
-        |rate| rate.run.store_traits.has_faults = true,
-        "faults were injected",
-    ),
-    (
-        |rate| {
-            (rate.result.tentative, rate.result.producer.files) = (true, 3);
-            rate.result
-                .confidence_intervals
-                .iter_mut()
-                .for_each(|bounds| bounds.high_us = None);
-        },
-        "too short",
-    ),
-    (
-        |rate| {
-            let resources = &mut rate.result.consumers[0].account.summary.resources;
-            (resources.cpu_quota, resources.throttled_share) = (Some(0.5), Some(0.35));
-            rate.result.verdict.harness_bound = true;
-        },
-        "this machine may be the limit",
-    ),
-    (overload, ""),
-    (
-        |rate| {
-            let limits = KafkaLimits {
-                held_back_ms: 200,
-                throttled_ms: 900,
-                throttled_total_ms: 9_000,
-            };
-            if !rate.result.has_store() {
-                (rate.result.kafka_limits, rate.result.verdict) =
-                    (limits, limits.mark(rate.result.verdict.clone()));
-            }
-        },
-        "",
-    ),
-    (
-        |rate| {
-            let reason = "the backlog grows: the latency rises by 250 ± 10 ms a second, so messages arrive at 80 % of the rate";
-            rate.result.verdict.reasons.insert(0, reason.to_owned());
-            rate.result.verdict.outcome = Outcome::Degrading;
-        },
-        "degrading",
-    ),
-    (
-        |rate| rate.result.verdict.outcome = Outcome::Lossy,
-        "messages were lost",
-    ),
+    Trouble {
+        cause: |rate| rate.run.store_traits.kind = StoreKind::Embedded,
+        words: "this is a ",
+    },
+    Trouble {
+        cause: |rate| rate.run.store_traits.is_modelled = true,
+        words: "simulation",
+    },
+    Trouble {
+        cause: |rate| rate.run.store_traits.has_faults = true,
+        words: "faults were injected",
+    },
+    Trouble {
+        cause: shorten_run,
+        words: "too short",
+    },
+    Trouble {
+        cause: throttle_consumer_cpu,
+        words: "this machine may be the limit",
+    },
+    Trouble {
+        cause: overload,
+        words: "",
+    },
+    Trouble {
+        cause: throttle_kafka,
+        words: "",
+    },
+    Trouble {
+        cause: grow_backlog,
+        words: "degrading",
+    },
+    Trouble {
+        cause: |rate| rate.result.verdict.outcome = Outcome::Lossy,
+        words: "messages were lost",
+    },
 ];
 
 #[test]
@@ -185,7 +214,9 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                 changed(sweep, name, |rate| {
                     rate.run.objective = objective.split_whitespace().map(str::to_owned).collect();
                     rate.run.run.commit.autocommit_duration_ms = CommitInterval::Ms(interval_ms);
-                    troubles.iter().for_each(|(cause, _)| cause(rate));
+                    for Trouble { cause, .. } in troubles {
+                        cause(rate);
+                    }
                 })
             };
             let one_rate = |mut sweep: Sweep| {
@@ -244,10 +275,10 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                     matches!(study.kind, Kind::Capacity(_)) && !is_lossy,
                     "{text}"
                 );
-                for (_, words) in troubles
-                    .iter()
-                    .filter(|(_, words)| is_of_store && !(is_lossy && *words == "degrading"))
-                {
+                for Trouble { words, .. } in troubles {
+                    if !is_of_store || (is_lossy && *words == "degrading") {
+                        continue;
+                    }
                     assert!(text.contains(words), "`{words}` is not in\n{text}");
                 }
             }
@@ -436,13 +467,13 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
         (10, 0.9, '✗'),
         (10, 1.1, '✓'),
     ] {
-        let limited = first_rate(0, |rate| {
+        let limited = first_rate(STORE_SWEEP, |rate| {
             rate.result.producer.files = files;
             rate.result.polling_usd_per_month = None;
             rate.run.objective = vec![format!("cost<{:.0}", factor * rate.result.total_usd())];
         });
         assert_eq!(limited.mark(), mark, "{limited}");
-        let compared = first_rate(0, |rate| {
+        let compared = first_rate(STORE_SWEEP, |rate| {
             (rate.result.producer.files, rate.run.objective) = (files, Vec::new());
             rate.result.polling_usd_per_month = None;
             rate.run.broker_usd_per_month = Some(factor * rate.result.total_usd());
@@ -456,7 +487,7 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
 #[test]
 fn a_run_shorter_than_its_commit_interval_says_that_it_understates_latency() {
     for (seconds, is_said) in [(3.0, true), (10.0, false)] {
-        let text = within_limits(&first_rate(0, |rate| {
+        let text = within_limits(&first_rate(STORE_SWEEP, |rate| {
             rate.run.run.commit.autocommit_duration_ms = CommitInterval::Ms(10_000);
             rate.result.producer.sending_seconds = seconds;
         }));
@@ -471,7 +502,7 @@ fn a_run_shorter_than_its_commit_interval_says_that_it_understates_latency() {
 #[test]
 fn the_table_agrees_with_an_undecided_headline_without_an_objective() {
     for (tentative, mark, cell) in [(true, '?', "  undecided"), (false, '✓', "  sustained")] {
-        let text = within_limits(&first_rate(0, |rate| {
+        let text = within_limits(&first_rate(STORE_SWEEP, |rate| {
             (rate.result.tentative, rate.run.objective) = (tentative, Vec::new());
         }));
         assert!(text.starts_with(mark) && text.contains(cell), "{text}");
@@ -480,7 +511,7 @@ fn the_table_agrees_with_an_undecided_headline_without_an_objective() {
 
 #[test]
 fn a_crowded_answer_drops_the_estimate_of_kafka_with_its_assumptions() {
-    let mut answer = first_rate(1, |rate| rate.run.broker_usd_per_month = None);
+    let mut answer = first_rate(KAFKA_SWEEP, |rate| rate.run.broker_usd_per_month = None);
     for is_shown in [true, false] {
         let text = render(&answer, None, MAX_COLUMNS);
         assert_eq!(

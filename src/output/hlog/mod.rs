@@ -24,39 +24,58 @@ use strum::VariantArray;
 
 use crate::measure::{Latencies, Stage};
 
-pub(crate) use sum::{HlogSum, latencies_of_log};
+pub(crate) use sum::{HlogSum, SumError, latencies_of_log};
 pub(crate) use writer::{Hlog, HlogRun};
 
 /// The unit of the values, as the first line of a log states it.
 const UNIT: &str = "latencies in microseconds";
 /// The tag of the latency from due to delivered.
-const WHOLE: &str = "e2e";
-const NO_LOG: &str = "it is no HdrHistogram interval log";
+const E2E_TAG: &str = "e2e";
 /// The field of the run comment that has the number of consumers.
-const CONSUMERS: &str = "consumers";
+const CONSUMERS_FIELD: &str = "consumers";
 /// The start of the run comment, which describes the run as JSON.
-const RUN: &str = "#[run: ";
+const RUN_PREFIX: &str = "#[run: ";
 
-/// A line of a log.
+/// The fields of a run comment, by name.
+type RunFields = BTreeMap<String, Value>;
+
+/// Why the content of a log can't be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ParseError {
+    #[error("it is no HdrHistogram interval log")]
+    NotALog,
+    #[error("it doesn't say `{UNIT}`, as logs of s3mq do")]
+    UnknownUnit,
+    #[error("a histogram of tag {tag} can't be read: {detail}")]
+    Histogram { tag: String, detail: String },
+    /// The run comment states a version of the results format that this build can't read.
+    #[error("{0}")]
+    FormatVersion(String),
+}
+
+/// A line of a log: the histogram of one tag in one interval.
 #[derive(Clone)]
-struct Interval {
+struct HistogramLine {
     tag: String,
     start: Duration,
     length: Duration,
     encoded: String,
 }
 
-impl Interval {
+impl HistogramLine {
     fn new(interval: &IntervalLogHistogram<'_>) -> Self {
         Self {
-            tag: interval.tag().map_or(WHOLE, |tag| tag.as_str()).to_owned(),
+            tag: interval
+                .tag()
+                .map_or(E2E_TAG, |tag| tag.as_str())
+                .to_owned(),
             start: interval.start_timestamp(),
             length: interval.duration(),
             encoded: interval.encoded_histogram().to_owned(),
         }
     }
 
-    fn histogram(&self) -> Result<Histogram<u64>, String> {
+    fn histogram(&self) -> Result<Histogram<u64>, ParseError> {
         let bytes = BASE64
             .decode(&self.encoded)
             .map_err(|error| self.unreadable(&error))?;
@@ -66,40 +85,57 @@ impl Interval {
     }
 
     /// Adds `histogram`, which was decoded from this line, to `latencies`.
-    fn add(&self, histogram: &Histogram<u64>, latencies: &mut Latencies) -> Result<(), String> {
+    fn add_decoded(
+        &self,
+        histogram: &Histogram<u64>,
+        latencies: &mut Latencies,
+    ) -> Result<(), ParseError> {
         latencies
             .add_histogram(histogram)
             .map_err(|error| self.unreadable(&error))
     }
 
-    fn unreadable(&self, detail: &dyn Display) -> String {
-        format!("a histogram of tag {} can't be read: {detail}", self.tag)
+    /// Decodes the histogram of this line, and adds it to `latencies`.
+    fn add_to(&self, latencies: &mut Latencies) -> Result<(), ParseError> {
+        self.add_decoded(&self.histogram()?, latencies)
+    }
+
+    fn unreadable(&self, detail: &dyn Display) -> ParseError {
+        ParseError::Histogram {
+            tag: self.tag.clone(),
+            detail: detail.to_string(),
+        }
     }
 }
 
 /// The sort key of a tag: `e2e` first, then the stages in their order, then unknown tags.
-fn rank(tag: &str) -> usize {
-    match tag {
-        WHOLE => 0,
-        tag => Stage::VARIANTS
-            .iter()
-            .position(|&stage| tag == <&str>::from(stage))
-            .map_or(usize::MAX, |i| i + 1),
+fn tag_order(tag: &str) -> usize {
+    if tag == E2E_TAG {
+        return 0;
+    }
+    let stage_index = Stage::VARIANTS
+        .iter()
+        .position(|&stage| tag == <&str>::from(stage));
+    match stage_index {
+        Some(index) => index + 1,
+        None => usize::MAX,
     }
 }
 
 /// The run comment of a log, if it has one.
 pub(crate) fn run_line(log: impl BufRead) -> io::Result<Option<String>> {
-    log.lines()
-        .find(|line| line.as_ref().map_or(true, |line| line.starts_with(RUN)))
-        .transpose()
+    for line in log.lines() {
+        let line = line?;
+        if line.starts_with(RUN_PREFIX) {
+            return Ok(Some(line));
+        }
+    }
+    Ok(None)
 }
 
-fn run_of_line(line: &str) -> BTreeMap<String, Value> {
-    let run = line
-        .trim_ascii_end()
-        .strip_prefix(RUN)
-        .and_then(|run| run.strip_suffix(']'));
-    run.and_then(|run| serde_json::from_str(run).ok())
-        .unwrap_or_default()
+/// Returns `None` if `line` is no valid run comment.
+fn parse_run_line(line: &str) -> Option<RunFields> {
+    let line = line.trim_ascii_end();
+    let json = line.strip_prefix(RUN_PREFIX)?.strip_suffix(']')?;
+    serde_json::from_str(json).ok()
 }

@@ -1,194 +1,279 @@
-//! Adds up the latencies of logs, and refuses those that don't go together.
+//! Adds up the latencies of logs, and refuses logs that don't go together.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
+use hdrhistogram::Histogram;
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 use serde_json::Value;
 
-use super::{CONSUMERS, Interval, NO_LOG, UNIT, WHOLE, rank, run_line, run_of_line};
+use super::{
+    CONSUMERS_FIELD, E2E_TAG, HistogramLine, ParseError, RunFields, UNIT, parse_run_line, run_line,
+    tag_order,
+};
 use crate::measure::{Latencies, Sections};
 use crate::model::config::CommitArgs;
 use crate::model::result::{FORMAT_FIELD, readable_format};
 use crate::model::store::comparable_header;
 
+/// Why a log can't be added to a sum. `log` and `earlier_log` are the names of logs.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SumError {
+    #[error("{log} can't be read: {cause}")]
+    Unreadable { log: String, cause: ParseError },
+    #[error("{earlier_log} and {log} are of runs whose {difference}; they can't be added up")]
+    DifferentRuns {
+        earlier_log: String,
+        log: String,
+        difference: String,
+    },
+    #[error(
+        "{earlier_log} and {log} are the same log, at least in part, which would count twice; \
+         they can't be added up"
+    )]
+    Duplicate { earlier_log: String, log: String },
+}
+
+impl SumError {
+    fn unreadable(log: &str, cause: ParseError) -> Self {
+        Self::Unreadable {
+            log: log.to_owned(),
+            cause,
+        }
+    }
+}
+
+impl From<SumError> for String {
+    fn from(error: SumError) -> Self {
+        error.to_string()
+    }
+}
+
 /// The sum of several interval logs.
 #[derive(Default)]
 pub(crate) struct HlogSum {
-    tags: BTreeMap<String, Latencies>,
-    /// The name and the run comment of each log. Logs of earlier builds have no run comment.
-    logs: Vec<(String, BTreeMap<String, Value>)>,
-    /// Start, length and a digest of the content of each interval, with the index of its log.
-    intervals: HashMap<(Duration, Duration, u64), usize>,
-    /// The `e2e` lines of all logs that have latencies.
-    whole: Vec<Interval>,
-    /// The total length of the intervals in `whole`, counted once for each consumer.
-    watched: Duration,
+    latencies_by_tag: BTreeMap<String, Latencies>,
+    logs: Vec<AddedLog>,
+    /// For each interval that was added, the index of its log.
+    seen_intervals: HashMap<Fingerprint, usize>,
+    /// The `e2e` lines of all logs, except for lines without latencies.
+    e2e_lines: Vec<HistogramLine>,
+    /// The total length of the intervals in `e2e_lines`, counted once for each consumer.
+    consumer_time: Duration,
+}
+
+struct AddedLog {
+    name: String,
+    /// The fields are empty for a log of an earlier build, which has no run comment.
+    run: RunFields,
+}
+
+/// The time that an interval covers.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Period {
+    start: Duration,
+    length: Duration,
+}
+
+/// Identifies an interval, so that a copy of it is recognised in another log.
+#[derive(PartialEq, Eq, Hash)]
+struct Fingerprint {
+    period: Period,
+    /// A hash of all lines of the interval. It includes the stages: with few messages, two
+    /// consumers may measure the same latencies, but hardly the same times in each stage.
+    digest: u64,
 }
 
 impl HlogSum {
-    /// Adds a log. An error is one line that contains its `name`.
-    pub(crate) fn add(&mut self, name: &str, mut log: Vec<u8>) -> Result<(), String> {
+    /// Adds a log. An error calls the log by its `name`.
+    pub(crate) fn add(&mut self, name: &str, mut log: Vec<u8>) -> Result<(), SumError> {
         // The parser takes complete lines only.
         if !log.ends_with(b"\n") {
             log.push(b'\n');
         }
-        let mut run = run_of(&log);
-        if let Some(version) = run.remove(FORMAT_FIELD) {
-            readable_format(&version).map_err(|error| format!("{name} can't be read: {error}"))?;
-        }
-        if let Some(Value::String(header)) = run.get_mut("store_server") {
-            *header = comparable_header(header);
-        }
-        let refused = |other: &str, why: String| {
-            Err(format!(
-                "{other} and {name} are {why}; they can't be added up"
-            ))
-        };
-        for (other, its) in &self.logs {
-            let mut fields = its.iter();
-            if let Some((field, one)) =
-                fields.find(|(field, one)| run.get(*field).is_some_and(|two| two != *one))
-            {
-                return refused(
-                    other,
-                    format!("of runs whose {field} is {one} and {}", run[field]),
-                );
+        let unreadable = |cause| SumError::unreadable(name, cause);
+
+        let run = comparable_run(&log).map_err(unreadable)?;
+        self.check_same_run(name, &run)?;
+        let consumers = run
+            .get(CONSUMERS_FIELD)
+            .and_then(Value::as_u64)
+            .unwrap_or(1) as u32;
+        let log_index = self.logs.len();
+        self.logs.push(AddedLog {
+            name: name.to_owned(),
+            run,
+        });
+
+        let fingerprints = self.add_lines(&log, consumers).map_err(unreadable)?;
+        for fingerprint in fingerprints {
+            if let Some(earlier_index) = self.seen_intervals.insert(fingerprint, log_index) {
+                return Err(SumError::Duplicate {
+                    earlier_log: self.logs[earlier_index].name.clone(),
+                    log: name.to_owned(),
+                });
             }
         }
-        self.logs.push((name.to_owned(), run));
-        match self
-            .read(&log)
-            .map_err(|error| format!("{name} can't be read: {error}"))?
-        {
-            Some(twice) => {
-                let why = "the same log, at least in part, which would count twice";
-                refused(&self.logs[twice].0, why.to_owned())
+        check_unit(&log).map_err(unreadable)
+    }
+
+    /// Refuses a run if an earlier log has another value for one of its fields.
+    fn check_same_run(&self, name: &str, run: &RunFields) -> Result<(), SumError> {
+        for earlier in &self.logs {
+            for (field, earlier_value) in &earlier.run {
+                if let Some(value) = run.get(field)
+                    && value != earlier_value
+                {
+                    return Err(SumError::DifferentRuns {
+                        earlier_log: earlier.name.clone(),
+                        log: name.to_owned(),
+                        difference: format!("{field} is {earlier_value} and {value}"),
+                    });
+                }
             }
-            None => Ok(()),
         }
+        Ok(())
+    }
+
+    /// Adds the histograms of a log that covers this many `consumers`. Returns the fingerprints of
+    /// its intervals, in the order of time.
+    fn add_lines(&mut self, log: &[u8], consumers: u32) -> Result<Vec<Fingerprint>, ParseError> {
+        let mut hashers: BTreeMap<Period, DefaultHasher> = BTreeMap::new();
+        for entry in IntervalLogIterator::new(log) {
+            let line = match entry {
+                Ok(LogEntry::Interval(interval)) => HistogramLine::new(&interval),
+                Ok(_) => continue,
+                Err(_) => return Err(ParseError::NotALog),
+            };
+            let histogram = line.histogram()?;
+
+            let period = Period {
+                start: line.start,
+                length: line.length,
+            };
+            hash_line(&line.tag, &histogram, hashers.entry(period).or_default());
+
+            let latencies = self.latencies_by_tag.entry(line.tag.clone()).or_default();
+            line.add_decoded(&histogram, latencies)?;
+            if line.tag == E2E_TAG && !histogram.is_empty() {
+                let time = line.length.saturating_mul(consumers);
+                self.consumer_time = self.consumer_time.saturating_add(time);
+                self.e2e_lines.push(line);
+            }
+        }
+
+        let fingerprints = hashers.into_iter().map(|(period, hasher)| Fingerprint {
+            period,
+            digest: hasher.finish(),
+        });
+        Ok(fingerprints.collect())
     }
 
     /// The names of the logs without a run comment.
     pub(crate) fn unknown_runs(&self) -> Vec<&str> {
         self.logs
             .iter()
-            .filter(|(_, run)| run.is_empty())
-            .map(|(name, _)| name.as_str())
+            .filter(|log| log.run.is_empty())
+            .map(|log| log.name.as_str())
             .collect()
     }
 
     /// The latencies from due to delivered over time, as a bench keeps them; `None` unless the logs
     /// state their commit interval.
     pub(crate) fn sections(&mut self) -> Option<Sections> {
-        let stated = |field: &str| {
-            self.logs
-                .iter()
-                .find_map(|(_, run)| run.get(field).cloned())
-        };
-        let commit = CommitArgs {
-            autocommit_duration_ms: serde_json::from_value(stated("autocommit_duration_ms")?)
-                .ok()?,
-        };
-        let has_bursts = stated("has_bursts").is_some();
-        self.whole.sort_by_key(|line| line.start);
-        // At a low rate, not every interval has a commit. Several consumers' copies of a message
-        // would hide that. Members of a subscription count as copies too, which errs towards fewer
-        // commits.
-        let between_messages = self
-            .watched
-            .div_f64(self.tags.get(WHOLE)?.count().max(1) as f64);
-        let mut sections = Sections::new(commit.interval().max(between_messages), has_bursts);
-        for together in self.whole.chunk_by(|a, b| a.start == b.start) {
-            let latencies = sections.interval(together[0].start, together[0].length);
-            together
-                .iter()
-                .try_for_each(|line| line.add(&line.histogram()?, latencies))
-                .ok()?;
+        let has_bursts = self.run_field("has_bursts").is_some();
+        let mut sections = Sections::new(self.time_between_commits()?, has_bursts);
+
+        self.e2e_lines.sort_by_key(|line| line.start);
+        for lines in self.e2e_lines.chunk_by(|a, b| a.start == b.start) {
+            let latencies = sections.interval(lines[0].start, lines[0].length);
+            for line in lines {
+                line.add_to(latencies).ok()?;
+            }
         }
         Some(sections)
     }
 
+    /// The commit interval, or the time between messages if that is longer: at a low rate, not
+    /// every commit interval has a commit.
+    fn time_between_commits(&self) -> Option<Duration> {
+        let stated_interval = self.run_field("autocommit_duration_ms")?.clone();
+        let commit = CommitArgs {
+            autocommit_duration_ms: serde_json::from_value(stated_interval).ok()?,
+        };
+
+        // The time counts once for each consumer, because each consumer measures its own copy of a
+        // message. Members of a subscription are treated alike, which errs towards fewer commits.
+        let deliveries = self.latencies_by_tag.get(E2E_TAG)?.count().max(1);
+        let between_messages = self.consumer_time.div_f64(deliveries as f64);
+        Some(commit.interval().max(between_messages))
+    }
+
+    /// A field of the run comment, from the first log that states it.
+    fn run_field(&self, field: &str) -> Option<&Value> {
+        self.logs.iter().find_map(|log| log.run.get(field))
+    }
+
     /// The sum for each tag: `e2e` first, then the stages in their order, then unknown tags.
     pub(crate) fn tags(self) -> Vec<(String, Latencies)> {
-        let mut tags: Vec<_> = self.tags.into_iter().collect();
-        tags.sort_by_key(|(tag, _)| rank(tag));
+        let mut tags: Vec<_> = self.latencies_by_tag.into_iter().collect();
+        tags.sort_by_key(|(tag, _)| tag_order(tag));
         tags
     }
+}
 
-    /// Adds the intervals of the last log. If an earlier log has one of them too, its index is
-    /// returned.
-    fn read(&mut self, log: &[u8]) -> Result<Option<usize>, String> {
-        let (mut any, index) = (false, self.logs.len() - 1);
-        let consumers = self.logs[index]
-            .1
-            .get(CONSUMERS)
-            .and_then(Value::as_u64)
-            .unwrap_or(1) as u32;
-        let mut digests: BTreeMap<_, DefaultHasher> = BTreeMap::new();
-        for entry in IntervalLogIterator::new(log) {
-            any = true;
-            let LogEntry::Interval(interval) = entry.map_err(|_| NO_LOG)? else {
-                continue;
-            };
-            let interval = Interval::new(&interval);
-            let histogram = interval.histogram()?;
-            // The digest is of the decoded values, as the same histogram can be encoded in several
-            // ways. It includes all stages: with few messages, two consumers may measure the same
-            // latencies, but hardly the same times in each stage.
-            let digest = digests
-                .entry((interval.start, interval.length))
-                .or_default();
-            interval.tag.hash(digest);
-            for value in histogram.iter_recorded() {
-                (value.value_iterated_to(), value.count_at_value()).hash(digest);
-            }
-            interval.add(
-                &histogram,
-                self.tags.entry(interval.tag.clone()).or_default(),
-            )?;
-            if interval.tag == WHOLE && !histogram.is_empty() {
-                let time = interval.length.saturating_mul(consumers);
-                self.watched = self.watched.saturating_add(time);
-                self.whole.push(interval);
-            }
+/// The latencies from due to delivered in a log. An error calls the log by its `name`.
+pub(crate) fn latencies_of_log(name: &str, log: &[u8]) -> Result<Latencies, SumError> {
+    let e2e_prefix = format!("Tag={E2E_TAG},");
+    let mut without_stages = Vec::new();
+    for line in log.split_inclusive(|&byte| byte == b'\n') {
+        let is_stage = line.starts_with(b"Tag=") && !line.starts_with(e2e_prefix.as_bytes());
+        if !is_stage {
+            without_stages.extend_from_slice(line);
         }
-        for ((start, length), digest) in digests {
-            let digest = (start, length, digest.finish());
-            if let Some(other) = self.intervals.insert(digest, index) {
-                return Ok(Some(other));
-            }
-        }
-        // Logs of other programs are mostly in nanoseconds. A log of s3mq may have no intervals, if
-        // nothing was measured.
-        match log.windows(UNIT.len()).any(|text| text == UNIT.as_bytes()) {
-            true => Ok(None),
-            false if any => Err(format!("it doesn't say `{UNIT}`, as logs of s3mq do")),
-            false => Err(NO_LOG.to_owned()),
-        }
+    }
+
+    let mut sum = HlogSum::default();
+    sum.add(name, without_stages)?;
+    Ok(sum.latencies_by_tag.remove(E2E_TAG).unwrap_or_default())
+}
+
+/// The fields of a log's run comment that must be equal in all logs; empty without a run comment.
+fn comparable_run(log: &[u8]) -> Result<RunFields, ParseError> {
+    let Ok(Some(line)) = run_line(log) else {
+        return Ok(RunFields::new());
+    };
+    let mut run = parse_run_line(&line).unwrap_or_default();
+    if let Some(version) = run.remove(FORMAT_FIELD) {
+        readable_format(&version).map_err(|error| ParseError::FormatVersion(error.to_string()))?;
+    }
+    if let Some(Value::String(header)) = run.get_mut("store_server") {
+        *header = comparable_header(header);
+    }
+    Ok(run)
+}
+
+/// Hashes a line's decoded values, because the same histogram can be encoded in several ways.
+fn hash_line(tag: &str, histogram: &Histogram<u64>, hasher: &mut DefaultHasher) {
+    tag.hash(hasher);
+    for value in histogram.iter_recorded() {
+        value.value_iterated_to().hash(hasher);
+        value.count_at_value().hash(hasher);
     }
 }
 
-/// The latencies from due to delivered in a log. An error is one line that contains its `name`.
-pub(crate) fn latencies_of_log(name: &str, log: &[u8]) -> Result<Latencies, String> {
-    let whole = format!("Tag={WHOLE},");
-    let is_needed = |line: &&[u8]| !line.starts_with(b"Tag=") || line.starts_with(whole.as_bytes());
-    let lines: Vec<_> = log
-        .split_inclusive(|&byte| byte == b'\n')
-        .filter(is_needed)
-        .collect();
-    let mut sum = HlogSum::default();
-    sum.add(name, lines.concat())?;
-    Ok(sum.tags.remove(WHOLE).unwrap_or_default())
-}
-
-/// The fields of a log's run comment; empty if it has none.
-fn run_of(log: &[u8]) -> BTreeMap<String, Value> {
-    run_line(log)
-        .ok()
-        .flatten()
-        .as_deref()
-        .map(run_of_line)
-        .unwrap_or_default()
+/// Refuses a log that doesn't state our unit, because logs of other programs are mostly in
+/// nanoseconds. A log that states the unit needs no intervals, since a run may measure nothing.
+fn check_unit(log: &[u8]) -> Result<(), ParseError> {
+    let states_unit = log.windows(UNIT.len()).any(|text| text == UNIT.as_bytes());
+    if states_unit {
+        return Ok(());
+    }
+    let has_entries = IntervalLogIterator::new(log).next().is_some();
+    if has_entries {
+        Err(ParseError::UnknownUnit)
+    } else {
+        Err(ParseError::NotALog)
+    }
 }

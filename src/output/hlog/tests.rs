@@ -1,13 +1,13 @@
 use super::*;
 use crate::measure::{Meter, Sample};
 
+/// Writes a log of two intervals, each with half of these latencies. Returns the log, and the sum
+/// of its intervals.
 fn log_of(latencies_us: std::ops::Range<i64>) -> (Vec<u8>, Sample) {
     let mut meter = Meter::new(0..i64::MAX);
     let mut hlog = Hlog::new(Vec::new()).unwrap();
-    let (middle, mut sum) = (
-        (latencies_us.start + latencies_us.end) / 2,
-        Sample::default(),
-    );
+    let mut sum = Sample::default();
+    let middle = (latencies_us.start + latencies_us.end) / 2;
     for (start_us, half) in [
         (5_000_000, latencies_us.start..middle),
         (6_000_000, middle..latencies_us.end),
@@ -46,7 +46,8 @@ fn intervals_have_their_start_and_length_in_seconds() {
 fn sum_of(logs: &[&[u8]]) -> Result<HlogSum, String> {
     let mut sum = HlogSum::default();
     for (index, log) in logs.iter().enumerate() {
-        sum.add(&format!("log {index}"), log.to_vec())?;
+        sum.add(&format!("log {index}"), log.to_vec())
+            .map_err(|error| error.to_string())?;
     }
     Ok(sum)
 }

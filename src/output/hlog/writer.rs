@@ -1,6 +1,7 @@
 //! Writes the log of one consumer, or of all consumers of a rate.
 
 use std::io::{self, BufRead, Write};
+use std::iter::Peekable;
 use std::time::Duration;
 
 use hdrhistogram::serialization::V2DeflateSerializer;
@@ -10,7 +11,10 @@ use hdrhistogram::serialization::interval_log::{
 use serde::Serialize;
 use strum::VariantArray;
 
-use super::{CONSUMERS, Interval, NO_LOG, RUN, UNIT, WHOLE, rank, run_of_line};
+use super::{
+    CONSUMERS_FIELD, E2E_TAG, HistogramLine, ParseError, RUN_PREFIX, UNIT, parse_run_line,
+    tag_order,
+};
 use crate::measure::{Latencies, Sample, Stage};
 use crate::model::config::{CommitArgs, PollArgs};
 
@@ -31,8 +35,8 @@ pub(crate) struct HlogRun {
     /// How the consumer polled.
     #[serde(flatten)]
     pub(crate) poll: PollArgs,
-    /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive
-    /// one.
+    /// With the fixed policy, this is the pause between two polls. With the adaptive policy, it is
+    /// the expected commit interval.
     pub(crate) poll_interval_ms: f64,
     /// Number of consumers in the log. It keeps a sum from being added to one of its parts.
     pub(crate) consumers: usize,
@@ -45,7 +49,7 @@ pub(crate) struct HlogRun {
 pub(crate) struct Hlog<W: Write> {
     inner: W,
     serializer: V2DeflateSerializer,
-    begun: bool,
+    has_legend: bool,
 }
 
 impl<W: Write> Hlog<W> {
@@ -56,13 +60,13 @@ impl<W: Write> Hlog<W> {
         Ok(Self {
             inner,
             serializer: V2DeflateSerializer::new(),
-            begun: false,
+            has_legend: false,
         })
     }
 
     /// Writes the comment that describes the run of the intervals that follow.
     pub(crate) fn run(&mut self, run: &HlogRun) -> io::Result<()> {
-        writeln!(self.inner, "{RUN}{}]", serde_json::to_string(run)?)
+        writeln!(self.inner, "{RUN_PREFIX}{}]", serde_json::to_string(run)?)
     }
 
     /// Writes the histograms of an interval that began at `start_us` (Unix microseconds) and was
@@ -73,24 +77,22 @@ impl<W: Write> Hlog<W> {
         length_us: i64,
         sample: &Sample,
     ) -> io::Result<()> {
-        self.begin(start_us)?;
-        self.line(WHOLE, start_us, length_us, &sample.latencies)?;
+        self.write_legend_once(start_us)?;
+        self.write_histogram(E2E_TAG, start_us, length_us, &sample.latencies)?;
         for &stage in Stage::VARIANTS {
-            self.line(
-                stage.into(),
-                start_us,
-                length_us,
-                sample.stages.stage(stage),
-            )?;
+            let latencies = sample.stages.stage(stage);
+            self.write_histogram(stage.into(), start_us, length_us, latencies)?;
         }
         self.inner.flush()
     }
 
     /// Writes the start time and the column names, if this is the first interval.
-    fn begin(&mut self, start_us: i64) -> io::Result<()> {
-        if std::mem::replace(&mut self.begun, true) {
+    fn write_legend_once(&mut self, start_us: i64) -> io::Result<()> {
+        if self.has_legend {
             return Ok(());
         }
+        self.has_legend = true;
+
         writeln!(
             self.inner,
             "#[StartTime: {:.3} (seconds since epoch)]",
@@ -98,7 +100,8 @@ impl<W: Write> Hlog<W> {
         )?;
         writeln!(
             self.inner,
-            "\"StartTimestamp\",\"Interval_Length\",\"Interval_Max\",\"Interval_Compressed_Histogram\""
+            "\"StartTimestamp\",\"Interval_Length\",\"Interval_Max\",\
+             \"Interval_Compressed_Histogram\""
         )
     }
 
@@ -106,49 +109,27 @@ impl<W: Write> Hlog<W> {
     /// be finished. `run` is the run comment of one of them (see [`super::run_line`]). Only one
     /// interval is decoded at a time.
     pub(crate) fn add_up(mut self, run: Option<&str>, logs: Vec<impl BufRead>) -> io::Result<W> {
-        let mut run = run.map(run_of_line).unwrap_or_default();
+        let mut run = run.and_then(parse_run_line).unwrap_or_default();
         if !run.is_empty() {
-            run.insert(CONSUMERS.to_owned(), logs.len().into());
-            writeln!(self.inner, "{RUN}{}]", serde_json::to_string(&run)?)?;
+            run.insert(CONSUMERS_FIELD.to_owned(), logs.len().into());
+            writeln!(self.inner, "{RUN_PREFIX}{}]", serde_json::to_string(&run)?)?;
         }
+
         let mut logs: Vec<_> = logs
             .into_iter()
-            .map(|log| intervals(log).peekable())
+            .map(|log| histogram_lines(log).peekable())
             .collect();
-        let key = |next: &io::Result<Interval>| {
-            next.as_ref()
-                .map_or((Duration::ZERO, 0), |next| (next.start, rank(&next.tag)))
-        };
-        // The lines of each log are sorted by time, then by tag.
-        while let Some(first) = logs.iter_mut().filter_map(|log| log.peek().map(key)).min() {
-            let mut sum: Option<(Interval, Latencies)> = None;
-            for log in &mut logs {
-                let Some(next) = log.next_if(|next| key(next) == first) else {
-                    continue;
-                };
-                let next = next?;
-                let (_, latencies) =
-                    sum.get_or_insert_with(|| (next.clone(), Latencies::default()));
-                next.histogram()
-                    .and_then(|histogram| next.add(&histogram, latencies))
-                    .map_err(io::Error::other)?;
-            }
-            if let Some((
-                Interval {
-                    start, length, tag, ..
-                },
-                latencies,
-            )) = sum
-            {
-                let [start_us, length_us] = [start, length].map(|time| time.as_micros() as i64);
-                self.begin(start_us)?;
-                self.line(&tag, start_us, length_us, &latencies)?;
-            }
+        while let Some(sum) = sum_next_lines(&mut logs)? {
+            let start_us = sum.first_line.start.as_micros() as i64;
+            let length_us = sum.first_line.length.as_micros() as i64;
+            self.write_legend_once(start_us)?;
+            self.write_histogram(&sum.first_line.tag, start_us, length_us, &sum.latencies)?;
         }
         Ok(self.inner)
     }
 
-    fn line(
+    /// Writes the histogram of one tag, unless it is empty.
+    fn write_histogram(
         &mut self,
         tag: &str,
         start_us: i64,
@@ -159,8 +140,8 @@ impl<W: Write> Hlog<W> {
         if histogram.is_empty() {
             return Ok(());
         }
-        let [start, length] =
-            [start_us, length_us].map(|us| Duration::from_micros(us.max(0) as u64));
+        let start = Duration::from_micros(start_us.max(0) as u64);
+        let length = Duration::from_micros(length_us.max(0) as u64);
         IntervalLogWriterBuilder::new()
             .begin_log_with(&mut self.inner, &mut self.serializer)?
             .write_histogram(histogram, start, length, Tag::new(tag))
@@ -178,15 +159,61 @@ impl<W: Write> Hlog<W> {
     }
 }
 
-/// The intervals of a log, line by line.
-fn intervals(log: impl BufRead) -> impl Iterator<Item = io::Result<Interval>> {
-    log.lines().filter_map(|line| match line {
-        // The parser needs the line feed, which `lines` removes.
-        Ok(line) => match IntervalLogIterator::new((line + "\n").as_bytes()).next()? {
-            Ok(LogEntry::Interval(interval)) => Some(Ok(Interval::new(&interval))),
-            Ok(_) => None,
-            Err(_) => Some(Err(io::Error::other(NO_LOG))),
-        },
-        Err(error) => Some(Err(error)),
-    })
+/// The sum of the lines that several logs have for one interval and tag.
+struct LineSum {
+    /// The line that gives the sum its tag and its times.
+    first_line: HistogramLine,
+    latencies: Latencies,
+}
+
+/// Takes the earliest remaining line from each log that has it, and adds these lines up. Returns
+/// `None` once all logs have ended.
+fn sum_next_lines(
+    logs: &mut [Peekable<impl Iterator<Item = io::Result<HistogramLine>>>],
+) -> io::Result<Option<LineSum>> {
+    let next_lines = logs.iter_mut().filter_map(Peekable::peek);
+    let Some(earliest) = next_lines.map(sort_key).min() else {
+        return Ok(None);
+    };
+
+    let mut sum = None;
+    for log in logs {
+        let Some(line) = log.next_if(|line| sort_key(line) == earliest) else {
+            continue;
+        };
+        let line = line?;
+        let sum = sum.get_or_insert_with(|| LineSum {
+            first_line: line.clone(),
+            latencies: Latencies::default(),
+        });
+        line.add_to(&mut sum.latencies).map_err(io::Error::other)?;
+    }
+    Ok(sum)
+}
+
+/// The lines of a log are sorted by time, and then by tag. An error sorts first, so that it is
+/// reported at once.
+fn sort_key(line: &io::Result<HistogramLine>) -> (Duration, usize) {
+    match line {
+        Ok(line) => (line.start, tag_order(&line.tag)),
+        Err(_) => (Duration::ZERO, 0),
+    }
+}
+
+/// The lines of a log that have a histogram.
+fn histogram_lines(log: impl BufRead) -> impl Iterator<Item = io::Result<HistogramLine>> {
+    log.lines()
+        .map(|line| parse_line(line?))
+        .filter_map(Result::transpose)
+}
+
+/// Returns `None` for a line without a histogram, such as a comment.
+fn parse_line(mut line: String) -> io::Result<Option<HistogramLine>> {
+    // The parser needs the line feed, which `BufRead::lines` removes.
+    line.push('\n');
+    match IntervalLogIterator::new(line.as_bytes()).next() {
+        Some(Ok(LogEntry::Interval(interval))) => Ok(Some(HistogramLine::new(&interval))),
+        Some(Ok(_)) | None => Ok(None),
+        Some(Err(_)) => Err(io::Error::other(ParseError::NotALog)),
+    }
 }

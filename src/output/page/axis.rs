@@ -1,6 +1,7 @@
 //! Axes: the position of a value on them, and their ticks.
 
-/// An axis of a chart.
+use std::iter::once;
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Axis {
     is_log: bool,
@@ -14,7 +15,7 @@ pub(super) struct Axis {
 pub(super) enum Scale {
     /// Linear, or logarithmic if the values are far apart.
     #[default]
-    Fitting,
+    Auto,
     Linear,
     Log,
     /// Linear, with ticks at whole numbers from 1 on.
@@ -28,36 +29,26 @@ pub(super) enum Scale {
 const FAR_APART: f64 = 15.0;
 /// The approximate number of ticks.
 const TICKS: f64 = 5.0;
+/// These factors widen a range slightly, so that a rounding error loses no tick at its ends.
+const JUST_BELOW: f64 = 0.999_999;
+const JUST_ABOVE: f64 = 1.000_001;
 
 impl Axis {
     /// An axis that has room for these values, and for a label beyond the highest.
     pub(super) fn new(scale: Scale, values: &[f64]) -> Self {
-        let positive = || {
-            values
-                .iter()
-                .copied()
-                .filter(|value| *value > 0.0 && value.is_finite())
-        };
-        let (min, max) = (
-            positive().fold(f64::MAX, f64::min),
-            positive().fold(0.0, f64::max),
-        );
+        let Extent { min, max } = Extent::of_positive(values.iter().copied());
+        let spread = max / min;
         let axis = match scale {
             Scale::Percentile => Self::log([1.0, max.max(100.0) * 1.1].into_iter()),
             Scale::Count => Self {
                 min: 0.5,
-                ..Self::linear([max + 0.5].into_iter())
+                ..Self::linear(once(max + 0.5))
             },
-            Scale::Linear => Self::linear(positive()),
-            Scale::Fitting if max / min <= FAR_APART => Self::linear([max * 1.12].into_iter()),
+            Scale::Linear => Self::linear(once(max)),
+            Scale::Auto if spread <= FAR_APART => Self::linear(once(max * 1.12)),
             // A wide range has enough ticks without being rounded outwards.
-            _ if max / min > 5.0 => Self {
-                min: min / 1.3,
-                max: max * 1.3,
-                is_log: true,
-                scale,
-            },
-            Scale::Fitting | Scale::Log => Self::log(positive().chain([max * 1.2])),
+            Scale::Auto | Scale::Log if spread > 5.0 => Self::log_between(min / 1.3, max * 1.3),
+            Scale::Auto | Scale::Log => Self::log(values.iter().copied().chain([max * 1.2])),
         };
         Self { scale, ..axis }
     }
@@ -77,22 +68,20 @@ impl Axis {
     /// A logarithmic axis over the values above 0. Its ends are rounded outwards to 1, 2 or 5 times
     /// a power of ten.
     fn log(values: impl Iterator<Item = f64>) -> Self {
-        let values = values.filter(|value| *value > 0.0 && value.is_finite());
-        let (min, max) = values.fold((f64::MAX, 0.0), |(min, max), value| {
-            (value.min(min), value.max(max))
-        });
+        let Extent { min, max } = Extent::of_positive(values);
         if max == 0.0 {
-            return Self {
-                scale: Scale::Log,
-                min: 1.0,
-                max: 10.0,
-                is_log: true,
-            };
+            return Self::log_between(1.0, 10.0);
         }
-        let min = steps(min / 10.0, min * 1.000_001).last().unwrap_or(min);
-        let max = steps(max * 0.999_999, max * 10.0)
-            .find(|&step| step > min)
+        let start = round_numbers(min / 10.0, min * JUST_ABOVE)
+            .last()
+            .unwrap_or(min);
+        let end = round_numbers(max * JUST_BELOW, max * 10.0)
+            .find(|&number| number > start)
             .unwrap_or(max * 2.0);
+        Self::log_between(start, end)
+    }
+
+    fn log_between(min: f64, max: f64) -> Self {
         Self {
             scale: Scale::Log,
             min,
@@ -103,64 +92,104 @@ impl Axis {
 
     /// The text at a tick.
     pub(super) fn label(&self, tick: f64) -> String {
-        match self.scale {
-            Scale::Percentile => format!("{}%", ((100.0 - 100.0 / tick) * 1e3).round() / 1e3),
-            _ => number(tick),
+        if self.scale != Scale::Percentile {
+            return number(tick);
         }
+        let percentile = 100.0 - 100.0 / tick;
+        let rounded = (percentile * 1e3).round() / 1e3;
+        format!("{rounded}%")
     }
 
     /// The position of a value: 0 is the start of the axis, 1 its end. `None` if it has none, such
     /// as 0 on a logarithmic axis.
-    pub(super) fn place(&self, value: f64) -> Option<f64> {
-        let place = match self.is_log {
-            false => (value - self.min) / (self.max - self.min),
-            true if value <= 0.0 => return None,
-            true => (value / self.min).ln() / (self.max / self.min).ln(),
+    pub(super) fn position(&self, value: f64) -> Option<f64> {
+        if self.is_log && value <= 0.0 {
+            return None;
+        }
+        let position = if self.is_log {
+            (value / self.min).ln() / (self.max / self.min).ln()
+        } else {
+            (value - self.min) / (self.max - self.min)
         };
-        place.is_finite().then(|| place.clamp(0.0, 1.0))
+        if !position.is_finite() {
+            return None;
+        }
+        Some(position.clamp(0.0, 1.0))
     }
 
     /// The values that have a tick.
     pub(super) fn ticks(&self) -> Vec<f64> {
-        match self.is_log {
-            false => {
-                let rough = (self.max - self.min) / TICKS;
-                let step = steps(rough * 0.999_999, rough * 10.0)
-                    .next()
-                    .unwrap_or(rough);
-                let (first, step) = if self.scale == Scale::Count {
-                    (1, step.max(1.0))
-                } else {
-                    (0, step)
-                };
-                (first..)
-                    .map(|i| f64::from(i) * step)
-                    .take_while(|&tick| tick <= self.max * 1.000_001)
-                    .collect()
-            }
-            true => {
-                let all: Vec<_> = steps(self.min * 0.999_999, self.max * 1.000_001).collect();
-                if all.len() as f64 <= TICKS + 2.0 {
-                    return all;
-                }
-                let decades: Vec<_> = all
-                    .into_iter()
-                    .filter(|tick| tick.log10().fract().abs() < 1e-9)
-                    .collect();
-                let each = (decades.len() as f64 / TICKS).ceil() as usize;
-                decades.into_iter().step_by(each.max(1)).collect()
-            }
+        if self.is_log {
+            self.log_ticks()
+        } else {
+            self.linear_ticks()
         }
+    }
+
+    /// The multiples of a round step.
+    fn linear_ticks(&self) -> Vec<f64> {
+        let exact_step = (self.max - self.min) / TICKS;
+        let mut step = round_numbers(exact_step * JUST_BELOW, exact_step * 10.0)
+            .next()
+            .unwrap_or(exact_step);
+        let mut first_multiple = 0;
+        if self.scale == Scale::Count {
+            step = step.max(1.0);
+            first_multiple = 1;
+        }
+        (first_multiple..)
+            .map(|multiple| f64::from(multiple) * step)
+            .take_while(|&tick| tick <= self.max * JUST_ABOVE)
+            .collect()
+    }
+
+    /// All round numbers on the axis or, if they are too many, some of the powers of ten.
+    fn log_ticks(&self) -> Vec<f64> {
+        let mut ticks: Vec<_> =
+            round_numbers(self.min * JUST_BELOW, self.max * JUST_ABOVE).collect();
+        if ticks.len() as f64 <= TICKS + 2.0 {
+            return ticks;
+        }
+        let is_power_of_ten = |tick: &f64| tick.log10().fract().abs() < 1e-9;
+        ticks.retain(is_power_of_ten);
+        let stride = (ticks.len() as f64 / TICKS).ceil() as usize;
+        ticks.into_iter().step_by(stride.max(1)).collect()
     }
 }
 
+/// The lowest and the highest of some values.
+struct Extent {
+    min: f64,
+    max: f64,
+}
+
+impl Extent {
+    /// The extent of the finite values above 0. If there are none, `max` is 0.
+    fn of_positive(values: impl Iterator<Item = f64>) -> Self {
+        let mut min = f64::MAX;
+        let mut max = 0.0;
+        for value in values {
+            if value > 0.0 && value.is_finite() {
+                min = value.min(min);
+                max = value.max(max);
+            }
+        }
+        Self { min, max }
+    }
+}
+
+/// Where a percentile lies on [`Scale::Percentile`].
+pub(super) fn percentile_x(percentile: f64) -> f64 {
+    100.0 / (100.0 - percentile)
+}
+
 /// The numbers between two values that are 1, 2 or 5 times a power of ten.
-fn steps(from: f64, to: f64) -> impl Iterator<Item = f64> {
-    let decade = from.log10().floor() as i32;
-    let all = (decade..decade + 40)
-        .flat_map(|exponent| [1.0, 2.0, 5.0].map(|digit| power_of_ten(digit, exponent)));
-    all.skip_while(move |&step| step < from)
-        .take_while(move |&step| step <= to)
+fn round_numbers(from: f64, to: f64) -> impl Iterator<Item = f64> {
+    let first_exponent = from.log10().floor() as i32;
+    (first_exponent..first_exponent + 40)
+        .flat_map(|exponent| [1.0, 2.0, 5.0].map(|digit| power_of_ten(digit, exponent)))
+        .skip_while(move |&number| number < from)
+        .take_while(move |&number| number <= to)
 }
 
 /// `digit` times ten to the power of `exponent`, without a rounding error: 0.1 and not
@@ -230,14 +259,14 @@ mod tests {
     #[test]
     fn a_value_lies_between_the_ends() {
         let log = Axis::log([10.0, 1000.0].into_iter());
-        assert!((log.place(100.0).unwrap() - 0.5).abs() < 1e-9);
-        assert_eq!((log.place(0.0), log.place(f64::NAN)), (None, None));
+        assert!((log.position(100.0).unwrap() - 0.5).abs() < 1e-9);
+        assert_eq!((log.position(0.0), log.position(f64::NAN)), (None, None));
         let one = Axis::log(std::iter::once(100.0));
         assert_eq!(
-            (one.place(100.0), one.ticks()),
+            (one.position(100.0), one.ticks()),
             (Some(0.0), vec![100.0, 200.0])
         );
-        assert_eq!(Axis::linear([50.0].into_iter()).place(25.0), Some(0.5));
+        assert_eq!(Axis::linear([50.0].into_iter()).position(25.0), Some(0.5));
     }
 
     #[test]

@@ -3,48 +3,110 @@
 use maud::{Markup, html};
 
 use super::chart::colour;
-use super::tables::share;
+use super::tables::share_cell;
 use crate::analysis::{Sweep, cost_mark};
-use crate::model::bill::Charges;
-use crate::model::result::Outcome;
+use crate::model::bill::{Bill, Charges};
+use crate::model::result::{Outcome, StepReport};
 
-/// A row for each sustained rate.
+const INTRODUCTION: &str = "\
+    Each cell is a part of the monthly bill in dollars, and its bar shows that part's share. The \
+    minimum cost counts only what can't be avoided: writing, reading and storing the data files, \
+    and writing and reading one commit per commit interval.";
+
+/// A sustained rate that costs money.
+struct BilledRate<'a> {
+    sweep: &'a Sweep,
+    step: &'a StepReport,
+    bill: Bill,
+}
+
+/// The column of one charge.
+struct Column {
+    name: &'static str,
+    /// The index of the charge in [`Charges::named`].
+    index: usize,
+}
+
+impl Column {
+    fn usd_in(&self, bill: &Bill) -> f64 {
+        let (_, usd) = bill.parts.named()[self.index];
+        usd
+    }
+}
+
+/// The section on the bills, with a row for each sustained rate. It is empty if none costs money.
 pub(super) fn bills(sweeps: &[Sweep]) -> Markup {
-    let steps = sweeps
-        .iter()
-        .flat_map(|sweep| sweep.steps().map(move |step| (sweep, step)));
-    let bills: Vec<_> = steps
-        .filter(|(_, step)| step.verdict.outcome == Outcome::Sustained)
-        .filter_map(|(sweep, step)| Some((sweep, step, step.bill?)))
-        .filter(|(.., bill)| bill.usd_per_month > 0.0)
-        .collect();
-    if bills.is_empty() {
+    let rates = billed_rates(sweeps);
+    if rates.is_empty() {
         return html! {};
     }
-    let names = Charges::default().named().map(|(name, _)| name);
-    let is_charged = |&index: &usize| {
-        bills
-            .iter()
-            .any(|(.., bill)| bill.parts.named()[index].1 > 0.0)
-    };
-    let shown = Vec::from_iter((0..names.len()).filter(is_charged));
+    let columns = charged_columns(&rates);
     html! {
         h2 { "Where the money goes" }
-        p { "Each cell is a part of the monthly bill in dollars, and its bar shows that part's share. The minimum cost counts \
-             only what can't be avoided: writing, reading and storing the data files, and writing and reading one commit per \
-             commit interval." }
+        p { (INTRODUCTION) }
         div.scroll tabindex="0" role="region" aria-label="Bill, $ a month" {
             table.shares {
-                thead { tr { th scope="col" { "rate/s" } th scope="col" { "$ a month" } th scope="col" { "minimum cost" }
-                    @for &index in &shown { th scope="col" { (names[index]) } } } }
-                tbody { @for (sweep, step, bill) in &bills { tr class={ "c" (colour(sweep)) } {
-                    th scope="row" { (sweep.name_of(sweeps, &step.rate.to_string())) }
-                    td { (cost_mark(step)) (format!("{:.2}", bill.usd_per_month)) }
-                    td { (format!("{:.2}", bill.floor.total())) }
-                    @for usd in shown.iter().map(|&index| bill.parts.named()[index].1) {
-                        (share(&format!("{usd:.2}"), usd / bill.usd_per_month))
+                thead { (header_row(&columns)) }
+                tbody {
+                    @for rate in &rates {
+                        (row(sweeps, rate, &columns))
                     }
-                } } }
+                }
+            }
+        }
+    }
+}
+
+fn billed_rates(sweeps: &[Sweep]) -> Vec<BilledRate<'_>> {
+    let mut rates = Vec::new();
+    for sweep in sweeps {
+        for step in sweep.steps() {
+            let Some(bill) = step.bill else {
+                continue;
+            };
+            if step.verdict.outcome == Outcome::Sustained && bill.usd_per_month > 0.0 {
+                rates.push(BilledRate { sweep, step, bill });
+            }
+        }
+    }
+    rates
+}
+
+/// A column for each charge that any of the rates has to pay.
+fn charged_columns(rates: &[BilledRate]) -> Vec<Column> {
+    let mut columns = Vec::new();
+    for (index, (name, _)) in Charges::default().named().into_iter().enumerate() {
+        let column = Column { name, index };
+        if rates.iter().any(|rate| column.usd_in(&rate.bill) > 0.0) {
+            columns.push(column);
+        }
+    }
+    columns
+}
+
+fn header_row(columns: &[Column]) -> Markup {
+    html! {
+        tr {
+            th scope="col" { "rate/s" }
+            th scope="col" { "$ a month" }
+            th scope="col" { "minimum cost" }
+            @for column in columns {
+                th scope="col" { (column.name) }
+            }
+        }
+    }
+}
+
+fn row(sweeps: &[Sweep], rate: &BilledRate, columns: &[Column]) -> Markup {
+    let BilledRate { sweep, step, bill } = rate;
+    html! {
+        tr class={ "c" (colour(sweep)) } {
+            th scope="row" { (sweep.name_of(sweeps, &step.rate.to_string())) }
+            td { (cost_mark(step)) (format!("{:.2}", bill.usd_per_month)) }
+            td { (format!("{:.2}", bill.floor.total())) }
+            @for column in columns {
+                @let usd = column.usd_in(bill);
+                (share_cell(&format!("{usd:.2}"), usd / bill.usd_per_month))
             }
         }
     }

@@ -1,356 +1,201 @@
 //! The charts of latency and cost.
 
-use super::axis::Scale;
-use super::chart::{Band, Chart, GREY, Line, Place, Rule, colour};
-use crate::analysis::{Assertion, Sweep, dollars};
-use crate::measure::{Latencies, Percentiles};
+use super::axis::{Scale, percentile_x};
+use super::chart::{Chart, GREY, Line, Place, colour};
+use super::curves::{Curve, Curves, SOURCE, Series};
+use super::limits::{ShownRates, cost_limits, latency_limits};
+use crate::analysis::Sweep;
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
-use crate::output::latencies_of_log;
 
 /// The most lines in one chart; more can't be told apart.
 const MAX_LINES: usize = 8;
 /// The most sweeps whose confidence intervals are drawn; more hide each other.
-const MAX_BANDS: usize = 4;
-const PERCENTILES: &str = "10,25,50,75,90,95,98,99,99.5,99.8,99.9,99.95,99.99,99.999";
-pub(super) const SOURCE: &str = "From the interval logs, {rate}.hlog. Rates that collapsed are left out. So are \
-                                 percentiles with fewer than ten messages beyond them.";
+const MAX_SWEEPS_WITH_BANDS: usize = 4;
+/// The most sweeps whose floors are drawn; more can't be told apart.
+const MAX_SWEEPS_WITH_FLOORS: usize = 2;
 
-/// The latencies of a rate.
-struct Curve {
-    sweep: usize,
-    rate: Rate,
-    /// Each percentile that has enough messages, with its value in milliseconds.
-    points: Vec<(f64, f64)>,
+const COST_SOURCE: &str = "\
+    Requests, retention and storage of the sustained rates, from {rate}.json. A rate above \
+    --average-rate is billed at that average.";
+
+/// The charts that suit results of any kind. `rate` is the rate that the answer is about.
+pub(super) fn overview(curves: &Curves, rate: Rate) -> Vec<Chart> {
+    let mut charts = vec![latency_by_percentile(curves, rate)];
+    if all_rates(curves.sweeps).len() > 1 {
+        charts.push(latency_over_rates(curves));
+        charts.push(cost_over_rates(curves.sweeps));
+    }
+    charts
 }
 
-/// The latencies of all rates that didn't collapse. A collapsed rate's latencies lack the slow
-/// messages.
-pub(super) struct Curves<'a> {
-    pub(super) sweeps: &'a [Sweep],
-    /// The percentile that decides: the highest that the objective limits, or p99, or the median of
-    /// few messages.
-    pub(super) percentile: f64,
-    curves: Vec<Curve>,
+/// The main percentile of each sweep against the rate. A single sweep also shows p50 and p99.
+pub(super) fn latency_over_rates(curves: &Curves) -> Chart {
+    let sweeps = curves.sweeps;
+    let rates = all_rates(sweeps);
+    let mut percentiles = vec![curves.main_percentile];
+    if sweeps.len() == 1 {
+        percentiles.extend([50.0, 99.0]);
+        percentiles.sort_by(f64::total_cmp);
+        percentiles.dedup();
+    }
+
+    let mut chart = empty_chart_over_rates("Latency against rate, ms", &rates, SOURCE);
+    chart.limits = latency_limits(sweeps, ShownRates::All);
+    for (sweep_index, sweep) in sweeps.iter().enumerate() {
+        for &percentile in &percentiles {
+            let series = series_over_rates(curves, sweep_index, &rates, percentile);
+            let line = latency_line(sweeps, sweep, &format!("p{percentile}"), series.latencies);
+            if sweeps.len() <= MAX_SWEEPS_WITH_BANDS {
+                chart.add_line_with_band(line, series.intervals);
+            } else {
+                chart.lines.push(line);
+            }
+        }
+        if sweeps.len() <= MAX_SWEEPS_WITH_FLOORS {
+            let series = series_over_rates(curves, sweep_index, &rates, curves.main_percentile);
+            let name = format!("floor of p{}", curves.main_percentile);
+            let floor = floor_line(sweeps, sweep, &name, series.floors);
+            chart.lines.push(floor);
+        }
+    }
+    chart
 }
 
-/// The name of a line of latencies, which says if Kafka's client added to them.
-fn latency_name(sweep: &Sweep, sweeps: &[Sweep], name: &str) -> String {
+fn series_over_rates(
+    curves: &Curves,
+    sweep_index: usize,
+    rates: &[Rate],
+    percentile: f64,
+) -> Series {
+    let mut series = Series::default();
+    for &rate in rates {
+        series.push(curves.reading(sweep_index, rate, percentile));
+    }
+    series
+}
+
+fn cost_over_rates(sweeps: &[Sweep]) -> Chart {
+    let rates = all_rates(sweeps);
+    let mut chart = empty_chart_over_rates("Cost against rate, $ a month", &rates, COST_SOURCE);
+    chart.limits = cost_limits(sweeps, ShownRates::All);
+    for sweep in sweeps {
+        let has_store = sweep.first().has_store();
+        // A broker's price that the user gave is drawn as a limit, so it needs no line.
+        if !has_store && sweep.context.broker_usd.is_some() {
+            continue;
+        }
+        let name = if has_store {
+            sweep.name_of(sweeps, &format!("on {}", sweep.context.prices))
+        } else {
+            sweep.name_of(sweeps, "estimated, without machines")
+        };
+        let values = rates.iter().map(|&rate| monthly_usd(sweep, rate)).collect();
+        chart.lines.push(Line::solid(name, colour(sweep), values));
+    }
+    chart
+}
+
+/// The store's bill or the estimate for Kafka; `None` unless the sweep sustained this rate.
+fn monthly_usd(sweep: &Sweep, rate: Rate) -> Option<f64> {
+    let step = sweep.step(rate)?;
+    if step.verdict.outcome != Outcome::Sustained {
+        return None;
+    }
+    if step.has_store() {
+        return Some(step.total_usd());
+    }
+    let estimate = sweep.context.kafka_estimate(step)?;
+    Some(estimate.usd_per_month())
+}
+
+/// The percentile plot of HdrHistogram's tools. If several sweeps all have `rate`, only that rate
+/// is shown, so that each sweep keeps its colour.
+pub(super) fn latency_by_percentile(curves: &Curves, rate: Rate) -> Chart {
+    let sweeps = curves.sweeps;
+    let is_common_rate = sweeps.len() > 1 && sweeps.iter().all(|sweep| sweep.step(rate).is_some());
+    let shows_one_rate = is_common_rate || all_rates(sweeps) == [rate];
+
+    let mut candidates: Vec<_> = curves.all.iter().collect();
+    let mut shown_rates = ShownRates::All;
+    if shows_one_rate {
+        candidates.retain(|curve| curve.rate == rate);
+        shown_rates = ShownRates::Only(rate);
+    }
+    let shown = thinned_out(&candidates);
+    let percentiles = all_percentiles(&shown);
+
+    let mut chart = Chart {
+        title: "Latency by percentile, ms".to_owned(),
+        x_name: "percentile",
+        x_scale: Scale::Percentile,
+        places: percentiles.iter().copied().map(percentile_place).collect(),
+        joins_gaps: true,
+        limits: latency_limits(sweeps, shown_rates),
+        source: format!("{} of {} rates. {SOURCE}", shown.len(), curves.all.len()),
+        ..Chart::default()
+    };
+    for curve in shown {
+        let sweep = &sweeps[curve.sweep_index];
+        let mut series = Series::default();
+        for &percentile in &percentiles {
+            series.push(curves.reading(curve.sweep_index, curve.rate, percentile));
+        }
+
+        let name = format!("{}/s", curve.rate);
+        let line = latency_line(sweeps, sweep, &name, series.latencies);
+        // Several rates get no bands, because their bands would hide each other.
+        if shows_one_rate && sweeps.len() <= MAX_SWEEPS_WITH_BANDS {
+            chart.add_line_with_band(line, series.intervals);
+        } else {
+            chart.lines.push(line);
+        }
+        if shows_one_rate && sweeps.len() <= MAX_SWEEPS_WITH_FLOORS {
+            let floor = floor_line(sweeps, sweep, "floor", series.floors);
+            chart.lines.push(floor);
+        }
+    }
+    chart
+}
+
+fn percentile_place(percentile: f64) -> Place {
+    Place::new(percentile_x(percentile), &format!("{percentile}%"))
+}
+
+/// A line of latencies. Its name says if Kafka's client added to them.
+fn latency_line(sweeps: &[Sweep], sweep: &Sweep, name: &str, values: Vec<Option<f64>>) -> Line {
+    let mut name = sweep.name_of(sweeps, name);
     let is_held_back = sweep
         .steps()
         .any(|step| step.kafka_limits.client_limit().is_some());
-    sweep.name_of(sweeps, name) + if is_held_back { " (slow client)" } else { "" }
+    if is_held_back {
+        name.push_str(" (slow client)");
+    }
+    Line::solid(name, colour(sweep), values)
 }
 
-impl<'a> Curves<'a> {
-    pub(super) fn read(sweeps: &'a [Sweep]) -> Result<Self, String> {
-        let percentiles: Percentiles = PERCENTILES.parse()?;
-        let mut curves = Vec::new();
-        for (index, sweep) in sweeps.iter().enumerate() {
-            for rate in sweep
-                .rates
-                .iter()
-                .filter(|rate| rate.result.verdict.outcome != Outcome::Collapsed)
-            {
-                let mut all = percentiles.of(&read_log(&rate.beside("hlog"))?);
-                all.extend_from_slice(&rate.result.consumer.percentiles);
-                let points = all
-                    .iter()
-                    .filter(|one| one.supported)
-                    .map(|one| (one.percentile, one.us as f64 / 1e3));
-                curves.push(Curve {
-                    sweep: index,
-                    rate: rate.result.rate,
-                    points: points.collect(),
-                });
-            }
-        }
-        let limited = sweeps
-            .iter()
-            .flat_map(|sweep| &sweep.context.objective)
-            .filter_map(Assertion::percentile);
-        let has_p99 = curves
-            .iter()
-            .flat_map(|curve| &curve.points)
-            .any(|point| point.0 == 99.0);
-        let percentile = limited
-            .reduce(f64::max)
-            .unwrap_or(if has_p99 { 99.0 } else { 50.0 });
-        Ok(Self {
-            sweeps,
-            percentile,
-            curves,
-        })
-    }
-
-    /// A percentile of a rate in the sweep with this index.
-    pub(super) fn ms(&self, sweep: usize, rate: Rate, percentile: f64) -> Option<f64> {
-        let curve = self
-            .curves
-            .iter()
-            .find(|curve| curve.sweep == sweep && curve.rate == rate)?;
-        curve
-            .points
-            .iter()
-            .find(|point| point.0 == percentile)
-            .map(|point| point.1)
-    }
-
-    /// The confidence interval of a percentile, in milliseconds.
-    pub(super) fn ends_ms(
-        &self,
-        sweep: usize,
-        rate: Rate,
-        percentile: f64,
-    ) -> Option<(f64, Option<f64>)> {
-        self.ms(sweep, rate, percentile)?;
-        let bounds = self.sweeps[sweep]
-            .step(rate)?
-            .bounds(percentile)
-            .filter(|bounds| bounds.low_us > 0)?;
-        Some((
-            bounds.low_us as f64 / 1e3,
-            bounds.high_us.map(|us| us as f64 / 1e3),
-        ))
-    }
-
-    /// The floor of a percentile, in milliseconds.
-    pub(super) fn floor_ms(&self, sweep: usize, rate: Rate, percentile: f64) -> Option<f64> {
-        let sweep = &self.sweeps[sweep];
-        Some(sweep.context.floor_seconds(sweep.step(rate)?, percentile)? * 1e3)
-    }
-
-    /// The charts that suit results of any kind, with an answer about `rate`.
-    pub(super) fn overview(&self, rate: Rate) -> Vec<Chart> {
-        let mut charts = vec![self.by_percentile(rate)];
-        if all_rates(self.sweeps).len() > 1 {
-            charts.extend([self.latency_over_rates(), self.cost_over_rates()]);
-        }
-        charts
-    }
-
-    /// The floor of a sweep as a line, if there are few enough sweeps to tell it apart.
-    fn floor(&self, sweep: usize, values: Vec<Option<f64>>) -> Option<Line> {
-        let colour = if self.sweeps.len() == 1 {
-            GREY
-        } else {
-            colour(&self.sweeps[sweep])
-        };
-        let name = self.sweeps[sweep].name_of(self.sweeps, "floor");
-        (self.sweeps.len() <= 2).then_some(Line {
-            name,
-            values,
-            colour,
-            is_dashed: true,
-        })
-    }
-
-    pub(super) fn latency_over_rates(&self) -> Chart {
-        let (sweeps, rates) = (self.sweeps, all_rates(self.sweeps));
-        let others = [99.0, 50.0]
-            .into_iter()
-            .filter(|&other| sweeps.len() == 1 && other != self.percentile);
-        let mut shown: Vec<_> = others.chain([self.percentile]).collect();
-        shown.sort_by(f64::total_cmp);
-        let (mut lines, mut bands) = (Vec::new(), Vec::new());
-        for (index, sweep) in sweeps.iter().enumerate() {
-            bands.extend((lines.len()..).zip(&shown).map(|(line, &percentile)| {
-                Band {
-                    line,
-                    ends: rates
-                        .iter()
-                        .map(|&rate| self.ends_ms(index, rate, percentile))
-                        .collect(),
-                }
-            }));
-            lines.extend(shown.iter().map(|&percentile| {
-                Line {
-                    name: latency_name(sweep, sweeps, &format!("p{percentile}")),
-                    values: rates
-                        .iter()
-                        .map(|&rate| self.ms(index, rate, percentile))
-                        .collect(),
-                    colour: colour(sweep),
-                    is_dashed: false,
-                }
-            }));
-            let floor = self.floor(
-                index,
-                rates
-                    .iter()
-                    .map(|&rate| self.floor_ms(index, rate, self.percentile))
-                    .collect(),
-            );
-            lines.extend(floor.map(|floor| Line {
-                name: format!("{} of p{}", floor.name, self.percentile),
-                ..floor
-            }));
-        }
-        bands.retain(|_| sweeps.len() <= MAX_BANDS);
-        Chart {
-            rules: latency_rules(sweeps, None),
-            bands,
-            ..over_rates("Latency against rate, ms", &rates, lines, SOURCE)
-        }
-    }
-
-    pub(super) fn cost_over_rates(&self) -> Chart {
-        let (sweeps, rates) = (self.sweeps, all_rates(self.sweeps));
-        let usd = |sweep: &Sweep, rate| match sweep.step(rate)? {
-            step if step.verdict.outcome != Outcome::Sustained => None,
-            step if step.has_store() => Some(step.total_usd()),
-            step => Some(sweep.context.kafka_estimate(step)?.usd_per_month()),
-        };
-        // A broker's price that the user gave is drawn as a `Rule`, and not as a line.
-        let priced = sweeps
-            .iter()
-            .filter(|sweep| sweep.first().has_store() || sweep.context.broker_usd.is_none());
-        let lines = priced.map(|sweep| Line {
-            name: match sweep.first().has_store() {
-                true => sweep.name_of(sweeps, &format!("on {}", sweep.context.prices)),
-                false => sweep.name_of(sweeps, "estimated, without machines"),
-            },
-            values: rates.iter().map(|&rate| usd(sweep, rate)).collect(),
-            colour: colour(sweep),
-            is_dashed: false,
-        });
-        let source = "Requests, retention and storage of the sustained rates, from {rate}.json. A rate above \
-                      --average-rate is billed at that average.";
-        Chart {
-            rules: cost_rules(sweeps, None),
-            ..over_rates(
-                "Cost against rate, $ a month",
-                &rates,
-                lines.collect(),
-                source,
-            )
-        }
-    }
-
-    /// The percentile plot of HdrHistogram's tools. Several sweeps are shown at `rate` if all have
-    /// it, so that each keeps its colour.
-    pub(super) fn by_percentile(&self, rate: Rate) -> Chart {
-        let is_common =
-            self.sweeps.len() > 1 && self.sweeps.iter().all(|sweep| sweep.step(rate).is_some());
-        let only_rate = (is_common || all_rates(self.sweeps) == [rate]).then_some(rate);
-        let curves = self
-            .curves
-            .iter()
-            .filter(|curve| only_rate.is_none_or(|rate| curve.rate == rate));
-        let shown = chosen(&Vec::from_iter(curves));
-        let mut percentiles: Vec<_> = shown
-            .iter()
-            .flat_map(|curve| &curve.points)
-            .map(|point| point.0)
-            .collect();
-        percentiles.sort_by(f64::total_cmp);
-        percentiles.dedup();
-        let (mut lines, mut bands) = (Vec::new(), Vec::new());
-        for &&Curve { sweep, rate, .. } in &shown {
-            // The bands of several rates would hide each other.
-            let ends = percentiles
-                .iter()
-                .map(|&percentile| self.ends_ms(sweep, rate, percentile))
-                .collect();
-            bands.extend(
-                only_rate
-                    .filter(|_| self.sweeps.len() <= MAX_BANDS)
-                    .map(|_| Band {
-                        line: lines.len(),
-                        ends,
-                    }),
-            );
-            lines.push(Line {
-                name: latency_name(&self.sweeps[sweep], self.sweeps, &format!("{rate}/s")),
-                values: percentiles
-                    .iter()
-                    .map(|&percentile| self.ms(sweep, rate, percentile))
-                    .collect(),
-                colour: colour(&self.sweeps[sweep]),
-                is_dashed: false,
-            });
-            let floor = percentiles
-                .iter()
-                .map(|&percentile| self.floor_ms(sweep, rate, percentile));
-            lines.extend(only_rate.and_then(|_| self.floor(sweep, floor.collect())));
-        }
-        Chart {
-            title: "Latency by percentile, ms".to_owned(),
-            x_name: "percentile",
-            x: Scale::Percentile,
-            places: percentiles
-                .iter()
-                .map(|&one| Place::new(percentile_place(one), &format!("{one}%")))
-                .collect(),
-            lines,
-            bands,
-            joins_gaps: true,
-            rules: latency_rules(self.sweeps, only_rate),
-            source: format!("{} of {} rates. {SOURCE}", shown.len(), self.curves.len()),
-            ..Chart::default()
-        }
-    }
-}
-
-fn read_log(file: &std::path::Path) -> Result<Latencies, String> {
-    let log =
-        std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    latencies_of_log(&file.display().to_string(), &log)
-}
-
-/// Where a percentile lies on [`Scale::Percentile`].
-pub(super) fn percentile_place(percentile: f64) -> f64 {
-    100.0 / (100.0 - percentile)
-}
-
-/// The objective's limits of the latency at `rate` or, with `None`, at all rates, in milliseconds.
-pub(super) fn latency_rules(sweeps: &[Sweep], rate: Option<Rate>) -> Vec<Rule> {
-    objective_rules(sweeps, rate, |one| Some(one.max_seconds()? * 1e3))
-}
-
-/// The objective's limits of the cost, and the price of the broker.
-pub(super) fn cost_rules(sweeps: &[Sweep], rate: Option<Rate>) -> Vec<Rule> {
-    let mut rules = objective_rules(sweeps, rate, Assertion::max_usd);
-    let name = if sweeps.iter().all(|sweep| sweep.first().has_store()) {
-        "the broker"
+/// A line of floors. It is grey, unless a colour must tell which sweep it belongs to.
+fn floor_line(sweeps: &[Sweep], sweep: &Sweep, name: &str, values: Vec<Option<f64>>) -> Line {
+    let colour = if sweeps.len() == 1 {
+        GREY
     } else {
-        "Kafka"
+        colour(sweep)
     };
-    if let Some(at) = sweeps.iter().find_map(|sweep| sweep.context.broker_usd) {
-        match rules.iter_mut().find(|rule| rule.at == at) {
-            Some(same) => same.name += &format!(", as {name}"),
-            None => rules.push(Rule {
-                name: format!("{}: {}", name.trim_start_matches("the "), dollars(at)),
-                at,
-                is_vertical: false,
-            }),
-        }
-    }
-    rules
+    Line::dashed(sweep.name_of(sweeps, name), colour, values)
 }
 
-fn objective_rules(
-    sweeps: &[Sweep],
-    rate: Option<Rate>,
-    limit: fn(&Assertion) -> Option<f64>,
-) -> Vec<Rule> {
-    let mut rules = Vec::new();
-    for one in sweeps
+/// The percentiles of all curves, each once and in ascending order.
+fn all_percentiles(curves: &[&Curve]) -> Vec<f64> {
+    let mut percentiles: Vec<_> = curves
         .iter()
-        .flat_map(|sweep| &sweep.context.objective)
-        .filter(|one| one.applies_to(rate))
-    {
-        let rule = limit(one).map(|at| Rule {
-            name: format!("objective: {one:#}"),
-            at,
-            is_vertical: false,
-        });
-        rules.extend(rule.filter(|rule| !rules.contains(rule)));
-    }
-    rules
+        .flat_map(|curve| curve.percentiles())
+        .collect();
+    percentiles.sort_by(f64::total_cmp);
+    percentiles.dedup();
+    percentiles
 }
 
-/// The rates of all sweeps, each once.
+/// The rates of all sweeps, each once and in ascending order.
 pub(super) fn all_rates(sweeps: &[Sweep]) -> Vec<Rate> {
     let mut rates: Vec<_> = sweeps
         .iter()
@@ -362,25 +207,24 @@ pub(super) fn all_rates(sweeps: &[Sweep]) -> Vec<Rate> {
     rates
 }
 
-/// A chart of lines that have a value for each rate.
-fn over_rates(title: &str, rates: &[Rate], lines: Vec<Line>, source: &str) -> Chart {
+/// A chart with a place for each rate, and no lines yet.
+fn empty_chart_over_rates(title: &str, rates: &[Rate], source: &str) -> Chart {
     let places: Vec<_> = rates
         .iter()
         .map(|rate| Place::new(rate.per_second(), rate))
         .collect();
-    let is_even = places
+    let is_evenly_spaced = places
         .windows(3)
         .all(|three| (three[0].at + three[2].at - 2.0 * three[1].at).abs() < 1e-6);
     Chart {
         title: title.to_owned(),
         x_name: "messages/s",
-        x: if is_even {
+        x_scale: if is_evenly_spaced {
             Scale::Linear
         } else {
-            Scale::Fitting
+            Scale::Auto
         },
         places,
-        lines,
         joins_gaps: true,
         source: source.to_owned(),
         ..Chart::default()
@@ -388,10 +232,14 @@ fn over_rates(title: &str, rates: &[Rate], lines: Vec<Line>, source: &str) -> Ch
 }
 
 /// At most [`MAX_LINES`] elements, evenly spaced, with the first and the last among them.
-fn chosen<T: Copy>(all: &[T]) -> Vec<T> {
+fn thinned_out<T: Copy>(all: &[T]) -> Vec<T> {
     let count = all.len().min(MAX_LINES);
+    if count <= 1 {
+        return all.to_vec();
+    }
+    let last_index = all.len() - 1;
     (0..count)
-        .map(|i| all[i * (all.len() - 1) / (count - 1).max(1)])
+        .map(|i| all[i * last_index / (count - 1)])
         .collect()
 }
 
@@ -402,12 +250,12 @@ mod tests {
     #[test]
     fn a_selection_keeps_the_first_and_the_last() {
         let all: Vec<_> = (0..100).collect();
-        let shown = chosen(&all);
+        let shown = thinned_out(&all);
         assert_eq!(
             (shown.len(), shown[0], shown[MAX_LINES - 1]),
             (MAX_LINES, 0, 99)
         );
-        assert_eq!(chosen(&all[..1]), [0]);
-        assert!(chosen::<u8>(&[]).is_empty());
+        assert_eq!(thinned_out(&all[..1]), [0]);
+        assert!(thinned_out::<u8>(&[]).is_empty());
     }
 }

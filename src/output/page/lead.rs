@@ -1,259 +1,311 @@
-//! The large chart that a report opens with: the one that shows why its verdict holds.
+//! The large chart that a report opens with. It is chosen to show why the verdict holds.
 
-use super::axis::{Scale, number};
-use super::chart::{Band, Chart, GREY, Line, Pin, PinKind, Place, Rule, colour};
-use super::charts::{Curves, SOURCE, all_rates, cost_rules, latency_rules, percentile_place};
-use super::timelines::{MAX_PLACES, over_time};
+use super::PageError;
+use super::axis::{Scale, number, percentile_x};
+use super::chart::{Chart, FIRST_COLOUR, GREY, Line, Pin, PinKind, Place, colour};
+use super::charts::{all_rates, latency_by_percentile, latency_over_rates};
+use super::curves::{Curves, SOURCE, Series};
+use super::limits::{ShownRates, cost_limits, latency_limits};
+use super::timelines::{MAX_PLACES, RateTimelines};
 use crate::analysis::{
     Answer, Decision, Kind, ResultSet, Sweep, Traffic, cheapest, decision, interval_name,
 };
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
 
-pub(super) fn chart(study: &ResultSet, answer: &Answer, curves: &Curves) -> Result<Chart, String> {
-    let sweeps = curves.sweeps;
-    let is_steady = |sweep: &Sweep| {
-        sweep.first().verdict.outcome == Outcome::Sustained
-            && curves.ms(0, answer.rate, curves.percentile).is_some()
-    };
-    Ok(match (&study.kind, sweeps) {
-        (Kind::Tuning, _) => trade_off(curves, answer.rate),
-        (Kind::Runs | Kind::Comparison(_), _) => by_run(curves, answer.rate),
-        _ if all_rates(sweeps).len() > 1 => over_rates(curves, answer),
-        (_, [sweep]) if !is_steady(sweep) => {
-            let rate = &sweep.rates[0];
-            let (chart, _) = over_time(sweeps, &[(0, rate, rate.timeline()?)], MAX_PLACES);
-            let rules = latency_rules(sweeps, Some(answer.rate));
-            Chart {
-                title: "Latency over time, ms".to_owned(),
-                rules,
-                ..chart
-            }
-        }
-        _ => by_percentile(curves, answer.rate),
-    })
+pub(super) fn chart(
+    results: &ResultSet,
+    answer: &Answer,
+    curves: &Curves,
+) -> Result<Chart, PageError> {
+    let rate = answer.rate;
+    match results.kind {
+        Kind::Tuning => Ok(trade_off(curves, rate)),
+        Kind::Runs | Kind::Comparison(_) => Ok(by_run(curves, rate)),
+        _ if all_rates(curves.sweeps).len() > 1 => Ok(over_rates(curves, answer)),
+        _ if is_single_unsteady_run(curves, rate) => over_time(curves.sweeps, rate),
+        _ => Ok(by_percentile(curves, rate)),
+    }
 }
 
-/// The pin of a rate in the sweep with this index, at its deciding percentile.
-fn pin(
-    curves: &Curves,
-    index: usize,
+/// Whether there is only one sweep, and its rate was not sustained or lacks the main percentile.
+fn is_single_unsteady_run(curves: &Curves, rate: Rate) -> bool {
+    let [sweep] = curves.sweeps else {
+        return false;
+    };
+    let is_sustained = sweep.first().verdict.outcome == Outcome::Sustained;
+    !is_sustained || curves.main_reading(0, rate).ms.is_none()
+}
+
+/// A request to mark the main percentile of one rate in a chart.
+struct PinRequest {
+    sweep_index: usize,
     rate: Rate,
     x: f64,
+    /// Whether the answer is about this point.
     is_chosen: bool,
-    label: String,
-) -> Option<Pin> {
-    let (sweep, y) = (
-        &curves.sweeps[index],
-        curves.ms(index, rate, curves.percentile),
-    );
-    let kind = match decision(&sweep.context.objective, sweep.step(rate)?) {
-        Decision::Missed => PinKind::Failed,
-        _ if y.is_none() => return None,
-        Decision::Met if is_chosen => PinKind::Chosen,
-        Decision::Undecided if is_chosen => PinKind::Undecided,
-        _ => PinKind::Plain,
+    label: Option<String>,
+}
+
+/// Adds a pin that shows whether a rate meets the objective. A rate whose latency is unknown gets a
+/// pin only if it misses the objective.
+fn add_pin(chart: &mut Chart, curves: &Curves, request: PinRequest) {
+    let sweep = &curves.sweeps[request.sweep_index];
+    let Some(step) = sweep.step(request.rate) else {
+        return;
     };
-    Some(Pin { x, y, label, kind })
+    let ms = curves.main_reading(request.sweep_index, request.rate).ms;
+    let kind = match decision(&sweep.context.objective, step) {
+        Decision::Missed => PinKind::Failed,
+        _ if ms.is_none() => return,
+        Decision::Met if request.is_chosen => PinKind::Chosen,
+        Decision::Undecided if request.is_chosen => PinKind::Undecided,
+        Decision::Met | Decision::Undecided => PinKind::Plain,
+    };
+    chart.pins.push(Pin {
+        x: request.x,
+        y: ms,
+        label: request.label.unwrap_or_default(),
+        kind,
+    });
 }
 
 fn over_rates(curves: &Curves, answer: &Answer) -> Chart {
-    let mut chart = curves.latency_over_rates();
-    for (index, sweep) in curves.sweeps.iter().enumerate() {
-        chart.pins.extend(sweep.steps().filter_map(|step| {
-            let is_chosen = step.rate == answer.rate && answer.is_good();
-            pin(
-                curves,
-                index,
-                step.rate,
-                step.rate.per_second(),
-                is_chosen,
-                String::new(),
-            )
-        }));
+    let mut chart = latency_over_rates(curves);
+    for (sweep_index, sweep) in curves.sweeps.iter().enumerate() {
+        for step in sweep.steps() {
+            let request = PinRequest {
+                sweep_index,
+                rate: step.rate,
+                x: step.rate.per_second(),
+                is_chosen: step.rate == answer.rate && answer.is_good(),
+                label: None,
+            };
+            add_pin(&mut chart, curves, request);
+        }
     }
-    // Label only one pin, since the pins of two sweeps may be close together.
-    let chosen = chart
+
+    // Only one pin gets a label, since the pins of two sweeps may be close together.
+    let height = |pin: &Pin| pin.y.unwrap_or(0.0);
+    let highest_chosen = chart
         .pins
         .iter_mut()
-        .filter(|pin| pin.kind == PinKind::Chosen);
-    if let Some(highest) = chosen.max_by(|a, b| a.y.unwrap_or(0.0).total_cmp(&b.y.unwrap_or(0.0))) {
-        highest.label = format!("{}/s", answer.rate.grouped());
+        .filter(|pin| pin.kind == PinKind::Chosen)
+        .max_by(|a, b| height(a).total_cmp(&height(b)));
+    if let Some(pin) = highest_chosen {
+        pin.label = format!("{}/s", answer.rate.grouped());
     }
     chart
 }
 
+/// The timeline of the only rate in `sweeps`.
+fn over_time(sweeps: &[Sweep], answer_rate: Rate) -> Result<Chart, PageError> {
+    let timelines = RateTimelines::read(sweeps, sweeps[0].first().rate, MAX_PLACES)?;
+    let mut chart = timelines.latency_chart();
+    chart.title = "Latency over time, ms".to_owned();
+    chart.limits = latency_limits(sweeps, ShownRates::Only(answer_rate));
+    Ok(chart)
+}
+
 fn by_percentile(curves: &Curves, rate: Rate) -> Chart {
-    let (percentile, is_alone) = (curves.percentile, curves.sweeps.len() == 1);
-    let pins = (0..curves.sweeps.len()).filter_map(|index| {
-        let ms = curves.ms(index, rate, percentile).filter(|_| is_alone);
-        let label = ms
-            .map(|ms| format!("p{percentile}: {} ms", number(ms)))
-            .unwrap_or_default();
-        pin(
-            curves,
-            index,
+    let percentile = curves.main_percentile;
+    let is_single_sweep = curves.sweeps.len() == 1;
+    let mut chart = latency_by_percentile(curves, rate);
+    for sweep_index in 0..curves.sweeps.len() {
+        let label = match curves.main_reading(sweep_index, rate).ms {
+            Some(ms) if is_single_sweep => Some(format!("p{percentile}: {} ms", number(ms))),
+            _ => None,
+        };
+        let request = PinRequest {
+            sweep_index,
             rate,
-            percentile_place(percentile),
-            is_alone,
+            x: percentile_x(percentile),
+            is_chosen: is_single_sweep,
             label,
-        )
-    });
-    Chart {
-        pins: pins.collect(),
-        ..curves.by_percentile(rate)
+        };
+        add_pin(&mut chart, curves, request);
+    }
+    chart
+}
+
+/// One of the commit settings that `s3mq tune` has tried.
+struct Trial<'a> {
+    sweep_index: usize,
+    sweep: &'a Sweep,
+    /// The cost is in dollars a month or, where requests are free, in requests a second.
+    cost: f64,
+}
+
+impl Trial<'_> {
+    fn place(&self) -> Place {
+        let name = format!("{:.2} ({})", self.cost, self.sweep.context.commits_name());
+        Place::new(self.cost, &name)
     }
 }
 
-/// The latency of each commit interval against its cost or, where requests are free, against their
-/// number.
+/// The latency of each commit interval against its cost.
 fn trade_off(curves: &Curves, rate: Rate) -> Chart {
-    let (sweeps, percentile) = (curves.sweeps, curves.percentile);
-    let is_priced = sweeps
-        .iter()
-        .all(|sweep| sweep.first().cost.requests_usd_per_month > 0.0);
-    let x = |index: usize| match sweeps[index].first() {
-        step if is_priced => step.total_usd(),
-        step => Traffic::measured(step).load().requests(),
-    };
-    let name = |index: usize| sweeps[index].context.commits_name();
-    let mut order = Vec::from_iter(0..sweeps.len());
-    order.sort_by(|&a, &b| x(a).total_cmp(&x(b)));
-    let (mut lines, mut bands) = (Vec::new(), Vec::new());
-    for (is_group, ending) in [(false, ""), (true, " with group commit")] {
-        let own = || {
-            order.iter().map(|&index| {
-                (sweeps[index].context.has_group_commit() == is_group).then_some(index)
-            })
-        };
-        if own().any(|index| index.is_some()) {
-            let values = own()
-                .map(|index| curves.ms(index?, rate, percentile))
-                .collect();
-            bands.push(Band {
-                line: lines.len(),
-                ends: own()
-                    .map(|index| curves.ends_ms(index?, rate, percentile))
-                    .collect(),
-            });
-            lines.push(Line {
-                name: format!("p{percentile}{ending}"),
-                values,
-                colour: 0,
-                is_dashed: false,
-            });
-        }
-    }
-    let floors = order
-        .iter()
-        .map(|&index| curves.floor_ms(index, rate, percentile))
-        .collect();
-    lines.push(Line {
-        name: "floor".to_owned(),
-        values: floors,
-        colour: GREY,
-        is_dashed: true,
-    });
-    let is_best =
-        |index: usize| cheapest(sweeps).is_some_and(|best| best.name == sweeps[index].name);
-    // The two runs of an interval lie close together, so only the dearer one has a label.
-    let label = |index: usize| {
-        let interval = sweeps[index].context.commit_interval();
-        let dearest = order
-            .iter()
-            .rfind(|&&other| sweeps[other].context.commit_interval() == interval);
-        if dearest == Some(&index) {
-            interval_name(interval)
-        } else {
-            String::new()
-        }
-    };
-    let costs = cost_rules(sweeps, Some(rate))
-        .into_iter()
-        .filter(|_| is_priced);
-    let mut rules = latency_rules(sweeps, Some(rate));
-    rules.extend(costs.map(|rule| Rule {
-        is_vertical: true,
-        ..rule
-    }));
-    Chart {
+    let sweeps = curves.sweeps;
+    let percentile = curves.main_percentile;
+    let is_priced = has_priced_requests(sweeps);
+    let trials = trials_by_cost(sweeps);
+
+    let mut chart = Chart {
         title: format!("p{percentile} of each commit interval against its cost, ms"),
         x_name: if is_priced { "$ a month" } else { "requests/s" },
-        x: Scale::Log,
-        y: Scale::Log,
+        x_scale: Scale::Log,
+        y_scale: Scale::Log,
         is_falling: true,
-        places: order
-            .iter()
-            .map(|&index| Place::new(x(index), &format!("{:.2} ({})", x(index), name(index))))
-            .collect(),
-        lines,
-        bands,
+        places: trials.iter().map(Trial::place).collect(),
         joins_gaps: true,
-        rules,
-        pins: order
-            .iter()
-            .filter_map(|&index| pin(curves, index, rate, x(index), is_best(index), label(index)))
-            .collect(),
+        limits: latency_limits(sweeps, ShownRates::Only(rate)),
         source: SOURCE.to_owned(),
         ..Chart::default()
+    };
+    if is_priced {
+        for mut limit in cost_limits(sweeps, ShownRates::Only(rate)) {
+            limit.is_vertical = true;
+            chart.limits.push(limit);
+        }
+    }
+    add_trial_lines(&mut chart, curves, &trials, rate);
+    add_trial_pins(&mut chart, curves, &trials, rate);
+    chart
+}
+
+fn has_priced_requests(sweeps: &[Sweep]) -> bool {
+    sweeps
+        .iter()
+        .all(|sweep| sweep.first().cost.requests_usd_per_month > 0.0)
+}
+
+/// A trial for each sweep, with the cheapest first.
+fn trials_by_cost(sweeps: &[Sweep]) -> Vec<Trial<'_>> {
+    let is_priced = has_priced_requests(sweeps);
+    let mut trials = Vec::new();
+    for (sweep_index, sweep) in sweeps.iter().enumerate() {
+        let cost = if is_priced {
+            sweep.first().total_usd()
+        } else {
+            Traffic::measured(sweep.first()).load().requests()
+        };
+        trials.push(Trial {
+            sweep_index,
+            sweep,
+            cost,
+        });
+    }
+    trials.sort_by(|a, b| a.cost.total_cmp(&b.cost));
+    trials
+}
+
+/// Adds a line for the trials without group commit, a line for the trials with it, and the floor.
+fn add_trial_lines(chart: &mut Chart, curves: &Curves, trials: &[Trial], rate: Rate) {
+    for (has_group_commit, suffix) in [(false, ""), (true, " with group commit")] {
+        let is_on_line = |trial: &Trial| trial.sweep.context.has_group_commit() == has_group_commit;
+        if !trials.iter().any(is_on_line) {
+            continue;
+        }
+        let mut series = Series::default();
+        for trial in trials {
+            if is_on_line(trial) {
+                series.push(curves.main_reading(trial.sweep_index, rate));
+            } else {
+                series.push_gap();
+            }
+        }
+        let name = format!("p{}{suffix}", curves.main_percentile);
+        let line = Line::solid(name, FIRST_COLOUR, series.latencies);
+        chart.add_line_with_band(line, series.intervals);
+    }
+
+    let floors = trials
+        .iter()
+        .map(|trial| curves.main_reading(trial.sweep_index, rate).floor_ms)
+        .collect();
+    let floor = Line::dashed("floor".to_owned(), GREY, floors);
+    chart.lines.push(floor);
+}
+
+fn add_trial_pins(chart: &mut Chart, curves: &Curves, trials: &[Trial], rate: Rate) {
+    let best = cheapest(curves.sweeps);
+    for (index, trial) in trials.iter().enumerate() {
+        // Of two trials with the same commit interval, only the costlier gets a label, because they
+        // lie close together.
+        let interval = trial.sweep.context.commit_interval();
+        let has_costlier_twin = trials[index + 1..]
+            .iter()
+            .any(|other| other.sweep.context.commit_interval() == interval);
+        let label = if has_costlier_twin {
+            None
+        } else {
+            Some(interval_name(interval))
+        };
+
+        let request = PinRequest {
+            sweep_index: trial.sweep_index,
+            rate,
+            x: trial.cost,
+            is_chosen: best.is_some_and(|best| best.name == trial.sweep.name),
+            label,
+        };
+        add_pin(chart, curves, request);
     }
 }
 
-/// The latency of each run, with a line for each set: a difference shows against the scatter of the
-/// runs.
+/// The latency of each run, with a line for each set of runs. The reader can thus compare a
+/// difference between the sets with the scatter within them.
 fn by_run(curves: &Curves, rate: Rate) -> Chart {
-    let (sweeps, percentile) = (curves.sweeps, curves.percentile);
-    let indices = Vec::from_iter(0..sweeps.len());
-    let sets: Vec<_> = indices
+    let sweeps = curves.sweeps;
+    let sweep_indices: Vec<_> = (0..sweeps.len()).collect();
+    let sets: Vec<_> = sweep_indices
         .chunk_by(|&a, &b| sweeps[a].set == sweeps[b].set)
         .collect();
     let runs = sets.iter().map(|set| set.len()).max().unwrap_or(0);
-    let (mut lines, mut bands, mut pins) = (Vec::new(), Vec::new(), Vec::new());
-    for set in sets {
-        let (name, colour) = (&sweeps[set[0]].set, colour(&sweeps[set[0]]));
-        let values = (0..runs)
-            .map(|run| curves.ms(*set.get(run)?, rate, percentile))
-            .collect();
-        let floors = (0..runs)
-            .map(|run| curves.floor_ms(*set.get(run)?, rate, percentile))
-            .collect();
-        let ends = (0..runs)
-            .map(|run| curves.ends_ms(*set.get(run)?, rate, percentile))
-            .collect();
-        bands.push(Band {
-            line: lines.len(),
-            ends,
-        });
-        lines.push(Line {
-            name: name.clone(),
-            values,
-            colour,
-            is_dashed: false,
-        });
-        lines.push(Line {
-            name: format!("{name}: floor"),
-            values: floors,
-            colour,
-            is_dashed: true,
-        });
-        pins.extend((1..).zip(set).filter_map(|(run, &index)| {
-            pin(curves, index, rate, f64::from(run), false, String::new())
-        }));
-    }
-    Chart {
+
+    let mut chart = Chart {
         title: format!(
-            "p{percentile} of each run at {} messages/s, ms",
+            "p{} of each run at {} messages/s, ms",
+            curves.main_percentile,
             rate.grouped()
         ),
         x_name: "run",
-        x: Scale::Count,
+        x_scale: Scale::Count,
         places: (1..=runs).map(|run| Place::new(run as f64, &run)).collect(),
-        lines,
-        bands,
         joins_gaps: true,
-        rules: latency_rules(sweeps, Some(rate)),
-        pins,
+        limits: latency_limits(sweeps, ShownRates::Only(rate)),
         source: SOURCE.to_owned(),
         ..Chart::default()
+    };
+    for set in sets {
+        add_set_of_runs(&mut chart, curves, set, rate);
     }
+    chart
+}
+
+/// Adds the pins, the latency and the floor of one set. Each of its runs is a sweep.
+fn add_set_of_runs(chart: &mut Chart, curves: &Curves, sweep_indices: &[usize], rate: Rate) {
+    let mut series = Series::default();
+    for run_index in 0..chart.places.len() {
+        let Some(&sweep_index) = sweep_indices.get(run_index) else {
+            series.push_gap();
+            continue;
+        };
+        series.push(curves.main_reading(sweep_index, rate));
+        let request = PinRequest {
+            sweep_index,
+            rate,
+            x: chart.places[run_index].at,
+            is_chosen: false,
+            label: None,
+        };
+        add_pin(chart, curves, request);
+    }
+
+    let first_run = &curves.sweeps[sweep_indices[0]];
+    let name = &first_run.set;
+    let latency = Line::solid(name.clone(), colour(first_run), series.latencies);
+    let floor = Line::dashed(format!("{name}: floor"), colour(first_run), series.floors);
+    chart.add_line_with_band(latency, series.intervals);
+    chart.lines.push(floor);
 }

@@ -1,89 +1,89 @@
 //! `s3mq report`: the results of one or more sweeps as a self-contained HTML file. The answer comes
-//! first, then what one acts on, why the figures are as they are, and the evidence. Each chart has
-//! its values in a table.
+//! first. It is followed by advice, by the reasons for the figures, and by the evidence. Each chart
+//! has its values in a table.
 
 mod axis;
 mod bill;
 mod chart;
 mod charts;
+mod curves;
 mod lead;
+mod limits;
 mod opening;
 mod stages;
 mod tables;
 mod timelines;
 
+use std::io;
+use std::path::PathBuf;
+
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::cost_table::NO_NAT;
-use super::findings::{comparison_rows, details, made_with};
+use super::findings::{comparison_rows, details, settings_lines};
+use super::hlog::SumError;
 use crate::analysis::{Answer, Kind, Production, ResultSet};
-use charts::Curves;
+use chart::Chart;
+use curves::Curves;
 
 /// The usual name of a report.
 pub(crate) const FILE: &str = "report.html";
 /// The report's name if the bench finished no rate, so that an earlier report stays in place.
 pub(crate) const PARTIAL_FILE: &str = "report.partial.html";
 
-/// The page loads nothing from elsewhere, even if a store's `Server` header contains HTML.
+/// The content security policy. It lets the page load nothing from elsewhere, even if a store's
+/// `Server` header contains HTML.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
-/// The HTML page of a study.
-///
-/// # Errors
-/// When a result file can't be read, on one line.
-pub(crate) fn page(study: &ResultSet, answer: &Answer) -> Result<String, String> {
-    let sweeps = &study.sweeps;
+/// Why the page can't be made. The text is one line.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PageError {
+    #[error("cannot read {}: {cause}", file.display())]
+    Io { file: PathBuf, cause: io::Error },
+    #[error(transparent)]
+    IntervalLog(#[from] SumError),
+    #[error("{0}")]
+    Timeline(String),
+    #[error("{0}")]
+    Percentiles(String),
+}
+
+impl From<PageError> for String {
+    fn from(error: PageError) -> Self {
+        error.to_string()
+    }
+}
+
+/// The HTML page of these results. It reads the interval log and the timeline of each rate.
+pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageError> {
+    let sweeps = &results.sweeps;
     let curves = Curves::read(sweeps)?;
-    let lead = lead::chart(study, answer, &curves)?;
-    let mut others = curves.overview(answer.rate);
-    others.retain(|chart| chart.title != lead.title);
+    let lead_chart = lead::chart(results, answer, &curves)?;
+    let mut other_charts = charts::overview(&curves, answer.rate);
+    other_charts.retain(|chart| chart.title != lead_chart.title);
     let sentences = answer.sentences();
+
     let page = html! {
         (DOCTYPE)
         html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta http-equiv="Content-Security-Policy" content=(POLICY);
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                title { "s3mq: " (answer.headline) }
-                style { (PreEscaped(include_str!("page.css"))) }
-            }
+            (head(&answer.headline))
             body {
-                header { (opening::opening(study, answer, &sentences, &lead)) }
+                header { (opening::opening(results, answer, &sentences, &lead_chart)) }
                 main {
-                    (opening::figures(answer))
-                    @if !sentences.further.is_empty() {
-                        h2 { "Also worth knowing" }
-                        ul { @for sentence in &sentences.further { li { (sentence) } } }
+                    (opening::key_figures(answer))
+                    (further_findings(&sentences.further))
+                    @if let Some(production) = &answer.production {
+                        (in_production(production))
                     }
-                    @if let Some(production) = &answer.production { (in_production(production)) }
                     (stages::stages(sweeps))
                     (bill::bills(sweeps))
-                    @if !others.is_empty() {
-                        h2 { "More charts" }
-                        div.charts { @for chart in &others { (chart.draw()) } }
-                    }
-                    h2 { "Over time" }
-                    @for timeline in timelines::timelines(sweeps)? { (timeline) }
-                    @if let Kind::Comparison(comparison) = &study.kind {
-                        (tables::titled("Comparison", &comparison_rows(comparison)))
-                    }
-                    (tables::rates(sweeps))
-                    (tables::integrity(sweeps))
-                    (tables::subscriptions(sweeps))
-                    @if sweeps.iter().any(|sweep| sweep.first().has_store()) { (tables::requests(sweeps)) }
-                    (tables::hosts(sweeps))
-                    h2 { "What was run" }
-                    @for line in made_with(study) { p.about { (line) } }
-                    @for note in sweeps.iter().flat_map(|sweep| &sweep.notes) { p.about { (note) } }
-                    details {
-                        summary { "Processes, stalls and other details" }
-                        pre tabindex="0" role="region" aria-label="Details" { (details(study)) }
-                    }
-                    (tables::configuration(sweeps))
+                    (more_charts(&other_charts))
+                    (timelines::timelines(sweeps)?)
+                    (result_tables(results))
+                    (what_was_run(results))
                     (method())
                 }
-                footer { p { "Made by s3mq " (env!("CARGO_PKG_VERSION")) ". Every figure is in the JSON and CSV files of the results." } }
+                (footer())
                 script { (PreEscaped(include_str!("hover.js"))) }
             }
         }
@@ -91,13 +91,88 @@ pub(crate) fn page(study: &ResultSet, answer: &Answer) -> Result<String, String>
     Ok(page.into_string())
 }
 
+fn head(headline: &str) -> Markup {
+    html! {
+        head {
+            meta charset="utf-8";
+            meta http-equiv="Content-Security-Policy" content=(POLICY);
+            meta name="viewport" content="width=device-width, initial-scale=1";
+            title { "s3mq: " (headline) }
+            style { (PreEscaped(include_str!("page.css"))) }
+        }
+    }
+}
+
+fn further_findings(sentences: &[String]) -> Markup {
+    html! {
+        @if !sentences.is_empty() {
+            h2 { "Also worth knowing" }
+            ul {
+                @for sentence in sentences {
+                    li { (sentence) }
+                }
+            }
+        }
+    }
+}
+
+/// The example programs that use the measured settings. Only the first is unfolded.
 fn in_production(production: &Production) -> Markup {
     html! {
         h2 { "In production" }
         p { (production.introduction()) }
         @for (index, (language, program)) in production.programs().into_iter().enumerate() {
-            details open[index == 0] { summary { (language) } pre.code { (program) } }
+            details open[index == 0] {
+                summary { (language) }
+                pre.code { (program) }
+            }
         }
+    }
+}
+
+fn more_charts(charts: &[Chart]) -> Markup {
+    html! {
+        @if !charts.is_empty() {
+            h2 { "More charts" }
+            div.charts {
+                @for chart in charts {
+                    (chart.draw())
+                }
+            }
+        }
+    }
+}
+
+fn result_tables(results: &ResultSet) -> Markup {
+    let sweeps = &results.sweeps;
+    html! {
+        @if let Kind::Comparison(comparison) = &results.kind {
+            (tables::titled("Comparison", &comparison_rows(comparison)))
+        }
+        (tables::rates(sweeps))
+        (tables::integrity(sweeps))
+        (tables::subscriptions(sweeps))
+        @if sweeps.iter().any(|sweep| sweep.first().has_store()) {
+            (tables::requests(sweeps))
+        }
+        (tables::hosts(sweeps))
+    }
+}
+
+fn what_was_run(results: &ResultSet) -> Markup {
+    html! {
+        h2 { "What was run" }
+        @for line in settings_lines(results) {
+            p.about { (line) }
+        }
+        @for note in results.sweeps.iter().flat_map(|sweep| &sweep.notes) {
+            p.about { (note) }
+        }
+        details {
+            summary { "Processes, stalls and other details" }
+            pre tabindex="0" role="region" aria-label="Details" { (details(results)) }
+        }
+        (tables::configuration(&results.sweeps))
     }
 }
 
@@ -106,13 +181,53 @@ fn method() -> Markup {
         details {
             summary { "How this was measured, and what it doesn't say" }
             ul {
-                li { "A message's latency runs from its due time, when it was scheduled to be sent, to its delivery. A stall therefore counts in full, even if it holds up the producer." }
-                li { "The latencies leave out messages that were due during the warm-up, or after the last whole commit interval." }
-                li { "Percentiles are nearest-rank, accurate to 0.1 %. A percentile with fewer than ten messages beyond it is unreliable, so it is left out or marked ~, except in the charts over time. The mark also appears if the run had too few commits to give the percentile an upper bound." }
-                li { "Bands, and ranges labelled “95 % sure”, are 95 % confidence intervals. They show where the value of a much longer run would probably lie, judging by how much the sections of this run differ." }
-                li { "The floor is roughly the lowest latency possible. It is the wait for the next commit plus half of a message's four round trips to the store, which were measured before the run." }
-                li { "Costs use list prices, and the average rate if one was given. Requests were counted without the run's start and end, while storage and the requests of retention are calculated. Replication and transfer out of the region are not included. " (NO_NAT) }
-                li { "Producers and consumers ran on one machine, unless latencies have a ±. That margin is the largest possible error from the clocks of different hosts." }
+                li {
+                    "A message's latency runs from its due time, when it was scheduled to be \
+                     sent, to its delivery. A stall therefore counts in full, even if it holds up \
+                     the producer."
+                }
+                li {
+                    "The latencies leave out messages that were due during the warm-up, or after \
+                     the last whole commit interval."
+                }
+                li {
+                    "Percentiles are nearest-rank, accurate to 0.1 %. A percentile with fewer \
+                     than ten messages beyond it is unreliable, so it is left out or marked ~, \
+                     except in the charts over time. The mark also appears if the run had too few \
+                     commits to give the percentile an upper bound."
+                }
+                li {
+                    "Bands, and ranges labelled “95 % sure”, are 95 % confidence intervals. They \
+                     show where the value of a much longer run would probably lie, judging by how \
+                     much the sections of this run differ."
+                }
+                li {
+                    "The floor is roughly the lowest latency possible. It is the wait for the \
+                     next commit plus half of a message's four round trips to the store, which \
+                     were measured before the run."
+                }
+                li {
+                    "Costs use list prices, and the average rate if one was given. Requests were \
+                     counted without the run's start and end, while storage and the requests of \
+                     retention are calculated. Replication and transfer out of the region are not \
+                     included."
+                    " " (NO_NAT)
+                }
+                li {
+                    "Producers and consumers ran on one machine, unless latencies have a ±. That \
+                     margin is the largest possible error from the clocks of different hosts."
+                }
+            }
+        }
+    }
+}
+
+fn footer() -> Markup {
+    html! {
+        footer {
+            p {
+                "Made by s3mq " (env!("CARGO_PKG_VERSION")) ". "
+                "Every figure is in the JSON and CSV files of the results."
             }
         }
     }

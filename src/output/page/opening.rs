@@ -8,13 +8,34 @@ use maud::{Markup, html};
 use super::chart::{COLOURS, Chart};
 use crate::analysis::{Answer, Decision, Kind, ResultSet, Sentences, Table};
 
+/// The columns of the answer's table that a phone has no room for.
+const MINOR_COLUMNS: [&str; 3] = ["p50", "95 % sure", "clocks"];
+
 pub(super) fn opening(
-    study: &ResultSet,
+    results: &ResultSet,
     answer: &Answer,
     sentences: &Sentences,
     chart: &Chart,
 ) -> Markup {
-    let kind = match study.kind {
+    html! {
+        (verdict(results, answer))
+        div.opening {
+            div {
+                (answer_table(&answer.table))
+                ul {
+                    @for sentence in sentences.caveats.iter().chain(&sentences.remarks) {
+                        li { (sentence) }
+                    }
+                }
+            }
+            (chart.draw())
+        }
+    }
+}
+
+/// The headline, below a line that says what was measured.
+fn verdict(results: &ResultSet, answer: &Answer) -> Markup {
+    let kind = match results.kind {
         Kind::Sweep => "bench",
         Kind::Capacity(_) => "capacity",
         Kind::Tuning => "tuning",
@@ -23,57 +44,117 @@ pub(super) fn opening(
         Kind::Transports => "beside Kafka",
         Kind::SideBySide => "side by side",
     };
-    let servers = study
+    let servers: BTreeSet<_> = results
         .sweeps
         .iter()
-        .filter_map(|sweep| sweep.first().producer.store_server.as_ref());
+        .filter_map(|sweep| sweep.first().producer.store_server.as_ref())
+        .collect();
+    let is_missed = answer.decision == Some(Decision::Missed);
     html! {
-        div.verdict.good[answer.is_good()].bad[answer.decision == Some(Decision::Missed)] {
-            p.about { "s3mq " (kind) @for server in BTreeSet::from_iter(servers) { " · " (server) } " · " (answer.measured) }
-            h1 data-mark=(answer.mark()) { (answer.headline) }
-        }
-        div.opening {
-            div {
-                (table(&answer.table))
-                ul { @for sentence in sentences.caveats.iter().chain(&sentences.remarks) { li { (sentence) } } }
+        div.verdict.good[answer.is_good()].bad[is_missed] {
+            p.about {
+                "s3mq " (kind)
+                @for server in servers {
+                    " · " (server)
+                }
+                " · " (answer.measured)
             }
-            (chart.draw())
+            h1 data-mark=(answer.mark()) { (answer.headline) }
         }
     }
 }
 
-fn table(Table { head, rows }: &Table) -> Markup {
-    // A phone has no room for these columns.
-    let is_minor = |name: &str| ["p50", "95 % sure", "clocks"].contains(&name) && name != head[0];
+fn answer_table(table: &Table) -> Markup {
     html! {
         div.scroll tabindex="0" role="region" aria-label="Answer" {
             table {
-                thead { tr { @for name in head { @if name.is_empty() { td {} } @else { th.minor[is_minor(name)] scope="col" { (name) } } } } }
-                tbody { @for row in rows { tr { @for (column, cell) in row.iter().enumerate() {
-                    @if column == 0 { th scope="row" { (cell) } } @else { td.minor[is_minor(&head[column])] { (cell) } }
-                } } } }
+                thead { (header_row(&table.head)) }
+                tbody {
+                    @for cells in &table.rows {
+                        (body_row(&table.head, cells))
+                    }
+                }
             }
         }
     }
 }
 
-/// The key figures of the rate that the answer is about.
-pub(super) fn figures(answer: &Answer) -> Markup {
+fn header_row(head: &[String]) -> Markup {
     html! {
-        @if !answer.figures.is_empty() { h2 { "Key figures at " (answer.rate.grouped()) " messages/s" } }
-        @for figures in answer.figures.chunk_by(|a, b| a.side == b.side) {
-            dl class={ "figures" @if let Some(side) = figures[0].side { " side c" (side % COLOURS) } } { @for figure in figures {
-                div {
-                    dt { (figure.name) }
-                    dd.value { (figure.value) }
-                    @if let Some([(store, usd), (broker, broker_usd)]) = figure.bars {
-                        dd.bars aria-hidden="true" { @for (class, name, own) in [("store", store, usd), ("broker", broker, broker_usd)] {
-                            (name) span.(class) style=(format!("width:{:.1}%", 100.0 * own / usd.max(broker_usd).max(0.01))) {}
-                        } }
-                    }
-                    dd { (figure.note) }
+        tr {
+            @for name in head {
+                @if name.is_empty() {
+                    td {}
+                } @else {
+                    th.minor[is_minor(head, name)] scope="col" { (name) }
                 }
-            } }
+            }
+        }
+    }
+}
+
+fn body_row(head: &[String], cells: &[String]) -> Markup {
+    html! {
+        tr {
+            @for (column, cell) in cells.iter().enumerate() {
+                @if column == 0 {
+                    th scope="row" { (cell) }
+                } @else {
+                    td.minor[is_minor(head, &head[column])] { (cell) }
+                }
+            }
+        }
+    }
+}
+
+/// Whether a phone hides this column. The first column always stays, because it names the rows.
+fn is_minor(head: &[String], name: &str) -> bool {
+    MINOR_COLUMNS.contains(&name) && name != head[0]
+}
+
+/// The key figures of the rate that the answer is about, with one list for each side.
+pub(super) fn key_figures(answer: &Answer) -> Markup {
+    if answer.figures.is_empty() {
+        return html! {};
+    }
+    html! {
+        h2 { "Key figures at " (answer.rate.grouped()) " messages/s" }
+        @for figures in answer.figures.chunk_by(|a, b| a.side == b.side) {
+            dl class=(list_classes(figures[0].side)) {
+                @for figure in figures {
+                    div {
+                        dt { (figure.name) }
+                        dd.value { (figure.value) }
+                        @if let Some(costs) = figure.bars {
+                            (cost_bars(costs))
+                        }
+                        dd { (figure.note) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The CSS classes of a list of key figures. A side's list has the side's colour.
+fn list_classes(side: Option<usize>) -> String {
+    match side {
+        Some(side) => format!("figures side c{}", side % COLOURS),
+        None => "figures".to_owned(),
+    }
+}
+
+/// Draws the costs of the store and of the broker as two bars. The higher cost has the full width.
+fn cost_bars(costs: [(&str, f64); 2]) -> Markup {
+    let [(store_name, store_usd), (broker_name, broker_usd)] = costs;
+    let full_width_usd = store_usd.max(broker_usd).max(0.01);
+    let width = |usd: f64| format!("width:{:.1}%", 100.0 * usd / full_width_usd);
+    html! {
+        dd.bars aria-hidden="true" {
+            (store_name)
+            span.store style=(width(store_usd)) {}
+            (broker_name)
+            span.broker style=(width(broker_usd)) {}
         }
     }
 }

@@ -5,52 +5,65 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{Markup, html};
 
 use crate::analysis::{RateResult, Sweep};
-use crate::model::events::Purpose;
+use crate::model::events::{ConsumerSummary, Purpose};
+use crate::model::result::StepReport;
 use crate::model::units::grouped;
-use crate::output::findings::rate_rows;
-use crate::output::process_table::consumer_latencies_ms;
-use crate::output::table::{Row, UNKNOWN};
+use crate::output::cells::{Percentile, UNKNOWN, attempts_of_both_roles, percentile_ms};
+use crate::output::findings::{rate_rows, start_row};
+use crate::output::table::{Row, column_names};
 
+const REQUEST_COLUMNS: [(&str, Purpose); 8] = [
+    ("data PUT", Purpose::DataPut),
+    ("commit PUT", Purpose::CommitPut),
+    ("log GET", Purpose::CommitGetHit),
+    ("log GET in vain", Purpose::CommitGetMiss),
+    ("data GET", Purpose::DataGet),
+    ("LIST", Purpose::List),
+    ("hedged GET", Purpose::HedgedGet),
+    ("hedged PUT", Purpose::HedgedPut),
+];
+
+/// The main figures of each rate, and why rates are not sustained.
 pub(super) fn rates(sweeps: &[Sweep]) -> Markup {
-    html! { (titled("Rates", &rate_rows(sweeps))) (reasons(sweeps)) }
-}
-
-/// Why rates are not sustained.
-fn reasons(sweeps: &[Sweep]) -> Markup {
     html! {
-        ul { @for sweep in sweeps { @for rate in &sweep.rates { @for reason in &rate.result.verdict.reasons {
-            li { (sweep.name_of(sweeps, &format!("{}/s", rate.result.rate))) ": " (reason) }
-        } } } }
+        (titled("Rates", &rate_rows(sweeps)))
+        ul {
+            @for sweep in sweeps {
+                @for step in sweep.steps() {
+                    @let name = sweep.name_of(sweeps, &format!("{}/s", step.rate));
+                    @for reason in &step.verdict.reasons {
+                        li { (name) ": " (reason) }
+                    }
+                }
+            }
+        }
     }
 }
 
+/// What became of the messages of each rate.
 pub(super) fn integrity(sweeps: &[Sweep]) -> Markup {
-    let row = |rate: &RateResult| {
-        let step = &rate.result;
-        let consumer = &step.consumer;
-        let integrity = &consumer.integrity;
-        [
-            step.producer.planned,
-            step.producer.committed,
-            consumer.received,
-            consumer.lost(),
-            integrity.duplicated(),
-            integrity.out_of_order(),
-            consumer.unreadable,
-        ]
-        .map(grouped)
-        .into()
-    };
-    let head = [
-        "planned",
-        "committed",
-        "received",
-        "lost",
-        "duplicated",
-        "out of order",
-        "unreadable",
-    ];
-    rate_table(sweeps, "Messages", &head, row)
+    let mut rows = Vec::new();
+    for sweep in sweeps {
+        for step in sweep.steps() {
+            let mut row = start_row(sweeps, sweep, step);
+            row.extend(integrity_cells(step));
+            rows.push(row);
+        }
+    }
+    titled("Messages", &rows)
+}
+
+fn integrity_cells(step: &StepReport) -> Row {
+    let consumer = &step.consumer;
+    vec![
+        ("planned", grouped(step.producer.planned)),
+        ("committed", grouped(step.producer.committed)),
+        ("received", grouped(consumer.received)),
+        ("lost", grouped(consumer.lost())),
+        ("duplicated", grouped(consumer.integrity.duplicated())),
+        ("out of order", grouped(consumer.integrity.out_of_order())),
+        ("unreadable", grouped(consumer.unreadable)),
+    ]
 }
 
 /// A row for each subscription of the rates that have several.
@@ -58,180 +71,201 @@ pub(super) fn subscriptions(sweeps: &[Sweep]) -> Markup {
     let mut rows = Vec::new();
     for sweep in sweeps {
         for step in sweep.steps().filter(|step| step.subscriptions.len() > 1) {
-            rows.extend(step.subscriptions.iter().map(|one| {
-                let [p50, p99] = consumer_latencies_ms(&one.summary);
-                let mut row =
-                    Vec::from_iter((sweeps.len() > 1).then(|| ("sweep", sweep.name.clone())));
-                row.extend([
-                    ("rate/s", step.rate.to_string()),
-                    ("subscription", one.name.to_string()),
-                    ("received", grouped(one.summary.received)),
-                    ("lost", grouped(one.summary.lost())),
-                    ("duplicated", grouped(one.summary.integrity.duplicated())),
-                    ("p50 ms", p50.unwrap_or_default()),
-                    ("p99 ms", p99.unwrap_or_default()),
-                ]);
-                row
-            }));
+            for subscription in &step.subscriptions {
+                let mut row = start_row(sweeps, sweep, step);
+                row.push(("subscription", subscription.name.to_string()));
+                row.extend(subscription_cells(&subscription.summary));
+                rows.push(row);
+            }
         }
     }
-    html! { @if !rows.is_empty() { (titled("Subscriptions", &rows)) } }
+    if rows.is_empty() {
+        return html! {};
+    }
+    titled("Subscriptions", &rows)
 }
 
+fn subscription_cells(summary: &ConsumerSummary) -> Row {
+    let p50 = percentile_ms(summary.latency.as_ref(), Percentile::P50);
+    let p99 = percentile_ms(summary.latency.as_ref(), Percentile::P99);
+    vec![
+        ("received", grouped(summary.received)),
+        ("lost", grouped(summary.lost())),
+        ("duplicated", grouped(summary.integrity.duplicated())),
+        ("p50 ms", p50.unwrap_or_default()),
+        ("p99 ms", p99.unwrap_or_default()),
+    ]
+}
+
+/// The requests of producers and consumers together, for each rate that used a store.
 pub(super) fn requests(sweeps: &[Sweep]) -> Markup {
-    const PURPOSES: [(&str, Purpose); 8] = [
-        ("data PUT", Purpose::DataPut),
-        ("commit PUT", Purpose::CommitPut),
-        ("log GET", Purpose::CommitGetHit),
-        ("log GET in vain", Purpose::CommitGetMiss),
-        ("data GET", Purpose::DataGet),
-        ("LIST", Purpose::List),
-        ("hedged GET", Purpose::HedgedGet),
-        ("hedged PUT", Purpose::HedgedPut),
-    ];
-    let row = |rate: &RateResult| {
-        let step = &rate.result;
-        if !step.has_store() {
-            return Vec::new();
+    let mut rows = Vec::new();
+    for sweep in sweeps {
+        for rate in sweep.rates.iter().filter(|rate| rate.result.has_store()) {
+            let mut row = start_row(sweeps, sweep, &rate.result);
+            row.extend(request_cells(rate));
+            rows.push(row);
         }
-        let requests = [&step.producer.requests, &step.consumer.requests];
-        let rows = || requests.iter().flat_map(|requests| &requests.rows);
-        let attempts = |purpose| {
-            requests
-                .iter()
-                .map(|requests| requests.attempts(purpose))
-                .sum()
-        };
-        let counts = PURPOSES.iter().map(|&(_, purpose)| attempts(purpose));
-        let throttled = match rate.missing.throttled {
-            true => UNKNOWN.to_owned(),
-            false => grouped(rows().map(|row| row.throttled).sum()),
-        };
-        counts
-            .chain([rows().map(|row| row.failed).sum()])
-            .map(grouped)
-            .chain([throttled])
-            .collect()
-    };
-    let head: Vec<_> = PURPOSES
-        .iter()
-        .map(|(name, _)| *name)
-        .chain(["failed", "throttled"])
-        .collect();
-    rate_table(sweeps, "Requests", &head, row)
+    }
+    titled("Requests", &rows)
+}
+
+fn request_cells(rate: &RateResult) -> Row {
+    let step = &rate.result;
+    let mut row = Row::new();
+    for (name, purpose) in REQUEST_COLUMNS {
+        row.push((name, grouped(attempts_of_both_roles(step, purpose))));
+    }
+
+    let mut failed = 0;
+    let mut throttled = 0;
+    for requests in [&step.producer.requests, &step.consumer.requests] {
+        for counts in &requests.rows {
+            failed += counts.failed;
+            throttled += counts.throttled;
+        }
+    }
+    row.push(("failed", grouped(failed)));
+    if rate.missing.throttled {
+        row.push(("throttled", UNKNOWN.to_owned()));
+    } else {
+        row.push(("throttled", grouped(throttled)));
+    }
+    row
 }
 
 /// The workers of each sweep's first rate, if it had any.
 pub(super) fn hosts(sweeps: &[Sweep]) -> Markup {
     let mut rows = Vec::new();
     for sweep in sweeps {
-        rows.extend(
-            sweep
-                .first()
-                .fleet
-                .iter()
-                .flat_map(|fleet| &fleet.hosts)
-                .map(|worker| {
-                    vec![
-                        ("worker", sweep.name_of(sweeps, &worker.host.name)),
-                        ("roles", worker.roles.join(", ")),
-                        (
-                            "CPU quota",
-                            worker
-                                .host
-                                .cpu_quota
-                                .map_or("none".to_owned(), |quota| quota.to_string()),
-                        ),
-                        (
-                            "clock ahead, ms",
-                            format!("{:.1}", worker.offset_us as f64 / 1e3),
-                        ),
-                    ]
-                }),
-        );
+        let Some(fleet) = &sweep.first().fleet else {
+            continue;
+        };
+        for worker in &fleet.hosts {
+            let cpu_quota = match worker.host.cpu_quota {
+                Some(quota) => quota.to_string(),
+                None => "none".to_owned(),
+            };
+            let offset_ms = worker.offset_us as f64 / 1e3;
+            rows.push(vec![
+                ("worker", sweep.name_of(sweeps, &worker.host.name)),
+                ("roles", worker.roles.join(", ")),
+                ("CPU quota", cpu_quota),
+                ("clock ahead, ms", format!("{offset_ms:.1}")),
+            ]);
+        }
     }
-    html! { @if !rows.is_empty() { (titled("Hosts", &rows)) } }
-}
-
-/// A table with a row for each rate of each sweep that has `cells`.
-fn rate_table(
-    sweeps: &[Sweep],
-    title: &str,
-    head: &[&'static str],
-    cells: impl Fn(&RateResult) -> Vec<String>,
-) -> Markup {
-    let row = |sweep: &Sweep, rate: &RateResult| {
-        let mut row = Vec::from_iter((sweeps.len() > 1).then(|| ("sweep", sweep.name.clone())));
-        row.push(("rate/s", rate.result.rate.to_string()));
-        let cells = Some(cells(rate)).filter(|cells| !cells.is_empty())?;
-        row.extend(head.iter().copied().zip(cells));
-        Some(row)
-    };
-    titled(
-        title,
-        &Vec::from_iter(
-            sweeps
-                .iter()
-                .flat_map(|sweep| sweep.rates.iter().filter_map(|rate| row(sweep, rate))),
-        ),
-    )
+    if rows.is_empty() {
+        return html! {};
+    }
+    titled("Hosts", &rows)
 }
 
 /// A cell with a bar for its `share` of the row.
-pub(super) fn share(text: &str, share: f64) -> Markup {
-    html! { td.share style=(format!("--share:{:.1}%", (100.0 * share).clamp(0.0, 100.0))) { (text) } }
+pub(super) fn share_cell(text: &str, share: f64) -> Markup {
+    let percent = (100.0 * share).clamp(0.0, 100.0);
+    html! { td.share style=(format!("--share:{percent:.1}%")) { (text) } }
 }
 
 /// A table below its heading.
 pub(super) fn titled(title: &str, rows: &[Row]) -> Markup {
+    let names = rows.first().map(column_names).unwrap_or_default();
     html! {
         h2 { (title) }
         div.scroll tabindex="0" role="region" aria-label=(title) {
             table {
-                thead { tr { @for (name, _) in rows.first().into_iter().flatten() { th scope="col" { (name) } } } }
-                tbody { @for row in rows { tr { @for (column, (_, cell)) in row.iter().enumerate() {
-                    @if column == 0 { th scope="row" { (cell) } } @else { td { (cell) } }
-                } } } }
+                thead {
+                    tr {
+                        @for name in names {
+                            th scope="col" { (name) }
+                        }
+                    }
+                }
+                tbody {
+                    @for row in rows {
+                        (body_row(row))
+                    }
+                }
             }
         }
     }
 }
 
+fn body_row(row: &Row) -> Markup {
+    html! {
+        tr {
+            @for (column, (_, cell)) in row.iter().enumerate() {
+                @if column == 0 {
+                    th scope="row" { (cell) }
+                } @else {
+                    td { (cell) }
+                }
+            }
+        }
+    }
+}
+
+/// The value of each setting of a sweep, by the setting's name.
+type SweepSettings = BTreeMap<String, String>;
+
 /// The configuration of the sweeps. If there are several, the settings in which they differ come
 /// first.
 pub(super) fn configuration(sweeps: &[Sweep]) -> Markup {
-    let shown = |rate: &RateResult| {
-        let mut settings = rate.settings().by_name();
-        settings.extend(
-            rate.missing
-                .settings
-                .iter()
-                .map(|&name| (name.to_owned(), UNKNOWN.to_owned())),
-        );
-        settings
-    };
-    let settings: Vec<_> = sweeps.iter().map(|sweep| shown(&sweep.rates[0])).collect();
+    let settings: Vec<_> = sweeps.iter().map(settings_of).collect();
     let names: BTreeSet<_> = settings.iter().flat_map(BTreeMap::keys).collect();
-    let differs = |name: &String| {
-        settings
-            .iter()
-            .any(|others| others.get(name) != settings[0].get(name))
-    };
-    let (different, same): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| differs(name));
+    let (differing, shared): (Vec<_>, Vec<_>) =
+        names.into_iter().partition(|name| differs(&settings, name));
     html! {
         details {
             summary { "Configuration, machine and prices" }
             div.scroll tabindex="0" role="region" aria-label="Configuration" {
                 table {
-                    thead { tr { th scope="col" { "setting" } @for sweep in sweeps { th.text scope="col" { (sweep.name) } } } }
-                    tbody { @for name in different.iter().chain(&same) { tr {
-                        th scope="row" { (name) }
-                        @let shown = if differs(name) { settings.len() } else { 1 };
-                        @for own in &settings[..shown] { td.text colspan=(settings.len() / shown) {
-                            (own.get(*name).map_or("", String::as_str))
-                        } }
-                    } } }
+                    thead {
+                        tr {
+                            th scope="col" { "setting" }
+                            @for sweep in sweeps {
+                                th.text scope="col" { (sweep.name) }
+                            }
+                        }
+                    }
+                    tbody {
+                        @for name in differing.iter().chain(&shared) {
+                            (setting_row(&settings, name))
+                        }
+                    }
                 }
+            }
+        }
+    }
+}
+
+/// The settings of a sweep's first rate. A setting that older results lack is shown as unknown.
+fn settings_of(sweep: &Sweep) -> SweepSettings {
+    let rate = &sweep.rates[0];
+    let mut settings = rate.settings().by_name();
+    for &name in &rate.missing.settings {
+        settings.insert(name.to_owned(), UNKNOWN.to_owned());
+    }
+    settings
+}
+
+fn differs(settings: &[SweepSettings], name: &str) -> bool {
+    let first_value = settings[0].get(name);
+    settings.iter().any(|sweep| sweep.get(name) != first_value)
+}
+
+/// The row of one setting. A value that all sweeps share spans all their columns.
+fn setting_row(settings: &[SweepSettings], name: &str) -> Markup {
+    let value_in = |sweep: &SweepSettings| sweep.get(name).cloned().unwrap_or_default();
+    html! {
+        tr {
+            th scope="row" { (name) }
+            @if differs(settings, name) {
+                @for sweep in settings {
+                    td.text colspan="1" { (value_in(sweep)) }
+                }
+            } @else {
+                td.text colspan=(settings.len()) { (value_in(&settings[0])) }
             }
         }
     }

@@ -2,227 +2,336 @@
 
 use maud::{Markup, html};
 
+use super::PageError;
 use super::axis::{Scale, number};
 use super::chart::{Chart, GREY, Line, Mark, Place, colour};
 use super::charts::all_rates;
-use crate::analysis::{Interval, RateResult, RunContext, Sweep};
+use crate::analysis::{Interval, Sweep};
+use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
 /// The approximate number of places in the timelines of all rates together. It keeps a page of a
 /// hundred rates small enough for e-mail.
-const TIMELINE_PLACES: usize = 20_000;
+const TOTAL_PLACES: usize = 20_000;
 /// The most places in one timeline.
 pub(super) const MAX_PLACES: usize = 600;
+/// A timeline may have this many places, however many rates share [`TOTAL_PLACES`].
+const MIN_PLACES: usize = 150;
+/// With more rates than this, the timelines are folded at first.
+const MAX_UNFOLDED_RATES: usize = 4;
 
-/// The timelines of each rate. Sweeps that have the same rate share its charts.
-pub(super) fn timelines(sweeps: &[Sweep]) -> Result<Vec<Markup>, String> {
+/// The section with the timelines of each rate. Sweeps that have the same rate share its charts.
+pub(super) fn timelines(sweeps: &[Sweep]) -> Result<Markup, PageError> {
     let rates = all_rates(sweeps);
-    let places = (TIMELINE_PLACES / rates.len()).clamp(150, MAX_PLACES);
-    let is_open = rates.len() <= 4;
-    let of_rate = |rate: &Rate| {
+    let max_places = (TOTAL_PLACES / rates.len()).clamp(MIN_PLACES, MAX_PLACES);
+    let is_unfolded = rates.len() <= MAX_UNFOLDED_RATES;
+    Ok(html! {
+        h2 { "Over time" }
+        @for rate in rates {
+            @let timelines = RateTimelines::read(sweeps, rate, max_places)?;
+            details open[is_unfolded] {
+                summary { (rate) " messages/s: " (timelines.verdicts()) }
+                div.charts {
+                    (timelines.latency_chart().draw())
+                    (timelines.backlog_chart().draw())
+                }
+            }
+        }
+    })
+}
+
+/// The timelines of one rate, from each sweep that has the rate.
+pub(super) struct RateTimelines<'a> {
+    sweeps: &'a [Sweep],
+    rate: Rate,
+    timelines: Vec<Timeline<'a>>,
+    buckets: Buckets,
+}
+
+impl<'a> RateTimelines<'a> {
+    pub(super) fn read(
+        sweeps: &'a [Sweep],
+        rate: Rate,
+        max_places: usize,
+    ) -> Result<Self, PageError> {
         let mut timelines = Vec::new();
-        for (index, sweep) in sweeps.iter().enumerate() {
-            if let Some(found) = sweep
-                .rates
-                .iter()
-                .find(|result| result.result.rate == *rate)
-            {
-                timelines.push((index, found, found.timeline()?));
-            }
+        for sweep in sweeps {
+            let Some(stored) = sweep.rates.iter().find(|stored| stored.result.rate == rate) else {
+                continue;
+            };
+            let intervals = stored
+                .timeline()
+                .map_err(|error| PageError::Timeline(error.to_string()))?;
+            timelines.push(Timeline {
+                sweep,
+                step: &stored.result,
+                intervals,
+            });
         }
-        let (latency, backlog) = over_time(sweeps, &timelines, places);
-        let verdicts = Vec::from_iter(
-            timelines
-                .iter()
-                .map(|(_, found, _)| found.result.verdict.to_string()),
-        );
-        let named = timelines
+        let buckets = Buckets::new(&timelines, max_places);
+        Ok(Self {
+            sweeps,
+            rate,
+            timelines,
+            buckets,
+        })
+    }
+
+    /// The verdict that all sweeps share, or else each verdict with the name of its sweep.
+    fn verdicts(&self) -> String {
+        let mut verdicts = Vec::new();
+        let mut named_verdicts = Vec::new();
+        for Timeline { sweep, step, .. } in &self.timelines {
+            verdicts.push(step.verdict.to_string());
+            named_verdicts.push(format!("{} ({})", step.verdict, sweep.name));
+        }
+        verdicts.dedup();
+        match verdicts.as_slice() {
+            [shared] => shared.clone(),
+            _ => named_verdicts.join(", "),
+        }
+    }
+
+    /// The p99 of each sweep. A single sweep also shows its p50, its maximum and its lag.
+    pub(super) fn latency_chart(&self) -> Chart {
+        let mut lines = Vec::new();
+        for timeline in &self.timelines {
+            let p99 = self.line(timeline, "p99", |interval| in_ms(interval.p99));
+            if self.sweeps.len() > 1 {
+                lines.push(p99);
+                continue;
+            }
+            let p50 = self.line(timeline, "p50", |interval| in_ms(interval.p50));
+            let max = self.line(timeline, "max", |interval| in_ms(interval.max));
+            let mut lag = self.line(timeline, "lag", lag_ms);
+            lag.colour = GREY;
+            lines.extend([p50, p99, max, lag]);
+        }
+        let title = format!("Latency, ms, at {}/s", self.rate);
+        self.chart(title, Scale::Auto, lines)
+    }
+
+    fn backlog_chart(&self) -> Chart {
+        let backlog = |interval: &Interval| Some(interval.backlog as f64);
+        let lines = self
+            .timelines
             .iter()
-            .zip(&verdicts)
-            .map(|((index, ..), verdict)| format!("{verdict} ({})", sweeps[*index].name));
-        let verdicts = match verdicts.windows(2).all(|two| two[0] == two[1]) {
-            true => verdicts.first().cloned().unwrap_or_default(),
-            false => Vec::from_iter(named).join(", "),
+            .map(|timeline| self.line(timeline, "backlog", backlog))
+            .collect();
+        let title = format!("Backlog, messages, at {}/s", self.rate);
+        self.chart(title, Scale::Linear, lines)
+    }
+
+    fn line(
+        &self,
+        timeline: &Timeline,
+        name: &str,
+        value_of: fn(&Interval) -> Option<f64>,
+    ) -> Line {
+        let name = timeline.sweep.name_of(self.sweeps, name);
+        let values = self.buckets.highest_values(&timeline.intervals, value_of);
+        Line::solid(name, colour(timeline.sweep), values)
+    }
+
+    fn chart(&self, title: String, y_scale: Scale, lines: Vec<Line>) -> Chart {
+        let marks = match self.timelines.as_slice() {
+            [only] => only.marks(),
+            _ => Vec::new(),
         };
-        Ok(html! {
-            details open[is_open] {
-                summary { (rate) " messages/s: " (verdicts) }
-                div.charts { (latency.draw()) (backlog.draw()) }
+        Chart {
+            title,
+            x_name: "seconds",
+            x_scale: Scale::Linear,
+            y_scale,
+            places: self.buckets.places(),
+            lines,
+            joins_gaps: false,
+            marks,
+            source: self.buckets.source(),
+            ..Chart::default()
+        }
+    }
+}
+
+fn in_ms(seconds: Option<f64>) -> Option<f64> {
+    seconds.map(|seconds| seconds * 1e3)
+}
+
+/// The lag is shown only while there is a backlog, because it also grows while a consumer is idle.
+fn lag_ms(interval: &Interval) -> Option<f64> {
+    if interval.backlog == 0 {
+        return None;
+    }
+    in_ms(interval.lag)
+}
+
+/// Divides the time into equal buckets, each of which becomes one place of a chart.
+struct Buckets {
+    count: usize,
+    bucket_seconds: f64,
+    /// The length of the intervals that were recorded.
+    interval_seconds: f64,
+}
+
+impl Buckets {
+    /// A divisor is at least this long, because a timeline may be empty.
+    const MIN_SECONDS: f64 = 1e-9;
+    /// This share of a bucket is subtracted from a time, so that the end of a bucket counts as
+    /// part of that bucket.
+    const TOLERANCE: f64 = 1e-6;
+
+    fn new(timelines: &[Timeline], max_count: usize) -> Self {
+        let mut total_seconds: f64 = 0.0;
+        let mut interval_seconds: f64 = 0.0;
+        for timeline in timelines {
+            total_seconds = total_seconds.max(timeline.seconds());
+            interval_seconds = interval_seconds.max(timeline.interval_seconds());
+        }
+
+        // Each bucket covers a whole number of intervals. Otherwise, some buckets could stay empty.
+        let intervals = total_seconds / interval_seconds.max(Self::MIN_SECONDS);
+        let intervals_per_bucket = (intervals / max_count as f64).ceil().max(1.0);
+        let bucket_seconds = interval_seconds * intervals_per_bucket;
+        let buckets = total_seconds / bucket_seconds.max(Self::MIN_SECONDS);
+        Self {
+            count: (buckets - Self::TOLERANCE).ceil() as usize,
+            bucket_seconds,
+            interval_seconds,
+        }
+    }
+
+    /// A place at the end of each bucket.
+    fn places(&self) -> Vec<Place> {
+        let mut places = Vec::new();
+        for bucket in 1..=self.count {
+            let end = bucket as f64 * self.bucket_seconds;
+            let rounded_end = (end * 1e3).round() / 1e3;
+            places.push(Place::new(end, &rounded_end));
+        }
+        places
+    }
+
+    /// The highest value within each bucket; `None` for a bucket without a value.
+    fn highest_values(
+        &self,
+        intervals: &[Interval],
+        value_of: fn(&Interval) -> Option<f64>,
+    ) -> Vec<Option<f64>> {
+        let mut highest_values = vec![None; self.count];
+        for interval in intervals {
+            let Some(value) = value_of(interval) else {
+                continue;
+            };
+            let end = interval.time_from_start;
+            let bucket = (end / self.bucket_seconds - Self::TOLERANCE).floor() as usize;
+            if let Some(highest) = highest_values.get_mut(bucket) {
+                let so_far = highest.unwrap_or(value);
+                *highest = Some(so_far.max(value));
             }
-        })
-    };
-    rates.iter().map(of_rate).collect()
-}
-
-/// Reads a value of an interval.
-type ValueOf = fn(&Interval) -> Option<f64>;
-
-/// The charts of latency and of backlog over time.
-pub(super) fn over_time(
-    sweeps: &[Sweep],
-    timelines: &[(usize, &RateResult, Vec<Interval>)],
-    places: usize,
-) -> (Chart, Chart) {
-    let length =
-        |intervals: &Vec<Interval>| intervals.last().map_or(0.0, |last| last.time_from_start);
-    let interval = |intervals: &Vec<Interval>| length(intervals) / intervals.len().max(1) as f64;
-    let seconds = timelines
-        .iter()
-        .map(|(_, _, intervals)| length(intervals))
-        .fold(0.0, f64::max);
-    let interval_seconds = timelines
-        .iter()
-        .map(|(_, _, intervals)| interval(intervals))
-        .fold(0.0, f64::max);
-    // Each place covers a whole number of intervals. Otherwise, some could have none while others
-    // have one.
-    let width = interval_seconds
-        * (seconds / interval_seconds.max(1e-9) / places as f64)
-            .ceil()
-            .max(1.0);
-    let spans = (seconds / width.max(1e-9) - 1e-6).ceil() as usize;
-    let places: Vec<_> = (1..=spans)
-        .map(|i| Place::new(i as f64 * width, &((i as f64 * width * 1e3).round() / 1e3)))
-        .collect();
-    let ms = |seconds: Option<f64>| seconds.map(|seconds| seconds * 1e3);
-    let shown: &[(&str, ValueOf)] = match sweeps.len() {
-        1 => &[
-            ("p50", |i| i.p50),
-            ("p99", |i| i.p99),
-            ("max", |i| i.max),
-            ("lag", |i| i.lag.filter(|_| i.backlog > 0)),
-        ],
-        _ => &[("p99", |i| i.p99)],
-    };
-    let mut lines = Vec::new();
-    let mut backlogs = Vec::new();
-    for (index, _, intervals) in timelines {
-        let highest =
-            |value: &dyn Fn(&Interval) -> Option<f64>| highest_of(intervals, width, spans, value);
-        for &(name, value) in shown {
-            let is_lag = name == "lag";
-            lines.push(Line {
-                name: sweeps[*index].name_of(sweeps, name),
-                values: highest(&|interval| ms(value(interval))),
-                colour: if is_lag {
-                    GREY
-                } else {
-                    colour(&sweeps[*index])
-                },
-                is_dashed: false,
-            });
         }
-        backlogs.push(Line {
-            name: sweeps[*index].name_of(sweeps, "backlog"),
-            values: highest(&|interval| Some(interval.backlog as f64)),
-            colour: colour(&sweeps[*index]),
-            is_dashed: false,
-        });
+        highest_values
     }
-    let marks = || match timelines {
-        [(index, found, intervals)] => marks_of(found, &sweeps[*index].context, intervals),
-        _ => Vec::new(),
-    };
-    let source = |file: &str| match width > interval_seconds * 1.5 {
-        true => {
-            format!(
-                "Each point is the highest value within {} s. {file} has a value for every {} s.",
-                number(width),
-                number(interval_seconds)
-            )
-        }
-        false => format!("From {file}."),
-    };
-    let file = "{rate}.intervals.csv";
-    let chart = |title: &str, y: Scale, lines: Vec<Line>| Chart {
-        title: title.to_owned(),
-        x_name: "seconds",
-        x: Scale::Linear,
-        y,
-        places: places.clone(),
-        lines,
-        joins_gaps: false,
-        marks: marks(),
-        source: source(file),
-        ..Chart::default()
-    };
-    let title = |what: &str| {
-        timelines.first().map_or_else(String::new, |(_, found, _)| {
-            format!("{what} at {}/s", found.result.rate)
-        })
-    };
-    (
-        chart(&title("Latency, ms,"), Scale::Fitting, lines),
-        chart(&title("Backlog, messages,"), Scale::Linear, backlogs),
-    )
-}
 
-/// The highest value within each span of `width` seconds; `None` if there is none.
-fn highest_of(
-    intervals: &[Interval],
-    width: f64,
-    spans: usize,
-    value: &dyn Fn(&Interval) -> Option<f64>,
-) -> Vec<Option<f64>> {
-    let mut highest = vec![None; spans];
-    for interval in intervals {
-        // `time_from_start` is the end of the interval. If it is the end of a span, the interval
-        // belongs to that span.
-        let span = (interval.time_from_start / width - 1e-6).floor() as usize;
-        if let (Some(highest), Some(value)) = (highest.get_mut(span), value(interval)) {
-            *highest = Some(highest.map_or(value, |other: f64| other.max(value)));
+    /// Says where the values are from, and whether a bucket has several intervals.
+    fn source(&self) -> String {
+        let file = "{rate}.intervals.csv";
+        let merges_intervals = self.bucket_seconds > self.interval_seconds * 1.5;
+        if !merges_intervals {
+            return format!("From {file}.");
         }
+        format!(
+            "Each point is the highest value within {} s. {file} has a value for every {} s.",
+            number(self.bucket_seconds),
+            number(self.interval_seconds)
+        )
     }
-    highest
 }
 
-/// The events of a rate: checkpoints, rounds of retention, and times in which nothing was received.
-fn marks_of(rate: &RateResult, context: &RunContext, intervals: &[Interval]) -> Vec<Mark> {
-    // Gaps between deliveries are normal up to this length, in seconds.
-    let usual = (context.file_interval_seconds(&rate.result) * 3.0).max(1.0);
-    let mut marks = Vec::new();
-    let mut nothing_since = None;
-    for (index, interval) in intervals.iter().enumerate() {
-        let start = index
-            .checked_sub(1)
-            .map_or(0.0, |before| intervals[before].time_from_start);
-        if interval.checkpoints > 0 {
+/// The intervals of one rate in one sweep.
+struct Timeline<'a> {
+    sweep: &'a Sweep,
+    step: &'a StepReport,
+    intervals: Vec<Interval>,
+}
+
+impl Timeline<'_> {
+    fn seconds(&self) -> f64 {
+        self.intervals
+            .last()
+            .map_or(0.0, |last| last.time_from_start)
+    }
+
+    fn interval_seconds(&self) -> f64 {
+        self.seconds() / self.intervals.len().max(1) as f64
+    }
+
+    /// The events that may have affected the latency. Marks of one kind are adjacent, so that the
+    /// legend names each kind once.
+    fn marks(&self) -> Vec<Mark> {
+        let mut marks = self.checkpoint_marks();
+        marks.extend(self.stall_marks());
+        marks.extend(self.retention_marks());
+        marks
+    }
+
+    /// Marks the start of each interval in which a checkpoint began.
+    fn checkpoint_marks(&self) -> Vec<Mark> {
+        let mut marks = Vec::new();
+        let mut start = 0.0;
+        for interval in &self.intervals {
+            if interval.checkpoints > 0 {
+                marks.push(Mark {
+                    name: "checkpoint",
+                    from: start,
+                    to: start,
+                });
+            }
+            start = interval.time_from_start;
+        }
+        marks
+    }
+
+    /// Marks the unusually long times in which messages were waiting, but none was received.
+    fn stall_marks(&self) -> Vec<Mark> {
+        let file_interval_seconds = self.sweep.context.file_interval_seconds(self.step);
+        let longest_usual_gap = (file_interval_seconds * 3.0).max(1.0);
+        let is_stalled = |interval: &Interval| interval.received == 0 && interval.backlog > 0;
+        let stretches = self
+            .intervals
+            .chunk_by(|a, b| is_stalled(a) == is_stalled(b));
+
+        let mut marks = Vec::new();
+        let mut start = 0.0;
+        for stretch in stretches {
+            let last = &stretch[stretch.len() - 1];
+            let end = last.time_from_start;
+            if is_stalled(last) && end - start > longest_usual_gap {
+                marks.push(Mark {
+                    name: "nothing received",
+                    from: start,
+                    to: end,
+                });
+            }
+            start = end;
+        }
+        marks
+    }
+
+    fn retention_marks(&self) -> Vec<Mark> {
+        let Some(timeline_start_us) = self.step.timeline_start_us else {
+            return Vec::new();
+        };
+        let mut marks = Vec::new();
+        for round in &self.step.retention {
+            let start = (round.started_us - timeline_start_us) as f64 / 1e6;
             marks.push(Mark {
-                what: "checkpoint",
+                name: "retention",
                 from: start,
-                to: start,
+                to: start + round.seconds,
             });
         }
-        if interval.received == 0 && interval.backlog > 0 {
-            nothing_since.get_or_insert(start);
-        } else if let Some(since) = nothing_since.take().filter(|since| start - since > usual) {
-            marks.push(Mark {
-                what: "nothing received",
-                from: since,
-                to: start,
-            });
-        }
+        marks
     }
-    let end = intervals.last().map_or(0.0, |last| last.time_from_start);
-    if let Some(since) = nothing_since.filter(|since| end - since > usual) {
-        marks.push(Mark {
-            what: "nothing received",
-            from: since,
-            to: end,
-        });
-    }
-    if let Some(first_us) = rate.result.timeline_start_us {
-        marks.extend(rate.result.retention.iter().map(|round| {
-            let from = (round.started_us - first_us) as f64 / 1e6;
-            Mark {
-                what: "retention",
-                from,
-                to: from + round.seconds,
-            }
-        }));
-    }
-    marks.sort_by_key(|mark| mark.what);
-    marks
 }
 
 #[cfg(test)]
@@ -243,10 +352,15 @@ mod tests {
             .map(|i| interval(f64::from(i) * 0.1, Some(1.0)))
             .collect();
         intervals[37].p99 = Some(9.0);
-        intervals[50..60]
-            .iter_mut()
-            .for_each(|interval| interval.p99 = None);
-        let thinned = highest_of(&intervals, 1.0, 10, &|interval| interval.p99);
+        for interval in &mut intervals[50..60] {
+            interval.p99 = None;
+        }
+        let buckets = Buckets {
+            count: 10,
+            bucket_seconds: 1.0,
+            interval_seconds: 0.1,
+        };
+        let thinned = buckets.highest_values(&intervals, |interval| interval.p99);
         assert_eq!(
             thinned.iter().filter(|value| **value == Some(9.0)).count(),
             1

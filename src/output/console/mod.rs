@@ -1,0 +1,183 @@
+//! Writes lines for people and for scripts, and shows the progress bar, which is hidden while a
+//! line is written. If the reader has closed the pipe, output is dropped. Any other failure to
+//! write standard output, such as a full disk, fails the command at its end ([`check_stdout`]).
+
+mod progress;
+
+use std::io::{self, ErrorKind, IsTerminal, Write, stderr, stdout};
+use std::os::fd::AsFd;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use serde::Serialize;
+
+pub(crate) use self::progress::{Progress, has_terminal};
+use self::progress::{clear_bar, with_bar_hidden};
+use crate::model::result::FaultCount;
+use crate::model::units::grouped;
+use crate::output::wrap::{terminal_width, wrapped};
+
+/// The first failure to write standard output.
+static STDOUT_FAILURE: OnceLock<ErrorKind> = OnceLock::new();
+
+/// Whether standard output is reserved for JSON.
+static IS_STDOUT_FOR_JSON: AtomicBool = AtomicBool::new(false);
+
+/// From now on, lines for people go to standard error, and only [`say_json`] writes to standard
+/// output.
+pub(crate) fn keep_stdout_for_json() {
+    IS_STDOUT_FOR_JSON.store(true, Relaxed);
+}
+
+/// Writes a line for people to standard output, or to standard error if standard output is reserved
+/// for JSON.
+pub fn say(line: &str) {
+    if IS_STDOUT_FOR_JSON.load(Relaxed) {
+        let _ = write_stderr(&format!("{line}\n"));
+    } else {
+        write_stdout_line(line);
+    }
+}
+
+/// Writes sentences to the same stream as [`say`]. On a terminal, they are wrapped between words.
+pub(crate) fn tell(text: &str) {
+    if IS_STDOUT_FOR_JSON.load(Relaxed) {
+        log(text);
+    } else {
+        write_stdout_line(&wrap_if_terminal(text, stdout()));
+    }
+}
+
+/// Wraps `text` for a terminal. In a file or a pipe, a message stays one line, for `grep`.
+pub(super) fn wrap_if_terminal(text: &str, stream: impl IsTerminal + AsFd) -> String {
+    if is_terminal(&stream) {
+        wrapped(text, terminal_width(stream))
+    } else {
+        text.to_owned()
+    }
+}
+
+/// Whether a stream is a terminal. The streams of a simulated process are pipes, wherever its test
+/// runs.
+pub(crate) fn is_terminal(stream: &impl IsTerminal) -> bool {
+    !s3mq_seam::is_simulated() && stream.is_terminal()
+}
+
+fn write_stderr(text: &str) -> io::Result<()> {
+    if let Some(process) = s3mq_seam::process() {
+        process.write_stderr(text);
+        return Ok(());
+    }
+    with_bar_hidden(|| stderr().write_all(text.as_bytes()))
+}
+
+/// Writes a value as a line of JSON to standard output.
+pub(crate) fn say_json(value: &impl Serialize) {
+    if let Ok(line) = serde_json::to_string(value) {
+        write_stdout_line(&line);
+    }
+}
+
+fn write_stdout_line(line: &str) {
+    if let Some(process) = s3mq_seam::process() {
+        process.write_stdout(&format!("{line}\n"));
+        return;
+    }
+    with_bar_hidden(|| {
+        let mut out = stdout().lock();
+        let written = writeln!(out, "{line}").and_then(|()| out.flush());
+        record_stdout_failure(written);
+    });
+}
+
+/// Keeps the first failure for [`check_stdout`]. A closed pipe is no failure, because a reader such
+/// as `head` may leave early.
+fn record_stdout_failure(written: io::Result<()>) {
+    if let Err(error) = written
+        && error.kind() != ErrorKind::BrokenPipe
+    {
+        STDOUT_FAILURE.get_or_init(|| error.kind());
+    }
+}
+
+/// Shows the help, the version or what is wrong with the command line.
+pub(crate) fn show(message: &clap::Error) {
+    let shown = message.print().and_then(|()| stdout().flush());
+    if !message.use_stderr() {
+        record_stdout_failure(shown);
+    }
+}
+
+/// Some lines did not reach standard output.
+#[derive(Debug, thiserror::Error)]
+#[error("standard output could not be written: {0}")]
+pub(crate) struct StdoutError(ErrorKind);
+
+impl From<StdoutError> for String {
+    fn from(error: StdoutError) -> Self {
+        error.to_string()
+    }
+}
+
+/// Returns an error if not all lines could be written to standard output.
+pub(crate) fn check_stdout() -> Result<(), StdoutError> {
+    match STDOUT_FAILURE.get() {
+        Some(&kind) => Err(StdoutError(kind)),
+        None => Ok(()),
+    }
+}
+
+/// A writer of whole lines to standard error. On a terminal, they are broken between words.
+pub(crate) struct Log;
+
+impl Write for Log {
+    fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
+        let text = String::from_utf8_lossy(lines);
+        write_stderr(&wrap_if_terminal(&text, stderr()))?;
+        Ok(lines.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Writes a line to standard error. On a terminal, the line is wrapped between words.
+pub(crate) fn log(line: &str) {
+    let _ = Log.write_all(format!("{line}\n").as_bytes());
+}
+
+/// Writes a warning to standard error.
+pub(crate) fn warn(message: &str) {
+    log(&format!("warning: {message}"));
+}
+
+/// Writes to standard error why a command failed. This is the command's last line.
+pub(crate) fn complain(message: &str) {
+    clear_bar();
+    log(&format!("error: {message}"));
+}
+
+/// Writes how often each fault rule fired. Each rule has a line that starts with `prefix`.
+pub(crate) fn say_faults(prefix: &str, counts: &[FaultCount]) {
+    for count in counts {
+        tell(&format!("{prefix}{}", describe_fault(count)));
+    }
+}
+
+fn describe_fault(count: &FaultCount) -> String {
+    let has_default_name = count.rule == format!("rule {}", count.position);
+    let name = if has_default_name {
+        String::new()
+    } else {
+        format!(" {:?}", count.rule)
+    };
+    format!(
+        "fault rule {}{name} ({}; {}): fired {} of {} times",
+        count.position,
+        count.action,
+        count.matcher,
+        grouped(count.fired),
+        grouped(count.matched)
+    )
+}

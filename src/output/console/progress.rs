@@ -1,0 +1,171 @@
+//! Shows the progress of a command on standard error.
+
+use std::io::stderr;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressStyle, WeakProgressBar};
+use tokio::time::Instant;
+
+use super::{is_terminal, log, say_json, wrap_if_terminal};
+use crate::model::events::Event;
+use crate::model::units::grouped;
+use crate::output::metrics;
+
+const LINE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The progress bar on the terminal, while there is one.
+static CURRENT_BAR: Mutex<Option<WeakProgressBar>> = Mutex::new(None);
+
+/// Shows progress as a bar on a terminal, and otherwise as a plain line every [`LINE_INTERVAL`]. A
+/// quiet `Progress` shows nothing. Only one bar is shown at a time.
+pub(crate) struct Progress {
+    bar: Option<ProgressBar>,
+    /// When the next plain line is due; `None` if no plain lines are written.
+    next_line_at: Option<Instant>,
+    label: String,
+    total: Option<u64>,
+    unit: &'static str,
+    time_left: String,
+}
+
+/// Whether lines on standard error can be overwritten. The log of a CI job would keep every
+/// overwritten line.
+pub(crate) fn has_terminal() -> bool {
+    let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
+    let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
+    is_terminal(&stderr()) && !is_dumb && !is_ci
+}
+
+impl Progress {
+    /// Shows the progress of `label` on standard error. `total` is in `unit`; `None` if it is
+    /// unknown.
+    pub(crate) fn new(label: &str, total: Option<u64>, unit: &'static str, quiet: bool) -> Self {
+        Self::below(&[], label, total, unit, quiet)
+    }
+
+    /// Like `new`, but on a terminal the progress is shown below `notes`, which disappear with it.
+    pub(crate) fn below(
+        notes: &[String],
+        label: &str,
+        total: Option<u64>,
+        unit: &'static str,
+        quiet: bool,
+    ) -> Self {
+        let mut bar = None;
+        let mut next_line_at = None;
+        if !quiet {
+            if has_terminal() {
+                bar = Some(new_bar(notes, label, total));
+            } else {
+                next_line_at = Some(Instant::now() + LINE_INTERVAL);
+            }
+        }
+        set_current_bar(bar.as_ref());
+
+        Self {
+            bar,
+            next_line_at,
+            label: label.to_owned(),
+            total,
+            unit,
+            time_left: String::new(),
+        }
+    }
+
+    /// Shows that `done` units are finished. `text` describes the state in words.
+    pub(crate) fn update(&mut self, done: u64, text: &str) {
+        if let Some(bar) = &self.bar {
+            bar.set_position(done);
+            bar.set_message(format!("{}: {text}", self.label));
+        }
+        if self.next_line_at.is_some_and(|next| Instant::now() >= next) {
+            self.next_line_at = Some(Instant::now() + LINE_INTERVAL);
+            log(&format!("{}: {text}{}", self.label, self.time_left));
+        }
+    }
+
+    /// Sets the remaining time, in words.
+    pub(crate) fn set_time_left(&mut self, text: &str) {
+        self.time_left = format!(", {text}");
+        if let Some(bar) = &self.bar {
+            bar.set_prefix(self.time_left.clone());
+        }
+    }
+
+    /// Reports an event of a role as a line of JSON, in the metrics, and as progress.
+    pub(crate) fn report(&mut self, event: &Event) {
+        if let Event::Progress { messages, .. } = event {
+            self.count(*messages);
+        }
+        metrics::observe(event);
+        say_json(event);
+    }
+
+    /// Shows that `done` units are finished.
+    pub(crate) fn count(&mut self, done: u64) {
+        let text = match self.total {
+            Some(total) => format!("{} of {} {}", grouped(done), grouped(total), self.unit),
+            None => format!("{} {}", grouped(done), self.unit),
+        };
+        self.update(done, &text);
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        if let Some(bar) = &self.bar {
+            bar.finish_and_clear();
+        }
+    }
+}
+
+/// Makes a bar below `notes`, or a spinner if the `total` is unknown.
+fn new_bar(notes: &[String], label: &str, total: Option<u64>) -> ProgressBar {
+    let mut template = String::new();
+    for note in notes {
+        // Braces are removed, because the template would read them as a placeholder.
+        let note = note.replace(['{', '}'], "");
+        template.push_str(&wrap_if_terminal(&note, stderr()));
+        template.push('\n');
+    }
+
+    let bar = if let Some(total) = total {
+        // The prefix is the remaining time, shown after the elapsed time.
+        template.push_str("{wide_msg}\n{wide_bar} {elapsed}{prefix}");
+        ProgressBar::new(total)
+    } else {
+        template.push_str("{spinner} {elapsed} {wide_msg}");
+        ProgressBar::new_spinner()
+    };
+    if let Ok(style) = ProgressStyle::with_template(&template) {
+        bar.set_style(style);
+    }
+    bar.with_message(label.to_owned())
+}
+
+fn current_bar() -> Option<ProgressBar> {
+    let current = CURRENT_BAR.lock().unwrap_or_else(PoisonError::into_inner);
+    current.as_ref()?.upgrade()
+}
+
+fn set_current_bar(bar: Option<&ProgressBar>) {
+    let bar = bar.map(ProgressBar::downgrade);
+    *CURRENT_BAR.lock().unwrap_or_else(PoisonError::into_inner) = bar;
+}
+
+/// Calls `write` while the progress bar is hidden. Otherwise the output would continue the bar's
+/// line.
+pub(super) fn with_bar_hidden<T>(write: impl FnOnce() -> T) -> T {
+    match current_bar() {
+        Some(bar) => bar.suspend(write),
+        None => write(),
+    }
+}
+
+/// Ends the progress bar, if there is one, and removes it from the terminal.
+pub(super) fn clear_bar() {
+    if let Some(bar) = current_bar() {
+        bar.finish_and_clear();
+    }
+}

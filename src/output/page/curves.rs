@@ -1,0 +1,173 @@
+//! The latencies that the charts show, as read from the interval logs.
+
+use super::PageError;
+use super::chart::ConfidenceInterval;
+use crate::analysis::{Assertion, RateResult, Sweep};
+use crate::measure::{Latencies, Percentiles};
+use crate::model::result::Outcome;
+use crate::model::units::Rate;
+use crate::output::hlog::latencies_of_log;
+
+const PERCENTILES: &str = "10,25,50,75,90,95,98,99,99.5,99.8,99.9,99.95,99.99,99.999";
+
+/// The note below each chart of these latencies.
+pub(super) const SOURCE: &str = "\
+    From the interval logs, {rate}.hlog. Rates that collapsed are left out. So are percentiles \
+    with fewer than ten messages beyond them.";
+
+/// The latencies of all rates. Collapsed rates are left out, because their latencies lack the slow
+/// messages.
+pub(super) struct Curves<'a> {
+    pub(super) sweeps: &'a [Sweep],
+    /// The percentile that the charts are mainly about.
+    pub(super) main_percentile: f64,
+    pub(super) all: Vec<Curve>,
+}
+
+/// The latencies of one rate in one sweep.
+pub(super) struct Curve {
+    pub(super) sweep_index: usize,
+    pub(super) rate: Rate,
+    /// A point for each percentile that has enough messages.
+    points: Vec<Point>,
+}
+
+struct Point {
+    percentile: f64,
+    ms: f64,
+}
+
+/// What a chart can show of one percentile of one rate. Each figure is `None` if it is unknown.
+#[derive(Default)]
+pub(super) struct Reading {
+    pub(super) ms: Option<f64>,
+    interval_ms: Option<ConfidenceInterval>,
+    pub(super) floor_ms: Option<f64>,
+}
+
+/// The readings along a line, with one element for each place of its chart.
+#[derive(Default)]
+pub(super) struct Series {
+    pub(super) latencies: Vec<Option<f64>>,
+    pub(super) intervals: Vec<Option<ConfidenceInterval>>,
+    pub(super) floors: Vec<Option<f64>>,
+}
+
+impl Series {
+    pub(super) fn push(&mut self, reading: Reading) {
+        self.latencies.push(reading.ms);
+        self.intervals.push(reading.interval_ms);
+        self.floors.push(reading.floor_ms);
+    }
+
+    /// Adds a place at which the line has no value.
+    pub(super) fn push_gap(&mut self) {
+        self.push(Reading::default());
+    }
+}
+
+impl Curve {
+    pub(super) fn percentiles(&self) -> impl Iterator<Item = f64> {
+        self.points.iter().map(|point| point.percentile)
+    }
+
+    fn ms(&self, percentile: f64) -> Option<f64> {
+        let point = self
+            .points
+            .iter()
+            .find(|point| point.percentile == percentile)?;
+        Some(point.ms)
+    }
+}
+
+impl<'a> Curves<'a> {
+    pub(super) fn read(sweeps: &'a [Sweep]) -> Result<Self, PageError> {
+        let percentiles = PERCENTILES.parse().map_err(PageError::Percentiles)?;
+        let mut curves = Vec::new();
+        for (sweep_index, sweep) in sweeps.iter().enumerate() {
+            for rate in &sweep.rates {
+                if rate.result.verdict.outcome == Outcome::Collapsed {
+                    continue;
+                }
+                curves.push(Curve {
+                    sweep_index,
+                    rate: rate.result.rate,
+                    points: read_points(rate, &percentiles)?,
+                });
+            }
+        }
+        Ok(Self {
+            sweeps,
+            main_percentile: main_percentile(sweeps, &curves),
+            all: curves,
+        })
+    }
+
+    pub(super) fn reading(&self, sweep_index: usize, rate: Rate, percentile: f64) -> Reading {
+        let sweep = &self.sweeps[sweep_index];
+        let Some(step) = sweep.step(rate) else {
+            return Reading::default();
+        };
+        let ms = self
+            .curve(sweep_index, rate)
+            .and_then(|curve| curve.ms(percentile));
+        let interval_ms = match step.bounds(percentile) {
+            Some(bounds) if ms.is_some() && bounds.low_us > 0 => Some(ConfidenceInterval {
+                low: bounds.low_us as f64 / 1e3,
+                high: bounds.high_us.map(|us| us as f64 / 1e3),
+            }),
+            _ => None,
+        };
+        let floor_seconds = sweep.context.floor_seconds(step, percentile);
+        Reading {
+            ms,
+            interval_ms,
+            floor_ms: floor_seconds.map(|seconds| seconds * 1e3),
+        }
+    }
+
+    /// The reading of the main percentile.
+    pub(super) fn main_reading(&self, sweep_index: usize, rate: Rate) -> Reading {
+        self.reading(sweep_index, rate, self.main_percentile)
+    }
+
+    fn curve(&self, sweep_index: usize, rate: Rate) -> Option<&Curve> {
+        self.all
+            .iter()
+            .find(|curve| curve.sweep_index == sweep_index && curve.rate == rate)
+    }
+}
+
+/// The highest percentile that the objective limits. Without such a limit it is p99, or the median
+/// if no rate has enough messages for a p99.
+fn main_percentile(sweeps: &[Sweep], curves: &[Curve]) -> f64 {
+    let highest_limited = sweeps
+        .iter()
+        .flat_map(|sweep| &sweep.context.objective)
+        .filter_map(Assertion::percentile)
+        .reduce(f64::max);
+    if let Some(percentile) = highest_limited {
+        return percentile;
+    }
+    let has_p99 = curves.iter().any(|curve| curve.ms(99.0).is_some());
+    if has_p99 { 99.0 } else { 50.0 }
+}
+
+/// Reads `percentiles` from a rate's interval log, and adds the percentiles that the user chose.
+fn read_points(rate: &RateResult, percentiles: &Percentiles) -> Result<Vec<Point>, PageError> {
+    let mut values = percentiles.of(&read_log(rate)?);
+    values.extend_from_slice(&rate.result.consumer.percentiles);
+    values.retain(|value| value.supported);
+    let points = values.iter().map(|value| Point {
+        percentile: value.percentile,
+        ms: value.us as f64 / 1e3,
+    });
+    Ok(points.collect())
+}
+
+fn read_log(rate: &RateResult) -> Result<Latencies, PageError> {
+    let file = rate.beside("hlog");
+    let name = file.display().to_string();
+    let log = std::fs::read(&file).map_err(|cause| PageError::Io { file, cause })?;
+    Ok(latencies_of_log(&name, &log)?)
+}

@@ -1,0 +1,71 @@
+//! The limits that are drawn across a chart: the objective, and the price of a broker.
+
+use super::chart::Limit;
+use crate::analysis::{Assertion, Sweep, dollars};
+use crate::model::units::Rate;
+
+/// The rates that a chart shows. A limit is drawn only if it applies to all of them.
+#[derive(Clone, Copy)]
+pub(super) enum ShownRates {
+    All,
+    Only(Rate),
+}
+
+/// The objective's limits of the latency, in milliseconds.
+pub(super) fn latency_limits(sweeps: &[Sweep], rates: ShownRates) -> Vec<Limit> {
+    objective_limits(sweeps, rates, |condition| {
+        condition.max_seconds().map(|seconds| seconds * 1e3)
+    })
+}
+
+/// The objective's limits of the cost, and the price of the broker.
+pub(super) fn cost_limits(sweeps: &[Sweep], rates: ShownRates) -> Vec<Limit> {
+    let mut limits = objective_limits(sweeps, rates, Assertion::max_usd);
+    let Some(broker_usd) = sweeps.iter().find_map(|sweep| sweep.context.broker_usd) else {
+        return limits;
+    };
+
+    let has_kafka = sweeps.iter().any(|sweep| !sweep.first().has_store());
+    if let Some(equal_limit) = limits.iter_mut().find(|limit| limit.at == broker_usd) {
+        let broker = if has_kafka { "Kafka" } else { "the broker" };
+        equal_limit.name.push_str(&format!(", as {broker}"));
+    } else {
+        let broker = if has_kafka { "Kafka" } else { "broker" };
+        limits.push(Limit {
+            name: format!("{broker}: {}", dollars(broker_usd)),
+            at: broker_usd,
+            is_vertical: false,
+        });
+    }
+    limits
+}
+
+/// A limit for each distinct condition of the objectives for which `max_of` returns a value.
+fn objective_limits(
+    sweeps: &[Sweep],
+    rates: ShownRates,
+    max_of: fn(&Assertion) -> Option<f64>,
+) -> Vec<Limit> {
+    let rate = match rates {
+        ShownRates::All => None,
+        ShownRates::Only(rate) => Some(rate),
+    };
+    let mut limits = Vec::new();
+    for condition in sweeps.iter().flat_map(|sweep| &sweep.context.objective) {
+        if !condition.applies_to(rate) {
+            continue;
+        }
+        let Some(max) = max_of(condition) else {
+            continue;
+        };
+        let limit = Limit {
+            name: format!("objective: {condition:#}"),
+            at: max,
+            is_vertical: false,
+        };
+        if !limits.contains(&limit) {
+            limits.push(limit);
+        }
+    }
+    limits
+}
