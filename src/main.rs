@@ -1,4 +1,4 @@
-//! The `s3mq` binary: parses the command line and runs it.
+//! The `s3mq` binary. A process is either a command or a role that a bench has started.
 
 use std::process::ExitCode;
 

@@ -78,7 +78,7 @@ pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
     let requests_per_consumer = subscription_requests.map(|count| count / f64::from(consumers));
     cost = cost.with_subscription(prices, requests_per_consumer);
 
-    if let Some(retention) = info.run.retention.retention {
+    if let Some(retention) = info.run.retention() {
         let seconds = step.producer.sending_seconds;
         cost = cost.with_retention(prices, retention, &step.retention, seconds);
     }

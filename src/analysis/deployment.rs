@@ -13,7 +13,7 @@ use s3mq_queue::{DataCompression, IDLE_LIST_INTERVAL, SubscriptionType};
 use super::Stored;
 use super::traffic::{EntryReads, Traffic};
 use crate::model::bill::Loads;
-use crate::model::config::{CommitInterval, PollPolicy, compresses_too_well};
+use crate::model::config::{CommitInterval, compresses_too_well};
 use crate::model::cost::{Load, Prices};
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::store::StoreKind;
@@ -112,7 +112,7 @@ impl Deployment {
         let is_compressed = info.message.data_compression != DataCompression::None;
 
         Self {
-            arrival: run.arrival.arrival,
+            arrival: run.arrival(),
             takes_turns: run.keys.partition_by == PartitionBy::RoundRobin,
             messages_per_full_file: messages_that_fit.clamp(1.0, MAX_BATCH_MESSAGES as f64),
             rows: info.rows.clone(),
@@ -125,9 +125,9 @@ impl Deployment {
             groups: run.consumer_groups(),
             subscription,
             idle_pause: info.idle_pause(),
-            polls_at_fixed_times: info.poll.poll == PollPolicy::Fixed,
+            polls_at_fixed_times: info.poll.is_fixed(),
             checkpoint_interval: run.checkpoint.checkpoint_interval,
-            retention: run.retention.retention,
+            retention: run.retention(),
             average_rate: info.average_rate,
             prices: info.prices.clone(),
             kms_per_million: info.kms_per_million,

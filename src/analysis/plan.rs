@@ -181,7 +181,7 @@ impl Plan {
             kafka: KafkaTopic::new(info),
             workload: Workload::new(info),
             preload_usd: preload_puts as f64 * info.prices.put_list_per_million / 1e6,
-            retention_seconds: info.run.retention.retention.map(Seconds::as_f64),
+            retention_seconds: info.run.retention().map(Seconds::as_f64),
         })
     }
 }
@@ -385,7 +385,7 @@ impl Planner<'_> {
             info.compression_ratio,
             seed,
         );
-        let keys = info.run.keys.keys(seed);
+        let keys = info.run.keys();
         let start_us = s3mq_clock::wall_us();
         let table = info.rows.as_ref().map(|rows| &rows.table);
         let mut batch = match table {

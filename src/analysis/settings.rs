@@ -272,10 +272,9 @@ pub(super) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
     let records = |info: &RunInfo| info.payload_file.as_ref().map(|file| file.records);
     let same_messages = a.message.bytes() == b.message.bytes()
         && records(a) == records(b)
-        && a.run.keys.keys == b.run.keys.keys
+        && a.run.key_count() == b.run.key_count()
         && a.compression_ratio == b.compression_ratio;
-    let same_schedule =
-        a.run.arrival.arrival == b.run.arrival.arrival && a.average_rate == b.average_rate;
+    let same_schedule = a.run.arrival() == b.run.arrival() && a.average_rate == b.average_rate;
     let same_roles = a.run.processes.producers == b.run.processes.producers
         && a.run.processes.consumers == b.run.processes.consumers
         && a.run.processes.tables == b.run.processes.tables;

@@ -35,7 +35,7 @@ pub(crate) fn check(
         )));
     }
     for one in assertions {
-        one.check(rates, &run.percentiles.percentiles)
+        one.check(rates, run.percentiles())
             .map_err(|error| Failure::usage(format!("{option} {error}")))?;
         let measured = |rate| (deliveries_a_second(rate, run) * run.measured_seconds) as u64;
         if let Some((rate, _)) =

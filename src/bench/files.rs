@@ -72,7 +72,7 @@ impl Files {
         };
         write(
             &self.intervals,
-            &output::intervals_csv(&info.run.percentiles.percentiles, &timeline.rows),
+            &output::intervals_csv(info.run.percentiles(), &timeline.rows),
         )?;
         if self.consumers.len() > 1 {
             self.add_up(&timeline.cumulative)?;

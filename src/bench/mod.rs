@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::exit::Failure;
+use crate::exit::{Failure, interrupted};
 use crate::launch::Launcher;
 use crate::model::config::OutputArgs;
 use crate::model::result::{FaultCount, RunInfo, StepReport};
@@ -102,6 +102,39 @@ pub(crate) enum BenchError {
         /// What happened to the child.
         problem: problem::Problem,
     },
+}
+
+impl Session {
+    /// Runs the rates of `config`, and adds the finished ones to `steps`, which holds the results
+    /// in the same directory.
+    async fn sweep(&mut self, config: &Config, steps: &mut Vec<StepReport>) -> Result<(), Failure> {
+        self.console.transport = (self.sides.len() > 1).then(|| config.info.transport());
+        let mut sweep = Sweep {
+            config,
+            transport: &*self.sides[0].transport,
+            launcher: &*self.launcher,
+            output_dir: &self.output_dir,
+            stop: &self.stop,
+            console: &mut self.console,
+            steps,
+            earlier: &mut self.earlier,
+        };
+        let swept = sweep.run().await;
+
+        self.has_results |= !steps.is_empty();
+        if !steps.is_empty() || matches!(swept, Err(BenchError::CutShort)) {
+            self.add_result_directory(&config.output.output_dir);
+        }
+        if self.directories.is_empty() && matches!(swept, Err(BenchError::Interrupted)) {
+            let message =
+                "interrupted before a measured message had arrived, so there is no report";
+            return Err(Failure {
+                message: message.to_owned(),
+                ..interrupted()
+            });
+        }
+        Ok(swept?)
+    }
 }
 
 /// A sweep: its configuration, the resources that it needs, and the results so far.

@@ -166,12 +166,7 @@ impl Roles {
 
     /// The lateness of each table's commits for each group.
     pub(super) fn lateness(&self, run: &RunArgs) -> Vec<Lateness> {
-        let new = || {
-            Lateness::new(
-                run.commit.interval(),
-                run.arrival.arrival != Arrival::Uniform,
-            )
-        };
+        let new = || Lateness::new(run.commit.interval(), run.arrival() != Arrival::Uniform);
         let mut all = BTreeMap::new();
         for consumer in self.with_kind(Kind::Consumer) {
             let lateness = all.entry(consumer.assignment).or_insert_with(new);

@@ -3,19 +3,18 @@
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat};
 use tokio_util::sync::CancellationToken;
 
-use super::{BenchError, Config, Console, OutdatedMark, PreviousResults, Sweep};
+use super::{Config, Console, OutdatedMark, PreviousResults};
 use crate::analysis::Upgrade;
 use crate::exit::{Exit, Failure, interrupted};
 use crate::input::Rereadable;
 use crate::launch::Launcher;
-use crate::model::config::{PollArgs, RunArgs};
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::config::RunArgs;
+use crate::model::result::RunInfo;
 use crate::transport::Transport;
 
 /// How long an interrupted bench goes on storing its results.
@@ -26,7 +25,7 @@ pub(crate) struct Session {
     pub(crate) sides: Vec<Side>,
     pub(crate) launcher: Box<dyn Launcher>,
     /// The options as they were given, without the defaults that depend on others.
-    pub(crate) given: (RunArgs, PollArgs),
+    pub(crate) given_run: RunArgs,
     /// The directory that all results are in or below.
     pub(crate) output_dir: PathBuf,
     /// How results are read back, including the results of an earlier bench.
@@ -41,7 +40,7 @@ pub(crate) struct Session {
     pub(crate) console: Console,
     pub(crate) _output_lock: File,
     /// Keeps the copy of a payload that came through a pipe.
-    pub(crate) _payload: Option<Arc<Rereadable>>,
+    pub(crate) _payload: Option<Rereadable>,
 }
 
 /// A transport that is ready.
@@ -59,12 +58,17 @@ impl Session {
 
     /// The user's configuration, with `change` applied to the options of a run.
     pub(super) fn config_with(&self, change: impl FnOnce(&mut RunArgs)) -> Result<Config, Failure> {
-        let (config, mut run) = (self.config().clone(), self.given.0.clone());
+        let config = self.config().clone();
+        let mut run = self.given_run.clone();
         change(&mut run);
         let run = run
             .validated(config.info.transport())
             .map_err(Failure::usage)?;
-        let poll = self.given.1.policy(&run.commit).map_err(Failure::usage)?;
+        let poll = config
+            .info
+            .poll
+            .policy(&run.commit)
+            .map_err(Failure::usage)?;
         let info = RunInfo {
             run,
             poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
@@ -76,51 +80,6 @@ impl Session {
     /// Gives the next transport its turn.
     pub(super) fn next_transport(&mut self) {
         self.sides.rotate_left(1);
-    }
-
-    /// Runs the rates of `config`, and adds the finished ones to `steps`, which holds the results
-    /// in the same directory.
-    pub(super) async fn sweep(
-        &mut self,
-        config: &Config,
-        steps: &mut Vec<StepReport>,
-    ) -> Result<(), Failure> {
-        let Self {
-            sides,
-            launcher,
-            output_dir,
-            stop,
-            console,
-            earlier,
-            ..
-        } = self;
-        console.transport = (sides.len() > 1).then(|| config.info.transport());
-        let (transport, launcher) = (&*sides[0].transport, &**launcher);
-        let swept = Sweep {
-            config,
-            transport,
-            launcher,
-            output_dir,
-            stop,
-            console,
-            steps,
-            earlier,
-        }
-        .run()
-        .await;
-        self.has_results |= !steps.is_empty();
-        if !steps.is_empty() || matches!(swept, Err(BenchError::CutShort)) {
-            self.add_result_directory(&config.output.output_dir);
-        }
-        if self.directories.is_empty() && matches!(swept, Err(BenchError::Interrupted)) {
-            let message =
-                "interrupted before a measured message had arrived, so there is no report";
-            return Err(Failure {
-                message: message.to_owned(),
-                ..interrupted()
-            });
-        }
-        Ok(swept?)
     }
 
     pub(super) fn add_result_directory(&mut self, directory: &Path) {

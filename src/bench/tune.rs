@@ -112,7 +112,7 @@ fn candidates(
             ..config.in_directory(&name)
         })
     };
-    let given = session.given.0.group_commit;
+    let given = session.given_run.group_commit;
     let plain = with(given, "")?;
     let run = &plain.info.run;
     let other = match run.group_commit.is_on() {

@@ -39,7 +39,7 @@ pub(super) fn consumer(
     run: &RunArgs,
     lost_leases: &[LostLease],
 ) -> Option<(ConsumerSummary, Vec<SubscriptionReport>)> {
-    let (percentiles, mut names) = (&run.percentiles.percentiles, run.subscription.names());
+    let (percentiles, mut names) = (run.percentiles(), run.subscription.names());
     let (mut all, mut groups, mut subscriptions) = (Sample::default(), Vec::new(), Vec::new());
     for members in processes
         .chunk_by_mut(|a, b| run.assignment_of(a.number).group == run.assignment_of(b.number).group)

@@ -2,7 +2,7 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{DurationArg, EarlierResults, ObjectiveArgs, SetupArgs};
+use super::bench::{EarlierResults, ObjectiveArgs, RunLength, SetupArgs};
 use crate::analysis::Found;
 use crate::bench::both;
 use crate::bench::capacity::Capacity;
@@ -17,7 +17,7 @@ use crate::output::console::{say, say_json};
 /// ends when the rate that it found has passed one long run, and the next higher rate has failed
 /// three.
 #[derive(Debug, ClapArgs)]
-#[command(mut_arg("seconds_to_stream", |arg| DurationArg::option(arg).default_value("20").help("How long to send at each rate")),
+#[command(mut_arg("seconds_to_stream", |arg| RunLength::option(arg).default_value("20").help("How long to send at each rate")),
           mut_arg("output_dir", |arg| arg.default_value("capacity-results")))]
 pub(super) struct Args {
     #[command(flatten)]
@@ -32,34 +32,31 @@ pub(super) struct Args {
     max_seconds: Seconds,
 
     #[command(flatten)]
-    length: DurationArg,
-
-    #[command(flatten)]
     setup: SetupArgs,
 }
 
-pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
-    if args.length.is_auto {
+pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> {
+    if length == RunLength::Auto {
         return Err(Failure::usage(
             "--duration auto is for bench and tune; give a time, and check the capacity with a bench afterwards",
         ));
     }
-    let mut setup = args.setup.read()?;
+    let mut setup = args.setup.resolve()?;
     let max_rate = |length| {
         args.max_rate
             .into_iter()
             .chain(setup.args.max_rate_in_memory(length))
             .min()
     };
-    let capacity = Capacity::new(&setup.info.run, args.max_seconds, max_rate)?;
+    let capacity = Capacity::new(&setup.config.info.run, args.max_seconds, max_rate)?;
     let objective = args
         .objective
         .only_for(None)
-        .record(&mut setup.info, &[capacity.first])?;
+        .record(&mut setup.config.info, &[capacity.first])?;
     if setup.args.transport.has_delta() {
-        Capacity::check(&objective, &setup.info.run)?;
+        Capacity::check(&objective, &setup.config.info.run)?;
     }
-    let is_json = setup.args.output.json;
+    let is_json = setup.config.output.json;
     let has_kafka = setup.args.transport.has_kafka();
     let announce = |transport, found: Found| {
         if is_json {

@@ -5,10 +5,9 @@ use s3mq_queue::Remedy;
 
 use super::config_file::is_from_file;
 use super::failure::Failure;
-use super::role::interrupted;
 use super::storage::{BackendArg, StorageArgs, connect};
 use super::transport::{TransportArgs, is_typed};
-use crate::exit::Exit;
+use crate::exit::{Exit, interrupted};
 use crate::output::console::{say, tell};
 use crate::system::signals;
 use crate::transport::delta::floor;

@@ -7,12 +7,12 @@ use clap::Args as ClapArgs;
 use tokio::sync::oneshot;
 
 use super::failure::Failure;
-use super::role::{interrupted, report};
 use super::storage::StorageArgs;
-use crate::exit::Exit;
+use crate::exit::{Exit, interrupted};
 use crate::model::config::WriteArgs;
 use crate::model::events::Event;
 use crate::output::console::say_json;
+use crate::roles::process::report;
 use crate::system::signals;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;

@@ -8,10 +8,9 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::failure::Failure;
-use super::role::interrupted;
 use super::storage::StorageArgs;
 use super::transport::{TransportArgs, is_typed};
-use crate::exit::Exit;
+use crate::exit::{Exit, interrupted};
 use crate::launch::fleet;
 use crate::model::units::grouped;
 use crate::output::console::{say, warn};

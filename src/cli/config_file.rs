@@ -13,8 +13,9 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use toml::{Spanned, Value};
 
+use super::definition::first_name;
 use super::failure::Failure;
-use super::{Cli, first_name, given_file, mistakes};
+use super::{Cli, given_file, mistakes};
 use crate::input;
 use crate::model::kafka::{Property, is_secret};
 use crate::output::console::warn;

@@ -4,13 +4,13 @@ use clap::Args as ClapArgs;
 use s3mq_queue::Maintained;
 
 use super::failure::Failure;
-use super::role::{interrupted, report};
 use super::storage::StorageArgs;
-use crate::exit::Exit;
+use crate::exit::{Exit, interrupted};
 use crate::model::config::{DELETED_FILE_RETENTION, parse_deleted_file_retention, parse_retention};
 use crate::model::events::{Event, MaintenanceRound};
 use crate::model::units::{Seconds, grouped};
 use crate::output::console::{is_terminal, log, say_json, warn};
+use crate::roles::process::report;
 use crate::system::signals;
 use crate::transport::delta::connect_store;
 use s3mq_clock::{monotonic_ns, wall_us};

@@ -5,7 +5,8 @@ use std::ffi::OsString;
 use clap::Command;
 use clap::error::{ContextKind, ContextValue};
 
-use super::{PATHWAY_NAMES, storage, variable_of};
+use super::definition::{PATHWAY_NAMES, variable_of};
+use super::storage;
 use crate::output::console::warn;
 
 /// The name that `typed` is a misspelling of. clap's own suggestions go further, and take

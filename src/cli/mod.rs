@@ -3,6 +3,7 @@
 //! are in [`crate::config`].
 
 mod bench;
+mod bench_child;
 mod capacity;
 mod check;
 mod checkpoint;
@@ -11,6 +12,7 @@ mod compare;
 mod completions;
 mod config_file;
 mod consumer;
+mod definition;
 mod failure;
 mod faults;
 pub(crate) mod fuzz;
@@ -42,22 +44,21 @@ mod worker;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
-use std::sync::{LazyLock, Once};
+use std::sync::Once;
 
 use anstream::{AutoStream, ColorChoice};
-use clap::builder::BoolishValueParser;
-use clap::{Arg, ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{ArgMatches, FromArgMatches, Parser, Subcommand};
 use futures::future::BoxFuture;
 
-use self::config_file::{conflict, name_in, option_named};
+pub use crate::exit::interrupted;
 pub use crate::output::console::say;
 pub use crate::system::signals;
 pub use failure::Failure;
-pub use role::interrupted;
 
-use crate::compat::names::with_earlier_options;
+use self::bench::RunLength;
+use self::bench_child::BenchChild;
 use crate::exit::Exit;
-use crate::model::units;
+use crate::launch::local::ROLE_VARIABLE;
 use crate::output::console;
 use crate::system::first_process;
 use crate::system::machine::reuse_memory;
@@ -108,173 +109,33 @@ enum Command {
     Completions(completions::Args),
 }
 
-/// Adds `--config` and `--print-config` to the commands that take them.
-fn with_config_file(command: clap::Command) -> clap::Command {
-    if config_file::with_file(&command) {
-        command.args(config_file::options())
-    } else {
-        command
-    }
-}
-
-/// The options that Pathway's benchmark names differently, as pairs of the usual name and Pathway's
-/// name.
-const PATHWAY_NAMES: [(&str, &str); 2] = [
-    ("commit-interval", "autocommit-duration-ms"),
-    ("duration", "seconds-to-stream"),
-];
-
-/// The name that an option was first released with, which `--print-config` keeps.
-fn first_name(option: &Arg) -> Option<&str> {
-    let aliases = option.get_visible_aliases().unwrap_or_default();
-    PATHWAY_NAMES
-        .into_iter()
-        .map(|(_, name)| name)
-        .find(|name| aliases.contains(name))
-        .or(option.get_long())
-}
-
-/// The environment variable for an option's name.
-fn variable_of(name: &str) -> String {
-    format!("S3MQ_{}", name.to_uppercase().replace('-', "_"))
-}
-
-/// Makes the usual name primary and Pathway's name an alias, and accepts underscores for hyphens.
-fn with_aliases(option: Arg) -> Arg {
-    let option = match PATHWAY_NAMES
-        .into_iter()
-        .find(|&(_, name)| option.get_long() == Some(name))
-    {
-        Some((usual, name)) => option.long(usual).visible_alias(name),
-        None => option,
-    };
-    let names = option
-        .get_long_and_visible_aliases()
-        .into_iter()
-        .flatten()
-        .filter(|name| name.contains('-'));
-    let underscored: Vec<&'static str> =
-        names.map(|name| &*name.replace('-', "_").leak()).collect();
-    option.aliases(underscored)
-}
-
-/// Sets what the options of all commands have in common: the environment variable, the unit in the
-/// help, and the parsing of values.
-fn common(option: Arg) -> Arg {
-    let option = with_aliases(option);
-    let is_empty = |name: &String| std::env::var_os(name).is_some_and(|value| value.is_empty());
-    // The released variable comes first, so that an environment with both keeps its meaning.
-    let released = first_name(&option)
-        .map(variable_of)
-        .filter(|name| storage::variable(name).is_some());
-    let variable = released.or_else(|| option.get_long().map(variable_of));
-    let option = match variable.filter(|name| !is_empty(name)) {
-        // clap needs a `'static` name. Leaking it is fine, since a process builds the definition
-        // only once.
-        Some(name) => option.env(&*name.leak()),
-        None => option,
-    };
-    let unit = option
-        .get_value_names()
-        .and_then(|names| units::unit(names.first()?));
-    let option = match option
-        .get_help()
-        .zip(unit)
-        .map(|(help, unit)| format!("{help} [unit: {unit}]"))
-    {
-        Some(help) => option.help(help),
-        None => option,
-    };
-    match option.get_action() {
-        // Lets a variable also be 1 or 0, yes or no, on or off.
-        ArgAction::SetTrue => option.value_parser(BoolishValueParser::new()),
-        // This makes clap report `-1` as an invalid value, and not as an unknown option.
-        ArgAction::Set => option.allow_negative_numbers(true).ignore_case(true),
-        _ => option,
-    }
-}
-
-/// People export `S3MQ_GROUP_COMMIT`, `S3MQ_METRICS_LISTEN` and `S3MQ_CONFIG` for measuring, so
-/// other commands ignore them.
-fn without_variables_of_benches(command: clap::Command) -> clap::Command {
-    let ignored: &[&str] = match command.get_name() {
-        "send" => &["group_commit", "metrics_listen"],
-        "receive" => &["metrics_listen"],
-        "check" => &["config", "print-config"],
-        _ => &[],
-    };
-    command.mut_args(|option| match ignored.contains(&option.get_id().as_str()) {
-        true => option.env(None::<&str>),
-        false => option,
-    })
-}
-
-/// Lets a flag override the variables of the options that it conflicts with, as a range does with
-/// `S3MQ_RATE`.
-fn without_overridden_variables(definition: clap::Command, typed: &[OsString]) -> clap::Command {
-    let Some(command) = typed
-        .get(1)
-        .and_then(|name| definition.find_subcommand(name))
-    else {
-        return definition;
-    };
-    let flags = Vec::from_iter(
-        typed
-            .iter()
-            .filter_map(|word| option_named(command, name_in(word.to_str()?)?)),
-    );
-    let is_overridden = |option: &&Arg| {
-        option.get_env().and_then(std::env::var_os).is_some()
-            && flags.iter().any(|flag| conflict(command, option, flag))
-    };
-    let overridden = Vec::from_iter(
-        command
-            .get_arguments()
-            .filter(is_overridden)
-            .map(Arg::get_id)
-            .cloned(),
-    );
-    if overridden.is_empty() {
-        return definition;
-    }
-    let name = command.get_name().to_owned();
-    definition.mut_subcommand(name, |command| {
-        command.mut_args(|option| {
-            if overridden.contains(option.get_id()) {
-                option.env(None::<&str>)
-            } else {
-                option
-            }
-        })
-    })
-}
-
-/// Parses the command line of another program whose options work like ours. Exits if it is invalid.
-pub fn parse<Args: Parser>() -> Args {
-    let matches = Args::command().mut_args(common).get_matches();
-    Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
-}
-
-/// Parses the command line and the environment variables, and runs the command.
+/// Runs this process, which is either a command or a role that a bench has started.
 pub fn main() -> ExitCode {
     s3mq_system::name_process("s3mq");
     // On macOS, the first call notes which build this is.
     let _ = s3mq_system::this_program();
     if first_process::is_pid_one() {
-        return first_process::run().unwrap_or_else(|error| {
-            exit_code(Err(Failure::runtime(format!(
-                "cannot run as the first process: {error}"
-            ))))
-            .into()
-        });
+        return run_as_pid_one();
     }
     s3mq_system::raise_file_limit();
     reuse_memory();
-    ExitCode::from(match parse_line(std::env::args_os().collect()) {
-        Ok(Parsed::Command(command)) => run_to_end(command),
-        Ok(Parsed::Done(exit)) => exit_code(Ok(exit)),
+
+    let arguments = std::env::args_os().collect();
+    let code = match Job::of_this_process(arguments) {
+        Ok(Job::BenchRole(child)) => {
+            s3mq_system::share_one_heap();
+            run_to_end(child.run())
+        }
+        Ok(Job::Command(command, matches)) => {
+            if command.passes_buffers_between_threads() {
+                s3mq_system::share_one_heap();
+            }
+            run_to_end(command.run(matches))
+        }
+        Ok(Job::Done(exit)) => exit_code(Ok(exit)),
         Err(failure) => exit_code(Err(failure)),
-    })
+    };
+    ExitCode::from(code)
 }
 
 /// The `main` of a simulated process, which runs on the runtime of its world.
@@ -282,70 +143,131 @@ pub fn main() -> ExitCode {
 pub fn simulated_main(arguments: Vec<String>) -> BoxFuture<'static, u8> {
     static LOGGING: Once = Once::new();
     LOGGING.call_once(start_logging);
-    let typed = ["s3mq".to_owned()]
-        .into_iter()
-        .chain(arguments)
-        .map(OsString::from);
+
+    let mut line = vec![OsString::from("s3mq")];
+    line.extend(arguments.into_iter().map(OsString::from));
     Box::pin(async {
-        exit_code(match parse_line(typed.collect()) {
-            Ok(Parsed::Command(command)) => command.await,
-            Ok(Parsed::Done(exit)) => Ok(exit),
+        let outcome = match Job::of_this_process(line) {
+            Ok(Job::BenchRole(child)) => child.run().await,
+            Ok(Job::Command(command, matches)) => command.run(matches).await,
+            Ok(Job::Done(exit)) => Ok(exit),
             Err(failure) => Err(failure),
-        })
+        };
+        exit_code(outcome)
     })
 }
 
 type Work = BoxFuture<'static, Result<Exit, Failure>>;
 
-/// What a command line asks for.
-enum Parsed {
-    Command(Work),
+/// What a process was started for.
+enum Job {
+    /// A producer, a consumer or a preload that a bench has started.
+    BenchRole(BenchChild),
+    /// A command, and the matches that it was parsed from.
+    Command(Box<Command>, ArgMatches),
     /// Nothing is left to run. The help, the configuration or a usage error has been printed.
     Done(Exit),
 }
 
-fn parse_line(typed: Vec<OsString>) -> Result<Parsed, Failure> {
-    if let Some(role) = storage::variable(crate::launch::local::ROLE_VARIABLE) {
-        if !s3mq_seam::is_simulated() {
-            s3mq_system::share_one_heap();
+impl Job {
+    fn of_this_process(arguments: Vec<OsString>) -> Result<Self, Failure> {
+        match storage::variable(ROLE_VARIABLE) {
+            Some(role_json) => Ok(Self::BenchRole(BenchChild {
+                role_json,
+                arguments,
+            })),
+            None => parse_command(&arguments),
         }
-        return Ok(Parsed::Command(Box::pin(role::run_child(role, typed))));
     }
-    let definition = without_overridden_variables(Cli::definition(), &typed);
-    let line = config_file::expanded(typed.clone(), &definition)?;
+}
+
+/// Parses a command from the words that were `typed`, the environment and the `--config` file.
+fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
+    let definition = definition::without_overridden_variables(Cli::definition(), typed);
+    let line = config_file::expanded(typed.to_vec(), &definition)?;
     let wants_summary = line.iter().any(|word| word == "-h");
     let parser = if wants_summary {
         help::shortened(definition.clone())
     } else {
         definition.clone()
     };
-    let matches = parser.try_get_matches_from(line);
-    if let Ok(matches) = &matches {
-        mistakes::warn_of_misreadings(&typed, &definition);
-        config_file::remember(matches);
-        transport::refuse_unused(matches, &definition)?;
-    }
-    if let Some(file) = matches
-        .as_ref()
-        .ok()
-        .and_then(|matches| config_file::printed(matches, &definition))
-    {
+    let matches = match parser.try_get_matches_from(line) {
+        Ok(matches) => matches,
+        Err(error) => return Ok(Job::Done(print_usage(error, typed, &definition))),
+    };
+
+    mistakes::warn_of_misreadings(typed, &definition);
+    config_file::remember(&matches);
+    transport::refuse_unused(&matches, &definition)?;
+    if let Some(file) = config_file::printed(&matches, &definition) {
         say(file.trim_end());
-        return Ok(Parsed::Done(Exit::Ok));
+        return Ok(Job::Done(Exit::Ok));
     }
-    match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => Ok(Parsed::Command(cli.into_work())),
-        // The help, the version, or a usage error.
-        Err(error) => {
-            let error = mistakes::with_suggestion(error, &typed, &definition);
-            console::show(&error);
-            Ok(Parsed::Done(if error.use_stderr() {
-                Exit::Usage
-            } else {
-                Exit::Ok
-            }))
-        }
+
+    match Cli::from_arg_matches(&matches) {
+        Ok(cli) => Ok(Job::Command(Box::new(cli.command), matches)),
+        Err(error) => Ok(Job::Done(print_usage(error, typed, &definition))),
     }
+}
+
+/// Prints the help, the version or a usage error. clap returns all three as errors.
+fn print_usage(error: clap::Error, typed: &[OsString], definition: &clap::Command) -> Exit {
+    let error = mistakes::with_suggestion(error, typed, definition);
+    console::show(&error);
+    if error.use_stderr() {
+        Exit::Usage
+    } else {
+        Exit::Ok
+    }
+}
+
+impl Command {
+    fn run(self, matches: ArgMatches) -> Work {
+        Box::pin(async move {
+            match self {
+                Self::Profile(args) => profile::run(args).await,
+                Self::Bench(args) => bench::run(*args, RunLength::chosen_in(&matches)).await,
+                Self::Plan(args) => bench::plan(*args, RunLength::chosen_in(&matches)),
+                Self::Capacity(args) => capacity::run(*args, RunLength::chosen_in(&matches)).await,
+                Self::Tune(args) => tune::run(*args, RunLength::chosen_in(&matches)).await,
+                Self::Compare(args) => compare::run(args).await,
+                Self::Schema(args) => propose::run(&args),
+                Self::Send(args) => send::run(args).await,
+                Self::Receive(args) => receive::run(args).await,
+                Self::Producer(args) => producer::run(args).await,
+                Self::Consumer(args) => consumer::run(args).await,
+                Self::Worker(args) => worker::run(args).await,
+                Self::Serve(args) => serve::run(args).await,
+                Self::Check(args) => check::run(args).await,
+                Self::Checkpoint(args) => checkpoint::run(args).await,
+                Self::Preload(args) => preload::run(args).await,
+                Self::Maintain(args) => maintain::run(args).await,
+                Self::Subscription(args) => subscription::run(args).await,
+                Self::Stats(args) => stats::run(args).await,
+                Self::Clean(args) => clean::run(args).await,
+                Self::Layers(args) => Err(layers::run(&args)),
+                Self::Merge(args) => merge::run(args),
+                Self::Report(args) => report::run(args).await,
+                Self::Completions(args) => Ok(completions::run(&args)),
+            }
+        })
+    }
+
+    /// Whether the command passes a few large buffers from thread to thread, as the roles of a
+    /// bench do too.
+    fn passes_buffers_between_threads(&self) -> bool {
+        matches!(
+            self,
+            Self::Send(_) | Self::Receive(_) | Self::Producer(_) | Self::Consumer(_)
+        )
+    }
+}
+
+fn run_as_pid_one() -> ExitCode {
+    first_process::run().unwrap_or_else(|error| {
+        let failure = Failure::runtime(format!("cannot run as the first process: {error}"));
+        ExitCode::from(exit_code(Err(failure)))
+    })
 }
 
 /// Prints a failure and returns the exit code. A command that succeeded fails if standard output
@@ -364,62 +286,10 @@ fn exit_code(outcome: Result<Exit, Failure>) -> u8 {
     exit.code()
 }
 
-impl Cli {
-    /// The definition of all commands and their arguments.
-    fn definition() -> clap::Command {
-        static DEFINITION: LazyLock<clap::Command> = LazyLock::new(|| {
-            help::with_grouped_commands(Cli::command())
-                .mut_subcommands(|command| {
-                    with_earlier_options(with_config_file(command).mut_args(common))
-                })
-                .mut_subcommands(without_variables_of_benches)
-                .mut_subcommands(help::arranged)
-        });
-        DEFINITION.clone()
-    }
-
-    fn into_work(self) -> Work {
-        // These commands pass a few large buffers from thread to thread.
-        if !s3mq_seam::is_simulated()
-            && matches!(
-                self.command,
-                Command::Send(_)
-                    | Command::Receive(_)
-                    | Command::Producer(_)
-                    | Command::Consumer(_)
-            )
-        {
-            s3mq_system::share_one_heap();
-        }
-        Box::pin(async {
-            match self.command {
-                Command::Profile(args) => profile::run(args).await,
-                Command::Bench(args) => bench::run(*args).await,
-                Command::Plan(args) => bench::plan(*args),
-                Command::Capacity(args) => capacity::run(*args).await,
-                Command::Tune(args) => tune::run(*args).await,
-                Command::Compare(args) => compare::run(args).await,
-                Command::Schema(args) => propose::run(&args),
-                Command::Send(args) => send::run(args).await,
-                Command::Receive(args) => receive::run(args).await,
-                Command::Producer(args) => producer::run(args).await,
-                Command::Consumer(args) => consumer::run(args).await,
-                Command::Worker(args) => worker::run(args).await,
-                Command::Serve(args) => serve::run(args).await,
-                Command::Check(args) => check::run(args).await,
-                Command::Checkpoint(args) => checkpoint::run(args).await,
-                Command::Preload(args) => preload::run(args).await,
-                Command::Maintain(args) => maintain::run(args).await,
-                Command::Subscription(args) => subscription::run(args).await,
-                Command::Stats(args) => stats::run(args).await,
-                Command::Clean(args) => clean::run(args).await,
-                Command::Layers(args) => Err(layers::run(&args)),
-                Command::Merge(args) => merge::run(args),
-                Command::Report(args) => report::run(args).await,
-                Command::Completions(args) => Ok(completions::run(&args)),
-            }
-        })
-    }
+/// Parses the command line of another program whose options work like ours. Exits if it is invalid.
+pub fn parse<Args: Parser>() -> Args {
+    let matches = Args::command().mut_args(definition::common).get_matches();
+    Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 
 /// Runs a command and prints its failure, if it has one.
@@ -469,35 +339,4 @@ fn start_logging() {
         // and panic.
         .log_internal_errors(false)
         .init();
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_arguments_are_well_defined() {
-        Cli::definition().debug_assert();
-    }
-
-    /// The manual lists every timeout option with its actual default.
-    #[test]
-    fn every_deadline_is_in_the_table_of_its_page() {
-        let page = include_str!("../../docs/operating.md");
-        let mut deadlines = 0;
-        for command in Cli::command().get_subcommands() {
-            for argument in command.get_arguments() {
-                let long = argument.get_long().unwrap_or_default();
-                if !long.ends_with("-timeout-seconds") && long != "grace-seconds" {
-                    continue;
-                }
-                deadlines += 1;
-                let default = argument.get_default_values()[0].to_string_lossy();
-                let row = format!("\n| `--{long}` | {default} | ");
-                let table = page.split("## Every deadline").nth(1).unwrap();
-                assert!(table.contains(&row), "{}: no row {row}", command.get_name());
-            }
-        }
-        assert!(deadlines > 10);
-    }
 }

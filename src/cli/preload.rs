@@ -5,13 +5,15 @@ use std::num::NonZeroU16;
 use clap::Args as ClapArgs;
 
 use super::failure::Failure;
-use super::role::{RoleArgs, Task};
+use super::role::RoleArgs;
 use super::storage::StorageArgs;
 use crate::exit::Exit;
 use crate::model::config::{CheckpointArgs, MAX_PRELOADED_VERSIONS, WriteArgs};
 use crate::model::units::count;
+use crate::roles::process::until_stopped;
+use crate::system::signals;
 use crate::transport::delta::Preload;
-use s3mq_queue::storage::LakePath;
+use s3mq_queue::storage::{LakePath, Needs};
 use s3mq_queue::{OptionalColumn, PreloadOptions, Writers};
 
 /// Age a table: add many versions to it, with data files of one message each
@@ -72,11 +74,18 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         producers: args.producers,
         group_commit: args.group_commit == Some(true),
     };
-    args.role
-        .run(
-            Task::Preload(Preload { options, writers }),
-            &args.lake_path,
-            &args.storage,
-        )
-        .await
+    let preload = Preload { options, writers };
+
+    let role = &args.role;
+    role.serve_metrics()?;
+    let store = args.storage.resolve_lake(&args.lake_path)?;
+    let stop = signals::watch(role.exit_on_stdin_eof)?;
+    let work = Box::pin(async {
+        let table = role
+            .connect(Needs::Write, store, &args.lake_path, &args.storage)
+            .await?;
+        let queue = table.for_test_messages().queue;
+        preload.run(queue, stop.clone(), role.quiet).await
+    });
+    until_stopped(&stop, work).await
 }

@@ -8,9 +8,8 @@ use tempfile::NamedTempFile;
 
 use super::failure::Failure;
 use super::given_file::cannot_use;
-use super::role::interrupted;
 use super::storage::variable;
-use crate::exit::Exit;
+use crate::exit::{Exit, interrupted};
 use crate::model::kafka::{KafkaArgs, Property};
 use crate::output::console::{say, warn};
 use crate::profile::Profile;

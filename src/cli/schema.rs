@@ -24,7 +24,7 @@ pub(super) struct SchemaArgs {
 impl SchemaArgs {
     /// Reads the file, if one was given.
     pub(super) fn read(&self, keys: &KeyArgs) -> Result<Option<RowTable>, Failure> {
-        let table = |json: &str| RowTable::new(json, keys.keys.is_some());
+        let table = |json: &str| RowTable::new(json, keys.count().is_some());
         self.schema
             .as_ref()
             .map(|path| given_file::read("--schema", path, table))

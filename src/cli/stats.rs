@@ -6,9 +6,8 @@ use std::time::Duration;
 use clap::Args as ClapArgs;
 
 use super::failure::Failure;
-use super::role::interrupted;
 use super::storage::StorageArgs;
-use crate::exit::Exit;
+use crate::exit::{Exit, interrupted};
 use crate::model::units::grouped;
 use crate::output::aligned_pointing_to;
 use crate::output::console::{say, say_json};

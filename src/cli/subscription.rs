@@ -3,9 +3,8 @@
 use clap::{Args as ClapArgs, ValueEnum};
 
 use super::failure::Failure;
-use super::role::interrupted;
 use super::storage::StorageArgs;
-use crate::exit::Exit;
+use crate::exit::{Exit, interrupted};
 use crate::output::console::say;
 use crate::system::signals;
 use crate::transport::delta::{connect_store, resolve_start};

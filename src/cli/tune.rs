@@ -2,7 +2,7 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{DurationArg, EarlierResults, ObjectiveArgs, SetupArgs};
+use super::bench::{EarlierResults, ObjectiveArgs, RunLength, SetupArgs};
 use super::config_file::{given_flags, is_typed};
 use crate::analysis::{Assertion, RunContext, interval_name};
 use crate::bench::{duration, tune};
@@ -21,7 +21,7 @@ const DURATION_HELP: &str = "How long each interval runs, or `auto`: until its o
 /// then runs the cheapest promising interval until the objective is clearly met or missed. At the
 /// end it prints a bench command with the winner.
 #[derive(Debug, ClapArgs)]
-#[command(mut_arg("seconds_to_stream", |arg| DurationArg::option(arg).default_value("20").help(DURATION_HELP)),
+#[command(mut_arg("seconds_to_stream", |arg| RunLength::option(arg).default_value("20").help(DURATION_HELP)),
           mut_arg("output_dir", |arg| arg.default_value("tune-results")),
           mut_arg("autocommit_duration_ms", |arg| arg.hide(true)))]
 pub(super) struct Args {
@@ -47,19 +47,16 @@ pub(super) struct Args {
     max_seconds: Seconds,
 
     #[command(flatten)]
-    length: DurationArg,
-
-    #[command(flatten)]
     setup: SetupArgs,
 }
 
-pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
+pub(super) async fn run(mut args: Args, length: RunLength) -> Result<Exit, Failure> {
     if is_typed(|name| name == "commit-interval") {
         return Err(Failure::usage(
             "tune chooses --commit-interval itself: give --commit-intervals to try",
         ));
     }
-    let limit = DurationArg::limit(&args.setup, args.rate, args.max_seconds);
+    let limit = args.setup.longest_run(args.rate, args.max_seconds);
     let objective = args.objective.only_for(Some(args.rate));
     // Only whole commit intervals are measured, so the longest one needs the longest run.
     let commits = args
@@ -77,17 +74,17 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
     };
     let needed = duration::needed(&objective.all(), &[args.rate], &run);
     if let Some(needed) = needed.filter(|&needed| {
-        args.length.is_default && run.seconds_to_stream < needed && needed <= limit
+        length == RunLength::Default && run.seconds_to_stream < needed && needed <= limit
     }) {
         args.setup.run.seconds_to_stream = needed;
     }
-    let mut setup = args.length.read(args.setup, limit)?;
-    let base = std::mem::replace(&mut setup.info.run.commit, slowest);
-    let objective = objective.record(&mut setup.info, &[args.rate])?;
-    setup.info.run.commit = base;
+    let mut setup = args.setup.resolve_for(length, limit)?;
+    let base = std::mem::replace(&mut setup.config.info.run.commit, slowest);
+    let objective = objective.record(&mut setup.config.info, &[args.rate])?;
+    setup.config.info.run.commit = base;
     // By now, a payload file has set the size of the messages.
-    let max = DurationArg::limit(&setup.args, args.rate, args.max_seconds);
-    let run = setup.info.run.clone();
+    let max = setup.args.longest_run(args.rate, args.max_seconds);
+    let run = setup.config.info.run.clone();
     let mut session = setup.start(&[args.rate], EarlierResults::Replaced).await?;
     let found = |best: &RunContext| {
         say(&format!(

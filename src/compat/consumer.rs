@@ -10,14 +10,14 @@ use super::errors::consumer_error;
 use super::events::{Consumed, Event, pass_on};
 use crate::measure::{PercentileRow, Percentiles, Sample};
 use crate::model::events;
-use crate::roles::consumer::{self, Settings};
-use crate::transport::Until;
+use crate::model::settings::{ConsumerSettings, OutputSettings, ReceiverSettings};
+use crate::roles::consumer;
 use crate::transport::delta::{self, Rows};
 use s3mq_queue::{ConsumerOptions, Lake, Messages, Queue};
 
 pub use super::errors::ConsumerError;
+pub use crate::model::settings::Pause;
 pub use crate::model::workload::due_us;
-pub use crate::roles::consumer::Pause;
 
 /// The validated configuration of a consumer.
 #[derive(Clone, Debug)]
@@ -123,29 +123,39 @@ pub async fn run(
     stop: CancellationToken,
     sink: &mut impl Sink,
 ) -> Result<Consumed, ConsumerError> {
-    let settings = Settings {
-        anchor: config.queue.anchor.clone(),
-        started_ns: s3mq_clock::monotonic_ns(),
-        until: config
-            .expected_messages
-            .map_or(Until::Producers(config.producers), Until::Messages),
-        log_frequency: config.log_frequency,
-        warmup: config.warmup,
-        measured: config.measured,
-        has_subscription: config.subscription.is_some(),
-        wait_timeout: config.wait_timeout,
-        drain_timeout: config.drain_timeout,
-        commit_interval: config.commit_interval,
-        pause: config.pause.filter(|_| config.subscription.is_none()),
-        interval: config.interval,
-        percentiles: config.percentiles,
-        reports_lateness: false,
-    };
-    let report = |event| pass_on(event, |event| sink.report(event));
-    let (queue, options) = (Queue::of_checked(lake.clone()), (config.queue, lake).into());
+    let started_ns = s3mq_clock::monotonic_ns();
     let subscription = config
         .subscription
         .map(|subscription| subscription.on(lake));
+    let pause = if subscription.is_none() {
+        config.pause
+    } else {
+        None
+    };
+    let settings = ConsumerSettings {
+        anchor: config.queue.anchor.clone(),
+        expected_messages: config.expected_messages,
+        producers: config.producers,
+        log_frequency: config.log_frequency,
+        warmup: config.warmup,
+        measured: config.measured,
+        drain_timeout: config.drain_timeout,
+        pause,
+        timeline_interval: config.interval,
+        percentiles: config.percentiles,
+        receiver: ReceiverSettings {
+            subscription: subscription.clone(),
+            wait_timeout: config.wait_timeout,
+            commit_interval: config.commit_interval,
+            // The other settings aren't read, since the table is opened with `config.queue` below.
+            ..ReceiverSettings::default()
+        },
+        output: OutputSettings::no_files(),
+    };
+
+    let report = |event| pass_on(event, |event| sink.report(event));
+    let queue = Queue::of_checked(lake.clone());
+    let options = (config.queue, lake).into();
     let receiver = delta::receiver(
         &queue,
         options,
@@ -156,7 +166,8 @@ pub async fn run(
     )
     .await
     .map_err(consumer_error)?;
-    consumer::consume(&settings, receiver, &stop, None, sink)
+    let bench = None;
+    consumer::consume(&settings, receiver, started_ns, &stop, bench, sink)
         .await
         .map_err(consumer_error)
 }

@@ -7,7 +7,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::errors::producer_error;
 use super::events::{Event, Produced, pass_on};
-use crate::roles::producer::{Settings, produce};
+use crate::model::config::MessageArgs;
+use crate::model::settings::{ProducerSettings, TableSettings};
+use crate::roles::bench_link::EarlyEnd;
+use crate::roles::producer::{Shutdown, produce};
 use crate::transport::delta::TableSender;
 use s3mq_queue::{Lake, ProducerOptions, Queue, QueueError};
 
@@ -55,30 +58,41 @@ pub async fn run<Error: From<QueueError>>(
     start: impl Future<Output = Result<u64, Error>>,
     mut report: impl FnMut(Event),
 ) -> Result<Produced, Error> {
-    let settings = Settings {
+    let settings = ProducerSettings {
         anchor: config.queue.anchor.clone(),
         schedule: config.schedule,
-        end: Default::default(),
+        producer_id: config.queue.producer_id,
         grace: config.grace,
-        stop_grace: None,
         commit_interval: config.commit_interval,
         commits_together: config.queue.group_commit.is_some(),
         max_batch_bytes: config.max_batch_bytes,
-        message_size: config.message_size,
-        padding: config.padding,
+        message: MessageArgs {
+            message_size: config.message_size,
+            payload: config.padding,
+            data_encoding: config.queue.data_format.encoding,
+            data_compression: config.queue.data_format.compression,
+        },
         compression_ratio: None,
         records: config.records,
         rows: None,
         keys: config.keys,
-        interval: config.interval,
+        timeline_interval: config.interval,
+        // These settings aren't read, since the table is opened with `config.queue` below.
+        table: TableSettings::default(),
     };
+    let shutdown = Shutdown {
+        stop: &stop,
+        stop_grace: None,
+        early_end: EarlyEnd::default(),
+    };
+
     let queue = Queue::of_checked(lake.clone());
     let sender = TableSender::open(&queue, config.queue.into(), config.commit_interval)
         .await
         .map_err(producer_error)?;
     report(Event::Ready);
     let start_ns = stop.run_until_cancelled(start).await.transpose()?;
-    Ok(produce(&settings, sender, &stop, start_ns, |event| {
+    Ok(produce(&settings, sender, shutdown, start_ns, |event| {
         pass_on(event, &mut report)
     })
     .await

@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use async_trait::async_trait;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -13,7 +13,8 @@ use super::{Launcher, Worker, WorkerEvent};
 use crate::exit::Failure;
 use crate::model::events::Event;
 use crate::model::json;
-use crate::model::role::{Kind, Role};
+use crate::model::role::{Instruction, Kind, Role};
+use crate::roles::bench_link::{self, BenchLink, InstructionSender};
 use crate::roles::{consumer, producer};
 use crate::transport::Topic;
 use crate::transport::memory::Memory;
@@ -25,8 +26,7 @@ pub(crate) struct Fake<Script>(pub(crate) Script);
 pub(crate) struct Actor {
     pub(crate) role: Role,
     pub(crate) stop: CancellationToken,
-    start_us: watch::Receiver<i64>,
-    end: producer::EarlyEnd,
+    bench: BenchLink,
     events: mpsc::UnboundedSender<Event>,
 }
 
@@ -42,18 +42,17 @@ impl Actor {
 
     /// Waits for the start of a producer's schedule, on the monotonic clock.
     pub(crate) async fn start_ns(&mut self) -> u64 {
-        self.role
-            .anchor
-            .ns_at(*self.start_us.wait_for(|us| *us > 0).await.unwrap())
-            .unwrap()
+        let start_us = self.bench.start_us().await.unwrap();
+        self.role.anchor.ns_at(start_us).unwrap()
     }
 
     /// Moves the start of a producer's schedule to now, so that a late producer doesn't give it up.
     pub(crate) fn starting_now(self) -> Self {
-        Self {
-            start_us: watch::channel(self.role.anchor.at_us(s3mq_clock::monotonic_ns())).1,
-            ..self
-        }
+        let (instructions, mut bench) = bench_link::channel();
+        let unix_us = self.role.anchor.at_us(s3mq_clock::monotonic_ns());
+        instructions.send(Instruction::StartAt { unix_us });
+        bench.early_end = self.bench.early_end;
+        Self { bench, ..self }
     }
 
     /// Runs the real role, and returns its events too.
@@ -76,39 +75,19 @@ impl Actor {
     }
 
     /// Runs the real role.
-    pub(crate) async fn play_on(mut self, topic: &impl Topic) -> Result<(), Failure> {
-        let (role, stop, events) = (self.role.clone(), self.stop.clone(), self.events.clone());
+    pub(crate) async fn play_on(self, topic: &impl Topic) -> Result<(), Failure> {
+        let events = self.connection();
         let report = move |event| drop(events.send(event));
-        if role.kind == Kind::Consumer {
-            let files = consumer::Files::create(&role.consumer(), report).unwrap();
-            let first_due = Box::pin(async move {
-                self.start_us
-                    .wait_for(|us| *us > 0)
-                    .await
-                    .ok()
-                    .map(|us| *us)
-            });
-            consumer::run(
-                &role.consumer(),
-                topic,
-                &role.anchor,
-                &stop,
-                Some(first_due),
-                files,
-            )
-            .await
-            .map(drop)
+        if self.role.kind == Kind::Consumer {
+            let settings = self.role.consumer()?;
+            let files = consumer::Files::create(&settings, report).unwrap();
+            consumer::run(&settings, topic, &self.stop, Some(self.bench), files).await?;
         } else {
-            let settings = producer::Settings::new(&role.producer(), role.anchor.clone())?;
-            let settings = producer::Settings {
-                end: self.end.clone(),
-                ..settings
-            };
-            let start = async { Ok(self.start_ns().await) };
-            producer::run(&role.producer(), &settings, topic, &stop, start, report)
-                .await
-                .map(drop)
+            let settings = self.role.producer()?;
+            let start = producer::Start::ByBench(self.bench);
+            producer::run(&settings, topic, &self.stop, start, report).await?;
         }
+        Ok(())
     }
 }
 
@@ -118,23 +97,20 @@ impl<Script: Fn(Actor) -> Play + Send + Sync, Play: Future<Output = ()> + Send +
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>> {
         // Serialize the role, as on the way to another process.
         let role = json::parse(&serde_json::to_vec(role)?)?;
-        let ((events, heard), (start, start_us), stop) = (
-            mpsc::unbounded_channel(),
-            watch::channel(0),
-            CancellationToken::new(),
-        );
-        let end = producer::EarlyEnd::default();
-        let task = JoinSet::from_iter([self.0(Actor {
+        let (events, heard) = mpsc::unbounded_channel();
+        let (instructions, bench) = bench_link::channel();
+        let stop = CancellationToken::new();
+        let actor = Actor {
             role,
             stop: stop.clone(),
-            start_us,
-            end: end.clone(),
+            bench,
             events,
-        })]);
+        };
+        let mut task = JoinSet::new();
+        task.spawn(self.0(actor));
         Ok(Box::new(Task {
             heard,
-            start,
-            end,
+            instructions,
             stop,
             task,
         }))
@@ -143,8 +119,7 @@ impl<Script: Fn(Actor) -> Play + Send + Sync, Play: Future<Output = ()> + Send +
 
 struct Task {
     heard: mpsc::UnboundedReceiver<Event>,
-    start: watch::Sender<i64>,
-    end: producer::EarlyEnd,
+    instructions: InstructionSender,
     stop: CancellationToken,
     task: JoinSet<()>,
 }
@@ -158,12 +133,8 @@ impl Worker for Task {
         ))
     }
 
-    async fn start_at(&mut self, start_us: i64) {
-        self.start.send_replace(start_us);
-    }
-
-    async fn end_after(&mut self, messages: u64) {
-        self.end.after(messages);
+    async fn instruct(&mut self, instruction: Instruction) {
+        self.instructions.send(instruction);
     }
 
     fn ask_to_end(&mut self) {

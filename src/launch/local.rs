@@ -1,4 +1,4 @@
-//! Runs each role as a child process of this program.
+//! Runs each role as a child process of this program. `cli/bench_child.rs` is the child's side.
 
 use std::io;
 use std::process::Stdio;
@@ -7,7 +7,7 @@ use async_trait::async_trait;
 
 use super::child::Child;
 use super::{Launcher, Worker, WorkerEvent};
-use crate::model::role::Role;
+use crate::model::role::{Instruction, Role};
 use crate::output::console::say;
 use crate::system::machine::LoadMeter;
 
@@ -16,7 +16,7 @@ pub(crate) const ROLE_VARIABLE: &str = "S3MQ_BENCH_ROLE";
 
 /// The flags and secrets that tell the children which store to use. `Debug` isn't derived, so that
 /// no panic shows the secrets.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct StoreFlags {
     /// Flags.
     pub(crate) flags: Vec<String>,
@@ -73,12 +73,9 @@ impl Worker for Child {
         Child::next(self).await
     }
 
-    async fn start_at(&mut self, start_us: i64) {
-        self.tell(&format!("{start_us}\n")).await;
-    }
-
-    async fn end_after(&mut self, messages: u64) {
-        self.tell(&format!("{messages}\n")).await;
+    async fn instruct(&mut self, instruction: Instruction) {
+        let json = serde_json::json!(instruction);
+        self.tell(&format!("{json}\n")).await;
     }
 
     fn ask_to_end(&mut self) {

@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use crate::exit::Failure;
 use crate::model::events::Event;
 use crate::model::fleet::FleetReport;
-use crate::model::role::Role;
+use crate::model::role::{Instruction, Role};
 use crate::system::machine::LoadMeter;
 use s3mq_clock::Anchor;
 
@@ -62,13 +62,8 @@ pub(crate) trait Worker: Send {
     /// Returns the next event, or the end after the last one. Cancel safe.
     async fn next(&mut self) -> io::Result<WorkerEvent>;
 
-    /// Tells a producer when its schedule starts, or a consumer when the first message is due, in
-    /// Unix microseconds.
-    async fn start_at(&mut self, start_us: i64);
-
-    /// Tells a producer that has started to end its schedule once all producers together have sent
-    /// `messages`.
-    async fn end_after(&mut self, messages: u64);
+    /// Sends an instruction to the role. If the role has ended, [`next`](Self::next) says so.
+    async fn instruct(&mut self, instruction: Instruction);
 
     /// Asks the role to end in order. Its remaining events can still be read.
     fn ask_to_end(&mut self);

@@ -13,6 +13,7 @@ pub(crate) mod kafka;
 pub(crate) mod lease;
 pub(crate) mod result;
 pub(crate) mod role;
+pub(crate) mod settings;
 pub(crate) mod steady;
 pub(crate) mod store;
 #[cfg(test)]

@@ -287,18 +287,15 @@ impl RunInfo {
 
     /// The options that give the recorded way of polling.
     pub(crate) fn poll_options(&self) -> PollArgs {
-        let poll = if self.notifications {
-            PollPolicy::Auto
-        } else {
-            self.poll.poll
-        };
+        let mut options = self.poll.clone();
+        if self.notifications {
+            options.poll = PollPolicy::Auto;
+        }
         // Only the default interval can be a fraction of a millisecond.
         let ms = self.poll_interval_ms.round();
-        let is_given = poll == PollPolicy::Fixed && (self.poll_interval_ms - ms).abs() < 1e-3;
-        PollArgs {
-            poll,
-            poll_interval_ms: is_given.then_some(ms as u64),
-        }
+        let is_given = options.is_fixed() && (self.poll_interval_ms - ms).abs() < 1e-3;
+        options.poll_interval_ms = is_given.then_some(ms as u64);
+        options
     }
 
     /// The time between two polls of a consumer to which nothing is sent.
@@ -348,10 +345,7 @@ impl RunInfo {
 
     /// Mean size of a message's key, in bytes.
     pub(crate) fn mean_key_bytes(&self) -> f64 {
-        self.run
-            .keys
-            .keys(self.run.arrival.seed)
-            .map_or(0.0, |keys| keys.mean_bytes())
+        self.run.keys().map_or(0.0, |keys| keys.mean_bytes())
     }
 
     /// How many bytes an average message counts towards a full data file.

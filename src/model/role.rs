@@ -1,19 +1,22 @@
 //! What a bench tells each of its processes. A role holds the very description of the run that the
-//! results record, and its options are derived from that alone.
+//! results record, and its settings are derived from that alone.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::config::{
-    CompressibilityArgs, ConsumerArgs, ConsumerFiles, GRACE, MessageArgs, PayloadFileArgs,
-    ProducerArgs, RateArg, RunArgs, SubscriptionArgs, defaults,
-};
+use super::config::{ConsumerFiles, PayloadFileArgs, RunArgs, Subscribed, defaults};
 use super::result::RunInfo;
+use super::settings::{
+    ConsumerSettings, DEFAULT_GRACE, OutputSettings, Pause, ProducerSettings, ReceiverSettings,
+    TableSettings, refuse_empty_schedule,
+};
 use super::text;
 use super::units::{Rate, Seconds};
-use super::workload::Share;
+use super::workload::{Arrival, MAX_BATCH_BYTES, Schedule, Share};
+use crate::exit::Failure;
 use s3mq_clock::Anchor;
 use s3mq_queue::StartAt;
 
@@ -80,6 +83,18 @@ pub(crate) struct Role {
     pub(crate) paths: Paths,
 }
 
+/// What a bench tells a role that is running. A child process reads each instruction as a line of
+/// JSON from its standard input.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Instruction {
+    /// A producer starts its schedule at this time. A consumer is given the due time of the first
+    /// message, and starts its warm-up there.
+    StartAt { unix_us: i64 },
+    /// A producer ends its schedule once all producers together have sent this many messages.
+    EndAfter { messages: u64 },
+}
+
 /// A role's files, on the host that runs it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Paths {
@@ -123,12 +138,13 @@ impl Role {
     }
 
     /// The subscription that this consumer reads.
-    fn subscription(&self) -> SubscriptionArgs {
+    fn subscription(&self) -> Option<Subscribed> {
         let run = &self.info.run;
+        let group = run.assignment_of(self.number).group;
         run.subscription
             .each()
-            .nth(run.assignment_of(self.number).group)
-            .unwrap_or_else(|| run.subscription.clone())
+            .nth(group)?
+            .settings(Default::default())
     }
 
     /// The number of this role's table or topic, from 1.
@@ -136,91 +152,135 @@ impl Role {
         self.info.run.processes.table_of(self.number)
     }
 
-    /// The options of this role as a producer.
-    pub(crate) fn producer(&self) -> ProducerArgs {
-        let (info, run) = (&self.info, self.info.run.clone());
+    /// The payload file on this host, if the bench has one.
+    pub(crate) fn payload_file(&self) -> PayloadFileArgs {
+        let format = self.info.payload_file.as_ref().map(|file| file.format);
+        PayloadFileArgs {
+            payload_file: self.paths.payload.clone(),
+            payload_format: format.unwrap_or_default(),
+        }
+    }
+
+    /// The settings of this role as a producer. Reads the payload file.
+    pub(crate) fn producer(&self) -> Result<ProducerSettings, Failure> {
+        let info = &self.info;
+        let run = &info.run;
+        let schedule = self.schedule();
+        refuse_empty_schedule(schedule)?;
+
+        let mut message = info.message.clone();
+        if info.payload_file.is_some() {
+            // With a file, the recorded size is only the mean of its records.
+            message.message_size = None;
+        }
+        message.size().map_err(Failure::usage)?;
+        let rows = info.rows.as_ref().map(|rows| rows.table.clone());
+        let records = self.payload_file().read_for(rows.as_ref())?;
+
         // Only one process at a time can maintain a table.
         let is_first_of_its_table = self.number <= run.processes.tables;
-        // With a file, the recorded size is the mean of its records.
-        let message_size = info
-            .message
-            .message_size
-            .filter(|_| info.payload_file.is_none());
-        ProducerArgs {
-            rate: RateArg::Paced(self.rate),
-            seconds_to_stream: Some(run.seconds_to_stream),
-            messages: None,
-            arrival: run.arrival,
-            keys: run.keys,
-            schedule_share: Share::new(self.number, run.processes.producers),
-            start_on_stdin: true,
-            commit: run.commit,
-            group_commit: run.group_commit,
-            poll: info.poll_options().poll,
-            checkpoint: run.checkpoint,
-            retention: if is_first_of_its_table {
-                run.retention
-            } else {
-                defaults()
-            },
-            keep_unacknowledged: false,
-            timeline: run.timeline,
+        let retention = if is_first_of_its_table {
+            run.retention()
+        } else {
+            None
+        };
+        Ok(ProducerSettings {
+            anchor: self.anchor.clone(),
             producer_id: self.number.into(),
-            grace_seconds: GRACE,
-            write: defaults(),
-            message: MessageArgs {
-                message_size,
-                ..info.message
+            schedule,
+            grace: DEFAULT_GRACE.as_duration(),
+            commit_interval: run.commit.interval(),
+            commits_together: run.group_commit.is_on(),
+            max_batch_bytes: MAX_BATCH_BYTES,
+            message,
+            compression_ratio: info.compression_ratio,
+            records: records.map(Arc::new),
+            rows,
+            keys: run.keys(),
+            timeline_interval: run.timeline.interval_seconds.as_duration(),
+            table: TableSettings {
+                append_to_existing: false,
+                uses_notifications: info.notifications,
+                checkpoint_interval: run.checkpoint.checkpoint_interval,
+                retention,
+                keep_unacknowledged: false,
             },
-            compressibility: CompressibilityArgs {
-                compression_ratio: info.compression_ratio,
-            },
-            payload_file: PayloadFileArgs {
-                payload_file: self.paths.payload.clone(),
-                payload_format: info
-                    .payload_file
-                    .as_ref()
-                    .map(|file| file.format)
-                    .unwrap_or_default(),
-            },
-            rows: info.rows.as_ref().map(|rows| rows.table.clone()),
+        })
+    }
+
+    /// This producer's share of the schedule that all producers have in common.
+    fn schedule(&self) -> Schedule {
+        let run = &self.info.run;
+        let seed = run.arrival.seed;
+        let share = Share::new(self.number, run.processes.producers);
+        Schedule::Paced {
+            rate: self.rate,
+            messages: self.rate.messages_in(run.seconds_to_stream),
+            arrival: run.arrival(),
+            seed,
+            share: run.keys.partition(share, seed),
         }
     }
 
-    /// The options of this role as a consumer.
-    pub(crate) fn consumer(&self) -> ConsumerArgs {
-        let (info, run) = (&self.info, self.info.run.clone());
+    /// The settings of this role as a consumer.
+    pub(crate) fn consumer(&self) -> Result<ConsumerSettings, Failure> {
+        let run = &self.info.run;
         let tables = run.processes.tables;
         let messages_per_second = self.rate.per_second() / f64::from(tables);
+        let poll = self.info.poll_options();
+        // Only the bench knows whether a consumer is idle or behind, so the bench ends it.
+        let no_timeout = Seconds::MAX.as_duration();
 
-        let seconds = |seconds: f64| Seconds::try_from(seconds).unwrap_or(Seconds::MAX);
-        let warmup_seconds = run.warmup_seconds.unwrap_or(0.0);
-        let pause = run.consumer_pause.filter(|_| self.number == 1);
-        ConsumerArgs {
-            files: self.paths.results.clone(),
+        Ok(ConsumerSettings {
+            anchor: self.anchor.clone(),
             expected_messages: None,
-            producers: run.processes.producers / tables,
+            producers: usize::from(run.processes.producers / tables),
             log_frequency: ((messages_per_second / 2.0) as u64).max(1),
-            commit: run.commit,
-            timeline: run.timeline,
-            percentiles: run.percentiles,
-            start: self
-                .first_version
-                .map_or(StartAt::Earliest, StartAt::Version),
-            warmup_seconds,
-            measured_seconds: Some(seconds(run.measured_seconds)),
-            pause_seconds: pause,
-            // The pause lies in the middle of the measured time.
-            pause_after_seconds: pause.map(|pause| {
-                seconds(warmup_seconds + (run.measured_seconds - pause.as_f64()) / 2.0)
-            }),
-            // Only the bench knows whether a consumer is idle or behind, so the bench ends it.
-            wait_timeout_seconds: Seconds::MAX,
-            drain_timeout_seconds: Seconds::MAX,
-            poll: info.poll_options(),
-            flow: defaults(),
-            subscription: self.subscription(),
-            bench_arrival: Some(run.arrival.arrival),
-        }
+            warmup: Duration::from_secs_f64(run.warmup_seconds.unwrap_or(0.0)),
+            measured: Some(duration_or_max(run.measured_seconds)),
+            drain_timeout: no_timeout,
+            pause: self.pause(),
+            timeline_interval: run.timeline.interval_seconds.as_duration(),
+            percentiles: run.percentiles().clone(),
+            receiver: ReceiverSettings {
+                start: self
+                    .first_version
+                    .map_or(StartAt::Earliest, StartAt::Version),
+                subscription: self.subscription(),
+                wait_timeout: no_timeout,
+                commit_interval: run.commit.interval(),
+                poll: poll.policy(&run.commit).map_err(Failure::usage)?,
+                uses_notifications: poll.uses_notifications(),
+                flow: defaults(),
+            },
+            output: OutputSettings {
+                files: self.paths.results.clone(),
+                commit: run.commit.clone(),
+                poll,
+                has_bursts: run.arrival() == Arrival::Burst,
+            },
+        })
     }
+
+    /// With `--consumer-pause`, the first consumer pauses in the middle of the measured time.
+    fn pause(&self) -> Option<Pause> {
+        if self.number != 1 {
+            return None;
+        }
+        let run = &self.info.run;
+        let length = run.consumer_pause?;
+        let warmup_seconds = run.warmup_seconds.unwrap_or(0.0);
+        let after_seconds = warmup_seconds + (run.measured_seconds - length.as_f64()) / 2.0;
+        Some(Pause {
+            after: duration_or_max(after_seconds),
+            length: length.as_duration(),
+        })
+    }
+}
+
+/// `seconds` as a duration, or [`Seconds::MAX`] if the number is out of range.
+fn duration_or_max(seconds: f64) -> Duration {
+    Seconds::try_from(seconds)
+        .unwrap_or(Seconds::MAX)
+        .as_duration()
 }

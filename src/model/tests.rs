@@ -2,7 +2,7 @@
 
 use clap::Parser;
 
-use super::config::{CompressibilityArgs, MessageArgs, PollArgs, PollPolicy, RunArgs, defaults};
+use super::config::{CompressibilityArgs, MessageArgs, PollArgs, RunArgs, defaults};
 use super::cost::Prices;
 use super::result::{Deadlines, ResultFile, RunInfo};
 use super::units::Seconds;
@@ -53,7 +53,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
             drain_timeout_seconds: Seconds::whole(60),
         },
         poll_interval_ms: poll.policy(&run.commit).unwrap().interval().as_secs_f64() * 1e3,
-        notifications: poll.poll == PollPolicy::Auto,
+        notifications: poll.uses_notifications(),
         run: run.validated(Default::default()).unwrap(),
         message,
         compression_ratio: compressibility.compression_ratio,

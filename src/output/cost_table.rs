@@ -12,7 +12,7 @@ pub(super) const NO_NAT: &str =
 
 /// The requests a second of each rate, and what it stores in production.
 pub(super) fn footprint_table(info: &RunInfo, steps: &[StepReport]) -> String {
-    let retention_seconds = info.run.retention.retention.map(Seconds::as_f64);
+    let retention_seconds = info.run.retention().map(Seconds::as_f64);
     let when = Stored::when(retention_seconds);
     let table = aligned(steps.iter().map(|step| footprint_row(info, step)), &[]);
     let note = billed_at(info.average_rate);
@@ -139,7 +139,7 @@ fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
     };
 
     let mut text = String::new();
-    if let Some(retention) = info.run.retention.retention {
+    if let Some(retention) = info.run.retention() {
         let days = (retention.as_f64() + DELETED_FILE_RETENTION.as_f64()) / 86_400.0;
         text.push_str(&format!(
             "storage covers {days:.1} days, since data files are deleted a day after --retention \

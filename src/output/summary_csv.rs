@@ -168,7 +168,7 @@ fn add_verdict_and_counts(row: &mut SummaryRow, step: &StepReport) {
 fn add_latency(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     let latency = step.consumer.latency.as_ref();
     row.count("measured", latency.map_or(0, |latency| latency.count));
-    for percentile in info.run.percentiles.percentiles.iter() {
+    for percentile in info.run.percentiles().iter() {
         let measured = &step.consumer.percentiles;
         let value = measured.iter().find(|value| value.percentile == percentile);
         row.time_us(&format!("p{percentile}"), value.map(|value| value.us));
@@ -257,7 +257,7 @@ fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
         CommitInterval::Auto => row.text("autocommit_duration_ms", "auto"),
     }
     row.flag("group_commit", run.group_commit.is_on());
-    row.count("keys", run.keys.keys.unwrap_or(0).into());
+    row.count("keys", run.key_count().unwrap_or(0).into());
     row.text("partition_by", &value_name(&run.keys.partition_by));
     row.count("message_bytes", info.message.bytes() as u64);
     row.rate("megabytes_per_second", info.megabytes_per_second(step));

@@ -16,17 +16,16 @@ use crate::output::console::{is_terminal, log, warn};
 const HEAD_START: Duration = Duration::from_secs(1);
 
 pub(super) struct Commentary {
-    /// When the role started; `None` in a bench, and after the warning about older messages.
+    /// When the role started; `None` after the warning about older messages.
     started: Option<Instant>,
     has_older_messages: bool,
     sums_up: bool,
 }
 
 impl Commentary {
-    /// A bench starts its consumers first, and sums up its roles itself.
-    pub(super) fn new(is_in_bench: bool, quiet: bool) -> Self {
+    pub(super) fn new(quiet: bool) -> Self {
         Self {
-            started: (!is_in_bench).then(Instant::now),
+            started: Some(Instant::now()),
             has_older_messages: false,
             sums_up: !quiet && is_terminal(&stderr()),
         }

@@ -1,5 +1,6 @@
 //! The two roles of a bench: a producer sends on a schedule, and a consumer measures what arrives.
 
+pub(crate) mod bench_link;
 mod commentary;
 pub(crate) mod consumer;
 pub(crate) mod process;

@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+use super::bench_link::{self, BenchLink, InstructionSender};
 use super::commentary::Commentary;
+use super::producer::Start;
 use super::{consumer, producer};
 use crate::exit::{Exit, Failure, interrupted};
-use crate::model::config::{ConsumerArgs, ProducerArgs};
 use crate::model::events::Event;
+use crate::model::settings::{ConsumerSettings, ProducerSettings};
 use crate::output::console::{Progress, say_json, warn};
 use crate::system::machine::watch_pauses;
 use crate::system::signals;
@@ -20,88 +23,153 @@ use s3mq_clock::Anchor;
 /// were handed over, and to get the answers to its requests.
 pub(super) const STOP_GRACE: Duration = Duration::from_secs(3);
 
-pub(crate) struct Process {
-    pub(crate) anchor: Anchor,
+/// How many instructions a role reads: when to start, and perhaps when to end. Further lines are
+/// ignored, so an end that has been set stays as it is.
+const MAX_INSTRUCTIONS: usize = 2;
+
+/// Connects to a role's topic. The future is boxed, since each layer that passes it on would
+/// otherwise copy it to the stack.
+pub(crate) type Connect<'a, T> = BoxFuture<'a, Result<T, Failure>>;
+
+/// The flags of a role that runs without a bench.
+#[derive(Clone, Copy)]
+pub(crate) struct StandaloneOptions {
     pub(crate) quiet: bool,
     pub(crate) exit_on_stdin_eof: bool,
+    pub(crate) start_on_stdin: bool,
+}
+
+/// A process that watches its signals and its standard input, and is about to run a role.
+pub(crate) struct Process {
+    /// Cancelled when the role is to end.
+    pub(crate) stop: CancellationToken,
+    pub(crate) quiet: bool,
+    /// The bench that has started this process, if one has.
+    bench: Option<BenchLink>,
+    /// The line that `--start-on-stdin` waits for.
+    start_line: Option<oneshot::Receiver<String>>,
 }
 
 impl Process {
-    /// Returns the function that reports the role's events, to programs and to people.
-    fn reporter(&self, label: &str, messages: Option<u64>) -> impl FnMut(Event) + use<> {
-        let mut progress = Progress::new(label, messages, "messages", self.quiet);
-        // Only the children of a bench watch their standard input.
-        let mut commentary = Commentary::new(self.exit_on_stdin_eof, self.quiet);
-        move |event| {
-            progress.report(&event);
-            commentary.observe(&event);
-        }
+    /// The child of a bench. It reads instructions from its standard input, and ends when that is
+    /// closed. It is quiet, since the bench shows the progress and the warnings for all its roles.
+    pub(crate) fn in_bench() -> Result<Self, Failure> {
+        let (line_senders, lines): (Vec<_>, Vec<_>) =
+            (0..MAX_INSTRUCTIONS).map(|_| oneshot::channel()).unzip();
+        let exit_on_stdin_eof = true;
+        let stop = signals::watch_and_read(exit_on_stdin_eof, line_senders)?;
+
+        let (instructions, bench) = bench_link::channel();
+        tokio::spawn(read_instructions(lines, instructions));
+        Ok(Self {
+            stop,
+            quiet: true,
+            bench: Some(bench),
+            start_line: None,
+        })
+    }
+
+    /// The process of `s3mq producer` or `s3mq consumer`.
+    pub(crate) fn standalone(options: StandaloneOptions) -> Result<Self, Failure> {
+        let mut start_line = None;
+        let stop = if options.start_on_stdin {
+            let (line_sender, line) = oneshot::channel();
+            start_line = Some(line);
+            signals::watch_and_read(options.exit_on_stdin_eof, [line_sender])?
+        } else {
+            signals::watch(options.exit_on_stdin_eof)?
+        };
+        Ok(Self {
+            stop,
+            quiet: options.quiet,
+            bench: None,
+            start_line,
+        })
     }
 
     /// Runs a producer of the topic that `connect` gives.
     pub(crate) async fn produce<T: Topic>(
         self,
-        args: &ProducerArgs,
-        connect: impl Future<Output = Result<T, Failure>>,
+        settings: &ProducerSettings,
+        connect: Connect<'_, T>,
     ) -> Result<Exit, Failure> {
         watch_pauses();
-        let settings = producer::Settings::new(args, self.anchor.clone())?;
-        // A bench warns once itself, and its producers are quiet.
-        if let Some(warning) = args
-            .message
-            .repetition_warning(settings.records.as_deref())
-            .filter(|_| !self.quiet)
+        let records = settings.records.as_deref();
+        if !self.quiet
+            && let Some(warning) = settings.message.repetition_warning(records)
         {
             warn(&warning);
         }
-        let (sender, line) = args.start_on_stdin.then(oneshot::channel).unzip();
-        // A bench may follow the start time with the number of messages that the schedule ends
-        // after.
-        let ((end_sender, end_line), end) = (oneshot::channel::<String>(), settings.end.clone());
-        let end_sender = Some(end_sender).filter(|_| args.start_on_stdin && self.exit_on_stdin_eof);
-        let stop =
-            signals::watch_and_read(self.exit_on_stdin_eof, sender.into_iter().chain(end_sender))?;
-        tokio::spawn(async move {
-            end_line
-                .await
-                .ok()?
-                .trim()
-                .parse()
-                .ok()
-                .map(|messages| end.after(messages))
-        });
-        let label = format!("producer {}", args.producer_id);
+
+        let label = format!("producer {}", settings.producer_id);
         let report = self.reporter(&label, settings.schedule.messages());
-        let start = start_ns(line, self.anchor);
-        until_stopped(&stop, async {
-            producer::run(args, &settings, &connect.await?, &stop, start, report).await
-        })
-        .await
+        let start = match (self.bench, self.start_line) {
+            (Some(bench), _) => Start::ByBench(bench),
+            (None, Some(line)) => Start::OnStdin(line),
+            (None, None) => Start::WhenReady,
+        };
+        let work = async {
+            let topic = connect.await?;
+            producer::run(settings, &topic, &self.stop, start, report).await
+        };
+        until_stopped(&self.stop, work).await
     }
 
-    /// Runs a consumer of the topic that `connect` gives, which people call `name`.
+    /// Runs a consumer of the topic that `connect` gives.
     pub(crate) async fn consume<T: Topic>(
         self,
-        args: &ConsumerArgs,
-        name: &str,
-        connect: impl Future<Output = Result<T, Failure>>,
+        settings: &ConsumerSettings,
+        topic_name: &str,
+        connect: Connect<'_, T>,
     ) -> Result<Exit, Failure> {
         watch_pauses();
-        let (sender, line) = args
-            .bench_arrival
-            .map(|_| oneshot::channel::<String>())
-            .unzip();
-        let stop = signals::watch_and_read(self.exit_on_stdin_eof, sender)?;
-        let first_due =
-            line.map(|line| Box::pin(async { line.await.ok()?.trim().parse().ok() }) as _);
-        let files =
-            consumer::Files::create(args, self.reporter("consumer", args.expected_messages))
-                .map_err(|error| Failure::usage(format!("cannot write results: {error}")))?;
+        let report = self.reporter("consumer", settings.expected_messages);
+        let files = consumer::Files::create(settings, report)
+            .map_err(|error| Failure::usage(format!("cannot write results: {error}")))?;
+
         let work = async {
-            consumer::run(args, &connect.await?, &self.anchor, &stop, first_due, files).await
+            let topic = connect.await?;
+            consumer::run(settings, &topic, &self.stop, self.bench, files).await
         };
-        consumer::outcome(args, name, self.quiet, &until_stopped(&stop, work).await?)
+        let summary = until_stopped(&self.stop, work).await?;
+        consumer::outcome(settings, topic_name, self.quiet, &summary)
     }
+
+    /// Returns the function that reports the role's events, to programs and to people.
+    fn reporter(&self, label: &str, messages: Option<u64>) -> impl FnMut(Event) + use<> {
+        let mut progress = Progress::new(label, messages, "messages", self.quiet);
+        // A bench needs no commentary: it starts its consumers first, and sums up its roles itself.
+        let mut commentary = self.bench.is_none().then(|| Commentary::new(self.quiet));
+        move |event| {
+            progress.report(&event);
+            if let Some(commentary) = &mut commentary {
+                commentary.observe(&event);
+            }
+        }
+    }
+}
+
+/// Passes on the instruction in each line. Stops at a line that has none, such as the empty line
+/// that stands for the end of the input.
+async fn read_instructions(lines: Vec<oneshot::Receiver<String>>, role: InstructionSender) {
+    for line in lines {
+        let line = line.await.unwrap_or_default();
+        let Ok(instruction) = serde_json::from_str(&line) else {
+            return;
+        };
+        role.send(instruction);
+    }
+}
+
+/// Returns the `given` anchor if it was taken on this host since its last boot, else a new one.
+pub(crate) fn usable_anchor(given: &Anchor) -> Anchor {
+    if given.is_of_this_boot() {
+        return given.clone();
+    }
+    tracing::warn!(
+        "--clock-anchor was taken on another host or before a reboot; using this host's clock"
+    );
+    Anchor::now()
 }
 
 /// Runs `work` to its end, or until [`STOP_GRACE`] after `stop` was cancelled. Reports a failure as
@@ -129,19 +197,4 @@ pub(crate) fn report(failure: Failure) -> Failure {
         requests: None,
     });
     failure
-}
-
-/// The start of the schedule on the monotonic clock, in nanoseconds: the time that `line` has, or
-/// now without `line`.
-async fn start_ns(line: Option<oneshot::Receiver<String>>, anchor: Anchor) -> Result<u64, Failure> {
-    let Some(line) = line else {
-        return Ok(s3mq_clock::monotonic_ns());
-    };
-    let line = line.await.unwrap_or_default();
-    line.trim().parse().ok().and_then(|us| anchor.ns_at(us)).ok_or_else(|| {
-        let line = line.trim();
-        Failure::runtime(format!(
-            "--start-on-stdin: `{line}` is not a time in Unix microseconds, or is before this host booted"
-        ))
-    })
 }

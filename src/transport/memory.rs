@@ -98,9 +98,9 @@ impl Topic for Log {
     type Batch = Numbered;
     type Error = Error;
 
-    async fn sender(&self, args: &ProducerArgs, _: &Anchor) -> Result<Writer, Failure> {
+    async fn sender(&self, settings: &ProducerSettings) -> Result<Writer, Failure> {
         let by = ProducerEpoch {
-            producer: args.producer_id,
+            producer: settings.producer_id,
             epoch: Default::default(),
         };
         Ok(Writer {
@@ -113,16 +113,15 @@ impl Topic for Log {
 
     async fn receiver(
         &self,
-        args: &ConsumerArgs,
+        settings: &ReceiverSettings,
         _: &Anchor,
         _: &CancellationToken,
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure> {
         report(Event::Ready);
-        let is_unlucky = args
-            .subscription
-            .names()
-            .any(|name| self.unlucky == Some(&name.to_string()));
+        let is_unlucky = settings
+            .subscription_name()
+            .is_some_and(|name| self.unlucky == Some(&name.to_string()));
         Ok(Box::new(Reader {
             log: self.clone(),
             next: 0,

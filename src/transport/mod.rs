@@ -18,11 +18,12 @@ use tokio_util::sync::CancellationToken;
 use crate::exit::Failure;
 use crate::model::bandwidth::Transfers;
 use crate::model::bill::RoleLoads;
-use crate::model::config::{ConsumerArgs, ProducerArgs, RunArgs};
+use crate::model::config::RunArgs;
 use crate::model::cost::Load;
 use crate::model::events::{Event, Requests, StoreClock, StoreStalls};
 use crate::model::kafka::KafkaLimits;
 use crate::model::result::{FaultCount, RunInfo};
+use crate::model::settings::{ProducerSettings, ReceiverSettings};
 use crate::model::units::Rate;
 use s3mq_clock::Anchor;
 
@@ -83,12 +84,12 @@ pub(crate) trait Topic: Send + Sync {
     type Error: From<io::Error> + Into<Failure> + Send;
 
     /// Connects, so that the first message doesn't pay for it.
-    async fn sender(&self, args: &ProducerArgs, anchor: &Anchor) -> Result<Self::Sender, Failure>;
+    async fn sender(&self, settings: &ProducerSettings) -> Result<Self::Sender, Failure>;
 
     /// Connects, and reports [`Event::Ready`] as soon as producers may start.
     async fn receiver(
         &self,
-        args: &ConsumerArgs,
+        settings: &ReceiverSettings,
         anchor: &Anchor,
         stop: &CancellationToken,
         report: Report<'_>,

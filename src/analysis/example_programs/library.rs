@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use super::{Message, ROW_FILE, SCHEMA_FILE, Subscription, TABLE};
-use crate::model::config::{CommitInterval, PollPolicy, value_name};
+use crate::model::config::{CommitInterval, value_name};
 use crate::model::result::RunInfo;
 use s3mq_queue::command::{ProducerSettings, SubscriptionSettings};
 use s3mq_queue::{DataCompression, DataEncoding};
@@ -243,7 +243,7 @@ fn disabled(name: &str) -> Code {
 /// The option that tells a consumer when to poll.
 fn poll_option(info: &RunInfo) -> Code {
     let interval = Duration::from_micros((info.poll_interval_ms * 1e3).round() as u64);
-    if info.poll.poll == PollPolicy::Fixed {
+    if info.poll.is_fixed() {
         option("poll_interval", duration(interval))
     } else {
         option("commit_interval", duration(interval))
@@ -299,7 +299,7 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
             Code::same(checkpoint_interval),
         ));
     }
-    if let Some(retention) = run.retention.retention {
+    if let Some(retention) = run.retention() {
         options.push(option("retention", duration(retention.as_duration())));
     }
     options

@@ -4,7 +4,6 @@
 mod library;
 mod shell;
 
-use crate::model::config::PollPolicy;
 use crate::model::result::RunInfo;
 use crate::model::workload::RowsInfo;
 use s3mq_queue::DataEncoding;
@@ -37,7 +36,7 @@ enum Message {
 
 impl Message {
     fn new(info: &RunInfo) -> Self {
-        let has_key = info.run.keys.keys.is_some();
+        let has_key = info.run.key_count().is_some();
         let Some(RowsInfo { table, .. }) = &info.rows else {
             return Self::Bytes { has_key };
         };
@@ -96,7 +95,7 @@ impl Production {
         let message = Message::new(info);
         let program = library::program(info, &message, &subscriptions);
         let needs_library = subscriptions.iter().any(Subscription::needs_library)
-            || info.poll.poll == PollPolicy::Fixed
+            || info.poll.is_fixed()
             || !info.notifications
             || info.message.data_encoding != DataEncoding::Plain
             || info.run.checkpoint.checkpoint_interval

@@ -29,7 +29,7 @@ pub(super) fn commands(
     if subscriptions.is_empty() {
         lines.push(format!("s3mq receive {table_flags}"));
     }
-    if let Some(retention) = info.run.retention.retention {
+    if let Some(retention) = info.run.retention() {
         let every = RetentionOptions::pause_for(retention.as_duration()).as_secs_f64();
         lines.push(format!(
             "s3mq maintain {table_flags} --retention {retention}s --every {every}s"

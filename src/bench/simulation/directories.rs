@@ -36,7 +36,7 @@ fn command_in(
     s3mq_testkit::run(async {
         let of_roles = memory.clone();
         let mut session = Session {
-            given: (config.info.run.clone(), config.info.poll.clone()),
+            given_run: config.info.run.clone(),
             sides: vec![Side {
                 config,
                 transport: Box::new(memory.clone()),

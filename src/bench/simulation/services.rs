@@ -9,8 +9,9 @@ use s3mq_queue::{Queue, SubscriptionType};
 use super::tables::Bench;
 use super::*;
 use crate::model::cost::Load;
-use crate::model::workload::{Arrival, MAX_BATCH_BYTES, Padding, Schedule, Share};
-use crate::roles::producer::{Settings, produce};
+use crate::model::settings::{ProducerSettings, TableSettings};
+use crate::model::workload::{Arrival, MAX_BATCH_BYTES, Schedule, Share};
+use crate::roles::producer::{Shutdown, produce};
 use crate::transport::delta::{TableSender, connect_store};
 
 /// A store whose requests take about as long as those of S3 Standard, once everybody has opened the
@@ -91,7 +92,7 @@ fn producers_that_start_together_stop_racing_for_versions() {
 fn producer_roles_that_start_together_stop_racing_too() {
     let (bench, rate, stop) = (like_s3(""), "4".parse().unwrap(), CancellationToken::new());
     let conflicts: u64 = s3mq_testkit::run(async {
-        let settings = Settings {
+        let settings = ProducerSettings {
             anchor: s3mq_clock::Anchor::now(),
             schedule: Schedule::Paced {
                 rate,
@@ -100,25 +101,31 @@ fn producer_roles_that_start_together_stop_racing_too() {
                 seed: 0,
                 share: Share::WHOLE,
             },
-            end: Default::default(),
+            producer_id: 0,
             grace: Duration::from_secs(10),
-            stop_grace: None,
             commit_interval: Duration::from_secs(1),
             commits_together: false,
             max_batch_bytes: MAX_BATCH_BYTES,
-            message_size: None,
-            padding: Padding::Text,
+            message: bench.info.message.clone(),
             compression_ratio: None,
             records: None,
             rows: None,
             keys: None,
-            interval: Duration::from_secs(10),
+            timeline_interval: Duration::from_secs(10),
+            table: TableSettings::default(),
         };
         let (_server, config) = bench.serve().await;
         let (_, queue) = connect(&config).await;
         let open = |_| TableSender::open(&queue, Default::default(), settings.commit_interval);
         let senders = join_all((0..2).map(open)).await.into_iter();
-        let roles = senders.map(|sender| produce(&settings, sender.unwrap(), &stop, None, drop));
+        let roles = senders.map(|sender| {
+            let shutdown = Shutdown {
+                stop: &stop,
+                stop_grace: None,
+                early_end: Default::default(),
+            };
+            produce(&settings, sender.unwrap(), shutdown, None, drop)
+        });
         join_all(roles)
             .await
             .into_iter()

@@ -21,7 +21,7 @@ use crate::launch::{Launcher, Worker, WorkerEvent};
 use crate::model::config::ConsumerFiles;
 use crate::model::events::Event;
 use crate::model::result::StepReport;
-use crate::model::role::{Kind, Paths, Role, ready_timeout};
+use crate::model::role::{Instruction, Kind, Paths, Role, ready_timeout};
 use crate::model::units::Rate;
 use crate::model::workload::{Arrivals, Share};
 use crate::roles::Timeout;
@@ -330,25 +330,24 @@ impl Step<'_> {
         let first = Arrivals::new(
             self.rate,
             self.rate.messages_in(run.seconds_to_stream).max(1),
-            run.arrival.arrival,
+            run.arrival(),
             run.arrival.seed,
             Share::WHOLE,
         )
         .next;
+        let first_due_us = start_us + first.us;
         for process in roles.running() {
+            let unix_us = if process.kind == Kind::Consumer {
+                first_due_us
+            } else {
+                start_us
+            };
             process
                 .worker
-                .start_at(
-                    start_us
-                        + if process.kind == Kind::Consumer {
-                            first.us
-                        } else {
-                            0
-                        },
-                )
+                .instruct(Instruction::StartAt { unix_us })
                 .await;
         }
-        state.first_due_us = Some(start_us + first.us);
+        state.first_due_us = Some(first_due_us);
         state.start_us = Some(anchor.since_us(start_us));
         Ok(())
     }
@@ -385,7 +384,10 @@ impl Step<'_> {
             .running()
             .filter(|process| process.kind == Kind::Producer)
         {
-            process.worker.end_after(messages).await;
+            process
+                .worker
+                .instruct(Instruction::EndAfter { messages })
+                .await;
         }
     }
 

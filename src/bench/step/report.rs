@@ -83,7 +83,7 @@ impl Step<'_> {
         let confidence_intervals = match verdict.outcome {
             Outcome::Sustained => timeline
                 .sections
-                .bounds(run.percentiles.percentiles.and_usual().iter(), CONFIDENCE),
+                .bounds(run.percentiles().and_usual().iter(), CONFIDENCE),
             _ => Vec::new(),
         };
         let mut step = StepReport {

@@ -43,9 +43,9 @@ impl StepState {
             .max(Duration::from_secs_f64(rate.per_second().recip()));
         let timeline = Timeline::new(
             run.timeline.interval_seconds.as_duration(),
-            run.percentiles.percentiles.clone(),
+            run.percentiles().clone(),
             (1..=run.all_consumers()).map(|number| run.assignment_of(number)),
-            Sections::new(spacing, run.arrival.arrival == Arrival::Burst),
+            Sections::new(spacing, run.arrival() == Arrival::Burst),
         );
         Self {
             roles: Roles::default(),

@@ -63,6 +63,17 @@ impl SetupArgs {
         Rate::try_from((messages as f64 / time.as_f64()).floor()).ok()
     }
 
+    /// How long `rate` may run: `max`, or for as long as the embedded store can hold its messages.
+    pub(in crate::cli) fn longest_run(&self, rate: Rate, max: Seconds) -> Seconds {
+        match self.max_rate_in_memory(max) {
+            Some(max_rate) if max_rate < rate => {
+                let seconds = max.as_f64() * max_rate.per_second() / rate.per_second();
+                Seconds::try_from(seconds.floor()).unwrap_or(max)
+            }
+            _ => max,
+        }
+    }
+
     /// Refuses a bench that would fill the memory: it would measure swapping, or be killed.
     pub(super) fn refuse_too_much_memory(&self, rates: &[Rate]) -> Result<(), Failure> {
         // The size of a preloaded version: its data file, its log entry, and its part of the

@@ -1,6 +1,5 @@
 //! `s3mq bench`, and `s3mq plan`, which takes the same options.
 
-mod children;
 mod embedded;
 mod length;
 mod objective;
@@ -10,20 +9,20 @@ mod start;
 
 use clap::Args as ClapArgs;
 
-use super::compare::BaselineArgs;
+use super::compare::{Baseline, BaselineArgs};
 use super::failure::Failure;
 use crate::analysis::Assertion;
 use crate::analysis::ownership::is_outdated;
 use crate::analysis::plan::Plan;
 use crate::bench::capacity::Capacity;
 use crate::bench::runs::Runs;
-use crate::bench::{both, duration};
+use crate::bench::{Session, both, duration};
 use crate::exit::Exit;
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::units::{Rate, Seconds, grouped};
 use crate::output::console::{self, say, tell};
 use crate::output::short_answer;
-pub(super) use length::DurationArg;
+pub(super) use length::RunLength;
 pub(super) use objective::ObjectiveArgs;
 pub(super) use setup::SetupArgs;
 pub(super) use start::EarlierResults;
@@ -37,7 +36,7 @@ pub(super) use start::EarlierResults;
 #[derive(Debug, ClapArgs)]
 #[command(override_usage = "s3mq bench [OPTIONS] --rate <PER_SECOND>
        s3mq bench [OPTIONS] --range-start <PER_SECOND> --range-end <PER_SECOND> --range-step <PER_SECOND>")]
-#[command(mut_arg("seconds_to_stream", DurationArg::option))]
+#[command(mut_arg("seconds_to_stream", RunLength::option))]
 pub(super) struct Args {
     /// Messages per second, instead of a range
     #[arg(long, value_name = "PER_SECOND", conflicts_with_all = ["range_start", "range_end", "range_step"])]
@@ -76,82 +75,37 @@ pub(super) struct Args {
     baseline: BaselineArgs,
 
     #[command(flatten)]
-    length: DurationArg,
-
-    #[command(flatten)]
     setup: SetupArgs,
 }
 
 /// The maximum number of rates in a sweep. More are probably a mistake.
 const MAX_RATES: usize = 10_000;
 
-/// Runs `s3mq plan`, or `s3mq bench --dry-run`.
-pub(super) fn plan(args: Args) -> Result<Exit, Failure> {
-    let rates = args.rates()?;
-    let limit = args.limit(&rates);
-    let mut setup = args.length.read(args.setup, limit)?;
-    setup.price_without_requests()?;
-    setup.info.objective = args
-        .objective
-        .all()
-        .iter()
-        .map(Assertion::to_text)
-        .collect();
-    duration::check("", &[], &rates, &setup.info.run)?;
-    let (records, is_embedded) = (setup.args.records()?, setup.args.is_embedded());
-    let plan = Plan::new(
-        &setup.info,
-        records.as_ref(),
-        &rates,
-        args.repeat,
-        &setup.args.output,
-        is_embedded,
-    );
-    let plan = plan.map_err(Failure::usage)?;
-    setup.warn_of_repeated_rows(&rates);
-    if setup.args.output.json {
-        console::keep_stdout_for_json();
-        plan.rates.iter().for_each(console::say_json);
-    } else {
-        say(plan.to_string().trim_end());
-    }
-    if args.length.is_auto {
-        tell("the bench may take less: with --duration auto, a rate ends once it is decided");
-    }
-    if setup.args.transport.has_kafka() {
-        tell("this plan covers only the Delta side; the runs on Kafka take as long again");
-    }
-    if let Some(answer) = plan.answer(&args.objective.all()) {
-        answer
-            .sentences()
-            .further
-            .iter()
-            .for_each(|sentence| tell(sentence));
-        say(&format!("\n{}", short_answer(&answer, None)));
-    }
-    Ok(Exit::Ok)
-}
-
-pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
+/// Runs `s3mq bench`: resolves the flags, connects to the store, and runs the rates.
+pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> {
     if args.dry_run {
-        return plan(args);
+        return plan(args, length);
     }
+
     let rates = args.rates()?;
     let limit = args.limit(&rates);
-    let mut setup = args.length.read(args.setup, limit)?;
-    let objective = args.objective.record(&mut setup.info, &rates)?;
-    let baseline = args
-        .baseline
-        .read(&setup.info, args.repeat, &setup.args.output.output_dir)?;
+    let mut setup = args.setup.resolve_for(length, limit)?;
+    let objective = args.objective.record(&mut setup.config.info, &rates)?;
+    let baseline = args.baseline.read(
+        &setup.config.info,
+        args.repeat,
+        &setup.config.output.output_dir,
+    )?;
     // Only a warning, since a missed objective has the exit code 4 and leaves results.
     if setup.args.transport.has_delta()
-        && let Err(obstacle) = Capacity::check(&objective, &setup.info.run)
+        && let Err(obstacle) = Capacity::check(&objective, &setup.config.info.run)
     {
         console::warn(&format!(
             "this bench will probably miss {}",
             obstacle.message
         ));
     }
+
     let earlier = if args.resume {
         EarlierResults::Resumed
     } else {
@@ -169,27 +123,82 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         repeat: args.repeat,
         resumes,
     };
-    let ran = async {
-        if session.sides.len() > 1 {
-            return both::sweep(&mut session, &runs).await;
-        }
-        if let Some(baseline) = &baseline {
-            baseline.check(&session.config().info, &runs.rates)?;
-        }
-        runs.run(&mut session, |directories| {
-            baseline.map_or(Ok(()), |baseline| baseline.compare(directories))
-        })
-        .await
+    let outcome = run_sweeps(runs, &mut session, baseline).await;
+    session.end(outcome).await?;
+    Ok(Exit::Ok)
+}
+
+/// Runs the rates on each transport of the session, and compares the results with the `baseline`.
+async fn run_sweeps(
+    runs: Runs,
+    session: &mut Session,
+    baseline: Option<Baseline>,
+) -> Result<(), Failure> {
+    if session.sides.len() > 1 {
+        return both::sweep(session, &runs).await;
     }
-    .await;
-    session.end(ran).await.map(|()| Exit::Ok)
+    if let Some(baseline) = &baseline {
+        baseline.check(&session.config().info, &runs.rates)?;
+    }
+    runs.run(session, |directories| match baseline {
+        Some(baseline) => baseline.compare(directories),
+        None => Ok(()),
+    })
+    .await
+}
+
+/// Runs `s3mq plan`, or `s3mq bench --dry-run`.
+pub(super) fn plan(args: Args, length: RunLength) -> Result<Exit, Failure> {
+    let rates = args.rates()?;
+    let limit = args.limit(&rates);
+    let mut setup = args.setup.resolve_for(length, limit)?;
+    setup.price_without_requests()?;
+    setup.config.info.objective = args
+        .objective
+        .all()
+        .iter()
+        .map(Assertion::to_text)
+        .collect();
+    duration::check("", &[], &rates, &setup.config.info.run)?;
+    let records = setup.records()?;
+    let plan = Plan::new(
+        &setup.config.info,
+        records.as_ref(),
+        &rates,
+        args.repeat,
+        &setup.config.output,
+        setup.args.is_embedded(),
+    );
+    let plan = plan.map_err(Failure::usage)?;
+    setup.warn_of_repeated_rows(&rates);
+    if setup.config.output.json {
+        console::keep_stdout_for_json();
+        plan.rates.iter().for_each(console::say_json);
+    } else {
+        say(plan.to_string().trim_end());
+    }
+    if length == RunLength::Auto {
+        tell("the bench may take less: with --duration auto, a rate ends once it is decided");
+    }
+    if setup.args.transport.has_kafka() {
+        tell("this plan covers only the Delta side; the runs on Kafka take as long again");
+    }
+    if let Some(answer) = plan.answer(&args.objective.all()) {
+        answer
+            .sentences()
+            .further
+            .iter()
+            .for_each(|sentence| tell(sentence));
+        say(&format!("\n{}", short_answer(&answer, None)));
+    }
+    Ok(Exit::Ok)
 }
 
 impl Args {
     /// The longest that each of `rates` may last with `--duration auto`.
     fn limit(&self, rates: &[Rate]) -> Seconds {
         rates.last().map_or(MAX_UNTIL_DECIDED, |&highest| {
-            DurationArg::limit(&self.setup, highest, MAX_UNTIL_DECIDED)
+            self.setup.longest_run(highest, MAX_UNTIL_DECIDED)
         })
     }
 

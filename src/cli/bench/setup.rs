@@ -1,15 +1,15 @@
-//! What all commands that run rates share: the options for the rates and the store.
+//! The flags of all commands that run rates, and how they are resolved into a bench's [`Config`].
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
 
 use clap::Args as ClapArgs;
 
 use super::embedded::InjectedBehavior;
+use super::length::RunLength;
 use super::prices::PriceArgs;
 use crate::analysis::Deployment;
-use crate::bench::now;
+use crate::bench::{Config, now};
 use crate::cli::faults::FaultArgs;
 use crate::cli::schema::SchemaArgs;
 use crate::cli::storage::{BackendArg, StorageArgs};
@@ -20,7 +20,7 @@ use crate::exit::Failure;
 use crate::input::{MAX_MESSAGE_BYTES, Rereadable};
 use crate::model::config::{
     CompressibilityArgs, MAX_LOCAL_PROCESSES, MessageArgs, OutputArgs, PayloadFileArgs, PollArgs,
-    PollPolicy, RunArgs,
+    RunArgs,
 };
 use crate::model::cost::PriceFile;
 use crate::model::fleet::FleetArgs;
@@ -46,7 +46,7 @@ pub(in crate::cli) struct SetupArgs {
     drain_timeout_seconds: Seconds,
 
     #[command(flatten)]
-    pub(in crate::cli) output: OutputArgs,
+    pub(super) output: OutputArgs,
 
     #[command(flatten)]
     prices: PriceArgs,
@@ -80,14 +80,10 @@ pub(in crate::cli) struct SetupArgs {
     compressibility: CompressibilityArgs,
 
     #[command(flatten)]
-    payload_file: PayloadFileArgs,
+    own_messages: PayloadFileArgs,
 
     #[command(flatten)]
     schema: SchemaArgs,
-
-    /// Where the producers read the payload file.
-    #[arg(skip)]
-    pub(super) payload_source: Option<Arc<Rereadable>>,
 
     #[command(flatten)]
     pub(super) poll: PollArgs,
@@ -109,27 +105,52 @@ fn parse_tag(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// The validated options. Nothing has been started yet, and no request has been sent to a store.
+/// A bench that is ready to start. No request has been sent to its store yet.
 pub(in crate::cli) struct Setup {
+    /// The settings of the bench. [`Setup::start`] adds the description of the store.
+    pub(in crate::cli) config: Config,
+    /// The flags, which also say where the bench runs: on which store, cluster and fleet.
     pub(in crate::cli) args: SetupArgs,
-    /// The description of the run for the results. [`Setup::start`] adds the description of the
-    /// store.
-    pub(in crate::cli) info: RunInfo,
     pub(super) injected: InjectedBehavior,
     pub(super) prices: PriceFile,
+    /// Where the producers read the payload file.
+    pub(super) payload_source: Option<Rereadable>,
 }
 
-/// The description of `--payload-file` in the results; empty without that option.
+/// The `--payload-file` and its description for the results; empty without that option.
 #[derive(Default)]
 struct OwnMessages {
+    source: Option<Rereadable>,
     payload_file: Option<PayloadFile>,
     rows: Option<RowsInfo>,
     zstd_share: Option<f64>,
 }
 
 impl SetupArgs {
-    /// Validates the options, and reads the files that they name.
-    pub(in crate::cli) fn read(mut self) -> Result<Setup, Failure> {
+    /// Like [`resolve`](Self::resolve), for a command that takes `--duration auto`. With `auto`, a
+    /// rate lasts for `limit` at most.
+    pub(in crate::cli) fn resolve_for(
+        mut self,
+        length: RunLength,
+        limit: Seconds,
+    ) -> Result<Setup, Failure> {
+        if length != RunLength::Auto {
+            return self.resolve();
+        }
+        if self.run.consumer_pause.is_some() {
+            return Err(Failure::usage(
+                "--consumer-pause pauses halfway through a run, so it can't go with \
+                 --duration auto; give a time",
+            ));
+        }
+        self.run.limit_duration(limit);
+        let mut setup = self.resolve()?;
+        setup.config.info.until_decided = true;
+        Ok(setup)
+    }
+
+    /// Validates the flags, reads the files that they name, and makes the settings of the bench.
+    pub(in crate::cli) fn resolve(mut self) -> Result<Setup, Failure> {
         match &self.fleet.run {
             // The tables are in the bucket of the run.
             Some(run) => self.storage.bucket = self.storage.bucket.take().or(run.bucket.clone()),
@@ -146,8 +167,10 @@ impl SetupArgs {
         let run = self.run.clone().validated(first).map_err(Failure::usage)?;
         let poll = self.poll.policy(&run.commit).map_err(Failure::usage)?;
         self.message.size().map_err(Failure::usage)?;
+
         let table = self.read_schema(first)?;
         let OwnMessages {
+            source: payload_source,
             payload_file,
             rows,
             zstd_share,
@@ -158,8 +181,9 @@ impl SetupArgs {
         let injected = self.injected()?;
         let file = self
             .prices
-            .read(&self.transport.kafka, self.run.retention.retention)?;
+            .read(&self.transport.kafka, self.run.retention())?;
         let (prices, priced_store) = file.for_store(StoreKind::Other).map_err(Failure::runtime)?;
+
         let info = RunInfo {
             version: VERSION.to_owned(),
             deltalake_version: deltalake_version().to_owned(),
@@ -191,7 +215,7 @@ impl SetupArgs {
             zstd_share: zstd_share.or(generated_share),
             poll: self.poll.clone(),
             poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
-            notifications: self.poll.poll == PollPolicy::Auto,
+            notifications: self.poll.uses_notifications(),
             hedging: !self.storage.no_hedging,
             unsigned_payload: false,
             average_rate: self.prices.average_rate,
@@ -203,9 +227,19 @@ impl SetupArgs {
             broker_usd_per_month: self.prices.broker_cost_per_month,
             machine: Machine::this(),
         };
-        Ok(Setup {
-            args: self,
+        let config = Config {
             info,
+            rates: Vec::new(),
+            output: self.output.clone(),
+            payload_path: payload_source
+                .as_ref()
+                .map(|source| source.path().to_owned()),
+            round_trips_us: None,
+        };
+        Ok(Setup {
+            config,
+            args: self,
+            payload_source,
             injected,
             prices: file,
         })
@@ -234,7 +268,7 @@ impl SetupArgs {
     /// Reads the file with the user's own messages, if there is one, and sets the message size to
     /// their mean size.
     fn read_payload_file(&mut self, table: Option<&RowTable>) -> Result<OwnMessages, Failure> {
-        let Some(file) = self.payload_file.payload_file.clone() else {
+        let Some(file) = self.own_messages.payload_file.clone() else {
             self.message
                 .repetition_warning(None)
                 .inspect(|warning| warn(warning));
@@ -244,10 +278,7 @@ impl SetupArgs {
         let source = copy.map_or_else(|| Rereadable::new(&file, Records::MAX_FILE_BYTES), Ok);
         let source =
             source.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
-        self.payload_source = Some(Arc::new(source));
-        let Some(records) = self.records()? else {
-            return Ok(OwnMessages::default());
-        };
+        let records = self.read_records(&file, &source)?;
         let rows = table.map(|table| table.check(&records)).transpose();
         let rows = rows.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
         if let Some(warning) = self.message.repetition_warning(Some(&records)) {
@@ -255,7 +286,7 @@ impl SetupArgs {
         }
         let mean_bytes = records.mean_bytes();
         self.message.message_size = Some(mean_bytes.round() as usize);
-        let format = self.payload_file.payload_format;
+        let format = self.own_messages.payload_format;
         let payload_file = Some(PayloadFile {
             file,
             format,
@@ -263,26 +294,21 @@ impl SetupArgs {
             mean_bytes,
         });
         Ok(OwnMessages {
+            source: Some(source),
             payload_file,
             rows,
             zstd_share: records.zstd_share(table),
         })
     }
 
-    /// The user's own messages, if there are any.
-    pub(super) fn records(&self) -> Result<Option<Records>, Failure> {
-        let (Some(file), Some(source)) = (&self.payload_file.payload_file, &self.payload_source)
-        else {
-            return Ok(None);
-        };
-        let records = Records::read(
+    /// Reads the records of the payload file from `source`. An error names the user's `file`.
+    fn read_records(&self, file: &Path, source: &Rereadable) -> Result<Records, Failure> {
+        Records::read(
             source.path(),
-            self.payload_file.payload_format,
+            self.own_messages.payload_format,
             MAX_MESSAGE_BYTES,
-        );
-        records
-            .map(Some)
-            .map_err(|error| given_file::cannot_use("--payload-file", file, &error))
+        )
+        .map_err(|error| given_file::cannot_use("--payload-file", file, &error))
     }
 
     /// Whether the bench uses the embedded store.
@@ -326,6 +352,16 @@ pub(super) fn traits_of(store: &storage::Config) -> StoreTraits {
 }
 
 impl Setup {
+    /// The user's own messages, if there are any.
+    pub(super) fn records(&self) -> Result<Option<Records>, Failure> {
+        match (&self.config.info.payload_file, &self.payload_source) {
+            (Some(payload), Some(source)) => {
+                self.args.read_records(&payload.file, source).map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+
     /// Warns if the highest of these rates needs more different rows than the payload file has.
     pub(super) fn warn_of_repeated_rows(&self, rates: &[Rate]) {
         let highest = rates
@@ -333,7 +369,7 @@ impl Setup {
             .max()
             .filter(|_| self.args.transport.has_delta());
         highest
-            .and_then(|&rate| Deployment::new(&self.info).repeated_rows(rate))
+            .and_then(|&rate| Deployment::new(&self.config.info).repeated_rows(rate))
             .inspect(|warning| warn(warning));
     }
 
@@ -346,12 +382,12 @@ impl Setup {
             .as_ref()
             .and_then(|run| run.bucket.as_deref());
         let store = self.args.storage.resolve(bucket).ok();
-        self.info.store_traits = store.as_ref().map(traits_of).unwrap_or_default();
+        self.config.info.store_traits = store.as_ref().map(traits_of).unwrap_or_default();
         let calls_kms = UploadSettings::from_env()
             .map_err(Failure::usage)?
             .calls_kms();
         price(
-            &mut self.info,
+            &mut self.config.info,
             &self.prices,
             store.as_ref(),
             None,
@@ -360,9 +396,9 @@ impl Setup {
         // If no store is named, the plan assumes the store whose prices it uses.
         if store.is_none()
             && self.args.storage.backend() != BackendArg::Minio
-            && self.info.store_model.is_none()
+            && self.config.info.store_model.is_none()
         {
-            self.info.store_traits.kind = self.info.priced_store.unwrap_or_default();
+            self.config.info.store_traits.kind = self.config.info.priced_store.unwrap_or_default();
         }
         Ok(())
     }

@@ -1,5 +1,8 @@
 //! Connects the transports and the launcher that the options of a bench name.
 
+use std::fs::File;
+use std::path::Path;
+
 use rustix::process::{Resource, getrlimit};
 use tokio_util::sync::CancellationToken;
 
@@ -9,7 +12,7 @@ use crate::analysis::Assertion;
 use crate::analysis::ownership::next_invocation;
 use crate::bench::{Config, Console, OutdatedMark, PreviousResults, Session, Side};
 use crate::cli::VERSION;
-use crate::cli::storage::connect;
+use crate::cli::storage::{BackendArg, StorageArgs, connect};
 use crate::cli::stored_results::report_command;
 use crate::compat::formats::upgrade;
 use crate::exit::{Failure, interrupted};
@@ -26,7 +29,7 @@ use crate::output::{lock_directory, prepare_directory};
 use crate::system::signals;
 use crate::transport::delta::{Tables, fired, floor};
 use crate::transport::kafka::Cluster;
-use s3mq_queue::storage::{self, UploadSettings};
+use s3mq_queue::storage::{self, Backend, Credentials, LakePath, UploadSettings};
 use s3mq_server::Server;
 
 /// What becomes of the results that the output directory already has.
@@ -46,90 +49,54 @@ impl Setup {
     ) -> Result<Session, Failure> {
         self.warn_of_repeated_rows(rates);
         let Self {
+            mut config,
             args,
-            mut info,
             injected,
             prices,
+            payload_source,
         } = self;
-        let (cluster, remote) = (args.transport.cluster()?, args.remote_store(rates)?);
-        let output_dir = &args.output.output_dir;
-        prepare_directory(output_dir).map_err(|error| {
-            Failure::usage(format!("cannot write results to --output-dir: {error}"))
-        })?;
-        let results_lock = lock_directory(output_dir)
-            .map_err(|error| Failure::runtime(format!("cannot use --output-dir: {error}")))?;
-        info.invocation = Some(next_invocation(output_dir, &info.begun));
+        let cluster = args.transport.cluster()?;
+        let remote = args.remote_store(rates)?;
+
+        let output_dir = config.output.output_dir.clone();
+        let output_lock = claim_output_dir(&output_dir)?;
+        config.info.invocation = Some(next_invocation(&output_dir, &config.info.begun));
         if args.fleet.run.is_none() {
-            enough_files(&info.run)?;
+            enough_files(&config.info.run)?;
         }
         let outdated = match earlier {
-            EarlierResults::Replaced => OutdatedMark::set(output_dir)?,
+            EarlierResults::Replaced => OutdatedMark::set(&output_dir)?,
             EarlierResults::Resumed => OutdatedMark::default(),
         };
-        if args.output.json {
+        if config.output.json {
             keep_stdout_for_json();
         }
         let stop = signals::watch(false)?;
-        let payload_path = args
-            .payload_source
-            .as_ref()
-            .map(|source| source.path().to_owned());
-        let config = Config {
-            round_trips_us: None,
-            rates: Vec::new(),
-            output: args.output.clone(),
-            payload_path,
-            info,
-        };
 
-        let (mut sides, mut store) = (
-            Vec::new(),
-            StoreFlags {
-                flags: Vec::new(),
-                environment: Vec::new(),
-            },
-        );
+        let mut sides = Vec::new();
+        let mut store_flags = StoreFlags::default();
         if args.transport.has_delta() {
-            let (side, flags) =
-                Box::pin(args.delta(remote.clone(), injected, &prices, config.clone(), &stop))
-                    .await?;
+            let connecting = args.delta(remote.clone(), injected, &prices, config.clone(), &stop);
+            let (side, flags) = Box::pin(connecting).await?;
             sides.push(side);
-            store = flags;
+            store_flags = flags;
         }
         if let Some(cluster) = &cluster {
-            sides.push(
-                stop.run_until_cancelled(args.kafka(cluster, config.clone()))
-                    .await
-                    .ok_or_else(interrupted)??,
-            );
-            store.environment.extend(cluster.child_environment());
+            let connecting = args.kafka(cluster, config.clone());
+            let side = stop
+                .run_until_cancelled(connecting)
+                .await
+                .ok_or_else(interrupted)??;
+            sides.push(side);
+            store_flags.environment.extend(cluster.child_environment());
         }
-        let launcher: Box<dyn Launcher> = match args.fleet.run.as_ref().zip(remote) {
-            Some((run, remote)) => {
-                let connecting = Box::pin(connect(
-                    remote,
-                    &run.prefix,
-                    args.storage.create_bucket,
-                    |_| {},
-                ));
-                let store = stop
-                    .run_until_cancelled(connecting)
-                    .await
-                    .ok_or_else(interrupted)??;
-                let payload = config.payload_path.as_deref();
-                let report = report_command(store.config(), &run.prefix);
-                let leader = Leader::assemble(
-                    store,
-                    &args.fleet,
-                    &config.info,
-                    payload,
-                    cluster.is_some(),
-                    &stop,
-                );
-                Box::new(leader.await?.reported_by(report))
+
+        let launcher: Box<dyn Launcher> = match (&args.fleet.run, remote) {
+            (Some(run), Some(remote)) => {
+                Box::new(args.assemble_fleet(run, remote, &config, &stop).await?)
             }
-            None => Box::new(Local {
-                store,
+            _ => Box::new(Local {
+                store: store_flags,
                 verbose: args.verbose,
             }),
         };
@@ -141,17 +108,57 @@ impl Setup {
             directories: Vec::new(),
             earlier: PreviousResults::default(),
             outdated,
-            given: (args.run, args.poll),
-            output_dir: args.output.output_dir,
+            given_run: args.run,
+            output_dir,
             stop,
             console: Console::new(args.quiet),
-            _output_lock: results_lock,
-            _payload: args.payload_source,
+            _output_lock: output_lock,
+            _payload: payload_source,
         })
     }
 }
 
+/// Creates the output directory. Other benches are kept out of it while the returned file is open.
+fn claim_output_dir(directory: &Path) -> Result<File, Failure> {
+    prepare_directory(directory).map_err(|error| {
+        Failure::usage(format!("cannot write results to --output-dir: {error}"))
+    })?;
+    lock_directory(directory)
+        .map_err(|error| Failure::runtime(format!("cannot use --output-dir: {error}")))
+}
+
 impl SetupArgs {
+    /// Waits until the workers have joined `run`, and returns the launcher that uses them.
+    async fn assemble_fleet(
+        &self,
+        run: &LakePath,
+        store: storage::Config,
+        config: &Config,
+        stop: &CancellationToken,
+    ) -> Result<Leader, Failure> {
+        let connecting = Box::pin(connect(
+            store,
+            &run.prefix,
+            self.storage.create_bucket,
+            |_| {},
+        ));
+        let store = stop
+            .run_until_cancelled(connecting)
+            .await
+            .ok_or_else(interrupted)??;
+        let report = report_command(store.config(), &run.prefix);
+        let leader = Leader::assemble(
+            store,
+            &self.fleet,
+            &config.info,
+            config.payload_path.as_deref(),
+            self.transport.has_kafka(),
+            stop,
+        )
+        .await?;
+        Ok(leader.reported_by(report))
+    }
+
     /// The configuration of the store; `None` if the bench uses the embedded store or no store.
     fn remote_store(&self, rates: &[Rate]) -> Result<Option<storage::Config>, Failure> {
         if let Some(run) = &self.fleet.run {
@@ -262,6 +269,45 @@ impl SetupArgs {
             },
             flags,
         ))
+    }
+
+    /// The flags and secrets that make the children use this store.
+    fn store_flags(&self, store: &storage::Config) -> StoreFlags {
+        // To the roles, the embedded store is an S3 server like any other.
+        let s3_backend = if store.backend == Backend::S3 {
+            BackendArg::S3
+        } else {
+            BackendArg::Minio
+        };
+        let storage = StorageArgs {
+            s3_backend: Some(s3_backend),
+            endpoint: store
+                .endpoint
+                .as_ref()
+                .map(|endpoint| endpoint.as_str().to_owned()),
+            bucket: Some(store.bucket.clone()),
+            region: Some(store.region.clone()),
+            addressing: Some(store.addressing),
+            ..self.storage.clone()
+        };
+        let mut environment = Vec::new();
+        if let Credentials::Static {
+            access_key,
+            secret_key,
+        } = &store.credentials
+        {
+            let prefix = if store.backend == Backend::S3 {
+                "AWS_S3"
+            } else {
+                "MINIO_S3"
+            };
+            environment.push((format!("{prefix}_ACCESS_KEY"), access_key.clone()));
+            environment.push((format!("{prefix}_SECRET_ACCESS_KEY"), secret_key.clone()));
+        }
+        StoreFlags {
+            flags: storage.flags(),
+            environment,
+        }
     }
 
     async fn kafka(&self, cluster: &Cluster, config: Config) -> Result<Side, Failure> {

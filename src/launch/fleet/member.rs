@@ -16,7 +16,7 @@ use super::{GRACE, Registration, Run, locked};
 use crate::exit::Failure;
 use crate::launch::{Worker, WorkerEvent};
 use crate::model::events::Event;
-use crate::model::role::Role;
+use crate::model::role::{Instruction, Role};
 
 pub(super) struct Member {
     pub(super) hello: Registration,
@@ -145,14 +145,12 @@ impl Worker for Remote {
             .unwrap_or_else(|| Err(io::Error::other("it has ended")))
     }
 
-    async fn start_at(&mut self, start_us: i64) {
-        self.outbox
-            .send(&Order::Tell(self.id, WorkerCommand::StartAt(start_us)));
-    }
-
-    async fn end_after(&mut self, messages: u64) {
-        self.outbox
-            .send(&Order::Tell(self.id, WorkerCommand::EndAfter(messages)));
+    async fn instruct(&mut self, instruction: Instruction) {
+        let command = match instruction {
+            Instruction::StartAt { unix_us } => WorkerCommand::StartAt(unix_us),
+            Instruction::EndAfter { messages } => WorkerCommand::EndAfter(messages),
+        };
+        self.outbox.send(&Order::Tell(self.id, command));
     }
 
     fn ask_to_end(&mut self) {

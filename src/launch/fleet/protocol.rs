@@ -38,7 +38,7 @@ pub(super) enum Order {
     Leave,
 }
 
-/// The methods of [`Worker`](crate::launch::Worker).
+/// The calls of a [`Worker`](crate::launch::Worker), in the form in which they cross the bucket.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum WorkerCommand {

@@ -24,7 +24,7 @@ use crate::exit::{Failure, interrupted};
 use crate::launch::{Launcher, Worker, WorkerEvent};
 use crate::model::config::ConsumerFiles;
 use crate::model::events::{Event, Requests};
-use crate::model::role::{Kind, Paths, Role};
+use crate::model::role::{Instruction, Kind, Paths, Role};
 use crate::output;
 use s3mq_clock::Anchor;
 
@@ -231,8 +231,12 @@ async fn relay(
                     let late_ms = (anchor.now_us() - start_us) / 1_000;
                     return Err(format!("it got its start time {late_ms} ms too late; is the host or the store overloaded?"));
                 }
-                Some(WorkerCommand::StartAt(start_us)) => role.start_at(start_us).await,
-                Some(WorkerCommand::EndAfter(messages)) => role.end_after(messages).await,
+                Some(WorkerCommand::StartAt(unix_us)) => {
+                    role.instruct(Instruction::StartAt { unix_us }).await;
+                }
+                Some(WorkerCommand::EndAfter(messages)) => {
+                    role.instruct(Instruction::EndAfter { messages }).await;
+                }
                 Some(WorkerCommand::AskToEnd) => role.ask_to_end(),
                 Some(WorkerCommand::End) | None => return Err("it was ended".to_owned()),
             },

@@ -7,9 +7,12 @@ use clap::builder::ArgPredicate;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, Serializer};
 
+use crate::exit::Failure;
 use crate::input::MAX_MESSAGE_BYTES;
 use crate::model::units::parse_bytes;
-use crate::model::workload::{MAX_COMPRESSION_RATIO, Padding, PayloadFormat, Records, STAMP_BYTES};
+use crate::model::workload::{
+    MAX_COMPRESSION_RATIO, Padding, PayloadFormat, Records, RowTable, STAMP_BYTES,
+};
 use s3mq_queue::{DataCompression, DataEncoding, DataFormat, OptionalColumn};
 
 /// What a message is.
@@ -166,6 +169,20 @@ impl PayloadFileArgs {
         records
             .map(Some)
             .map_err(|error| format!("--payload-file {}: {error}", path.display()))
+    }
+
+    /// Like [`read`](Self::read), and checks that the records fit `table` if they are sent as rows.
+    pub(crate) fn read_for(&self, table: Option<&RowTable>) -> Result<Option<Records>, Failure> {
+        let records = self.read().map_err(Failure::usage)?;
+        if let Some(path) = &self.payload_file
+            && let Some(records) = &records
+            && let Some(table) = table
+        {
+            table.check(records).map_err(|error| {
+                Failure::usage(format!("--payload-file {}: {error}", path.display()))
+            })?;
+        }
+        Ok(records)
     }
 
     /// The column that a table needs for the due times of these messages.

@@ -4,7 +4,6 @@
 mod consumer;
 mod message;
 mod poll;
-mod producer;
 mod subscription;
 
 use std::fmt;
@@ -21,16 +20,15 @@ use crate::measure::Percentiles;
 use crate::model::groups::Assignment;
 use crate::model::result::TransportKind;
 use crate::model::units::{Seconds, count, parse_ms, parse_seconds_or_none};
-use crate::model::workload::{Arrival, KeyDistribution, Keys, PartitionBy};
+use crate::model::workload::{Arrival, KeyDistribution, Keys, PartitionBy, Share};
 use s3mq_queue::command::ProducerSettings;
 use s3mq_queue::storage::Prefix;
 use s3mq_queue::{OptionalColumn, RetentionOptions};
 
-pub(crate) use consumer::{ConsumerArgs, ConsumerFiles};
+pub(crate) use consumer::{ConsumerFiles, FlowArgs};
 pub(crate) use message::{CompressibilityArgs, compresses_too_well};
 pub use message::{MessageArgs, PayloadFileArgs};
 pub use poll::{PollArgs, PollPolicy};
-pub(crate) use producer::{GRACE, ProducerArgs, RateArg};
 pub(crate) use subscription::{KAFKA_ACK_INTERVAL, KAFKA_LEASE, Subscribed};
 pub use subscription::{SubscriptionArgs, WorkTime};
 
@@ -126,6 +124,35 @@ pub const MAX_PRELOADED_VERSIONS: u64 = 10_000_000;
 /// The longest that a rate streams with `--duration auto`.
 pub(crate) const MAX_UNTIL_DECIDED: Seconds = Seconds::whole(600);
 
+// The released groups of flags are named after their main flag. These methods spare the callers
+// paths such as `keys.keys`.
+impl RunArgs {
+    pub(crate) fn arrival(&self) -> Arrival {
+        self.arrival.arrival
+    }
+
+    pub(crate) fn key_count(&self) -> Option<u32> {
+        self.keys.count()
+    }
+
+    /// The keys of the messages, drawn from the run's seed.
+    pub(crate) fn keys(&self) -> Option<Keys> {
+        self.keys.keys(self.arrival.seed)
+    }
+
+    pub(crate) fn percentiles(&self) -> &Percentiles {
+        &self.percentiles.percentiles
+    }
+
+    pub(crate) fn retention(&self) -> Option<Seconds> {
+        self.retention.retention
+    }
+
+    pub(crate) fn has_subscription(&self) -> bool {
+        self.subscription.subscription.is_some()
+    }
+}
+
 impl RunArgs {
     /// Makes each run last for `max` unless it is ended earlier. The default warm-up is then at
     /// most 3 s, as in a short run.
@@ -146,7 +173,7 @@ impl RunArgs {
 
     /// The consumers of a group on each table, which share its messages.
     fn members(&self) -> u16 {
-        if self.subscription.subscription.is_some() {
+        if self.has_subscription() {
             self.processes.consumers
         } else {
             1
@@ -211,8 +238,8 @@ impl RunArgs {
         let has_tables = transport == TransportKind::Delta;
         if !has_tables {
             // The client alone makes the batches.
-            self.commit.autocommit_duration_ms = CommitInterval::Auto;
-            self.group_commit.group_commit = Some(false);
+            self.commit = CommitArgs::AUTO;
+            self.group_commit = GroupCommitArgs::OFF;
             (
                 self.checkpoint.checkpoint_interval,
                 self.preload_versions,
@@ -225,7 +252,7 @@ impl RunArgs {
         let window = measured_window(warmup, streamed, self.commit.interval());
         self.check_processes(MAX_PROCESSES)?;
         self.subscription.check(self.processes.consumers)?;
-        if self.subscription.subscription.is_some() && self.consumer_pause.is_some() {
+        if self.has_subscription() && self.consumer_pause.is_some() {
             return Err("--consumer-pause is for consumers without --subscription".to_owned());
         }
         let shares_a_table = self.processes.producers > self.processes.tables;
@@ -256,8 +283,7 @@ impl RunArgs {
             )),
             Some(pause)
                 if self
-                    .retention
-                    .retention
+                    .retention()
                     .is_some_and(|kept| kept.as_f64() <= pause.as_f64()) =>
             {
                 Err(format!(
@@ -411,6 +437,19 @@ pub struct KeyArgs {
 }
 
 impl KeyArgs {
+    /// The number of different keys; `None` if messages have no key.
+    pub(crate) fn count(&self) -> Option<u32> {
+        self.keys
+    }
+
+    /// A producer's `share` of the messages, divided as `--partition-by` says.
+    pub(crate) fn partition(&self, share: Share, seed: u64) -> Share {
+        match self.keys(seed) {
+            Some(keys) if self.partition_by == PartitionBy::Key => share.by_key(keys),
+            _ => share,
+        }
+    }
+
     /// The keys, drawn from this seed.
     pub fn keys(&self, seed: u64) -> Option<Keys> {
         self.keys
@@ -439,6 +478,10 @@ pub struct CommitArgs {
 }
 
 impl CommitArgs {
+    pub(crate) const AUTO: Self = Self {
+        autocommit_duration_ms: CommitInterval::Auto,
+    };
+
     /// The commit interval; for `auto`, the shortest possible one.
     pub fn interval(&self) -> Duration {
         match self.autocommit_duration_ms {

@@ -45,6 +45,15 @@ pub struct PollArgs {
 }
 
 impl PollArgs {
+    /// Whether consumers use the store's notifications, if it has any.
+    pub(crate) fn uses_notifications(&self) -> bool {
+        self.poll == PollPolicy::Auto
+    }
+
+    pub(crate) fn is_fixed(&self) -> bool {
+        self.poll == PollPolicy::Fixed
+    }
+
     /// The polling policy for producers with these commit options. Returns an error if the flags
     /// can't be combined.
     pub(crate) fn policy(&self, commit: &CommitArgs) -> Result<Poll, String> {

@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, FromArgMatches, Id};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -19,22 +19,26 @@ pub(crate) const KAFKA_LEASE: Duration = Duration::from_secs(45);
 pub(crate) const KAFKA_ACK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The options of a subscription.
-#[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
-#[command(next_help_heading = "Subscription")]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SubscriptionArgs {
     /// The names of the subscriptions after the first. All subscriptions have the same options.
-    // This field must come before `subscription`, which takes all values out of the matches.
-    #[command(flatten)]
     #[serde(default, skip_serializing_if = "MoreNames::is_empty")]
     more_names: MoreNames,
 
     /// Consume this subscription, which is created if there is none. Its messages are measured,
     /// acknowledged and discarded: no other consumer of it gets them (`s3mq receive` prints them)
     /// [default: none; a consumer gets all messages and saves nothing]
-    #[arg(long, value_name = "NAME")]
     #[serde(rename = "name")]
     pub subscription: Option<SubscriptionName>,
 
+    #[serde(flatten)]
+    delivery: DeliveryArgs,
+}
+
+/// How the messages of a subscription are delivered and acknowledged.
+#[derive(Clone, Copy, Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[group(skip)]
+struct DeliveryArgs {
     /// How the subscription's messages are divided among its consumers
     #[arg(
         long,
@@ -127,40 +131,68 @@ impl MoreNames {
     }
 }
 
-impl FromArgMatches for MoreNames {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        Ok(Self(
-            matches
-                .get_many("subscription")
-                .into_iter()
-                .flatten()
-                .skip(1)
-                .cloned()
-                .collect(),
-        ))
+/// clap's id of `--subscription`.
+const NAMES: &str = "subscription";
+
+/// clap's id of the group of all these options.
+const GROUP: &str = "SubscriptionArgs";
+
+// clap can't derive this, because the values of `--subscription` fill two fields.
+impl Args for SubscriptionArgs {
+    fn group_id() -> Option<Id> {
+        Some(Id::from(GROUP))
     }
 
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        if matches.contains_id("subscription") {
-            *self = Self::from_arg_matches(matches)?;
-        }
-        Ok(())
-    }
-}
-
-impl Args for MoreNames {
     fn augment_args(command: Command) -> Command {
-        command
+        DeliveryArgs::augment_args(with_name_option(command))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
-        command
+        DeliveryArgs::augment_args_for_update(with_name_option(command))
     }
+}
+
+impl FromArgMatches for SubscriptionArgs {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let mut names = matches.get_many(NAMES).into_iter().flatten().cloned();
+        let first_name = names.next();
+        Ok(Self {
+            subscription: first_name,
+            more_names: MoreNames(names.collect()),
+            delivery: DeliveryArgs::from_arg_matches(matches)?,
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        if let Some(mut names) = matches.get_many(NAMES) {
+            self.subscription = names.next().cloned();
+            self.more_names = MoreNames(names.cloned().collect());
+        }
+        self.delivery.update_from_arg_matches(matches)
+    }
+}
+
+/// Begins the help's section on subscriptions, and adds `--subscription` to it.
+fn with_name_option(command: Command) -> Command {
+    let help = "Consume this subscription, which is created if there is none. Its messages are \
+                measured, acknowledged and discarded: no other consumer of it gets them \
+                (`s3mq receive` prints them) [default: none; a consumer gets all messages and \
+                saves nothing]";
+    let option = Arg::new(NAMES)
+        .long("subscription")
+        .value_name("NAME")
+        .value_parser(clap::value_parser!(SubscriptionName))
+        .action(ArgAction::Set)
+        .help(help);
+    command
+        .next_help_heading("Subscription")
+        .group(ArgGroup::new(GROUP).multiple(true))
+        .arg(option)
 }
 
 /// Lets `--subscription` be repeated: a consumer has one, a bench any number.
 pub(super) fn repeatable(option: Arg) -> Arg {
-    if option.get_id() != "subscription" {
+    if option.get_id() != NAMES {
         return option;
     }
     // `-1` is a name, as it is for options with one value.
@@ -199,26 +231,26 @@ impl SubscriptionArgs {
     /// The settings for a consumer of the subscription; `None` without a subscription.
     pub(crate) fn settings(&self, consumer: ConsumerSettings) -> Option<Subscribed> {
         let options = SubscriptionSettings {
-            subscription_type: self.subscription_type,
+            subscription_type: self.delivery.subscription_type,
             consumer,
-            lease: self.lease_seconds.as_duration(),
-            ack_interval: Duration::from_millis(self.ack_interval_ms),
-            nack_delay: Duration::from_millis(self.nack_delay_ms),
-            ack_timeout: (self.ack_timeout_seconds > 0.0)
-                .then(|| Duration::from_secs_f64(self.ack_timeout_seconds)),
-            max_redeliveries: self.max_redeliveries,
-            max_ack_holes: self.max_ack_holes as usize,
-            max_entries: self.max_entries as usize,
-            max_read_bytes: self.max_read_bytes as usize,
+            lease: self.delivery.lease_seconds.as_duration(),
+            ack_interval: Duration::from_millis(self.delivery.ack_interval_ms),
+            nack_delay: Duration::from_millis(self.delivery.nack_delay_ms),
+            ack_timeout: (self.delivery.ack_timeout_seconds > 0.0)
+                .then(|| Duration::from_secs_f64(self.delivery.ack_timeout_seconds)),
+            max_redeliveries: self.delivery.max_redeliveries,
+            max_ack_holes: self.delivery.max_ack_holes as usize,
+            max_entries: self.delivery.max_entries as usize,
+            max_read_bytes: self.delivery.max_read_bytes as usize,
             ..SubscriptionSettings::default()
         };
         Some(Subscribed {
             name: self.subscription.clone()?,
             options,
-            receivers: usize::from(self.receivers),
-            receiver_queue_size: self.receiver_queue_size as usize,
-            work_time: self.work_time_us,
-            nack_rate: self.nack_rate,
+            receivers: usize::from(self.delivery.receivers),
+            receiver_queue_size: self.delivery.receiver_queue_size as usize,
+            work_time: self.delivery.work_time_us,
+            nack_rate: self.delivery.nack_rate,
         })
     }
 
@@ -240,7 +272,7 @@ impl SubscriptionArgs {
 
     /// Whether one consumer gets all messages while the others wait.
     pub(crate) fn has_standbys(&self) -> bool {
-        self.subscription_type == SubscriptionType::Failover
+        self.delivery.subscription_type == SubscriptionType::Failover
     }
 
     /// The options for Kafka: each subscription becomes a consumer group, whose members share the
@@ -249,8 +281,10 @@ impl SubscriptionArgs {
         Self {
             subscription: self.subscription.clone(),
             more_names: self.more_names.clone(),
-            subscription_type: SubscriptionType::Shared,
-            ..super::defaults()
+            delivery: DeliveryArgs {
+                subscription_type: SubscriptionType::Shared,
+                ..super::defaults::<Self>().delivery
+            },
         }
     }
 
@@ -267,16 +301,16 @@ impl SubscriptionArgs {
             format!(
                 "{flag} {count} is for the types shared and key_shared: a subscription of the type {} has one \
                  handler at a time; give --subscription-type shared or key_shared",
-                self.subscription_type
+                self.delivery.subscription_type
             )
         };
-        if self.subscription.is_none() || self.subscription_type.has_members() {
+        if self.subscription.is_none() || self.delivery.subscription_type.has_members() {
             return Ok(());
         }
-        if self.receivers > 1 {
-            return Err(of_type("--receivers", self.receivers));
+        if self.delivery.receivers > 1 {
+            return Err(of_type("--receivers", self.delivery.receivers));
         }
-        match self.subscription_type {
+        match self.delivery.subscription_type {
             SubscriptionType::Exclusive if consumers > 1 => Err(of_type("--consumers", consumers)),
             _ => Ok(()),
         }
@@ -293,7 +327,7 @@ impl SubscriptionArgs {
 
     /// Whether there may be dead letters.
     pub(crate) fn has_dead_letters(&self) -> bool {
-        self.subscription.is_some() && self.max_redeliveries.is_some()
+        self.subscription.is_some() && self.delivery.max_redeliveries.is_some()
     }
 
     pub(super) fn deserialized<'de, D: Deserializer<'de>>(

@@ -5,10 +5,9 @@ use std::marker::PhantomData;
 use std::path::PathBuf;
 
 use crate::measure::{PercentileRow, Sample};
-use crate::model::config::ConsumerArgs;
 use crate::model::events::Event;
 use crate::model::result::FORMAT_VERSION;
-use crate::model::workload::Arrival;
+use crate::model::settings::ConsumerSettings;
 use crate::output::{Hlog, HlogRun, PartialFile, RateCsv, prepare_file};
 use crate::transport::Delivery;
 
@@ -50,25 +49,26 @@ pub(crate) struct Files<Batch> {
 
 impl<Batch: Delivery> Files<Batch> {
     pub(crate) fn create(
-        args: &ConsumerArgs,
+        settings: &ConsumerSettings,
         report: impl FnMut(Event) + Send + 'static,
     ) -> io::Result<Self> {
+        let output = &settings.output;
         let create = |path: &PathBuf| {
             prepare_file(path)?;
             PartialFile::create(path)
         };
-        let mut raw = args
+        let mut raw = output
             .files
             .raw_output_path
             .as_ref()
             .map(create)
             .transpose()?;
-        let journal = Batch::JOURNAL_COLUMNS.filter(|_| args.subscription.subscription.is_some());
+        let journal = Batch::JOURNAL_COLUMNS.filter(|_| settings.has_subscription());
         if let Some(raw) = &mut raw {
             writeln!(raw, "due_us,received_us{}", journal.unwrap_or_default())?;
         }
         Ok(Self {
-            rows: args
+            rows: output
                 .files
                 .output_path
                 .as_ref()
@@ -76,7 +76,7 @@ impl<Batch: Delivery> Files<Batch> {
                 .transpose()?,
             raw,
             journal_us: journal.map(|_| Vec::new()),
-            hlog: args
+            hlog: output
                 .files
                 .hlog_output_path
                 .as_ref()
@@ -86,17 +86,11 @@ impl<Batch: Delivery> Files<Batch> {
                 format_version: FORMAT_VERSION,
                 store_server: None,
                 message_bytes: 0,
-                commit: args.commit.clone(),
-                poll: args.poll.clone(),
-                poll_interval_ms: args
-                    .poll
-                    .policy(&args.commit)
-                    .map_err(io::Error::other)?
-                    .interval()
-                    .as_secs_f64()
-                    * 1e3,
+                commit: output.commit.clone(),
+                poll: output.poll.clone(),
+                poll_interval_ms: settings.receiver.poll.interval().as_secs_f64() * 1e3,
                 consumers: 1,
-                has_bursts: args.bench_arrival == Some(Arrival::Burst),
+                has_bursts: output.has_bursts,
             },
             report: Box::new(report),
             batch: PhantomData,

@@ -12,110 +12,52 @@ mod tally;
 mod warmup;
 
 use std::io;
-use std::ops::Range;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::Timeout;
+use super::bench_link::BenchLink;
 use crate::exit::Failure;
-use crate::measure::Percentiles;
-use crate::model::config::ConsumerArgs;
 use crate::model::events::{Consumed, ConsumerSummary, Ended, Event, progress_ticks};
 use crate::model::lease::LeaseLoss;
-use crate::model::units::Seconds;
+use crate::model::settings::ConsumerSettings;
 use crate::system::machine::paused_within;
 use crate::transport::{Delivery, Health, Received, Receiver, Seen, Topic, Until};
-use s3mq_clock::Anchor;
 
 pub(crate) use files::{Files, Sink};
 pub(crate) use outcome::outcome;
-pub use pause::Pause;
 use tally::Tally;
 
-/// What is measured, and for how long. [`ConsumerArgs`] describes the values.
-pub(crate) struct Settings {
-    pub(crate) anchor: Anchor,
-    /// When the consumer began to connect, on the monotonic clock.
-    pub(crate) started_ns: u64,
-    pub(crate) until: Until,
-    pub(crate) log_frequency: u64,
-    pub(crate) warmup: Duration,
-    pub(crate) measured: Option<Duration>,
-    pub(crate) has_subscription: bool,
-    pub(crate) wait_timeout: Duration,
-    pub(crate) drain_timeout: Duration,
-    pub(crate) commit_interval: Duration,
-    pub(crate) pause: Option<Pause>,
-    pub(crate) interval: Duration,
-    pub(crate) percentiles: Percentiles,
-    /// Whether a bench wants to know how late the commits come.
-    pub(crate) reports_lateness: bool,
-}
-
-impl Settings {
-    fn new(args: &ConsumerArgs, anchor: &Anchor) -> Self {
-        Self {
-            anchor: anchor.clone(),
-            started_ns: s3mq_clock::monotonic_ns(),
-            until: args
-                .expected_messages
-                .map_or(Until::Producers(args.producers.into()), Until::Messages),
-            log_frequency: args.log_frequency,
-            warmup: Duration::from_secs_f64(args.warmup_seconds),
-            measured: args.measured_seconds.map(Seconds::as_duration),
-            has_subscription: args.subscription.subscription.is_some(),
-            wait_timeout: args.wait_timeout_seconds.as_duration(),
-            drain_timeout: args.drain_timeout_seconds.as_duration(),
-            commit_interval: args.commit.interval(),
-            pause: args
-                .pause_seconds
-                .zip(args.pause_after_seconds)
-                .map(|(length, after)| Pause {
-                    after: after.as_duration(),
-                    length: length.as_duration(),
-                }),
-            interval: args.timeline.interval_seconds.as_duration(),
-            percentiles: args.percentiles.percentiles.clone(),
-            reports_lateness: args.bench_arrival.is_some(),
-        }
-    }
-
-    /// The due times that are measured, in microseconds after the first message's due time.
-    fn window_us(&self) -> Range<i64> {
-        let us = |duration: Duration| i64::try_from(duration.as_micros()).unwrap_or(i64::MAX);
-        let start_us = us(self.warmup);
-        start_us
-            ..self
-                .measured
-                .map_or(i64::MAX, |measured| start_us.saturating_add(us(measured)))
-    }
-}
-
-/// Gives the due time of a bench's first message, in Unix microseconds.
-pub(crate) type FirstDue = BoxFuture<'static, Option<i64>>;
-
-/// Waits for the due time that a bench gives; `None` without a bench.
-async fn first_due_us(first_due: Option<FirstDue>, stop: &CancellationToken) -> Option<i64> {
-    stop.run_until_cancelled(first_due?).await?
+/// Waits until the bench has said when its first message is due; `None` without a bench.
+async fn first_due_us(bench: Option<&mut BenchLink>, stop: &CancellationToken) -> Option<i64> {
+    stop.run_until_cancelled(bench?.start_us()).await?
 }
 
 /// Runs a consumer of `topic` to its end.
 pub(crate) async fn run<T: Topic>(
-    args: &ConsumerArgs,
+    settings: &ConsumerSettings,
     topic: &T,
-    anchor: &Anchor,
     stop: &CancellationToken,
-    first_due: Option<FirstDue>,
+    mut bench: Option<BenchLink>,
     mut files: Files<T::Batch>,
 ) -> Result<ConsumerSummary, Failure> {
-    let settings = Settings::new(args, anchor);
+    let started_ns = s3mq_clock::monotonic_ns();
+    let mut report = |event| files.report(event);
     let receiver = topic
-        .receiver(args, anchor, stop, &mut |event| files.report(event))
+        .receiver(&settings.receiver, &settings.anchor, stop, &mut report)
         .await?;
-    let consumed = consume(&settings, receiver, stop, first_due, &mut files).await;
+
+    let consumed = consume(
+        settings,
+        receiver,
+        started_ns,
+        stop,
+        bench.as_mut(),
+        &mut files,
+    )
+    .await;
     // A bench goes on without a consumer that lost its lease, and needs its files. The first error
     // says more.
     let consumed = consumed
@@ -125,25 +67,35 @@ pub(crate) async fn run<T: Topic>(
     let is_whole = !matches!(summary.ended, Ended::Interrupted | Ended::StillSending);
     // A bench gives the files their names itself, once the whole rate is finished.
     files
-        .end(is_whole && args.bench_arrival.is_none())
+        .end(is_whole && bench.is_none())
         .map_err(|error| T::Error::from(error).into())?;
     files.report(Event::Consumed(Box::new(consumed)));
     Ok(summary)
 }
 
 /// Counts what `receiver` yields, until it has all, nothing more comes, or `stop` is cancelled.
+/// `started_ns` is when the consumer began to connect, on the monotonic clock.
 pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
-    settings: &Settings,
+    settings: &ConsumerSettings,
     mut receiver: Box<dyn Receiver<Batch = Batch, Error = Error>>,
+    started_ns: u64,
     stop: &CancellationToken,
-    mut first_due: Option<FirstDue>,
+    mut bench: Option<&mut BenchLink>,
     sink: &mut impl Sink<Batch = Batch>,
 ) -> Result<Consumed, Error> {
-    let mut tally = Tally::new(settings, receiver.follows());
+    let until = match settings.expected_messages {
+        Some(messages) => Until::Messages(messages),
+        None => Until::Producers(settings.producers),
+    };
+    let mut tally = Tally::new(settings, receiver.follows(), started_ns);
+    if bench.is_some() {
+        tally.track_lateness();
+    }
     tally.ledger.expect_order(receiver.keeps_order());
     let mut tick = progress_ticks();
-    let mut idle = Idle::begin(settings.wait_timeout, receiver.health());
-    let (mut limit, mut given_up) = (settings.wait_timeout, Ended::WaitTimeout);
+    let mut idle = Idle::begin(settings.receiver.wait_timeout, receiver.health());
+    let mut limit = settings.receiver.wait_timeout;
+    let mut given_up = Ended::WaitTimeout;
     let mut is_warmup_placed = false;
     let ended = loop {
         let (mut is_tick, mut is_alive) = (false, false);
@@ -158,8 +110,8 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
                     }
                     None => {
                         if !is_warmup_placed {
-                            let told_us = first_due_us(first_due.take(), stop).await;
-                            let has_subscription = settings.has_subscription;
+                            let told_us = first_due_us(bench.take(), stop).await;
+                            let has_subscription = settings.has_subscription();
                             warmup::place(&mut tally.meter, &batch, told_us, has_subscription);
                             is_warmup_placed = true;
                         }
@@ -213,10 +165,10 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
         // Finding out may take requests, for which a consumer that is asked to end has no time.
         let has_all = tokio::select! {
             biased;
-            has_all = receiver.has_all(settings.until, seen) => has_all,
+            has_all = receiver.has_all(until, seen) => has_all,
             () = stop.cancelled() => break Ok(Ended::Interrupted),
         };
-        match (has_all, settings.until) {
+        match (has_all, until) {
             (Ok(false), _) => {}
             (Ok(true), Until::Messages(_)) => break Ok(Ended::Expected),
             (Ok(true), Until::Producers(_)) => break Ok(Ended::EndOfStream),

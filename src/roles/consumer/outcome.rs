@@ -1,13 +1,15 @@
 //! What a consumer says at its end, and its exit code.
 
+use std::time::Duration;
+
 use crate::exit::{Exit, Failure};
-use crate::model::config::ConsumerArgs;
 use crate::model::events::{ConsumerSummary, Ended, OpenStream};
+use crate::model::settings::ConsumerSettings;
 use crate::model::units::grouped;
 use crate::output::console::{log, warn};
 
 pub(crate) fn outcome(
-    args: &ConsumerArgs,
+    settings: &ConsumerSettings,
     topic: &str,
     quiet: bool,
     summary: &ConsumerSummary,
@@ -96,23 +98,30 @@ pub(crate) fn outcome(
         Ended::StillSending => Err(Failure::runtime(format!(
             "{} had not ended its stream when the {} expected by --producers had: not all of the table was read; give --producers {}",
             named(&sending),
-            args.producers,
-            usize::from(args.producers) + sending.len()
+            settings.producers,
+            settings.producers + sending.len()
         ))),
         Ended::WaitTimeout => Err(Failure::runtime(format!(
             "no message came to `{topic}` in {} s; start a producer there (--wait-timeout-seconds waits longer)",
-            args.wait_timeout_seconds
+            seconds(settings.receiver.wait_timeout)
         ))),
         Ended::DrainTimeout => {
-            let expected = args
+            let expected = settings
                 .expected_messages
                 .map(|count| format!(" of {count}"))
                 .unwrap_or_default();
             Err(Failure::runtime(format!(
                 "nothing came for {} s after {}{expected} messages; a producer may have died \
                  (--drain-timeout-seconds waits longer)",
-                args.drain_timeout_seconds, summary.received
+                seconds(settings.drain_timeout),
+                summary.received
             )))
         }
     }
+}
+
+/// A timeout in seconds, as the user wrote it. `Duration::as_secs_f64` rounds twice, and so would
+/// turn 1.14 into 1.1400000000000001.
+fn seconds(timeout: Duration) -> f64 {
+    timeout.as_nanos() as f64 / 1e9
 }

@@ -6,18 +6,7 @@
 //! percentile of the latencies before the pause. Messages until then are late because of the pause,
 //! and are in no latency figure.
 
-use std::time::Duration;
-
 use crate::model::events::PauseSummary;
-
-/// When a consumer pauses, once.
-#[derive(Clone, Copy, Debug)]
-pub struct Pause {
-    /// The time from the first message to the pause.
-    pub after: Duration,
-    /// The length of the pause.
-    pub length: Duration,
-}
 
 /// Follows a pause until the consumer has caught up. Times are in Unix microseconds.
 #[derive(Debug)]

@@ -6,15 +6,16 @@ use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
+use super::Sink;
 use super::batch_stages::BatchStages;
 use super::commits::Commits;
 use super::pause::CatchUp;
 use super::recovery::Recovery;
-use super::{Settings, Sink};
 use crate::measure::{Follows, Ledger, Meter};
 use crate::model::events::{
     Consumed, ConsumerSummary, Ended, Event, OpenStream, ProducerEpoch, ReceivedInterval,
 };
+use crate::model::settings::ConsumerSettings;
 use crate::model::workload::{UNSTAMPED_PRODUCER, due_us};
 use crate::system::machine::{ResourceUsage, rss_bytes};
 use crate::transport::{Closed, Delivery, EndOfStream, Head, Health, Lost};
@@ -25,7 +26,9 @@ const MESSAGES_A_CLOCK_READ: u64 = 1_000;
 
 /// Everything that is counted during a run.
 pub(super) struct Tally<'a> {
-    config: &'a Settings,
+    settings: &'a ConsumerSettings,
+    /// When the consumer began to connect, on the monotonic clock.
+    started_ns: u64,
     anchor: &'a Anchor,
     interval_us: i64,
     interval_index: i64,
@@ -61,20 +64,21 @@ pub(super) struct Tally<'a> {
 }
 
 impl<'a> Tally<'a> {
-    pub(super) fn new(config: &'a Settings, follows: Follows) -> Self {
-        let interval_us = (config.interval.as_micros() as i64).max(1);
+    pub(super) fn new(settings: &'a ConsumerSettings, follows: Follows, started_ns: u64) -> Self {
+        let interval_us = (settings.timeline_interval.as_micros() as i64).max(1);
         Self {
-            config,
-            anchor: &config.anchor,
-            until_row: config.log_frequency.max(1),
+            settings,
+            started_ns,
+            anchor: &settings.anchor,
+            until_row: settings.log_frequency.max(1),
             interval_us,
-            interval_index: config
+            interval_index: settings
                 .anchor
-                .since_us(config.anchor.now_us())
+                .since_us(settings.anchor.now_us())
                 .div_euclid(interval_us),
             interval_messages: 0,
             last_due_us: None,
-            meter: Meter::new(config.window_us()),
+            meter: Meter::new(settings.window_us()),
             ledger: Ledger::new(follows),
             received: 0,
             unreadable: 0,
@@ -87,13 +91,16 @@ impl<'a> Tally<'a> {
             ended: None,
             last_position: None,
             first_delivery_ns: None,
-            last_delivery_ns: config.started_ns,
+            last_delivery_ns: started_ns,
             recovery: Recovery::default(),
-            deliveries: config
-                .reports_lateness
-                .then(|| Commits::new(config.commit_interval)),
+            deliveries: None,
             catch_up: None,
         }
+    }
+
+    /// Also notes how late each commit comes, which a bench needs for its verdict.
+    pub(super) fn track_lateness(&mut self) {
+        self.deliveries = Some(Commits::new(self.settings.receiver.commit_interval));
     }
 
     pub(super) fn take<S: Sink>(
@@ -161,7 +168,7 @@ impl<'a> Tally<'a> {
             index += some;
             self.until_row -= some;
             if self.until_row == 0 {
-                self.until_row = self.config.log_frequency.max(1);
+                self.until_row = self.settings.log_frequency.max(1);
                 self.row(sink)?;
             }
         }
@@ -213,7 +220,7 @@ impl<'a> Tally<'a> {
         position: u64,
         sink: &mut impl Sink,
     ) -> io::Result<Option<Duration>> {
-        let Some((pause, first_ns)) = self.config.pause.zip(self.first_delivery_ns) else {
+        let Some((pause, first_ns)) = self.settings.pause.zip(self.first_delivery_ns) else {
             return Ok(None);
         };
         let now_ns = monotonic_ns();
@@ -256,7 +263,7 @@ impl<'a> Tally<'a> {
         let Some((began_us, ended_us)) = self.ended else {
             return Vec::new();
         };
-        let max_seconds = (10.0 * self.config.commit_interval.as_secs_f64()).max(1.0);
+        let max_seconds = (10.0 * self.settings.receiver.commit_interval.as_secs_f64()).max(1.0);
         let open = self.commits.iter().map(|(by, (_, committed_us))| {
             let seconds_before_end = ended_us.saturating_sub(*committed_us) as f64 / 1e6;
             // If an epoch committed nothing since the first commit of the epochs that ended, it is
@@ -348,7 +355,7 @@ impl<'a> Tally<'a> {
     }
 
     fn row(&mut self, sink: &mut impl Sink) -> io::Result<()> {
-        let seconds = (monotonic_ns() - self.config.started_ns) as f64 / 1e9;
+        let seconds = (monotonic_ns() - self.started_ns) as f64 / 1e9;
         self.meter.row(seconds).map_or(Ok(()), |row| sink.row(&row))
     }
 
@@ -399,7 +406,7 @@ impl<'a> Tally<'a> {
 
     /// Writes a row with the final values, unless the last message already had one.
     pub(super) fn last_row(&mut self, sink: &mut impl Sink) -> io::Result<()> {
-        if self.until_row == self.config.log_frequency.max(1) {
+        if self.until_row == self.settings.log_frequency.max(1) {
             Ok(())
         } else {
             self.row(sink)
@@ -434,7 +441,7 @@ impl<'a> Tally<'a> {
             warmup,
             beyond_window,
             latency: total.latencies.summary(),
-            percentiles: self.config.percentiles.of(&total.latencies),
+            percentiles: self.settings.percentiles.of(&total.latencies),
             latency_since_handed_over: total.since_handed_over.summary(),
             stages: total.stages.summary(),
             negative_latencies: total.latencies.negative(),

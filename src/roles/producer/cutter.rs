@@ -5,9 +5,11 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
+use crate::model::settings::ProducerSettings;
 use crate::model::workload::{Keys, Payload, Records, RowTable};
 use crate::transport::{Batch, Batcher};
 use s3mq_clock::Anchor;
+use s3mq_seam::random;
 
 /// The content of messages.
 #[derive(Debug)]
@@ -21,6 +23,19 @@ pub(super) enum Content {
 }
 
 impl Content {
+    pub(super) fn new(settings: &ProducerSettings) -> Self {
+        match (&settings.records, &settings.rows) {
+            (Some(records), Some(table)) => Self::Rows(records.clone(), table.clone()),
+            (Some(records), None) => Self::Records(records.clone()),
+            (None, _) => Self::Stamped(Payload::with_ratio(
+                settings.message.message_size,
+                settings.message.payload,
+                settings.compression_ratio,
+                random::number(),
+            )),
+        }
+    }
+
     /// An empty batch for these messages.
     pub(super) fn batch(&self) -> Batch {
         if let Self::Rows(_, table) = self {

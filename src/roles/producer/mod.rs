@@ -2,34 +2,32 @@
 //!
 //! A pacer thread hands messages over on an absolute schedule and cuts them into batches; a
 //! [`Sender`] commits them. When the store is slower than the schedule, batches grow (up to
-//! [`Settings::max_batch_bytes`]) and messages are handed over late, with the stamps of the
+//! [`ProducerSettings::max_batch_bytes`]) and messages are handed over late, with the stamps of the
 //! schedule: a consumer sees the wait as latency.
 
 mod cutter;
 mod pacer;
 mod timeline;
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use s3mq_seam::{random, spawn_blocking};
-use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use s3mq_seam::spawn_blocking;
+use tokio::sync::mpsc::{self, UnboundedReceiver};
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Interval;
 use tokio_util::sync::CancellationToken;
 
+use super::bench_link::{BenchLink, EarlyEnd};
 use super::process::STOP_GRACE;
 use crate::exit::{Exit, Failure};
 use crate::measure::Latencies;
-use crate::model::config::ProducerArgs;
 use crate::model::events::{
     Event, Produced, ProducerSummary, ProducerTimes, Purpose, SentInterval, progress_ticks,
 };
+use crate::model::settings::ProducerSettings;
 use crate::model::units::grouped;
-use crate::model::workload::{
-    Keys, MAX_BATCH_BYTES, Padding, Payload, Records, RowTable, Schedule,
-};
+use crate::model::workload::Schedule;
 use crate::system::machine::ResourceUsage;
 use crate::transport::{Acknowledged, Batch, Sender, Sent, Topic};
 use s3mq_clock::Anchor;
@@ -42,121 +40,73 @@ use timeline::Timeline;
 /// still report.
 const TIME_TO_REPORT: Duration = Duration::from_millis(500);
 
-/// What is sent, and when. [`ProducerArgs`] describes the values.
-pub(crate) struct Settings {
-    pub(crate) anchor: Anchor,
-    pub(crate) schedule: Schedule,
-    pub(crate) end: EarlyEnd,
-    pub(crate) grace: Duration,
-    /// How long a producer that was stopped goes on committing; `None` for as long as it takes.
-    pub(crate) stop_grace: Option<Duration>,
-    pub(crate) commit_interval: Duration,
-    pub(crate) commits_together: bool,
-    pub(crate) max_batch_bytes: usize,
-    pub(crate) message_size: Option<usize>,
-    pub(crate) padding: Padding,
-    pub(crate) compression_ratio: Option<f64>,
-    pub(crate) records: Option<Arc<Records>>,
-    pub(crate) rows: Option<RowTable>,
-    pub(crate) keys: Option<Keys>,
-    pub(crate) interval: Duration,
+/// When a producer starts its schedule.
+pub(crate) enum Start {
+    WhenReady,
+    /// `--start-on-stdin`: at the time in this line, which is a bare number of Unix microseconds.
+    OnStdin(oneshot::Receiver<String>),
+    /// At the time that the bench gives.
+    ByBench(BenchLink),
 }
 
-/// Ends a paced schedule early, and as if it had been that short from the start.
-#[derive(Clone, Debug)]
-pub(crate) struct EarlyEnd(Arc<AtomicU64>);
-
-impl Default for EarlyEnd {
-    fn default() -> Self {
-        Self(Arc::new(u64::MAX.into()))
-    }
-}
-
-impl EarlyEnd {
-    /// Ends the schedule once all producers together have sent `messages`, or at once if they
-    /// already have.
-    pub(crate) fn after(&self, messages: u64) {
-        self.0.store(messages, Ordering::Relaxed);
-    }
-
-    fn messages(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-}
-
-impl Settings {
-    /// Derives the settings from the options, and reads the payload file.
-    pub(crate) fn new(args: &ProducerArgs, anchor: Anchor) -> Result<Self, Failure> {
-        Ok(Self {
-            anchor,
-            schedule: args.schedule()?,
-            end: EarlyEnd::default(),
-            commits_together: args.group_commit.is_on(),
-            grace: args.grace_seconds.as_duration(),
-            stop_grace: Some(STOP_GRACE - TIME_TO_REPORT),
-            commit_interval: args.commit.interval(),
-            max_batch_bytes: MAX_BATCH_BYTES,
-            message_size: args.message.size().map_err(Failure::usage)?,
-            padding: args.message.payload,
-            compression_ratio: args.compressibility.compression_ratio,
-            records: args.records()?.map(Arc::new),
-            rows: args.rows.clone(),
-            keys: args.keys.keys(args.arrival.seed),
-            interval: args.timeline.interval_seconds.as_duration(),
-        })
-    }
-
-    fn pacer(
-        &self,
-        start_ns: u64,
-        stop: CancellationToken,
-        batches: mpsc::Sender<Batch>,
-        sender: &impl Sender,
-        ended: UnboundedSender<SentInterval>,
-    ) -> Pacer {
-        Pacer {
-            schedule: self.schedule,
-            end: self.end.clone(),
-            start_ns,
-            grace_ns: self.grace.as_nanos() as u64,
-            interval_ns: self.commit_interval.as_nanos() as u64,
-            commits_together: self.commits_together,
-            max_batch_bytes: self.max_batch_bytes,
-            timeline: Timeline::new(&self.anchor, start_ns, self.interval, ended),
-            content: match (&self.records, &self.rows) {
-                (Some(records), Some(table)) => Content::Rows(records.clone(), table.clone()),
-                (Some(records), _) => Content::Records(records.clone()),
-                (None, _) => Content::Stamped(Payload::with_ratio(
-                    self.message_size,
-                    self.padding,
-                    self.compression_ratio,
-                    random::number(),
-                )),
-            },
-            keys: self.keys,
-            anchor: self.anchor.clone(),
-            stop,
-            batches,
-            committing: sender.backpressure(),
-            has_collided: sender.collision_flag(),
+impl Start {
+    /// Waits until the start is known, and returns it in nanoseconds of the monotonic clock.
+    async fn monotonic_ns(self, anchor: &Anchor) -> Result<u64, Failure> {
+        match self {
+            Self::WhenReady => Ok(s3mq_clock::monotonic_ns()),
+            Self::OnStdin(line) => {
+                let line = line.await.unwrap_or_default();
+                let text = line.trim();
+                let start_ns = text.parse().ok().and_then(|us| anchor.ns_at(us));
+                start_ns.ok_or_else(|| {
+                    Failure::runtime(format!(
+                        "--start-on-stdin: `{text}` is not a time in Unix microseconds, or is \
+                         before this host booted"
+                    ))
+                })
+            }
+            Self::ByBench(mut bench) => {
+                let start_ns = bench.start_us().await.and_then(|us| anchor.ns_at(us));
+                start_ns.ok_or_else(|| Failure::runtime("the bench gave no valid start time"))
+            }
         }
     }
 }
 
-/// Runs a producer of `topic` to its end. `start` is awaited once the producer is ready, and gives
-/// the start of the schedule in nanoseconds of the monotonic clock.
+/// How a producer can be ended before the end of its schedule.
+pub(crate) struct Shutdown<'a> {
+    pub(crate) stop: &'a CancellationToken,
+    /// How long a producer that was stopped goes on committing; `None` for as long as it takes.
+    pub(crate) stop_grace: Option<Duration>,
+    pub(crate) early_end: EarlyEnd,
+}
+
+/// Runs a producer of `topic` to its end.
 pub(crate) async fn run(
-    args: &ProducerArgs,
-    settings: &Settings,
+    settings: &ProducerSettings,
     topic: &impl Topic,
     stop: &CancellationToken,
-    start: impl Future<Output = Result<u64, Failure>>,
+    start: Start,
     mut report: impl FnMut(Event),
 ) -> Result<Exit, Failure> {
-    let sender = topic.sender(args, &settings.anchor).await?;
+    let early_end = match &start {
+        Start::ByBench(bench) => bench.early_end.clone(),
+        Start::WhenReady | Start::OnStdin(_) => EarlyEnd::default(),
+    };
+    let shutdown = Shutdown {
+        stop,
+        stop_grace: Some(STOP_GRACE - TIME_TO_REPORT),
+        early_end,
+    };
+
+    let sender = topic.sender(settings).await?;
     report(Event::Ready);
-    let start_ns = stop.run_until_cancelled(start).await.transpose()?;
-    let produced = produce(settings, sender, stop, start_ns, &mut report)
+    let start_ns = stop
+        .run_until_cancelled(start.monotonic_ns(&settings.anchor))
+        .await
+        .transpose()?;
+
+    let produced = produce(settings, sender, shutdown, start_ns, &mut report)
         .await
         .map_err(Into::into)?;
     let exit = if produced.summary.interrupted {
@@ -168,19 +118,35 @@ pub(crate) async fn run(
     Ok(exit)
 }
 
-/// Sends from `start_ns` on, or from now, until all messages are sent or `stop` is cancelled, and
-/// everything that was handed over is committed or given up.
+/// Sends from `start_ns` on, or from now, until all messages are sent or the producer is stopped,
+/// and everything that was handed over is committed or given up.
 pub(crate) async fn produce<S: Sender>(
-    config: &Settings,
+    settings: &ProducerSettings,
     mut sender: S,
-    stop: &CancellationToken,
+    shutdown: Shutdown<'_>,
     start_ns: Option<u64>,
     report: impl FnMut(Event),
 ) -> Result<Produced, S::Error> {
+    let stop = shutdown.stop;
     let (cut, batches) = mpsc::channel(1);
     let (intervals, mut ended) = mpsc::unbounded_channel();
     let start_ns = start_ns.unwrap_or_else(s3mq_clock::monotonic_ns);
-    let pacer = config.pacer(start_ns, stop.clone(), cut, &sender, intervals);
+    let pacer = Pacer {
+        settings: settings.clone(),
+        start_ns,
+        end: shutdown.early_end.clone(),
+        timeline: Timeline::new(
+            &settings.anchor,
+            start_ns,
+            settings.timeline_interval,
+            intervals,
+        ),
+        content: Content::new(settings),
+        stop: stop.clone(),
+        batches: cut,
+        committing: sender.backpressure(),
+        has_collided: sender.collision_flag(),
+    };
     let pacer = spawn_blocking(move || {
         if S::LINGERS {
             pacer.run_eagerly()
@@ -196,7 +162,7 @@ pub(crate) async fn produce<S: Sender>(
             sent?;
             true
         }
-        () = given_up(stop, config.stop_grace) => false,
+        () = given_up(stop, shutdown.stop_grace) => false,
     };
     let paced = joined(pacer).await;
     while let Ok(interval) = ended.try_recv() {
@@ -229,7 +195,7 @@ pub(crate) async fn produce<S: Sender>(
         (commits.report)(Event::Transfers(transfers));
     }
     let requests = traffic.running_requests;
-    let schedule = config.schedule.at_most(config.end.messages());
+    let schedule = settings.schedule.at_most(shutdown.early_end.messages());
     let planned = match (schedule.messages(), schedule) {
         _ if paced.is_through => paced.handed_over,
         (Some(messages), _) => messages,
@@ -282,7 +248,7 @@ pub(crate) async fn produce<S: Sender>(
         resources: ResourceUsage::so_far(),
         interrupted: !is_finished || (stop.is_cancelled() && paced.handed_over < planned),
         store_server,
-        wall_clock_step_us: config.anchor.wall_clock_step_us(),
+        wall_clock_step_us: settings.anchor.wall_clock_step_us(),
         store_clock: traffic.clock,
         store_stalls: traffic.stalls,
         running_requests: requests,

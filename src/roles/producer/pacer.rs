@@ -7,20 +7,20 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::EarlyEnd;
 use super::cutter::{Content, Cutter};
 use super::timeline::Timeline;
 use crate::measure::{Latencies, Run};
+use crate::model::settings::ProducerSettings;
 use crate::model::workload::Arrivals;
-use crate::model::workload::Keys;
 use crate::model::workload::Schedule;
 use crate::model::workload::Share;
+use crate::roles::bench_link::EarlyEnd;
 use crate::transport::{Batch, Batcher, Cadence};
-use s3mq_clock::Anchor;
 
 /// How often due messages are handed over.
 const TICK_NS: u64 = 1_000_000;
@@ -33,21 +33,12 @@ const LONGEST_SLEEP_NS: u64 = 100_000_000;
 const FLOOD_CHUNK: u64 = 1_000;
 
 pub(super) struct Pacer {
-    pub schedule: Schedule,
+    pub settings: ProducerSettings,
     pub end: EarlyEnd,
     /// The start of the schedule on the monotonic clock, for which the pacer waits.
     pub start_ns: u64,
-    pub interval_ns: u64,
-    /// Whether all producers cut their batches at the same time, for a group commit.
-    pub commits_together: bool,
-    pub max_batch_bytes: usize,
-    /// How long the pacer may go on after the end of the schedule.
-    pub grace_ns: u64,
     pub timeline: Timeline,
     pub content: Content,
-    /// The messages' keys, if they have any.
-    pub keys: Option<Keys>,
-    pub anchor: Anchor,
     pub stop: CancellationToken,
     pub batches: mpsc::Sender<Batch>,
     /// How many batches are committed or being committed (with group commit: stored). The next cut
@@ -78,27 +69,28 @@ impl Pacer {
     }
 
     /// Like [`run`](Self::run), but no message waits for the end of a commit interval.
-    pub(super) fn run_eagerly(self) -> Paced {
-        Self {
-            interval_ns: EAGER_TICK_NS,
-            ..self
-        }
-        .run_with(true)
+    pub(super) fn run_eagerly(mut self) -> Paced {
+        self.settings.commit_interval = Duration::from_nanos(EAGER_TICK_NS);
+        self.run_with(true)
     }
 
     fn run_with(self, is_eager: bool) -> Paced {
-        let ahead_ns = match self.schedule {
-            _ if self.commits_together => {
-                Cadence::into_shared_interval_ns(&self.anchor, self.start_ns, self.interval_ns)
+        let interval_ns = self.settings.commit_interval.as_nanos() as u64;
+        let ahead_ns = match self.settings.schedule {
+            _ if self.settings.commits_together => {
+                Cadence::into_shared_interval_ns(&self.settings.anchor, self.start_ns, interval_ns)
             }
-            Schedule::Paced { share, .. } => share.commit_offset_ns(self.interval_ns),
+            Schedule::Paced { share, .. } => share.commit_offset_ns(interval_ns),
             Schedule::Flood { .. } | Schedule::FloodFor(_) => 0,
         };
-        let cadence = Cadence::new(self.start_ns.saturating_sub(ahead_ns), self.interval_ns);
-        let mut batcher = Batcher::new(self.content.batch(), cadence, self.max_batch_bytes);
+        let cadence = Cadence::new(self.start_ns.saturating_sub(ahead_ns), interval_ns);
+        let mut batcher =
+            Batcher::new(self.content.batch(), cadence, self.settings.max_batch_bytes);
         // Turns depend on the offset above, so a lost race must not move their intervals.
-        let keeps_offset =
-            matches!(self.schedule, Schedule::Paced { share, .. } if share != Share::WHOLE);
+        let keeps_offset = match self.settings.schedule {
+            Schedule::Paced { share, .. } => share != Share::WHOLE,
+            Schedule::Flood { .. } | Schedule::FloodFor(_) => false,
+        };
         if !keeps_offset {
             batcher.has_collided = self.has_collided.clone();
         }
@@ -106,18 +98,18 @@ impl Pacer {
             batcher,
             handed_over_us: 0,
             held_up_ns: 0,
-            anchor: self.anchor.clone(),
-            keys: self.keys,
+            anchor: self.settings.anchor.clone(),
+            keys: self.settings.keys,
             is_eager,
             batches: self.batches.clone(),
             cut: 0,
             committing: self.committing.clone(),
         };
-        let (stop, interval_ns) = (self.stop.clone(), self.interval_ns);
-        let takes_turns = !self.commits_together && ahead_ns > 0 && keeps_offset;
+        let stop = self.stop.clone();
+        let takes_turns = !self.settings.commits_together && ahead_ns > 0 && keeps_offset;
         let mut is_sparse = false;
         wait_until(self.start_ns, &stop);
-        let paced = match self.schedule {
+        let paced = match self.settings.schedule {
             Schedule::Paced {
                 rate,
                 messages,
@@ -154,18 +146,20 @@ impl Pacer {
     }
 
     fn paced(mut self, cutter: &mut Cutter, mut arrivals: Arrivals) -> Paced {
-        let start_us = self.anchor.at_us(self.start_ns);
+        let start_us = self.settings.anchor.at_us(self.start_ns);
+        let interval_ns = self.settings.commit_interval.as_nanos() as u64;
+        let grace_ns = self.settings.grace.as_nanos() as u64;
         let mut delay = Run::default();
         let mut last_ns = self.start_ns;
         while !arrivals.is_over() && !self.stop.is_cancelled() {
             let now_ns = s3mq_clock::monotonic_ns();
             let length_ns = arrivals.end_after(self.end.messages()) as u64 * 1_000;
-            if now_ns > self.start_ns + length_ns + self.grace_ns {
+            if now_ns > self.start_ns + length_ns + grace_ns {
                 break;
             }
             let elapsed_us = ((now_ns - self.start_ns) / 1_000) as i64;
             self.timeline.advance(now_ns);
-            cutter.hand_over_at(self.anchor.at_us(now_ns));
+            cutter.hand_over_at(self.settings.anchor.at_us(now_ns));
             let (before, held_up_ns) = (arrivals.past, cutter.held_up_ns);
             let mut gone = false;
             // Stop when nothing more is due, or when `push` had to wait for the queue and `now_ns`
@@ -194,7 +188,7 @@ impl Pacer {
             }
             if cutter.held_up_ns == held_up_ns && !arrivals.is_over() {
                 let next_due_ns = self.start_ns + arrivals.next.us as u64 * 1_000;
-                let tick_ns = now_ns + TICK_NS.min(self.interval_ns);
+                let tick_ns = now_ns + TICK_NS.min(interval_ns);
                 let wake_ns = cutter.next_cut_ns().min(next_due_ns.max(tick_ns));
                 s3mq_clock::sleep_until_ns(wake_ns.min(now_ns + LONGEST_SLEEP_NS));
             }
@@ -211,7 +205,7 @@ impl Pacer {
     fn flood(mut self, cutter: &mut Cutter, messages: u64, until_ns: u64) -> Paced {
         let (mut next, mut now_ns) = (0, s3mq_clock::monotonic_ns());
         while next < messages && now_ns < until_ns && !self.stop.is_cancelled() {
-            let stamp_us = self.anchor.at_us(now_ns);
+            let stamp_us = self.settings.anchor.at_us(now_ns);
             self.timeline.advance(now_ns);
             cutter.hand_over_at(stamp_us);
             let chunk = FLOOD_CHUNK.min(messages - next);
@@ -251,9 +245,12 @@ fn wait_until(until_ns: u64, stop: &CancellationToken) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::settings::TableSettings;
+    use crate::model::tests::info_of;
     use crate::model::units::Rate;
     use crate::model::workload::MAX_BATCH_BYTES;
     use crate::model::workload::{Arrival, Padding, Payload, STAMP_BYTES};
+    use s3mq_clock::Anchor;
 
     fn paced(rate: Rate, messages: u64) -> Schedule {
         Schedule::Paced {
@@ -274,24 +271,29 @@ mod tests {
         let anchor = Anchor::now();
         let (intervals, _) = mpsc::unbounded_channel();
         let start_ns = s3mq_clock::monotonic_ns();
-        let timeline = Timeline::new(
-            &anchor,
-            start_ns,
-            std::time::Duration::from_secs(1),
-            intervals,
-        );
-        let pacer = Pacer {
-            timeline,
+        let timeline = Timeline::new(&anchor, start_ns, Duration::from_secs(1), intervals);
+        let settings = ProducerSettings {
+            anchor,
+            producer_id: 0,
             schedule,
-            end: EarlyEnd::default(),
-            start_ns,
-            interval_ns: interval_ms * 1_000_000,
+            grace: Duration::from_secs(60),
+            commit_interval: Duration::from_millis(interval_ms),
             commits_together: false,
             max_batch_bytes: MAX_BATCH_BYTES,
-            grace_ns: 60_000_000_000,
-            content: Content::Stamped(Payload::new(None, Padding::Text, 1)),
+            message: info_of("").message,
+            compression_ratio: None,
+            records: None,
+            rows: None,
             keys: None,
-            anchor,
+            timeline_interval: Duration::from_secs(1),
+            table: TableSettings::default(),
+        };
+        let pacer = Pacer {
+            content: Content::new(&settings),
+            settings,
+            timeline,
+            end: EarlyEnd::default(),
+            start_ns,
             stop: stop.clone(),
             batches,
             // Pretend that every batch is already being committed, so that none is held up.
@@ -421,7 +423,7 @@ mod tests {
         let mut sizes = Vec::new();
         while let Some(batch) = batches.recv().await {
             sizes.push(batch.len());
-            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+            tokio::time::sleep(Duration::from_millis(50)).await;
             committing.send_modify(|batches| *batches += 1);
         }
         assert_eq!(pacer.await.unwrap().handed_over, 20_000);
@@ -438,14 +440,14 @@ mod tests {
         // Each message fills 1/32 of a batch. The queue takes a tenth of what is due.
         pacer.content =
             Content::Stamped(Payload::new(Some(MAX_BATCH_BYTES / 32), Padding::Text, 1));
-        pacer.grace_ns = 50_000_000;
+        pacer.settings.grace = Duration::from_millis(50);
         let (committing, received) = watch::channel(0);
         pacer.committing = received;
         let pacer = start(pacer);
         let mut count = 0;
         while let Some(batch) = batches.recv().await {
             count += batch.len() as u64;
-            tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+            tokio::time::sleep(Duration::from_millis(300)).await;
             committing.send_modify(|batches| *batches += 1);
         }
         let paced = pacer.await.unwrap();
@@ -474,7 +476,7 @@ mod tests {
     async fn a_flood_is_cut_where_a_batch_is_full() {
         let (sender, mut batches) = mpsc::channel(1000);
         let (mut pacer, _stop) = pacer(Schedule::Flood { messages: 2_500 }, 3_600_000, sender);
-        pacer.max_batch_bytes = 1_000 * STAMP_BYTES;
+        pacer.settings.max_batch_bytes = 1_000 * STAMP_BYTES;
         start(pacer).await.unwrap();
         let sizes: Vec<_> = std::iter::from_fn(|| batches.try_recv().ok())
             .map(|batch| batch.len())
@@ -488,7 +490,7 @@ mod tests {
         let schedule = paced("1000".parse().unwrap(), 1_000_000);
         let (pacer, stop) = pacer(schedule, 10, sender);
         let pacer = start(pacer);
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
         stop.cancel();
         let handed_over = pacer.await.unwrap().handed_over;
         let mut count = 0;

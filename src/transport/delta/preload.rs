@@ -21,10 +21,10 @@ pub(crate) struct Preload {
 impl Preload {
     /// The preload that writes as the producers of a bench will.
     pub(crate) fn new(role: &Role) -> Self {
-        let (run, producer) = (
-            &role.info.run,
-            super::table::producer_settings(&role.producer(), &role.anchor),
-        );
+        let run = &role.info.run;
+        let mut columns = Vec::new();
+        columns.extend(run.keys.column());
+        columns.extend(role.payload_file().column());
         let producers = NonZeroU16::new(run.processes.producers / run.processes.tables)
             .unwrap_or(NonZeroU16::MIN);
         Self {
@@ -34,10 +34,10 @@ impl Preload {
             },
             options: PreloadOptions {
                 versions: run.preload_versions,
-                checkpoint_interval: producer.checkpoint_interval,
-                columns: producer.columns,
-                append_to_existing: producer.append_to_existing,
-                anchor: producer.anchor,
+                checkpoint_interval: run.checkpoint.checkpoint_interval,
+                columns,
+                append_to_existing: false,
+                anchor: role.anchor.clone(),
             },
         }
     }

@@ -13,14 +13,15 @@ use super::sender::TableSender;
 use super::subscriber::Subscriber;
 use super::{backlog, upkeep};
 use crate::exit::Failure;
-use crate::model::config::{ConsumerArgs, PollPolicy, ProducerArgs, Subscribed};
+use crate::model::config::Subscribed;
 use crate::model::events::Event;
+use crate::model::settings::{ProducerSettings, ReceiverSettings};
 use crate::output::console::warn;
 use crate::transport::{ReceiverOf, Report, Topic};
 use s3mq_clock::Anchor;
-use s3mq_queue::command::{ConsumerSettings, MakeCheckpoint, ProducerSettings};
+use s3mq_queue::command::{self, MakeCheckpoint};
 use s3mq_queue::storage::{LakePath, Store};
-use s3mq_queue::{Queue, Start, StartAt};
+use s3mq_queue::{OptionalColumn, Queue, Start, StartAt};
 
 pub(crate) struct Table {
     pub(crate) queue: Queue,
@@ -51,9 +52,9 @@ impl Table {
 
     /// Serves the backlog of a consumer's subscription as a metric, until the returned set is
     /// dropped.
-    pub(crate) fn watch_backlog(&self, args: &ConsumerArgs) -> Option<JoinSet<()>> {
-        let name = args.subscription.subscription.as_ref()?.to_string();
-        self.polled(args.poll.poll)
+    pub(crate) fn watch_backlog(&self, settings: &ReceiverSettings) -> Option<JoinSet<()>> {
+        let name = settings.subscription_name()?.to_string();
+        self.polled(settings.uses_notifications)
             .monitor(&name)
             .ok()
             .map(backlog::watch)
@@ -64,8 +65,8 @@ impl Table {
         upkeep::checkpoints(&self.flags)
     }
 
-    fn polled(&self, policy: PollPolicy) -> Queue {
-        if policy == PollPolicy::Auto {
+    fn polled(&self, uses_notifications: bool) -> Queue {
+        if uses_notifications {
             self.queue.clone()
         } else {
             self.queue.without_notifications()
@@ -73,23 +74,50 @@ impl Table {
     }
 }
 
-pub(super) fn producer_settings(args: &ProducerArgs, anchor: &Anchor) -> ProducerSettings {
-    let mut settings = ProducerSettings::default();
-    settings.producer_id = args.producer_id;
-    settings.data_format = args.message.data_format();
-    settings.columns = args
-        .keys
-        .column()
-        .into_iter()
-        .chain(args.payload_file.column())
-        .collect();
-    settings.schema = args.rows.as_ref().map(|rows| rows.schema.clone());
-    settings.key = args.rows.as_ref().and_then(|rows| rows.key.clone());
-    settings.checkpoint_interval = args.checkpoint.checkpoint_interval;
-    settings.group_commit = args.group_commit.is_on().then(|| args.commit.interval());
-    settings.append_to_existing = args.write.append_to_existing;
-    settings.anchor = anchor.clone();
-    settings
+/// The options of the queue's producer.
+fn producer_options(settings: &ProducerSettings) -> command::ProducerSettings {
+    let mut options = command::ProducerSettings::default();
+    options.producer_id = settings.producer_id;
+    options.data_format = settings.message.data_format();
+    options.checkpoint_interval = settings.table.checkpoint_interval;
+    options.append_to_existing = settings.table.append_to_existing;
+    options.anchor = settings.anchor.clone();
+    if settings.keys.is_some() {
+        options.columns.push(OptionalColumn::Key);
+    }
+    if settings.records.is_some() {
+        options.columns.push(OptionalColumn::DueUs);
+    }
+    if let Some(rows) = &settings.rows {
+        options.schema = Some(rows.schema.clone());
+        options.key = rows.key.clone();
+    }
+    if settings.commits_together {
+        options.group_commit = Some(settings.commit_interval);
+    }
+    options
+}
+
+/// The options of the queue's consumer. `start` is where `settings.start` lies in the log.
+fn consumer_options(
+    settings: &ReceiverSettings,
+    start: Start,
+    anchor: &Anchor,
+) -> command::ConsumerSettings {
+    let flow = &settings.flow;
+    let mut options = command::ConsumerSettings::for_any_table();
+    options.start = start;
+    options.from_snapshot = settings.start == StartAt::Snapshot;
+    options.poll = settings.poll;
+    options.max_inflight_messages = flow.max_inflight_messages as usize;
+    if let Some(bytes) = flow.max_inflight_bytes {
+        options.max_inflight_bytes = bytes as usize;
+        options.widens = false;
+    }
+    options.skip_change_commits = flow.skip_change_commits;
+    options.ignore_removes = flow.ignore_removes;
+    options.anchor = anchor.clone();
+    options
 }
 
 #[async_trait]
@@ -98,12 +126,13 @@ impl Topic for Table {
     type Batch = Rows;
     type Error = ReceiveError;
 
-    async fn sender(&self, args: &ProducerArgs, anchor: &Anchor) -> Result<TableSender, Failure> {
-        let settings = producer_settings(args, anchor).checkpoints_by(self.checkpoints());
-        let mut sender =
-            TableSender::open(&self.polled(args.poll), settings, args.commit.interval()).await?;
-        if let Some(retention) = args.retention.retention {
-            let rounds = upkeep::retain(self.flags.clone(), retention, args.keep_unacknowledged);
+    async fn sender(&self, settings: &ProducerSettings) -> Result<TableSender, Failure> {
+        let table = &settings.table;
+        let options = producer_options(settings).checkpoints_by(self.checkpoints());
+        let queue = self.polled(table.uses_notifications);
+        let mut sender = TableSender::open(&queue, options, settings.commit_interval).await?;
+        if let Some(retention) = table.retention {
+            let rounds = upkeep::retain(self.flags.clone(), retention, table.keep_unacknowledged);
             sender.background.spawn(s3mq_seam::in_this_process(rounds));
         }
         Ok(sender)
@@ -111,36 +140,24 @@ impl Topic for Table {
 
     async fn receiver(
         &self,
-        args: &ConsumerArgs,
+        settings: &ReceiverSettings,
         anchor: &Anchor,
         stop: &CancellationToken,
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure> {
-        let mut options = ConsumerSettings::for_any_table();
-        options.start = resolve_start(
-            args.start,
-            &self.queue,
-            args.subscription.subscription.as_ref(),
-        )
-        .await?;
-        options.from_snapshot = args.start == StartAt::Snapshot;
-        options.poll = args.poll.policy(&args.commit).map_err(Failure::usage)?;
-        options.max_inflight_messages = args.flow.max_inflight_messages as usize;
-        if let Some(bytes) = args.flow.max_inflight_bytes {
-            (options.max_inflight_bytes, options.widens) = (bytes as usize, false);
+        let start =
+            resolve_start(settings.start, &self.queue, settings.subscription_name()).await?;
+        let options = consumer_options(settings, start, anchor);
+        let queue = self.polled(settings.uses_notifications);
+        let mut subscription = settings.subscription.clone();
+        if let Some(subscription) = &mut subscription {
+            subscription.options.consumer = options.clone();
         }
-        options.skip_change_commits = args.flow.skip_change_commits;
-        options.ignore_removes = args.flow.ignore_removes;
-        options.anchor = anchor.clone();
-        let (queue, subscription) = (
-            self.polled(args.poll.poll),
-            args.subscription.settings(options.clone()),
-        );
         Ok(receiver(
             &queue,
             options,
             subscription,
-            args.commit.interval(),
+            settings.commit_interval,
             stop,
             report,
         )
@@ -172,7 +189,7 @@ pub(crate) async fn resolve_start(
 /// Opens a table, or a subscription of it.
 pub(crate) async fn receiver(
     queue: &Queue,
-    options: ConsumerSettings,
+    options: command::ConsumerSettings,
     subscription: Option<Subscribed>,
     commit_interval: Duration,
     stop: &CancellationToken,

@@ -12,7 +12,7 @@ use super::probe::{Offsets, Probe};
 use super::topics::TrialStream;
 use super::{Cluster, Topics};
 use crate::exit::{Failure, interrupted};
-use crate::model::config::defaults;
+use crate::model::settings::ReceiverSettings;
 use crate::output::console::say;
 use crate::system::signals;
 
@@ -32,7 +32,9 @@ impl Cluster {
 
         topics.check_deletion("give --kafka-topic").await?;
         let trial = signals::watch(false)?
-            .run_until_cancelled(topics.write_and_read(&[defaults()], TrialStream::Empty))
+            .run_until_cancelled(
+                topics.write_and_read(&[ReceiverSettings::default()], TrialStream::Empty),
+            )
             .await
             .unwrap_or_else(|| Err(interrupted()));
         let deletion = topics.delete_unused().await;

@@ -32,10 +32,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ReceiverOf, Report, Topic, Transport};
 use crate::exit::{Failure, interrupted};
-use crate::model::config::{ConsumerArgs, ProducerArgs};
 use crate::model::events::Event;
 use crate::model::kafka::{KafkaArgs, KafkaInfo, Property};
 use crate::model::result::RunInfo;
+use crate::model::settings::{ProducerSettings, ReceiverSettings};
 use crate::output::console::warn;
 use s3mq_clock::Anchor;
 
@@ -101,7 +101,7 @@ impl Cluster {
         keeps_data: bool,
     ) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
         let run = &info.run;
-        let members = if run.subscription.subscription.is_some() {
+        let members = if run.has_subscription() {
             run.processes.consumers
         } else {
             0
@@ -164,10 +164,10 @@ impl Topic for KafkaTopic {
     type Batch = record::Records;
     type Error = ReceiveError;
 
-    async fn sender(&self, args: &ProducerArgs, _: &Anchor) -> Result<TopicSender, Failure> {
+    async fn sender(&self, producer: &ProducerSettings) -> Result<TopicSender, Failure> {
         // A bench has already checked the topic, and fitted the settings to it.
         if self.address.belongs_to_bench() {
-            return TopicSender::open(self, args.producer_id).await;
+            return TopicSender::open(self, producer.producer_id).await;
         }
 
         Probe::new(&self.settings)?
@@ -176,9 +176,9 @@ impl Topic for KafkaTopic {
         let configuration = Admin::new(&self.settings)?
             .configuration(ResourceSpecifier::Topic(&self.address.topic))
             .await;
-        if args.payload_file.payload_file.is_none()
+        if producer.records.is_none()
             && let Some(setting) = self.settings.compression(&configuration)
-            && let Some(warning) = args.message.compression_warning(&setting, None)
+            && let Some(warning) = producer.message.compression_warning(&setting, None)
         {
             warn(&warning);
         }
@@ -187,18 +187,18 @@ impl Topic for KafkaTopic {
             settings: self.settings.for_topic_config(&configuration),
             address: self.address.clone(),
         };
-        TopicSender::open(&topic, args.producer_id).await
+        TopicSender::open(&topic, producer.producer_id).await
     }
 
     async fn receiver(
         &self,
-        args: &ConsumerArgs,
+        consumer: &ReceiverSettings,
         anchor: &Anchor,
         stop: &CancellationToken,
         report: Report<'_>,
     ) -> Result<ReceiverOf<Self>, Failure> {
         let opened = stop
-            .run_until_cancelled(TopicReceiver::open(self, args, anchor))
+            .run_until_cancelled(TopicReceiver::open(self, consumer, anchor))
             .await;
         let receiver = opened.ok_or_else(interrupted)??;
         report(Event::Ready);

@@ -30,9 +30,9 @@ use super::settings::Settings;
 use super::{KafkaTopic, ReceiveError};
 use crate::exit::Failure;
 use crate::measure::Follows;
-use crate::model::config::ConsumerArgs;
 use crate::model::events::{Activity, Ended, SubscriptionSummary};
 use crate::model::kafka::KafkaLimits;
+use crate::model::settings::ReceiverSettings;
 use crate::output::console::warn;
 use crate::output::metrics;
 use crate::transport::{Closed, EndOfStream, Health, Lost, Received, Receiver, Seen, Until};
@@ -104,23 +104,19 @@ enum Change {
 impl TopicReceiver {
     pub(super) async fn open(
         topic: &KafkaTopic,
-        args: &ConsumerArgs,
+        options: &ReceiverSettings,
         anchor: &Anchor,
     ) -> Result<Self, Failure> {
         let began = Instant::now();
         let KafkaTopic { settings, address } = topic;
-        let start = start_offset(args, address)?;
+        let start = start_offset(options, address)?;
 
         let probe = Probe::new(settings)?;
         probe.brokers().await?;
         let backlog_ends = probe.offsets(&address.topic, Offset::End).await?;
         let starts = probe.offsets(&address.topic, start).await?;
 
-        let group = args
-            .subscription
-            .subscription
-            .as_ref()
-            .map(|name| address.group(name));
+        let group = options.subscription_name().map(|name| address.group(name));
         let follows = if group.is_some() {
             Follows::APart
         } else if address.belongs_to_bench() || starts.values().all(|offset| *offset == 0) {
@@ -171,8 +167,7 @@ impl TopicReceiver {
             cold_open: Duration::ZERO,
         };
 
-        let Ok(joined) = timeout(args.wait_timeout_seconds.as_duration(), receiver.join()).await
-        else {
+        let Ok(joined) = timeout(options.wait_timeout, receiver.join()).await else {
             return Err(cannot(
                 &format!("join the group `{group_id}`"),
                 Code::OperationTimedOut,
@@ -425,8 +420,8 @@ impl TopicReceiver {
 }
 
 /// Whether a consumer starts at the beginning or at the end of its partitions.
-fn start_offset(args: &ConsumerArgs, address: &Address) -> Result<Offset, Failure> {
-    match args.start {
+fn start_offset(options: &ReceiverSettings, address: &Address) -> Result<Offset, Failure> {
+    match options.start {
         // A bench starts its consumers before its producers, so no earlier record belongs to it.
         StartAt::Earliest if address.belongs_to_bench() => Ok(Offset::End),
         StartAt::Earliest => Ok(Offset::Beginning),

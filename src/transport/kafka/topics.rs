@@ -18,9 +18,10 @@ use super::probe::Probe;
 use super::settings::Settings;
 use super::{Cluster, KafkaTopic, TopicReceiver, TopicSender};
 use crate::exit::Failure;
-use crate::model::config::{ConsumerArgs, RunArgs, defaults};
+use crate::model::config::RunArgs;
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::RunInfo;
+use crate::model::settings::ReceiverSettings;
 use crate::model::units::Rate;
 use crate::output::console::{say, warn};
 use crate::transport::{Batch, Received, Receiver, Sender, Transport};
@@ -143,7 +144,7 @@ impl Topics {
     /// Writes a stream to each partition of an unused topic, and lets each consumer read it back.
     pub(super) async fn write_and_read(
         &self,
-        consumers: &[ConsumerArgs],
+        consumers: &[ReceiverSettings],
         stream: TrialStream,
     ) -> Result<(), Failure> {
         let topic = KafkaTopic {
@@ -154,7 +155,7 @@ impl Topics {
         let anchor = Anchor::now();
         let opening = consumers
             .iter()
-            .map(|args| TopicReceiver::open(&topic, args, &anchor));
+            .map(|consumer| TopicReceiver::open(&topic, consumer, &anchor));
         // Wait for all consumers even if one fails, so that none joins a group after it was
         // deleted.
         let opened = join_all(opening).await;
@@ -285,13 +286,13 @@ impl Transport for Topics {
         // Every group is tried, because each may have permissions of its own.
         let subscriptions = info.run.subscription.each();
         let mut consumers: Vec<_> = subscriptions
-            .map(|subscription| ConsumerArgs {
-                subscription,
-                ..defaults()
+            .map(|subscription| ReceiverSettings {
+                subscription: subscription.settings(Default::default()),
+                ..ReceiverSettings::default()
             })
             .collect();
         if consumers.is_empty() {
-            consumers.push(defaults());
+            consumers.push(ReceiverSettings::default());
         }
         let stream = TrialStream::OneMessage {
             bytes: info.message.bytes(),

@@ -1,0 +1,98 @@
+//! How the [`Instruction`]s of a bench reach a role. A role runs in a bench if, and only if, it has
+//! a [`BenchLink`].
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use tokio::sync::watch;
+
+use crate::model::role::Instruction;
+
+/// Creates the two ends of a link.
+pub(crate) fn channel() -> (InstructionSender, BenchLink) {
+    let sender = InstructionSender {
+        start_us: watch::Sender::new(None),
+        early_end: EarlyEnd::default(),
+    };
+    let link = BenchLink {
+        start_us: sender.start_us.subscribe(),
+        early_end: sender.early_end.clone(),
+    };
+    (sender, link)
+}
+
+/// Passes instructions on to a role.
+pub(crate) struct InstructionSender {
+    start_us: watch::Sender<Option<i64>>,
+    early_end: EarlyEnd,
+}
+
+impl InstructionSender {
+    pub(crate) fn send(&self, instruction: Instruction) {
+        match instruction {
+            Instruction::StartAt { unix_us } => {
+                self.start_us.send_replace(Some(unix_us));
+            }
+            Instruction::EndAfter { messages } => self.early_end.set(messages),
+        }
+    }
+}
+
+/// What a role has been told by its bench.
+pub(crate) struct BenchLink {
+    start_us: watch::Receiver<Option<i64>>,
+    pub(crate) early_end: EarlyEnd,
+}
+
+impl BenchLink {
+    /// Waits for the time of [`Instruction::StartAt`]. Returns `None` if the bench is gone without
+    /// having sent it.
+    pub(crate) async fn start_us(&mut self) -> Option<i64> {
+        *self.start_us.wait_for(Option::is_some).await.ok()?
+    }
+}
+
+/// Ends a paced schedule early, as if it had been that short from the start. It is an atomic
+/// because the pacer's thread reads it at each tick.
+#[derive(Clone, Debug)]
+pub(crate) struct EarlyEnd(Arc<AtomicU64>);
+
+impl Default for EarlyEnd {
+    fn default() -> Self {
+        Self(Arc::new(u64::MAX.into()))
+    }
+}
+
+impl EarlyEnd {
+    fn set(&self, messages: u64) {
+        self.0.store(messages, Ordering::Relaxed);
+    }
+
+    /// The schedule ends once all producers together have sent this many messages, or at once if
+    /// they already have.
+    pub(super) fn messages(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_order_of_instructions_does_not_change_their_meaning() {
+        let (sender, mut link) = channel();
+        sender.send(Instruction::EndAfter { messages: 7 });
+        sender.send(Instruction::StartAt { unix_us: 1_000 });
+        drop(sender);
+        assert_eq!(link.start_us().await, Some(1_000));
+        assert_eq!(link.early_end.messages(), 7);
+    }
+
+    #[tokio::test]
+    async fn a_role_does_not_wait_for_a_bench_that_is_gone() {
+        let (sender, mut link) = channel();
+        drop(sender);
+        assert_eq!(link.start_us().await, None);
+    }
+}
