@@ -1,6 +1,6 @@
 //! Confidence intervals of percentiles, by sectioning; BENCHMARKS.md names the source.
 //!
-//! The messages of a commit share their fate, and a slow commit delays the next ones. So the run is
+//! The messages of a commit arrive together, and a slow commit delays the next ones. So the run is
 //! cut into a few long sections, which are nearly independent, and the scatter of their percentiles
 //! around the whole run's percentile gives a Student's t interval. The interval is calculated on
 //! logarithms, since latencies scatter by factors.
@@ -32,7 +32,7 @@ const MIN_COMMITS_BEYOND: f64 = 2.5;
 const MIN_SPACING: Duration = Duration::from_millis(100);
 /// The tail's shape is estimated from a lower percentile, which has this many times as many
 /// messages beyond it: p80 for p99.
-const BODY: f64 = 20.0;
+const BODY_FACTOR: f64 = 20.0;
 /// The precision of the histograms.
 const RESOLUTION: f64 = 0.001;
 
@@ -55,26 +55,27 @@ pub(crate) struct Sections {
     /// The time between two commits.
     spacing: Duration,
     stretches: Vec<Latencies>,
-    /// How often neighbours were merged.
+    /// How often neighbouring stretches were merged. A stretch holds `2^merges` intervals.
     merges: u32,
     /// How many intervals of the timeline had latencies.
     intervals: u64,
-    /// The starts of the first and the last of these intervals, and the length of an interval.
-    first: Duration,
-    last: Duration,
-    length: Duration,
+    /// When the first of these intervals began.
+    first_start: Duration,
+    /// When the last of these intervals began.
+    last_start: Duration,
+    interval_length: Duration,
 }
 
 impl Sections {
     /// Creates the sections of a run with this commit interval. Bursts come once a second.
     pub(crate) fn new(commit_interval: Duration, has_bursts: bool) -> Self {
-        let least = if has_bursts {
+        let min_spacing = if has_bursts {
             Duration::from_secs(1)
         } else {
             MIN_SPACING
         };
         Self {
-            spacing: commit_interval.max(least),
+            spacing: commit_interval.max(min_spacing),
             ..Self::default()
         }
     }
@@ -83,7 +84,7 @@ impl Sections {
     /// delivered at once, so an interval has whole commits.
     pub(crate) fn interval(&mut self, start: Duration, length: Duration) -> &mut Latencies {
         if self.intervals == 0 {
-            self.first = start;
+            self.first_start = start;
         }
         if self.intervals >> self.merges == MAX_STRETCHES as u64 {
             self.stretches = self.stretches.chunks(2).map(sum).collect();
@@ -91,7 +92,10 @@ impl Sections {
         }
         let index = (self.intervals >> self.merges) as usize;
         self.stretches.resize_with(index + 1, Latencies::default);
-        (self.intervals, self.last, self.length) = (self.intervals + 1, start, length);
+
+        self.intervals += 1;
+        self.last_start = start;
+        self.interval_length = length;
         &mut self.stretches[index]
     }
 
@@ -102,25 +106,30 @@ impl Sections {
         confidence: f64,
     ) -> Vec<Bounds> {
         let whole = sum(&self.stretches);
+        if whole.count() == 0 {
+            return Vec::new();
+        }
         let sections = self.sections(whole.count());
-        let measurable = percentiles
+        percentiles
             .into_iter()
-            .filter(|&percentile| whole.count() > 0 && percentile < 100.0);
-        measurable
+            .filter(|&percentile| percentile < 100.0)
             .map(|percentile| self.bounds_of(percentile, &sections, &whole, confidence))
             .collect()
     }
 
-    /// Sections with about the same number of `messages`. The end of the warm-up cuts a commit, and
-    /// what is left of that has only its shortest latencies, so it must not be a section of its
-    /// own.
+    /// Divides the run's `messages` into sections of about the same count.
+    ///
+    /// Sections don't go by time, because the end of the warm-up cuts a commit. The rest of that
+    /// commit has only its shortest latencies, so it must not be a section of its own.
     fn sections(&self, messages: u64) -> Vec<Latencies> {
         let count = self.stretches.len().min(SECTIONS);
-        let (mut sections, mut before) = (vec![Latencies::default(); count], 0);
+        let mut sections = vec![Latencies::default(); count];
+        let mut messages_before = 0;
         for stretch in self.stretches.iter().filter(|stretch| stretch.count() > 0) {
-            let middle = before + stretch.count() / 2;
-            sections[(middle * count as u64 / messages) as usize].merge(stretch);
-            before += stretch.count();
+            let middle_message = messages_before + stretch.count() / 2;
+            let index = (middle_message * count as u64 / messages) as usize;
+            sections[index].merge(stretch);
+            messages_before += stretch.count();
         }
         sections.retain(|section| section.count() > 0);
         sections
@@ -133,83 +142,108 @@ impl Sections {
         whole: &Latencies,
         confidence: f64,
     ) -> Bounds {
-        let (share, level) = (percentile / 100.0, 0.5 + confidence / 2.0);
-        let (beyond, spacing) = (1.0 - share, self.spacing.as_secs_f64());
-        let (messages, commits) = (
-            whole.count() as f64,
-            self.commits().min(whole.count() as f64),
-        );
-        let seconds = (self.last - self.first).max(self.length).as_secs_f64();
-        let needs_seconds = (MIN_COMMITS_BEYOND / beyond * spacing)
-            .max(MIN_MESSAGES_BEYOND / beyond * seconds / messages)
-            .max(2.0 * self.length.as_secs_f64());
-        // The tolerance is for rounding errors.
-        let has_upper_end = commits * beyond > MIN_COMMITS_BEYOND - 1e-6;
-        let count = sections.len() as f64;
-        let Some(t) = StudentsT::new(0.0, 1.0, count - 1.0)
-            .ok()
-            .filter(|_| is_supported(percentile, whole.count()))
-        else {
-            return Bounds {
-                percentile,
-                low_us: 0,
-                high_us: None,
-                needs_seconds,
-            };
-        };
-        let center = ln_us(whole, share);
-        let squares: f64 = sections
-            .iter()
-            .map(|section| (ln_us(section, share) - center).powi(2))
-            .sum();
-        let reach =
-            (t.inverse_cdf(level) * (squares / (count - 1.0) / count).sqrt()).max(RESOLUTION);
-        let reach_up = reach.max(
-            Normal::standard().inverse_cdf(level) * self.error_of_tail(whole, beyond, commits),
-        );
-        Bounds {
+        let quantile = percentile / 100.0;
+        let tail_share = 1.0 - quantile;
+        let messages = whole.count() as f64;
+        let mut bounds = Bounds {
             percentile,
-            low_us: (center - reach).exp().floor() as u64,
-            high_us: has_upper_end.then(|| (center + reach_up).exp().ceil() as u64),
-            needs_seconds,
+            low_us: 0,
+            high_us: None,
+            needs_seconds: self.seconds_for_upper_end(tail_share, messages),
+        };
+        if !is_supported(percentile, whole.count()) {
+            return bounds;
         }
+        let Ok(students_t) = StudentsT::new(0.0, 1.0, sections.len() as f64 - 1.0) else {
+            // A single section shows no scatter.
+            return bounds;
+        };
+
+        let one_sided_confidence = 0.5 + confidence / 2.0;
+        let center = ln_us(whole, quantile);
+        let error = error_of_sections(sections, quantile, center);
+        let margin = (students_t.inverse_cdf(one_sided_confidence) * error).max(RESOLUTION);
+        bounds.low_us = (center - margin).exp().floor() as u64;
+
+        let commits = self.commits().min(messages);
+        // The tolerance is for rounding errors.
+        if commits * tail_share > MIN_COMMITS_BEYOND - 1e-6 {
+            let tail_error = self.error_of_tail(whole, tail_share, commits);
+            let tail_margin = Normal::standard().inverse_cdf(one_sided_confidence) * tail_error;
+            bounds.high_us = Some((center + margin.max(tail_margin)).exp().ceil() as u64);
+        }
+        bounds
     }
 
-    /// About how many commits were measured. The first and the last interval make one together.
+    /// How long a run must measure to give a percentile an upper end. `tail_share` is the share of
+    /// the messages beyond that percentile.
+    fn seconds_for_upper_end(&self, tail_share: f64, messages: f64) -> f64 {
+        let measured_seconds = self.span().max(self.interval_length).as_secs_f64();
+        let for_commits = MIN_COMMITS_BEYOND / tail_share * self.spacing.as_secs_f64();
+        let for_messages = MIN_MESSAGES_BEYOND / tail_share * measured_seconds / messages;
+        let for_two_sections = 2.0 * self.interval_length.as_secs_f64();
+        for_commits.max(for_messages).max(for_two_sections)
+    }
+
+    /// The time from the start of the first interval to the start of the last.
+    fn span(&self) -> Duration {
+        self.last_start - self.first_start
+    }
+
+    /// About how many commits were measured. The first and the last interval are only partly
+    /// measured, so they count as one interval.
     fn commits(&self) -> f64 {
-        let by_time = ((self.last - self.first).div_duration_f64(self.spacing)).round();
-        let by_intervals =
-            (self.intervals - 1) as f64 * self.length.div_duration_f64(self.spacing).max(1.0);
+        let by_time = self.span().div_duration_f64(self.spacing).round();
+        let per_interval = self.interval_length.div_duration_f64(self.spacing).max(1.0);
+        let by_intervals = (self.intervals - 1) as f64 * per_interval;
         1.0 + by_time.min(by_intervals)
     }
 
-    /// The standard error of the logarithm of a percentile above the median, if the tail goes on as
-    /// the power law that leads up to it: the law's index, over the root of the number of
-    /// independent commits `beyond` the percentile. Commits that are under way together count as
-    /// one.
-    fn error_of_tail(&self, whole: &Latencies, beyond: f64, commits: f64) -> f64 {
-        let beyond_body = (BODY * beyond).min(0.5);
-        if beyond_body <= beyond {
+    /// The standard error of the logarithm of a percentile, judged by the shape of the tail. It is
+    /// 0 up to the median.
+    ///
+    /// The tail is assumed to continue the power law that leads up to the percentile. The error is
+    /// that law's index, divided by the root of the number of independent commits in the tail.
+    fn error_of_tail(&self, whole: &Latencies, tail_share: f64, commits: f64) -> f64 {
+        let body_share = (BODY_FACTOR * tail_share).min(0.5);
+        if body_share <= tail_share {
             return 0.0;
         }
-        let body = ln_us(whole, 1.0 - beyond_body);
-        let index = (ln_us(whole, 1.0 - beyond) - body) / (beyond_body / beyond).ln();
-        let slow_seconds = ln_us(whole, 1.0 - beyond_body / 2.0).exp() / 1e6;
-        let together = (slow_seconds / self.spacing.as_secs_f64()).max(1.0);
-        index / (commits / together * beyond).sqrt()
+        let rise = ln_us(whole, 1.0 - tail_share) - ln_us(whole, 1.0 - body_share);
+        let tail_index = rise / (body_share / tail_share).ln();
+
+        // Commits that are under way together count as one.
+        let slow_seconds = ln_us(whole, 1.0 - body_share / 2.0).exp() / 1e6;
+        let concurrent_commits = (slow_seconds / self.spacing.as_secs_f64()).max(1.0);
+        let independent_commits = commits / concurrent_commits;
+        tail_index / (independent_commits * tail_share).sqrt()
     }
+}
+
+/// The standard error of the logarithm of a quantile, judged by how the sections scatter around
+/// `center`, which is the whole run's value.
+fn error_of_sections(sections: &[Latencies], quantile: f64, center: f64) -> f64 {
+    let count = sections.len() as f64;
+    let squares: f64 = sections
+        .iter()
+        .map(|section| (ln_us(section, quantile) - center).powi(2))
+        .sum();
+    (squares / (count - 1.0) / count).sqrt()
 }
 
 fn sum(parts: &[Latencies]) -> Latencies {
     let mut sum = Latencies::default();
-    parts.iter().for_each(|part| sum.merge(part));
+    for part in parts {
+        sum.merge(part);
+    }
     sum
 }
 
-/// The logarithm of a quantile. It uses the histogram alone, so that an interval log gives the
-/// same.
-fn ln_us(latencies: &Latencies, share: f64) -> f64 {
-    (latencies.histogram().value_at_quantile(share).max(1) as f64).ln()
+/// The logarithm of a quantile in microseconds. It ignores the exact minimum and maximum, since an
+/// interval log lacks them and must give the same result.
+fn ln_us(latencies: &Latencies, quantile: f64) -> f64 {
+    let us = latencies.histogram().value_at_quantile(quantile).max(1);
+    (us as f64).ln()
 }
 
 #[cfg(test)]
@@ -222,11 +256,10 @@ mod tests {
     /// that second.
     fn run(commit_ms: u64, has_bursts: bool, seconds: u32, us: impl Fn(u32) -> i64) -> Sections {
         let mut sections = Sections::new(Duration::from_millis(commit_ms), has_bursts);
-        (0..seconds).for_each(|second| {
-            sections
-                .interval(SECOND * second, SECOND)
-                .record(us(second), 1_000)
-        });
+        for second in 0..seconds {
+            let interval = sections.interval(SECOND * second, SECOND);
+            interval.record(us(second), 1_000);
+        }
         sections
     }
 

@@ -84,11 +84,14 @@ impl TryFrom<Encoded> for Latencies {
         let bytes = BASE64
             .decode(histogram)
             .map_err(|error| error.to_string())?;
-        let decoded = Deserializer::new().deserialize(&mut bytes.as_slice());
+        let decoded: Histogram<u64> = Deserializer::new()
+            .deserialize(&mut bytes.as_slice())
+            .map_err(|error| error.to_string())?;
+
         let mut histogram = empty_histogram();
         // The decoded histogram can't grow, so its values are added to one that can.
         histogram
-            .add(decoded.map_err(|error| error.to_string())?)
+            .add(decoded)
             .map_err(|error| format!("{error:?}"))?;
         Ok(Self {
             histogram,
@@ -128,7 +131,10 @@ impl Latencies {
     /// Removes all values, but keeps the memory for them.
     pub fn clear(&mut self) {
         self.histogram.reset();
-        (self.sum_us, self.max_us, self.min_us, self.negative) = (0, 0, u64::MAX, 0);
+        self.sum_us = 0;
+        self.max_us = 0;
+        self.min_us = u64::MAX;
+        self.negative = 0;
     }
 
     /// Adds the values of `other`.
@@ -177,11 +183,11 @@ impl Latencies {
     /// The nearest-rank percentile in microseconds. It is at most 0.1 % too high, and never above
     /// the largest value. `None` if nothing was recorded.
     pub fn percentile_us(&self, percentile: f64) -> Option<u64> {
-        (self.count() > 0).then(|| {
-            self.histogram
-                .value_at_quantile(percentile / 100.0)
-                .clamp(self.min_us, self.max_us)
-        })
+        if self.count() == 0 {
+            return None;
+        }
+        let us = self.histogram.value_at_quantile(percentile / 100.0);
+        Some(us.clamp(self.min_us, self.max_us))
     }
 
     /// The figures of a summary; `None` if nothing was recorded.

@@ -1,35 +1,39 @@
 //! Whether commits come later and later: the trend that decides a rate's verdict.
 //!
 //! A commit is as late as its newest message, counted from when the schedule had it ready to be
-//! sent. A store that carries the rate keeps that level. One that carries a share `s` of it adds
-//! `1 / s - 1` seconds to it every second.
+//! sent. If a store carries the rate, the lateness stays level. If the store carries only a share
+//! `s` of the rate, the lateness rises by `1 / s - 1` seconds every second.
+//!
+//! Commits that were ready at about the same time are averaged into a *point*.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
+use super::commit::Commit;
+use super::fit::LineFit;
 use super::shift::Shift;
 
-/// Neighbours are averaged beyond this many points.
+/// With more points than this, neighbouring points are merged.
 const MAX_POINTS: usize = 16;
+/// No line is fitted to fewer points than this.
 const MIN_POINTS: usize = 4;
 /// Points of the warm-up are left out as long as this many points remain.
 const ENOUGH_POINTS: usize = 6;
 /// A slow commit delays the next ones, so a point covers this many times the least lateness, if the
 /// run allows.
-const INDEPENDENT: f64 = 4.0;
+const INDEPENDENCE_FACTOR: f64 = 4.0;
 /// How often chance may put the true slope beyond one end of its interval.
 const ERROR_RATE: f64 = 0.002;
 /// The error rate for a store that is never idle and always late by more than `SLOW_SECONDS`, which
 /// a healthy store rarely is.
 const ERROR_RATE_IF_SLOW: f64 = 0.025;
 const SLOW_SECONDS: f64 = 0.5;
-/// The lateness grows if its slope is surely above `GROWING`, and is level if the slope is surely
-/// below `LEVEL`.
-const GROWING: f64 = 0.01;
-const LEVEL: f64 = 0.05;
+/// The lateness grows if its slope is surely above this.
+const MIN_GROWING_SLOPE: f64 = 0.01;
+/// The lateness is level if its slope is surely below this.
+const MAX_LEVEL_SLOPE: f64 = 0.05;
 /// Growth by less than this many seconds, or this share of a commit interval, may come from the
 /// scheduler or from polling.
 const JITTER_SECONDS: f64 = 0.05;
@@ -49,32 +53,6 @@ const CLIMB_HEIGHT_SECONDS: f64 = 1.0;
 /// and after it.
 const MIN_RISES: usize = 3;
 
-/// A commit, or the mean of several. Times are seconds since the clock anchor.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Commit {
-    /// The number of the commit's messages, which is its weight.
-    pub(crate) messages: f64,
-    /// When the commit was ready to be sent, according to the schedule.
-    pub(crate) ready: f64,
-    pub(crate) delivered: f64,
-    /// How many messages the consumer had received, including this commit's.
-    pub(crate) received: f64,
-}
-
-impl Commit {
-    pub(super) fn lateness(&self) -> f64 {
-        self.delivered - self.ready
-    }
-
-    fn merge(&mut self, other: Self) {
-        self.messages += other.messages;
-        let share = other.messages / self.messages;
-        self.ready += share * (other.ready - self.ready);
-        self.delivered += share * (other.delivered - self.delivered);
-        self.received += share * (other.received - self.received);
-    }
-}
-
 /// What the commits of a run show.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Trend {
@@ -88,53 +66,69 @@ pub(crate) enum Trend {
     Unknown,
 }
 
+impl Trend {
+    /// The worse of two trends. If both grow, it is `self`.
+    fn worse(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Level, _) | (Self::Unknown, Self::Growing { .. }) => other,
+            _ => self,
+        }
+    }
+}
+
 /// The commits that a consumer got, in bounded memory.
 #[derive(Clone, Debug)]
 pub(crate) struct Lateness {
     interval_seconds: f64,
     has_uneven_arrivals: bool,
-    /// When the first commit was ready, and how many seconds a point covers.
+    /// When the first commit was ready.
     origin: Option<f64>,
-    width: f64,
+    /// The commits of each bucket of this length are averaged into one point.
+    bucket_seconds: f64,
+    /// The points by the number of their bucket, counted from `origin`.
     points: BTreeMap<i64, Commit>,
 }
 
 impl Lateness {
     pub(crate) fn new(commit_interval: Duration, has_uneven_arrivals: bool) -> Self {
         let interval_seconds = commit_interval.as_secs_f64();
-        let width = jitter_seconds(interval_seconds);
         Self {
             interval_seconds,
             has_uneven_arrivals,
             origin: None,
-            width,
+            bucket_seconds: jitter_seconds(interval_seconds),
             points: BTreeMap::new(),
         }
     }
 
     pub(crate) fn add(&mut self, commit: Commit) {
-        self.place(commit);
+        self.add_to_bucket(commit);
         while self.points.len() > MAX_POINTS {
             *self = self.coarser();
         }
     }
 
-    fn place(&mut self, commit: Commit) {
-        let place = (commit.ready - *self.origin.get_or_insert(commit.ready)) / self.width;
-        // The shift keeps commits that are on time off the edges.
+    fn add_to_bucket(&mut self, commit: Commit) {
+        let origin = *self.origin.get_or_insert(commit.ready);
+        let position = (commit.ready - origin) / self.bucket_seconds;
+        // The offset keeps commits that are on time away from the edges of the buckets.
+        let bucket = (position + 0.25).floor() as i64;
         self.points
-            .entry((place + 0.25).floor() as i64)
+            .entry(bucket)
             .and_modify(|point| point.merge(commit))
             .or_insert(commit);
     }
 
+    /// The same commits, in buckets of twice the length.
     fn coarser(&self) -> Self {
         let mut coarser = Self {
-            width: 2.0 * self.width,
+            bucket_seconds: 2.0 * self.bucket_seconds,
             points: BTreeMap::new(),
             ..*self
         };
-        self.points.values().for_each(|&point| coarser.place(point));
+        for &point in self.points.values() {
+            coarser.add_to_bucket(point);
+        }
         coarser
     }
 
@@ -142,27 +136,26 @@ impl Lateness {
         self.points.values().copied().collect()
     }
 
-    /// The trend of the worst of `all`, after a warm-up that ends at `warm`.
-    pub(crate) fn trend(all: &[Self], warm: f64) -> Trend {
-        let trends = all.iter().filter(|one| !one.points.is_empty());
-        let trends = trends.map(|one| one.own_trend(warm, all.len()));
-        let worse = |a, b| match (a, b) {
-            (Trend::Level, _) | (Trend::Unknown, Trend::Growing { .. }) => b,
-            _ => a,
-        };
-        trends.reduce(worse).unwrap_or(Trend::Unknown)
+    /// The worst trend among several series of commits, after the warm-up.
+    pub(crate) fn trend(all_series: &[Self], warmup_end: f64) -> Trend {
+        all_series
+            .iter()
+            .filter(|series| !series.points.is_empty())
+            .map(|series| series.own_trend(warmup_end, all_series.len()))
+            .reduce(Trend::worse)
+            .unwrap_or(Trend::Unknown)
     }
 
-    /// The trend of these commits, which are one of the `tested` series.
-    fn own_trend(&self, warm: f64, tested: usize) -> Trend {
-        let mut trend = self.fitted_trend(warm, tested);
+    /// The trend of this series, which is one of `series_count` that are tested together.
+    fn own_trend(&self, warmup_end: f64, series_count: usize) -> Trend {
+        let mut trend = self.fitted_trend(warmup_end, series_count);
         if trend != Trend::Level
-            && let Some(shift) = self.shift(warm)
+            && let Some(shift) = self.shift(warmup_end)
         {
             // Only the commits after a shift show whether the store still keeps up.
             let mut later = self.clone();
             later.points.retain(|_, point| point.ready > shift.at);
-            trend = later.fitted_trend(warm, tested);
+            trend = later.fitted_trend(warmup_end, series_count);
         }
         if trend == Trend::Unknown
             && let Some(slope) = self.climb()
@@ -175,10 +168,11 @@ impl Lateness {
         trend
     }
 
-    /// A lasting change of the lateness after a warm-up that ends at `warm`, if there was one.
-    pub(crate) fn shift(&self, warm: f64) -> Option<Shift> {
-        let shift = Shift::find(&self.after_warmup(warm).points())?;
-        (shift.height.abs() > jitter_seconds(self.interval_seconds)).then_some(shift)
+    /// A lasting change of the lateness after the warm-up, if there was one.
+    pub(crate) fn shift(&self, warmup_end: f64) -> Option<Shift> {
+        let shift = Shift::find(&self.after_warmup(warmup_end).points())?;
+        let exceeds_jitter = shift.height.abs() > jitter_seconds(self.interval_seconds);
+        exceeds_jitter.then_some(shift)
     }
 
     /// The mean slope of a lateness that rose again and again, and stayed high for the whole second
@@ -192,105 +186,109 @@ impl Lateness {
         let [first, _, .., last] = &points[..] else {
             return None;
         };
-        let (early, late) = points
-            .split_at(points.partition_point(|point| 2.0 * point.ready < first.ready + last.ready));
-        let base = early
+        let halftime = (first.ready + last.ready) / 2.0;
+        let middle = points.partition_point(|point| point.ready < halftime);
+        let (first_half, second_half) = points.split_at(middle);
+        let base = first_half
             .iter()
             .min_by(|a, b| a.lateness().total_cmp(&b.lateness()))?;
-        let above_level = |from: &Commit, to: &Commit| {
-            to.lateness() - from.lateness() - LEVEL * (to.ready - from.ready)
-        };
-        let next_rise = |top: &&Commit| {
-            points
-                .iter()
-                .find(|point| point.ready > top.ready && above_level(top, point) > 0.0)
-        };
-        let rises = std::iter::successors(Some(base), next_rise).count() - 1;
+
         let seconds = last.ready - base.ready;
-        let climbs = seconds >= MIN_CLIMB_SECONDS
-            && rises >= MIN_RISES.min(points.len() - 1)
-            && late
-                .iter()
-                .all(|point| above_level(base, point) > CLIMB_HEIGHT_SECONDS);
-        climbs.then(|| (last.lateness() - base.lateness()) / seconds)
+        let rose_repeatedly = count_rises(&points, base) >= MIN_RISES.min(points.len() - 1);
+        let stayed_high = second_half
+            .iter()
+            .all(|point| excess_rise(base, point) > CLIMB_HEIGHT_SECONDS);
+        if seconds >= MIN_CLIMB_SECONDS && rose_repeatedly && stayed_high {
+            Some((last.lateness() - base.lateness()) / seconds)
+        } else {
+            None
+        }
     }
 
-    /// The trend according to a fitted line. The error rate is divided among the `tested` series.
-    fn fitted_trend(&self, warm: f64, tested: usize) -> Trend {
-        let points = self.independent_points(warm);
-        let t = StudentsT::new(0.0, 1.0, points.len() as f64 - 2.0)
-            .ok()
-            .filter(|_| points.len() >= MIN_POINTS);
-        let (Some(t), [first, .., last]) = (t, &points[..]) else {
+    /// The trend according to a fitted line. The error rate is divided by `series_count`.
+    fn fitted_trend(&self, warmup_end: f64, series_count: usize) -> Trend {
+        let points = self.independent_points(warmup_end);
+        if points.len() < MIN_POINTS {
+            return Trend::Unknown;
+        }
+        let line = LineFit::of_lateness(&points);
+        let slope = line.slope;
+        let error_rate = self.error_rate(&points) / series_count as f64;
+        let Some(margin) = self.slope_margin(&points, &line, error_rate) else {
             return Trend::Unknown;
         };
-        let Fit {
-            slope,
-            mut residue,
-            spread,
-        } = Fit::new(&points, |point| (point.ready, point.lateness()));
-        let is_always_above = |seconds: f64| points.iter().all(|point| point.lateness() > seconds);
-        let is_slow = is_always_above(self.interval_seconds.max(SLOW_SECONDS));
-        let error_rate = if is_slow {
-            ERROR_RATE_IF_SLOW
-        } else {
-            ERROR_RATE
-        } / tested as f64;
-        // A store that is never idle delivers at its own pace, so uneven arrivals are no noise of
-        // the store.
-        if self.has_uneven_arrivals && is_always_above(self.interval_seconds) {
-            residue =
-                residue.min(Fit::new(&points, |point| (point.received, point.delivered)).residue);
-        }
-        let margin =
-            t.inverse_cdf(1.0 - error_rate) * (residue / (points.len() - 2) as f64 / spread).sqrt();
-        let seconds = last.ready - first.ready;
-        let is_plausible = slope * seconds > jitter_seconds(self.interval_seconds)
-            && (seconds >= BRIEF_SECONDS || is_always_above(self.interval_seconds));
-        let mean = points.iter().map(Commit::lateness).sum::<f64>() / points.len() as f64;
-        // Transfers that share a thin line may all end together after the run. Their lateness then
-        // falls, but shows nothing.
-        let arrived_while_sending = first.delivered <= last.ready;
-        if slope - margin > GROWING && is_plausible {
+
+        if slope - margin > MIN_GROWING_SLOPE && self.may_be_growing(&points, slope) {
             Trend::Growing {
                 slope,
                 margin: Some(margin),
             }
-        } else if slope + margin < LEVEL
-            && last.lateness() < mean + LATE_END_SECONDS
-            && arrived_while_sending
-        {
+        } else if slope + margin < MAX_LEVEL_SLOPE && may_be_level(&points) {
             Trend::Level
         } else {
             Trend::Unknown
         }
     }
 
+    fn error_rate(&self, points: &[Commit]) -> f64 {
+        if self.is_never_idle(points) && least_lateness(points) > SLOW_SECONDS {
+            ERROR_RATE_IF_SLOW
+        } else {
+            ERROR_RATE
+        }
+    }
+
+    /// Half the width of the confidence interval of the line's slope; `None` for too few points.
+    fn slope_margin(&self, points: &[Commit], line: &LineFit, error_rate: f64) -> Option<f64> {
+        let degrees_of_freedom = points.len() as f64 - 2.0;
+        let students_t = StudentsT::new(0.0, 1.0, degrees_of_freedom).ok()?;
+
+        let mut squared_error = line.squared_error;
+        // A store that is never idle delivers at its own pace. Uneven arrivals then scatter the
+        // lateness, but only the scatter of the deliveries is the store's noise.
+        if self.has_uneven_arrivals && self.is_never_idle(points) {
+            squared_error = squared_error.min(LineFit::of_deliveries(points).squared_error);
+        }
+        let standard_error = (squared_error / degrees_of_freedom / line.x_spread).sqrt();
+        Some(students_t.inverse_cdf(1.0 - error_rate) * standard_error)
+    }
+
+    /// Whether a rise with this slope is large and long enough to come from a backlog.
+    fn may_be_growing(&self, points: &[Commit], slope: f64) -> bool {
+        let [first, .., last] = points else {
+            return false;
+        };
+        let seconds = last.ready - first.ready;
+        let exceeds_jitter = slope * seconds > jitter_seconds(self.interval_seconds);
+        exceeds_jitter && (seconds >= BRIEF_SECONDS || self.is_never_idle(points))
+    }
+
+    /// Whether each commit was still under way when the next commit interval ended.
+    fn is_never_idle(&self, points: &[Commit]) -> bool {
+        least_lateness(points) > self.interval_seconds
+    }
+
     /// These commits without those of the warm-up, as far as enough remain.
-    fn after_warmup(&self, warm: f64) -> Self {
+    fn after_warmup(&self, warmup_end: f64) -> Self {
         let mut kept = self.clone();
         while kept.points.len() > ENOUGH_POINTS
-            && let Some(first) = kept
-                .points
-                .first_entry()
-                .filter(|first| first.get().ready <= warm)
+            && let Some(first) = kept.points.first_entry()
+            && first.get().ready <= warmup_end
         {
             first.remove();
         }
         kept
     }
 
-    fn independent_points(&self, warm: f64) -> Vec<Commit> {
-        let mut kept = self.after_warmup(warm);
-        let least = kept
-            .points
-            .values()
-            .map(Commit::lateness)
-            .fold(f64::INFINITY, f64::min);
-        while kept.width < INDEPENDENT * least
-            && let Some(coarser) =
-                Some(kept.coarser()).filter(|coarser| coarser.points.len() >= MIN_POINTS)
-        {
+    /// The points after the warm-up, merged until a slow commit hardly affects the next point.
+    fn independent_points(&self, warmup_end: f64) -> Vec<Commit> {
+        let mut kept = self.after_warmup(warmup_end);
+        let wanted_seconds = INDEPENDENCE_FACTOR * least_lateness(&kept.points());
+        while kept.bucket_seconds < wanted_seconds {
+            let coarser = kept.coarser();
+            if coarser.points.len() < MIN_POINTS {
+                break;
+            }
             kept = coarser;
         }
         kept.points()
@@ -301,32 +299,42 @@ fn jitter_seconds(interval_seconds: f64) -> f64 {
     JITTER_SECONDS.max(JITTER_INTERVALS * interval_seconds)
 }
 
-/// A line by weighted least squares.
-pub(super) struct Fit {
-    slope: f64,
-    /// The sums of the squares of the residuals, and of x around its mean.
-    pub(super) residue: f64,
-    spread: f64,
+fn least_lateness(points: &[Commit]) -> f64 {
+    points
+        .iter()
+        .map(Commit::lateness)
+        .fold(f64::INFINITY, f64::min)
 }
 
-impl Fit {
-    pub(super) fn new(points: &[Commit], xy: impl Fn(&Commit) -> (f64, f64)) -> Self {
-        let sum = |term: &dyn Fn(f64, f64) -> f64| -> f64 {
-            points
-                .iter()
-                .map(|point| point.messages * term(xy(point).0, xy(point).1))
-                .sum()
-        };
-        let weight = sum(&|_, _| 1.0);
-        let (mean_x, mean_y) = (sum(&|x, _| x) / weight, sum(&|_, y| y) / weight);
-        let spread = sum(&|x, _| (x - mean_x).powi(2));
-        let slope = sum(&|x, y| (x - mean_x) * (y - mean_y)) / spread;
-        Self {
-            slope,
-            residue: sum(&|x, y| (y - mean_y - slope * (x - mean_x)).powi(2)),
-            spread,
+/// Whether a flat line through these points can be trusted.
+fn may_be_level(points: &[Commit]) -> bool {
+    let [first, .., last] = points else {
+        return false;
+    };
+    let mean = points.iter().map(Commit::lateness).sum::<f64>() / points.len() as f64;
+    let ends_in_time = last.lateness() < mean + LATE_END_SECONDS;
+    // Transfers that share little bandwidth may all end together after the run. Their lateness then
+    // falls, although the store is overloaded.
+    let arrived_while_sending = first.delivered <= last.ready;
+    ends_in_time && arrived_while_sending
+}
+
+/// By how many seconds the lateness rose between two points, beyond what a level trend allows.
+fn excess_rise(from: &Commit, to: &Commit) -> f64 {
+    to.lateness() - from.lateness() - MAX_LEVEL_SLOPE * (to.ready - from.ready)
+}
+
+/// How often the lateness reached a new peak after `base`, faster than a level trend allows.
+fn count_rises(points: &[Commit], base: &Commit) -> usize {
+    let mut peak = base;
+    let mut rises = 0;
+    for point in points {
+        if point.ready > peak.ready && excess_rise(peak, point) > 0.0 {
+            peak = point;
+            rises += 1;
         }
     }
+    rises
 }
 
 #[cfg(test)]

@@ -11,12 +11,14 @@ use serde::{Deserialize, Serialize};
 /// The most ranges of a stream that a consumer reports. Only consumers that share a stream message
 /// by message have more.
 const MAX_REPORTED_RANGES: usize = 1_000;
+/// The most ranges of lost messages that a result lists for a stream.
+const MAX_LISTED_GAPS: usize = 10;
 
 /// The account of one stream.
 #[derive(Clone, Debug, Default)]
 struct Stream {
     /// The first number that is expected.
-    from: u64,
+    first_expected: u64,
     seen: RangeSet<u64>,
     /// The messages that were meant for this consumer and did not come in their turn.
     skipped: RangeSet<u64>,
@@ -30,24 +32,25 @@ struct Stream {
 }
 
 impl Stream {
-    fn highest(&self) -> u64 {
+    /// The number after the highest that was received.
+    fn seen_end(&self) -> u64 {
         self.seen.last().map_or(0, |range| range.end)
     }
 
     fn record(&mut self, numbers: Range<u64>) {
         self.received += numbers.end - numbers.start;
-        let already = self.seen_of(&numbers);
-        self.duplicated += already;
+        let duplicates = self.count_seen(&numbers);
+        self.duplicated += duplicates;
         let below_highest = numbers
             .end
-            .min(self.highest())
+            .min(self.seen_end())
             .saturating_sub(numbers.start);
-        self.out_of_order += below_highest.saturating_sub(already);
+        self.out_of_order += below_highest.saturating_sub(duplicates);
         self.seen.insert(numbers);
     }
 
     /// Returns how many of `numbers` were received before.
-    fn seen_of(&self, numbers: &Range<u64>) -> u64 {
+    fn count_seen(&self, numbers: &Range<u64>) -> u64 {
         let seen = self.seen.overlapping(numbers);
         seen.map(|range| range.end.min(numbers.end) - range.start.max(numbers.start))
             .sum()
@@ -58,9 +61,9 @@ impl Stream {
         let end = self
             .committed
             .max(self.ended_with.unwrap_or(0))
-            .max(self.highest());
-        if self.from < end {
-            self.seen.gaps(&(self.from..end)).collect()
+            .max(self.seen_end());
+        if self.first_expected < end {
+            self.seen.gaps(&(self.first_expected..end)).collect()
         } else {
             Vec::new()
         }
@@ -77,7 +80,7 @@ impl Stream {
     /// Messages numbered beyond the count that the stream ended with.
     fn beyond_end(&self) -> u64 {
         self.ended_with
-            .map_or(0, |count| self.seen_of(&(count..u64::MAX)))
+            .map_or(0, |count| self.count_seen(&(count..u64::MAX)))
     }
 }
 
@@ -167,47 +170,53 @@ impl<K: Ord + Copy> Ledger<K> {
 
     /// The account so far.
     pub fn integrity(&self) -> Integrity<K> {
-        let streams: Vec<_> = self
+        let streams = self
             .streams
             .iter()
-            .map(|(key, stream)| {
-                let gaps = if self.is_part() {
-                    stream.still_skipped()
-                } else {
-                    stream.gaps()
-                };
-                let has_ranges = self.is_part() && stream.seen.len() <= MAX_REPORTED_RANGES;
-                StreamIntegrity {
-                    stream: *key,
-                    received: stream.received,
-                    ended_with: stream.ended_with,
-                    lost: total(&gaps),
-                    first_lost: first_of(&gaps),
-                    duplicated: stream.duplicated,
-                    out_of_order: if self.expects_order {
-                        stream.out_of_order
-                    } else {
-                        0
-                    },
-                    beyond_end: stream.beyond_end(),
-                    received_ranges: has_ranges
-                        .then(|| stream.seen.iter().map(inclusive).collect()),
-                }
-            })
+            .map(|(&key, stream)| self.stream_integrity(key, stream))
             .collect();
         Integrity { streams }
     }
 
-    /// Returns the account of a stream, and creates it if there is none. Then `number` is the first
-    /// that is known of the stream.
+    fn stream_integrity(&self, key: K, stream: &Stream) -> StreamIntegrity<K> {
+        let gaps = if self.is_part() {
+            stream.still_skipped()
+        } else {
+            stream.gaps()
+        };
+        let out_of_order = if self.expects_order {
+            stream.out_of_order
+        } else {
+            0
+        };
+        let received_ranges = if self.is_part() && stream.seen.len() <= MAX_REPORTED_RANGES {
+            Some(stream.seen.iter().map(inclusive).collect())
+        } else {
+            None
+        };
+        StreamIntegrity {
+            stream: key,
+            received: stream.received,
+            ended_with: stream.ended_with,
+            lost: count_messages(&gaps),
+            first_lost: first_gaps(&gaps),
+            duplicated: stream.duplicated,
+            out_of_order,
+            beyond_end: stream.beyond_end(),
+            received_ranges,
+        }
+    }
+
+    /// Returns the account of a stream. A new account begins at `number`, unless the ledger expects
+    /// all messages.
     fn stream(&mut self, key: &K, number: u64) -> &mut Stream {
-        let from = if self.follows == Follows::All {
+        let first_expected = if self.follows == Follows::All {
             0
         } else {
             number
         };
         self.streams.entry(*key).or_insert_with(|| Stream {
-            from,
+            first_expected,
             ..Stream::default()
         })
     }
@@ -224,7 +233,8 @@ impl<K: Ord + Copy> Integrity<K> {
     /// Merges the accounts of consumers that each got a part of the streams. A message is lost if
     /// none of them got it.
     pub fn of_parts(parts: Self) -> Self {
-        Self::of_group(parts, true)
+        let has_drained = true;
+        Self::of_group(parts, has_drained)
     }
 
     /// Like `of_parts`. Unless the group `has_drained`, a message that none of them got may still
@@ -246,71 +256,78 @@ impl<K: Ord + Copy> Integrity<K> {
 /// Merges the accounts of a stream's parts.
 fn merge<K>(key: K, parts: &[StreamIntegrity<K>], has_drained: bool) -> StreamIntegrity<K> {
     let sum = |count: fn(&StreamIntegrity<K>) -> u64| parts.iter().map(count).sum::<u64>();
-    let mut whole = Stream {
-        ended_with: parts.iter().filter_map(|part| part.ended_with).max(),
-        ..Stream::default()
+    let mut whole = replay(parts);
+    let mut merged = StreamIntegrity {
+        stream: key,
+        received: sum(|part| part.received),
+        ended_with: whole.ended_with,
+        lost: 0,
+        first_lost: Vec::new(),
+        duplicated: sum(|part| part.duplicated),
+        out_of_order: sum(|part| part.out_of_order),
+        beyond_end: sum(|part| part.beyond_end),
+        received_ranges: None,
     };
-    for range in parts
-        .iter()
-        .filter_map(|part| part.received_ranges.as_deref())
-        .flat_map(exclusive)
-    {
-        whole.record(range);
+    let has_all_ranges = parts.iter().all(|part| part.received_ranges.is_some());
+    if has_all_ranges {
+        merged.beyond_end = whole.beyond_end();
     }
-    let (received, duplicated) = (sum(|part| part.received), sum(|part| part.duplicated));
-    let is_exact = parts.iter().all(|part| part.received_ranges.is_some());
-    // `shared` are the messages that several consumers got.
-    let (lost, first_lost, shared) = match whole.ended_with.filter(|_| has_drained) {
-        Some(_) if is_exact => (
-            total(&whole.gaps()),
-            first_of(&whole.gaps()),
-            whole.duplicated,
-        ),
-        Some(sent) => {
-            let distinct = received - duplicated;
-            (
-                sent.saturating_sub(distinct),
-                Vec::new(),
-                distinct.saturating_sub(sent),
-            )
+
+    match whole.ended_with {
+        Some(_) if has_drained && has_all_ranges => {
+            let gaps = whole.gaps();
+            merged.lost = count_messages(&gaps);
+            merged.first_lost = first_gaps(&gaps);
+            merged.duplicated += whole.duplicated;
+        }
+        // Without the ranges, only the counts can be compared.
+        Some(sent) if has_drained => {
+            let distinct = merged.received - merged.duplicated;
+            merged.lost = sent.saturating_sub(distinct);
+            merged.duplicated += distinct.saturating_sub(sent);
         }
         // A gap may be a message that was still to come, unless a consumer reported it as lost.
-        None => {
+        _ => {
             let listed: Vec<_> = parts
                 .iter()
                 .flat_map(|part| exclusive(&part.first_lost))
                 .collect();
-            let unlisted = sum(|part| part.lost).saturating_sub(total(&listed));
+            let unlisted = sum(|part| part.lost).saturating_sub(count_messages(&listed));
             whole.skipped.extend(listed);
             let gaps = whole.still_skipped();
-            (total(&gaps) + unlisted, first_of(&gaps), whole.duplicated)
+            merged.lost = count_messages(&gaps) + unlisted;
+            merged.first_lost = first_gaps(&gaps);
+            merged.duplicated += whole.duplicated;
         }
-    };
-    StreamIntegrity {
-        stream: key,
-        received,
-        ended_with: whole.ended_with,
-        lost,
-        first_lost,
-        duplicated: duplicated + shared,
-        out_of_order: sum(|part| part.out_of_order),
-        beyond_end: if is_exact {
-            whole.beyond_end()
-        } else {
-            sum(|part| part.beyond_end)
-        },
-        received_ranges: None,
     }
+    merged
 }
 
-fn total(gaps: &[Range<u64>]) -> u64 {
+/// Records the ranges of all parts in one account. Its duplicates are the messages that several
+/// consumers got.
+fn replay<K>(parts: &[StreamIntegrity<K>]) -> Stream {
+    let mut whole = Stream {
+        ended_with: parts.iter().filter_map(|part| part.ended_with).max(),
+        ..Stream::default()
+    };
+    for part in parts {
+        let ranges = part.received_ranges.as_deref().unwrap_or_default();
+        for range in exclusive(ranges) {
+            whole.record(range);
+        }
+    }
+    whole
+}
+
+fn count_messages(gaps: &[Range<u64>]) -> u64 {
     gaps.iter().map(|gap| gap.end - gap.start).sum()
 }
 
-fn first_of(gaps: &[Range<u64>]) -> Vec<(u64, u64)> {
-    gaps.iter().take(10).map(inclusive).collect()
+fn first_gaps(gaps: &[Range<u64>]) -> Vec<(u64, u64)> {
+    gaps.iter().take(MAX_LISTED_GAPS).map(inclusive).collect()
 }
 
+/// Converts the ranges of a result, which include both ends.
 fn exclusive(ranges: &[(u64, u64)]) -> impl Iterator<Item = Range<u64>> {
     ranges
         .iter()
@@ -318,6 +335,7 @@ fn exclusive(ranges: &[(u64, u64)]) -> impl Iterator<Item = Range<u64>> {
         .filter(|range| !range.is_empty())
 }
 
+/// The first and the last number of a range, as a result has them.
 fn inclusive(range: &Range<u64>) -> (u64, u64) {
     (range.start, range.end - 1)
 }
@@ -377,9 +395,9 @@ mod tests {
 
     fn account(ranges: &[Range<u64>], end: Option<u64>) -> StreamIntegrity<u8> {
         let mut ledger = Ledger::new(Follows::All);
-        ranges
-            .iter()
-            .for_each(|range| ledger.record(&0u8, range.clone()));
+        for range in ranges {
+            ledger.record(&0u8, range.clone());
+        }
         if let Some(count) = end {
             ledger.end(&0, count);
         }

@@ -66,8 +66,10 @@ pub struct Meter {
     messages_beyond_window: u64,
     /// The intervals that have ended.
     ended: Sample,
+    /// The current interval, without `pending`.
     interval: Sample,
-    latency: Run,
+    /// The latest latencies, which are equal and not yet in a histogram.
+    pending: Run,
     /// The buffer of `so_far()`, kept to reuse its memory.
     so_far: Latencies,
 }
@@ -95,7 +97,8 @@ impl Meter {
     /// microseconds. Returns whether they are measured. That depends on when they were *due*,
     /// however late they came.
     pub fn record(&mut self, due_us: i64, received_us: i64, count: u64) -> bool {
-        let since_first_us = due_us.saturating_sub(*self.first_due_us.get_or_insert(due_us));
+        let first_due_us = *self.first_due_us.get_or_insert(due_us);
+        let since_first_us = due_us.saturating_sub(first_due_us);
         // Without a warm-up, messages that were due before the first received one are measured too.
         if since_first_us < self.window.start && self.window.start > 0 {
             self.warmup_messages += count;
@@ -105,8 +108,11 @@ impl Meter {
             self.messages_beyond_window += count;
             return false;
         }
-        let ended = self.latency.add(received_us.saturating_sub(due_us), count);
-        self.keep(ended);
+
+        let latency_us = received_us.saturating_sub(due_us);
+        if let Some((earlier_us, earlier_count)) = self.pending.add(latency_us, count) {
+            self.interval.latencies.record(earlier_us, earlier_count);
+        }
         true
     }
 
@@ -121,16 +127,15 @@ impl Meter {
         self.interval.since_handed_over.record(us, count);
     }
 
-    fn keep(&mut self, run: Option<(i64, u64)>) {
-        if let Some((latency_us, count)) = run {
+    fn flush_pending(&mut self) {
+        if let Some((latency_us, count)) = self.pending.end() {
             self.interval.latencies.record(latency_us, count);
         }
     }
 
     /// Ends an interval of the timeline and returns what was measured in it.
     pub fn end_interval(&mut self) -> Sample {
-        let last = self.latency.end();
-        self.keep(last);
+        self.flush_pending();
         let interval = std::mem::take(&mut self.interval);
         self.ended.merge(&interval);
         interval
@@ -153,8 +158,7 @@ impl Meter {
 
     /// All latencies that were measured so far.
     pub fn so_far(&mut self) -> &Latencies {
-        let last = self.latency.end();
-        self.keep(last);
+        self.flush_pending();
         // The histograms are added up here, a few times a second, and not with every message.
         let latencies = &mut self.so_far;
         latencies.clear();

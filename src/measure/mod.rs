@@ -1,7 +1,9 @@
-//! Pure calculations: histograms, percentiles, and the account of a run's messages. No storage, no
-//! files, no clock.
+//! Pure calculations: histograms, percentiles, and the account of a run's messages. Nothing here
+//! uses a store, a file or a clock.
 
+mod commit;
 mod confidence;
+mod fit;
 mod latency;
 mod lateness;
 mod ledger;
@@ -12,9 +14,10 @@ mod shift;
 mod stages;
 mod trend;
 
+pub(crate) use commit::Commit;
 pub(crate) use confidence::{Bounds, CONFIDENCE, Sections};
 pub use latency::{Latencies, LatencySummary};
-pub(crate) use lateness::{Commit, Lateness, Trend};
+pub(crate) use lateness::{Lateness, Trend};
 pub use ledger::{Follows, Integrity, Ledger, StreamIntegrity};
 pub use meter::{Meter, PercentileRow, REPORTED_PERCENTILES, Sample};
 pub use percentiles::{ChosenPercentile, Percentiles};

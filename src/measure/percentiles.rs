@@ -17,7 +17,7 @@ impl Percentiles {
     /// The most percentiles in a choice.
     pub const MAX: usize = 20;
 
-    /// The percentiles.
+    /// The percentiles in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = f64> {
         self.0.iter().copied()
     }
@@ -63,12 +63,7 @@ impl FromStr for Percentiles {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let mut percentiles = text
             .split(',')
-            .map(|part| match part.trim().parse::<f64>() {
-                Ok(percentile) if percentile > 0.0 && percentile <= 100.0 => Ok(percentile),
-                _ => Err(format!(
-                    "`{part}` is not a percentile above 0 and at most 100"
-                )),
-            })
+            .map(parse_percentile)
             .collect::<Result<Vec<_>, _>>()?;
         percentiles.sort_by(f64::total_cmp);
         percentiles.dedup();
@@ -76,6 +71,15 @@ impl FromStr for Percentiles {
             return Err(format!("more than {} percentiles", Self::MAX));
         }
         Ok(Self(percentiles))
+    }
+}
+
+fn parse_percentile(text: &str) -> Result<f64, String> {
+    match text.trim().parse::<f64>() {
+        Ok(percentile) if percentile > 0.0 && percentile <= 100.0 => Ok(percentile),
+        _ => Err(format!(
+            "`{text}` is not a percentile above 0 and at most 100"
+        )),
     }
 }
 
@@ -89,13 +93,14 @@ impl fmt::Display for Percentiles {
     }
 }
 
+/// How many messages must be expected beyond a percentile to support it.
 pub(super) const MIN_MESSAGES_BEYOND: f64 = 10.0;
 
 /// Whether `count` values support a percentile, which means that ten of them are expected beyond
 /// it. With fewer, another run may well give a very different value. The 99th needs a thousand
 /// values, the median twenty.
 pub(crate) fn is_supported(percentile: f64, count: u64) -> bool {
-    // A tolerance for rounding errors: 99.9 % of 10,000 leave 9.999999999999432.
+    // The tolerance is for rounding errors: 99.9 % of 10,000 leave 9.999999999999432.
     count as f64 * (100.0 - percentile) / 100.0 > MIN_MESSAGES_BEYOND - 1e-6
 }
 

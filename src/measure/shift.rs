@@ -4,12 +4,13 @@
 //! commits before and after that moment has a slope, and would pass for a growing backlog. So we
 //! also fit two levels, and see which of the two describes the commits better.
 
-use super::lateness::{Commit, Fit};
+use super::commit::Commit;
+use super::fit::{LevelFit, LineFit};
 
 /// The fewest points on each side of a shift.
 const MIN_SIDE: usize = 2;
 /// Two levels describe the commits better than a line if they leave at most this share of its
-/// squared residuals.
+/// squared error.
 const BETTER_FIT: f64 = 0.5;
 /// The same share for a shift that is certain enough to tell the user, and its fewest points on
 /// each side.
@@ -35,26 +36,27 @@ impl Shift {
     pub(super) fn find(points: &[Commit]) -> Option<Self> {
         let indexes = MIN_SIDE..points.len().saturating_sub(MIN_SIDE);
         let splits = indexes.map(|index| Split::new(points, index));
-        let best = splits.min_by(|a, b| a.residue().total_cmp(&b.residue()))?;
+        let best = splits.min_by(|a, b| a.squared_error().total_cmp(&b.squared_error()))?;
 
+        // The levels leave out the point between them, so the line must leave it out too.
         let mut others = points.to_vec();
         let between = others.remove(best.index);
-        let line = Fit::new(&others, |point| (point.ready, point.lateness()));
-        if best.residue() >= BETTER_FIT * line.residue {
+        let line = LineFit::of_lateness(&others);
+        if best.squared_error() >= BETTER_FIT * line.squared_error {
             return None;
         }
+
         let height = best.after.mean - best.before.mean;
-        let later = &points[best.index + 1..];
-        let (first_half, second_half) = later.split_at(later.len() / 2);
-        let later_rise = Level::new(second_half).mean - Level::new(first_half).mean;
+        let later_rise = rise_within(&points[best.index + 1..]);
         if later_rise > MAX_LATER_RISE * height.abs() {
             return None;
         }
+
         let shorter_side = best.index.min(others.len() - best.index);
         Some(Self {
             at: between.ready,
             height,
-            is_certain: best.residue() < CERTAIN_FIT * line.residue
+            is_certain: best.squared_error() < CERTAIN_FIT * line.squared_error
                 && shorter_side >= MIN_CERTAIN_SIDE,
         })
     }
@@ -63,44 +65,26 @@ impl Shift {
 /// The levels of the points before and after the point with this index.
 struct Split {
     index: usize,
-    before: Level,
-    after: Level,
+    before: LevelFit,
+    after: LevelFit,
 }
 
 impl Split {
     fn new(points: &[Commit], index: usize) -> Self {
         Self {
             index,
-            before: Level::new(&points[..index]),
-            after: Level::new(&points[index + 1..]),
+            before: LevelFit::new(&points[..index]),
+            after: LevelFit::new(&points[index + 1..]),
         }
     }
 
-    fn residue(&self) -> f64 {
-        self.before.residue + self.after.residue
+    fn squared_error(&self) -> f64 {
+        self.before.squared_error + self.after.squared_error
     }
 }
 
-/// The mean lateness of some points, and the sum of their squared residuals. Each point counts by
-/// its messages.
-struct Level {
-    mean: f64,
-    residue: f64,
-}
-
-impl Level {
-    fn new(points: &[Commit]) -> Self {
-        let mut messages = 0.0;
-        let mut sum = 0.0;
-        for point in points {
-            messages += point.messages;
-            sum += point.messages * point.lateness();
-        }
-        let mean = sum / messages;
-        let square = |point: &Commit| point.messages * (point.lateness() - mean).powi(2);
-        Self {
-            mean,
-            residue: points.iter().map(square).sum(),
-        }
-    }
+/// By how much the second half of these points is later than the first half, in seconds.
+fn rise_within(points: &[Commit]) -> f64 {
+    let (first_half, second_half) = points.split_at(points.len() / 2);
+    LevelFit::new(second_half).mean - LevelFit::new(first_half).mean
 }

@@ -64,10 +64,9 @@ impl Waterfall {
 
     /// Adds the times of `other`.
     pub fn merge(&mut self, other: &Self) {
-        self.stages
-            .iter_mut()
-            .zip(&other.stages)
-            .for_each(|(mine, theirs)| mine.merge(theirs));
+        for (times, other_times) in self.stages.iter_mut().zip(&other.stages) {
+            times.merge(other_times);
+        }
     }
 
     /// The times of one stage.
@@ -77,22 +76,24 @@ impl Waterfall {
 
     /// The figures of each stage; empty if nothing was recorded.
     pub fn summary(&self) -> Vec<StageSummary> {
-        let figures = Stage::VARIANTS
+        Stage::VARIANTS
             .iter()
-            .zip(&self.stages)
-            .map(|(&stage, times)| {
-                let figures = times.summary()?;
-                Some(StageSummary {
-                    stage,
-                    count: figures.count,
-                    negative: times.negative(),
-                    mean_us: figures.mean_us,
-                    p50_us: figures.p50_us,
-                    p99_us: figures.p99_us,
-                    unsupported_percentiles: unsupported_percentiles(figures.count, &[50, 99]),
-                })
-            });
-        figures.flatten().collect()
+            .filter_map(|&stage| self.summary_of(stage))
+            .collect()
+    }
+
+    fn summary_of(&self, stage: Stage) -> Option<StageSummary> {
+        let times = self.stage(stage);
+        let figures = times.summary()?;
+        Some(StageSummary {
+            stage,
+            count: figures.count,
+            negative: times.negative(),
+            mean_us: figures.mean_us,
+            p50_us: figures.p50_us,
+            p99_us: figures.p99_us,
+            unsupported_percentiles: unsupported_percentiles(figures.count, &[50, 99]),
+        })
     }
 }
 

@@ -8,26 +8,30 @@ pub fn theil_sen_slope(points: &[(f64, f64)]) -> Option<f64> {
     const MAX_POINTS: usize = 500;
     let step = points.len().div_ceil(MAX_POINTS).max(1);
     let points: Vec<_> = points.iter().step_by(step).collect();
-    let mut slopes: Vec<f64> = points
-        .iter()
-        .enumerate()
-        .flat_map(|(i, a)| {
-            points[i + 1..]
-                .iter()
-                .map(move |b| (b.1 - a.1) / (b.0 - a.0))
-        })
-        .filter(|slope| slope.is_finite())
-        .collect();
-    if slopes.is_empty() {
+
+    let mut slopes = Vec::new();
+    for (index, (x1, y1)) in points.iter().enumerate() {
+        for (x2, y2) in &points[index + 1..] {
+            let slope = (y2 - y1) / (x2 - x1);
+            if slope.is_finite() {
+                slopes.push(slope);
+            }
+        }
+    }
+    median(slopes)
+}
+
+fn median(mut values: Vec<f64>) -> Option<f64> {
+    if values.is_empty() {
         return None;
     }
-    slopes.sort_unstable_by(f64::total_cmp);
-    let middle = slopes.len() / 2;
-    Some(if slopes.len() % 2 == 1 {
-        slopes[middle]
+    values.sort_unstable_by(f64::total_cmp);
+    let middle = values.len() / 2;
+    if values.len() % 2 == 1 {
+        Some(values[middle])
     } else {
-        (slopes[middle - 1] + slopes[middle]) / 2.0
-    })
+        Some((values[middle - 1] + values[middle]) / 2.0)
+    }
 }
 
 #[cfg(test)]
