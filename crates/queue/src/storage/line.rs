@@ -28,9 +28,6 @@ pub(crate) enum Direction {
 #[derive(Debug, Default)]
 pub(super) struct Line {
     usage: [Mutex<Usage>; 2],
-    /// The speed of the latest upload in bytes a second; `None` before the first, and after one has
-    /// timed out.
-    upload_speed: Mutex<Option<f64>>,
     upload_speeds: Mutex<UploadSpeeds>,
     /// After a timeout, data files take turns until one succeeds. Together, they might time out
     /// again and again.
@@ -144,6 +141,23 @@ impl Line {
         self.usage[Direction::Up as usize].lock().summed_time()
     }
 
+    /// Waits for a data file's turn. Returns `None` if data files don't take turns.
+    async fn wait_for_turn(&self) -> Option<tokio::sync::MutexGuard<'_, ()>> {
+        if !self.takes_turns.load(Relaxed) {
+            return None;
+        }
+        let turn = self.turn.lock().await;
+        // The upload that had the turn may have succeeded meanwhile.
+        self.takes_turns.load(Relaxed).then_some(turn)
+    }
+
+    /// How long an upload may take, judged by the speed of the previous upload.
+    fn longest_upload_time(&self, bytes: u64) -> Duration {
+        let latest_speed = self.upload_speeds.lock().latest_speed().unwrap_or(0.0);
+        let slowest_speed = (latest_speed / SLOWDOWN).max(MIN_BYTES_PER_SECOND);
+        Duration::from_secs_f64(bytes as f64 / slowest_speed)
+    }
+
     /// Waits until a large upload may begin.
     pub(super) async fn upload(
         &self,
@@ -151,18 +165,12 @@ impl Line {
         is_data_file: bool,
         max_grace: Duration,
     ) -> Uploading<'_> {
-        let waits = || is_data_file && self.takes_turns.load(Relaxed);
-        let turn = if waits() {
-            Some(self.turn.lock().await).filter(|_| waits())
+        let turn = if is_data_file {
+            self.wait_for_turn().await
         } else {
             None
         };
-        let slowest = self
-            .upload_speed
-            .lock()
-            .map_or(0.0, |speed| speed / SLOWDOWN)
-            .max(MIN_BYTES_PER_SECOND);
-        let grace = Duration::from_secs_f64(bytes as f64 / slowest).min(max_grace);
+        let grace = self.longest_upload_time(bytes).min(max_grace);
         self.begin(Direction::Up);
         Uploading {
             line: self,
@@ -179,7 +187,8 @@ impl Line {
 pub(super) struct Uploading<'a> {
     line: &'a Line,
     bytes: u64,
-    /// The grace with which the upload begins.
+    /// Time that is added to the request timeout, because the end of an upload sits unseen in
+    /// buffers. This first value follows from the previous upload's speed.
     pub(super) grace: Duration,
     began: Instant,
     /// The times of all uploads until this one began, added up.
@@ -191,7 +200,6 @@ impl Uploading<'_> {
     pub(super) fn succeeded(&self) {
         self.line.carried(Direction::Up, self.bytes);
         let took = self.began.elapsed();
-        *self.line.upload_speed.lock() = Some(self.bytes as f64 / took.as_secs_f64());
         let summed_time = self.line.summed_upload_time() - self.summed_time_before;
         self.line.upload_speeds.lock().add(Upload {
             bytes: self.bytes,
@@ -202,7 +210,7 @@ impl Uploading<'_> {
     }
 
     pub(super) fn timed_out(&self) {
-        *self.line.upload_speed.lock() = None;
+        self.line.upload_speeds.lock().timed_out();
         self.line.takes_turns.store(true, Relaxed);
     }
 }

@@ -1,4 +1,5 @@
-//! Why uploads are slow: because they share a full line, or because each connection is slow.
+//! How fast recent uploads were, and why they are slow: because they share a full line, or because
+//! each connection is slow.
 //!
 //! On a full line, more uploads at once only delay each other. On slow connections, more of them
 //! carry more. One upload can't tell the two cases apart, so we compare uploads that had different
@@ -38,27 +39,39 @@ impl Upload {
 #[derive(Debug, Default)]
 pub(super) struct UploadSpeeds {
     /// The latest upload of each whole concurrency, the newest first.
-    latest: VecDeque<Upload>,
+    by_concurrency: VecDeque<Upload>,
+    latest_speed: Option<f64>,
 }
 
 impl UploadSpeeds {
     pub(super) fn add(&mut self, upload: Upload) {
+        self.latest_speed = Some(upload.bytes_per_second());
         if upload.took < MIN_TIME {
             return;
         }
         let concurrency = upload.concurrency.round();
-        self.latest
+        self.by_concurrency
             .retain(|earlier| earlier.concurrency.round() != concurrency);
-        self.latest.push_front(upload);
+        self.by_concurrency.push_front(upload);
+    }
+
+    /// Notes that an upload has timed out, so the latest speed no longer holds.
+    pub(super) fn timed_out(&mut self) {
+        self.latest_speed = None;
+    }
+
+    /// The bytes a second of the latest upload; `None` before the first, and after a timeout.
+    pub(super) fn latest_speed(&self) -> Option<f64> {
+        self.latest_speed
     }
 
     /// The bytes a second of one connection, if that speed doesn't depend on how many uploads are
     /// under way. `None` if it does, or if that isn't known.
     pub(super) fn connection_speed(&self) -> Option<f64> {
-        let newest = self.latest.front()?;
+        let newest = self.by_concurrency.front()?;
         let is_comparable =
             |earlier: &&Upload| newest.concurrency_ratio(earlier) >= MIN_CONCURRENCY_RATIO;
-        let earlier = self.latest.iter().find(is_comparable)?;
+        let earlier = self.by_concurrency.iter().find(is_comparable)?;
         let speed_ratio = ratio(newest.bytes_per_second(), earlier.bytes_per_second());
         let is_equal = speed_ratio < newest.concurrency_ratio(earlier).powf(MAX_EXPONENT);
         is_equal.then(|| newest.bytes_per_second())
