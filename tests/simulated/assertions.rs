@@ -4,8 +4,8 @@ use crate::support::benches::without_figures;
 use crate::support::excerpts::lines_with;
 use crate::support::harness::s3mq;
 
-const BENCH: &str = "bench --range-start 1000 --range-end 2000 --range-step 1000 --seconds-to-stream 1 \
-                     --autocommit-duration-ms 50 --warmup-seconds 0 --quiet";
+const BENCH: &str = "bench --range-start 1000 --range-end 2000 --range-step 1000 \
+                     --seconds-to-stream 1 --autocommit-duration-ms 50 --warmup-seconds 0 --quiet";
 
 #[test]
 fn a_failed_assertion_fails_the_bench() {

@@ -12,33 +12,38 @@ use crate::support::snapshots::masked;
 
 const BENCH: &str = "bench --rate 3000 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet";
 
-/// Results of five runs, as `--repeat 5` leaves them, and of five more whose latencies are `factor`
-/// times as long.
+/// Writes two sets of results: `before`, and `after` with latencies that are `factor` times as long.
 fn two_sets(bench: &Finished, factor: f64) {
-    for set in ["before", "after"] {
-        for run in 1..=5 {
-            fs::create_dir_all(bench.path(&format!("{set}/{run}"))).unwrap();
-            let mut result = bench.result(3000);
-            // Runs differ by themselves.
-            let factor = if set == "after" { factor } else { 1.0 } * (1.0 + 0.01 * f64::from(run));
-            for percentile in result["result"]["consumer"]["percentiles"]
-                .as_array_mut()
-                .unwrap()
-            {
-                percentile["us"] = ((percentile["us"].as_f64().unwrap() * factor) as u64).into();
-            }
-            for name in ["p50_us", "p99_us"] {
-                let us = &mut result["result"]["consumer"]["latency"][name];
-                *us = ((us.as_f64().unwrap() * factor) as u64).into();
-            }
-            result["run"]["begun"] = format!("2026-01-01T00:0{run}:00Z").into();
-            fs::write(
-                bench.path(&format!("{set}/{run}/3000.json")),
-                result.to_string(),
-            )
-            .unwrap();
-        }
+    write_five_runs(bench, "before", 1.0);
+    write_five_runs(bench, "after", factor);
+}
+
+/// Writes results as `--repeat 5` leaves them, with about `factor` times the latencies of `bench`.
+fn write_five_runs(bench: &Finished, set: &str, factor: f64) {
+    for run in 1..=5 {
+        let mut result = bench.result(3000);
+        let noise = 1.0 + 0.01 * f64::from(run);
+        scale_latencies(&mut result["result"]["consumer"], factor * noise);
+        result["run"]["begun"] = format!("2026-01-01T00:0{run}:00Z").into();
+
+        let directory = bench.path(&format!("{set}/{run}"));
+        fs::create_dir_all(&directory).unwrap();
+        fs::write(directory.join("3000.json"), result.to_string()).unwrap();
     }
+}
+
+fn scale_latencies(consumer: &mut Value, factor: f64) {
+    for percentile in consumer["percentiles"].as_array_mut().unwrap() {
+        scale(&mut percentile["us"], factor);
+    }
+    for name in ["p50_us", "p99_us"] {
+        scale(&mut consumer["latency"][name], factor);
+    }
+}
+
+fn scale(us: &mut Value, factor: f64) {
+    let scaled = us.as_f64().unwrap() * factor;
+    *us = Value::from(scaled as u64);
 }
 
 #[test]

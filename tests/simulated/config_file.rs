@@ -7,7 +7,8 @@ use serde_json::Value;
 use crate::support::excerpts::lines_with;
 use crate::support::harness::s3mq;
 
-const FILE: &str = "rate = '1k'\nseconds-to-stream = 1\nautocommit-duration-ms = 50\nmessage-size = 100\nquiet = true\n\
+const FILE: &str = "rate = '1k'\nseconds-to-stream = 1\nautocommit-duration-ms = 50\n\
+                    message-size = 100\nquiet = true\n\
                     tag = ['network=10G', 'who=me']\nassert = 'sustained'\n";
 
 #[test]

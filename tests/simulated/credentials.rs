@@ -8,11 +8,13 @@ use crate::support::snapshots::masked;
 /// A bench whose credentials expire in its second rate, for the requests that `matching` selects.
 fn expire_in_the_second_rate(status: u16, matching: &str) -> Finished {
     let bench = s3mq(
-        "bench --range-start 100 --range-end 200 --range-step 100 --seconds-to-stream 3 --autocommit-duration-ms 250 \
-         --warmup-seconds 0 --retry-timeout-seconds 600 --quiet --faults faults.toml",
+        "bench --range-start 100 --range-end 200 --range-step 100 --seconds-to-stream 3 \
+         --autocommit-duration-ms 250 --warmup-seconds 0 --retry-timeout-seconds 600 --quiet \
+         --faults faults.toml",
     );
     let rule = format!(
-        "[[rule]]\nafter = 5.5\naction = 'status'\nstatus = {status}\ncode = 'ExpiredToken'\n{matching}"
+        "[[rule]]\nafter = 5.5\naction = 'status'\nstatus = {status}\n\
+         code = 'ExpiredToken'\n{matching}"
     );
     fs::write(bench.path("faults.toml"), rule).unwrap();
     // Retrying is allowed for ten minutes. A bench that still retries after 20 s is interrupted,

@@ -10,8 +10,9 @@ use crate::support::harness::s3mq;
 use crate::support::snapshots::masked;
 use crate::world;
 
-const BENCH: &str = "bench --range-start 500 --range-end 1000 --range-step 500 --seconds-to-stream 2 \
-                     --autocommit-duration-ms 100 --interval-seconds 0.1 --warmup-seconds 0";
+const BENCH: &str = "bench --range-start 500 --range-end 1000 --range-step 500 \
+                     --seconds-to-stream 2 --autocommit-duration-ms 100 --interval-seconds 0.1 \
+                     --warmup-seconds 0";
 
 /// The lines about preloads, without how long they took.
 fn preloads(text: &str) -> String {

@@ -30,6 +30,7 @@ async fn sending(store: &TestStore, results: &TempDir, prefix: &str, seconds: u3
     bench
 }
 
+/// The error of a command that found its prefix locked, with the time masked.
 #[track_caller]
 fn locked_out(command: &Finished) -> String {
     masked(&command.failure(1), r"since \d+", "since [TIME]")

@@ -20,10 +20,10 @@ fn main() {
         env::var("SIMULATION_SIGTERM_AT").map(|at| Duration::from_secs_f64(at.parse().unwrap()));
     run_seeded(seed, async {
         process::set_program(s3mq::cli::simulated_main);
-        let mut started = process::start(
-            &Vec::from_iter(env::args().skip(1)),
-            &Vec::from_iter(env::vars()),
-        );
+        let arguments: Vec<_> = env::args().skip(1).collect();
+        let variables: Vec<_> = env::vars().collect();
+        let mut started = process::start(&arguments, &variables);
+
         let ended = async {
             if let Ok(at) = sigterm_at {
                 let _ = timeout(at, started.child.wait()).await;
@@ -42,7 +42,9 @@ fn main() {
 
 async fn copy(mut from: impl AsyncRead + Unpin, mut to: impl Write) {
     let mut bytes = [0; 4096];
-    while let Ok(read @ 1..) = from.read(&mut bytes).await {
-        to.write_all(&bytes[..read]).unwrap();
+    while let Ok(length) = from.read(&mut bytes).await
+        && length > 0
+    {
+        to.write_all(&bytes[..length]).unwrap();
     }
 }

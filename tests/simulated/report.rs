@@ -6,8 +6,8 @@ use crate::support::benches::{PRODUCTION, headline, without_figures, write_rows}
 use crate::support::excerpts::lines_with;
 use crate::support::harness::{at_once, s3mq};
 
-const BENCH: &str = "bench --range-start 500 --range-end 1000 --range-step 500 --seconds-to-stream 2 \
-                     --autocommit-duration-ms 50 --quiet";
+const BENCH: &str = "bench --range-start 500 --range-end 1000 --range-step 500 \
+                     --seconds-to-stream 2 --autocommit-duration-ms 50 --quiet";
 
 #[test]
 fn a_report_has_the_answer_and_the_figures_of_the_results() {

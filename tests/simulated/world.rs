@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use s3mq_seam::{Child, Started};
+use s3mq_seam::Child;
 use s3mq_testkit::{S3, process};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
@@ -34,31 +34,21 @@ impl TestStore {
     /// Like `spawn`, with further variables.
     pub(crate) fn spawn_with(&self, arguments: &str, further: &[(&str, &str)]) -> Running {
         process::set_program(s3mq::cli::simulated_main);
-        let words = Vec::from_iter(arguments.split_whitespace().map(str::to_owned));
-        let variables = self
-            .environment()
-            .into_iter()
-            .map(|(name, value)| (name.to_owned(), value));
-        let variables = variables.chain(
-            further
-                .iter()
-                .map(|(name, value)| (name.to_string(), value.to_string())),
-        );
-        let Started {
-            child,
-            stdout,
-            stderr,
-            ..
-        } = process::start(&words, &Vec::from_iter(variables));
-        let [stdout, stderr] = [stdout, stderr].map(|pipe| Output {
-            pipe: BufReader::new(pipe.unwrap()),
-            text: String::new(),
-        });
+        let words: Vec<_> = arguments.split_whitespace().map(str::to_owned).collect();
+        let mut variables = Vec::new();
+        for (name, value) in self.environment() {
+            variables.push((name.to_owned(), value));
+        }
+        for &(name, value) in further {
+            variables.push((name.to_owned(), value.to_owned()));
+        }
+
+        let started = process::start(&words, &variables);
         Running {
             command: words.join(" "),
-            child,
-            stdout,
-            stderr,
+            child: started.child,
+            stdout: Output::new(started.stdout.unwrap()),
+            stderr: Output::new(started.stderr.unwrap()),
         }
     }
 
@@ -83,13 +73,10 @@ impl Running {
         name: &str,
         wanted: impl Fn(&Value) -> bool,
     ) -> Value {
-        match self
-            .stdout
-            .find(|line| event(line, name).filter(&wanted))
-            .await
-        {
+        let search = self.stdout.find(|line| event(line, name).filter(&wanted));
+        match search.await {
             Some(event) => event,
-            None => panic!("no such event `{name}`\n{}", self.collect().await),
+            None => panic!("no such event `{name}`\n{}", self.kill_and_collect().await),
         }
     }
 
@@ -115,12 +102,12 @@ impl Running {
     pub(crate) async fn finish(mut self) -> Finished {
         // A minute of ten times what a line carries takes ten minutes to upload.
         let has_ended = timeout(3 * DEADLINE, self.child.wait()).await.is_ok();
-        let finished = self.collect().await;
+        let finished = self.kill_and_collect().await;
         finished.check(has_ended, "it did not end and was killed");
         finished
     }
 
-    async fn collect(&mut self) -> Finished {
+    async fn kill_and_collect(&mut self) -> Finished {
         self.child.kill();
         Finished {
             command: self.command.clone(),
@@ -132,6 +119,7 @@ impl Running {
     }
 }
 
+/// The standard output or standard error of a process.
 struct Output {
     pipe: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
     /// What was read so far.
@@ -139,16 +127,33 @@ struct Output {
 }
 
 impl Output {
+    fn new(pipe: Box<dyn AsyncRead + Send + Unpin>) -> Self {
+        Self {
+            pipe: BufReader::new(pipe),
+            text: String::new(),
+        }
+    }
+
+    /// Reads lines until `wanted` accepts one. Returns `None` at the end, or after the deadline.
     async fn find<T>(&mut self, wanted: impl Fn(&str) -> Option<T>) -> Option<T> {
         let search = async {
-            while let read @ 1.. = self.pipe.read_line(&mut self.text).await.unwrap() {
-                if let Some(found) = wanted(&self.text[self.text.len() - read..]) {
+            loop {
+                let line = self.next_line().await?;
+                if let Some(found) = wanted(line) {
                     return Some(found);
                 }
             }
-            None
         };
         timeout(DEADLINE, search).await.ok()?
+    }
+
+    async fn next_line(&mut self) -> Option<&str> {
+        let start = self.text.len();
+        let length = self.pipe.read_line(&mut self.text).await.unwrap();
+        if length == 0 {
+            return None;
+        }
+        Some(&self.text[start..])
     }
 
     async fn all(&mut self) -> String {

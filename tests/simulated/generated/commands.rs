@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use s3mq_clock::wall_us;
 
-use super::evidence::{Said, Table, deliveries};
+use super::evidence::{Files, Reported, Table, deliveries};
 use super::judge::{self, Run, Shown};
 use super::scenario::{BenchKind, Command, Commands, Scenario};
 use super::store::Limit;
@@ -52,7 +52,8 @@ pub(super) async fn play(scenario: &Scenario, commands: &Commands) -> Vec<String
             Command::Compare => player.read_results("compare RESULTS RESULTS").await,
         }
     }
-    // A reference run would move the store's change out of the sequence, so these come last.
+    // Bills are judged last. They need an undisturbed run, during which the time of the store's
+    // change would pass.
     for run in &finished {
         player.judge_bill(run).await;
     }
@@ -105,14 +106,24 @@ impl<'a> Player<'a> {
             }
         }
         let shown = self.shown(finished).await;
+        self.judge_rates(&directory, &shown, started_us).await
+    }
+
+    /// Judges and returns the rates that were measured since `started_us`. Resumed rates are older.
+    async fn judge_rates(
+        &mut self,
+        directory: &Path,
+        shown: &Shown,
+        started_us: i64,
+    ) -> Vec<Run<'a>> {
         let mut runs = Vec::new();
         for rate in self.commands.rates(&self.scenario.workload) {
-            let said = Said::read(&directory.join(format!("{rate}.json"))).unwrap();
-            if first_due_us(&said) < self.sweep_started_us {
+            let reported = Reported::read(&directory.join(format!("{rate}.json"))).unwrap();
+            if first_due_us(&reported) < self.sweep_started_us {
                 self.object(&format!("rate {rate} is answered from an earlier sweep"));
             }
-            if first_due_us(&said) >= started_us {
-                let run = self.gather(rate, said, &directory, &shown).await;
+            if first_due_us(&reported) >= started_us {
+                let run = self.gather(rate, reported, directory, shown).await;
                 self.objections.extend(judge::objections(&run));
                 runs.push(run);
             }
@@ -120,7 +131,7 @@ impl<'a> Player<'a> {
         runs
     }
 
-    /// Whether the store may have been slow in each third of a run. Its bill is then rightly lower.
+    /// Whether the store may have been slow in each third of a run, which rightly lowers the bill.
     fn may_be_slow_throughout(&self) -> bool {
         let change = self.scenario.store.change;
         change.is_some_and(|change| !change.is_outage())
@@ -159,7 +170,14 @@ impl<'a> Player<'a> {
         }
     }
 
-    async fn gather(&self, rate: f64, said: Said, directory: &Path, shown: &Shown) -> Run<'a> {
+    /// Collects all that the judge needs to know about a rate.
+    async fn gather(
+        &self,
+        rate: f64,
+        reported: Reported,
+        directory: &Path,
+        shown: &Shown,
+    ) -> Run<'a> {
         let consumers = self.scenario.workload.consumers;
         Run {
             scenario: self.scenario,
@@ -168,8 +186,8 @@ impl<'a> Player<'a> {
             is_repeated: directory != self.results,
             store_started_us: self.store_started_us,
             table: self.read_table(rate).await,
-            delivered: deliveries(directory, rate, consumers, ""),
-            said,
+            delivered: deliveries(directory, rate, consumers, Files::Whole),
+            reported,
             shown: shown.clone(),
         }
     }
@@ -185,12 +203,12 @@ impl<'a> Player<'a> {
         let warmup_seconds = (workload.seconds / 10.0).max(3.0) + workload.interval;
         let warmup_us = (1e6 * warmup_seconds) as i64;
         for rate in self.commands.rates(workload) {
-            let delivered = deliveries(directory, rate, workload.consumers, ".partial");
-            let due_us: Vec<_> = delivered.iter().map(|one| one.due_us).collect();
-            let (Some(&first_us), Some(&last_us)) = (due_us.iter().min(), due_us.iter().max())
-            else {
+            let delivered = deliveries(directory, rate, workload.consumers, Files::Partial);
+            let due_us = delivered.iter().map(|delivery| delivery.due_us);
+            let Some(first_us) = due_us.clone().min() else {
                 continue;
             };
+            let last_us = due_us.max().unwrap();
             let has_figures = first_us >= started_us && last_us > first_us + warmup_us;
             if has_figures && !bench.stdout.contains("Partial") {
                 let error = bench.stderr.lines().last().unwrap_or_default();
@@ -202,18 +220,11 @@ impl<'a> Player<'a> {
         }
     }
 
-    /// Runs a command that reads the results. If it shows those of an earlier sweep, it must say so.
+    /// Runs a command that reads the results. It must warn if they are of an earlier sweep.
     async fn read_results(&mut self, command: &str) {
         let command = command.replace("RESULTS", &self.results.display().to_string());
         let finished = self.store.run(&command).await;
-        let mut newest_us = None;
-        for directory in ["", "1", "2"].map(|name| self.results.join(name)) {
-            for rate in self.commands.rates(&self.scenario.workload) {
-                let said = Said::read(&directory.join(format!("{rate}.json")));
-                newest_us = newest_us.max(said.as_ref().map(first_due_us));
-            }
-        }
-        let Some(newest_us) = newest_us else {
+        let Some(newest_us) = self.newest_result_us() else {
             return;
         };
         if !finished.status.success() {
@@ -226,6 +237,22 @@ impl<'a> Player<'a> {
                 "{command}: its results are outdated: {is_outdated}, and it says so: {says_so}"
             ));
         }
+    }
+
+    /// When the run of the newest result began; `None` if there are no results.
+    fn newest_result_us(&self) -> Option<i64> {
+        let mut newest_us = None;
+        for directory in [
+            self.results.clone(),
+            self.results.join("1"),
+            self.results.join("2"),
+        ] {
+            for rate in self.commands.rates(&self.scenario.workload) {
+                let reported = Reported::read(&directory.join(format!("{rate}.json")));
+                newest_us = newest_us.max(reported.as_ref().map(first_due_us));
+            }
+        }
+        newest_us
     }
 
     async fn judge_bill(&mut self, run: &Run<'_>) {
@@ -248,6 +275,6 @@ impl<'a> Player<'a> {
     }
 }
 
-fn first_due_us(result: &Said) -> i64 {
+fn first_due_us(result: &Reported) -> i64 {
     result.number("/result/first_due_us") as i64
 }

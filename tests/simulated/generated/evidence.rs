@@ -30,8 +30,8 @@ impl Delivery {
 #[derive(Default)]
 pub(super) struct RawOutput {
     pub(super) first_deliveries: Vec<Delivery>,
-    /// When each message was due that had been delivered before.
-    pub(super) redelivered: Vec<i64>,
+    /// The due times of the messages that had been delivered before.
+    pub(super) redelivered_due_us: Vec<i64>,
 }
 
 impl RawOutput {
@@ -42,12 +42,14 @@ impl RawOutput {
         let text = read_to_string(file).unwrap_or_default();
         for line in text.lines().skip(1) {
             let row: Vec<i64> = line.split(',').map(|cell| cell.parse().unwrap()).collect();
+            let due_us = row[0];
+            let received_us = row[1];
             if row.get(REDELIVERIES_COLUMN).is_some_and(|count| *count > 0) {
-                output.redelivered.push(row[0]);
+                output.redelivered_due_us.push(due_us);
             } else {
                 output.first_deliveries.push(Delivery {
-                    due_us: row[0],
-                    received_us: row[1],
+                    due_us,
+                    received_us,
                 });
             }
         }
@@ -55,8 +57,19 @@ impl RawOutput {
     }
 }
 
-/// The first deliveries to all consumers of a bench's rate. `suffix` ends the files' names.
-pub(super) fn deliveries(results: &Path, rate: f64, consumers: u32, suffix: &str) -> Vec<Delivery> {
+/// Whether a rate ran to its end, which decides the names of its files.
+#[derive(Clone, Copy)]
+pub(super) enum Files {
+    Whole,
+    Partial,
+}
+
+/// The first deliveries to all consumers of a bench's rate.
+pub(super) fn deliveries(results: &Path, rate: f64, consumers: u32, files: Files) -> Vec<Delivery> {
+    let suffix = match files {
+        Files::Whole => "",
+        Files::Partial => ".partial",
+    };
     let mut deliveries = Vec::new();
     for number in 1..=consumers {
         let name = if consumers == 1 {
@@ -129,22 +142,25 @@ fn due_times(file: Bytes) -> Vec<i64> {
 
 /// A JSON document of s3mq: a result file, or an event.
 #[derive(Clone, Debug)]
-pub(super) struct Said(pub(super) Value);
+pub(super) struct Reported {
+    pub(super) json: Value,
+}
 
-impl Said {
+impl Reported {
     /// Reads a result file; `None` if it doesn't exist.
     pub(super) fn read(file: &Path) -> Option<Self> {
         let text = read_to_string(file).ok()?;
-        Some(Self(serde_json::from_str(&text).unwrap()))
+        let json = serde_json::from_str(&text).unwrap();
+        Some(Self { json })
     }
 
     /// The number at a JSON pointer; 0 if there is none.
     pub(super) fn number(&self, pointer: &str) -> f64 {
-        let value = self.0.pointer(pointer);
+        let value = self.json.pointer(pointer);
         value.and_then(Value::as_f64).unwrap_or(0.0)
     }
 
     pub(super) fn has_outcome(&self, outcome: &str) -> bool {
-        self.0["result"]["verdict"]["outcome"] == outcome
+        self.json["result"]["verdict"]["outcome"] == outcome
     }
 }

@@ -9,7 +9,7 @@ use futures::future::{join, join_all};
 use s3mq_clock::wall_us;
 use tokio::time::{sleep, timeout};
 
-use super::evidence::{RawOutput, Said, Table};
+use super::evidence::{RawOutput, Reported, Table};
 use super::judge;
 use super::scenario::{Roles, Scenario};
 use crate::support::common::TestStore;
@@ -45,28 +45,13 @@ pub(super) async fn play(scenario: &Scenario, roles: &Roles) -> Vec<String> {
     let table = Table::read(&player.store, TABLE).await;
     let produced: Vec<_> = producers
         .iter()
-        .map(|producer| Said(producer.event("produced")))
+        .map(|producer| Reported {
+            json: producer.event("produced"),
+        })
         .collect();
     objections.extend(judge::producers_by_hand(workload, &produced, &table).err());
 
-    let mut delivered = BTreeSet::new();
-    for (index, consumer) in consumers.iter().enumerate() {
-        let raw = player.raw_output(index);
-        delivered.extend(raw.first_deliveries.iter().map(|one| one.due_us));
-        delivered.extend(&raw.redelivered);
-        let Some(consumer) = consumer else { continue };
-        let by_hand = judge::ConsumerByHand {
-            said: Said(consumer.event("consumed")),
-            csv: read_to_string(player.results.join(format!("{index}.csv"))).unwrap(),
-            delivered: raw.first_deliveries,
-            run_start_us: producers_started_us..=player.latest_start_us(&table),
-            warmup_seconds: roles.warmup_seconds,
-        };
-        objections.extend(judge::consumer_by_hand(&by_hand).err());
-    }
-    if !table.due_us.iter().all(|due| delivered.contains(due)) {
-        objections.push("a message was not delivered".to_owned());
-    }
+    objections.extend(player.judge_consumers(&consumers, &table, producers_started_us));
     objections
 }
 
@@ -79,7 +64,7 @@ struct Player<'a> {
 }
 
 impl Player<'_> {
-    /// Waits until a role may start that is to start after so many seconds.
+    /// Waits for so many seconds, and then for the end of any restart of the store.
     async fn wait_until(&self, seconds: f64) {
         sleep(Duration::from_secs_f64(seconds)).await;
         self.scenario
@@ -128,6 +113,37 @@ impl Player<'_> {
         }
     }
 
+    /// Returns what is wrong with the results of the consumers. A killed consumer is `None`.
+    fn judge_consumers(
+        &self,
+        consumers: &[Option<Finished>],
+        table: &Table,
+        producers_started_us: i64,
+    ) -> Vec<String> {
+        let mut objections = Vec::new();
+        let mut delivered = BTreeSet::new();
+        for (index, consumer) in consumers.iter().enumerate() {
+            let raw = self.raw_output(index);
+            delivered.extend(raw.first_deliveries.iter().map(|delivery| delivery.due_us));
+            delivered.extend(&raw.redelivered_due_us);
+            let Some(consumer) = consumer else { continue };
+            let by_hand = judge::ConsumerByHand {
+                reported: Reported {
+                    json: consumer.event("consumed"),
+                },
+                csv: read_to_string(self.results.join(format!("{index}.csv"))).unwrap(),
+                delivered: raw.first_deliveries,
+                run_start_us: producers_started_us..=self.latest_start_us(table),
+                warmup_seconds: self.roles.warmup_seconds,
+            };
+            objections.extend(judge::consumer_by_hand(&by_hand).err());
+        }
+        if !table.due_us.iter().all(|due| delivered.contains(due)) {
+            objections.push("a message was not delivered".to_owned());
+        }
+        objections
+    }
+
     fn raw_output(&self, index: usize) -> RawOutput {
         let whole = self.results.join(format!("{index}.raw.csv"));
         if whole.exists() {
@@ -144,8 +160,8 @@ impl Player<'_> {
         if workload.producers == 1 {
             return table.due_us[0];
         }
-        let last_of_the_first = table.due_us[workload.producers as usize - 1];
+        let first_round_end_us = table.due_us[workload.producers as usize - 1];
         let opening_us = 20_000 * i64::from(self.scenario.store.latency_ms);
-        last_of_the_first + opening_us + (1e6 * workload.interval) as i64
+        first_round_end_us + opening_us + (1e6 * workload.interval) as i64
     }
 }

@@ -57,8 +57,9 @@ pub(super) enum BenchKind {
 /// Producers and consumers that are started by hand.
 #[derive(Clone, Debug)]
 pub(super) struct Roles {
-    /// The second in which the producers start, and in which each consumer does.
+    /// The second in which the producers start.
     pub(super) producers_start: f64,
+    /// The second in which each consumer starts, in ascending order.
     pub(super) consumer_starts: Vec<f64>,
     pub(super) warmup_seconds: f64,
     /// The second in which the consumer that started first is killed.
@@ -172,6 +173,7 @@ impl Commands {
 }
 
 impl Command {
+    /// A bench that isn't interrupted.
     pub(super) fn whole(kind: BenchKind) -> Self {
         Self::Bench {
             kind,
@@ -216,11 +218,12 @@ impl Roles {
         }
         consumer_starts.sort_by(f64::total_cmp);
         let is_killed = workload.consumers > 1 && random.random_bool(0.7);
-        let kill_at = (workload.seconds * random.random_range(0.2..0.9)).round();
+        let receiving_seconds = (workload.seconds * random.random_range(0.2..0.9)).round();
+        let kill_at = f64::max(producers_start, consumer_starts[0]) + receiving_seconds;
         Self {
             producers_start,
             warmup_seconds: pick(random, &[0.0, 2.0, 5.0]),
-            kill_at: is_killed.then_some(producers_start.max(consumer_starts[0]) + kill_at),
+            kill_at: is_killed.then_some(kill_at),
             consumer_starts,
         }
     }

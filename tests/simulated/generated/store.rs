@@ -196,19 +196,22 @@ impl Store {
         if let Some(change) = &self.change {
             rules.push(change.rule());
         }
-        let line = |method| {
-            let bandwidth = self.bandwidth(workload);
-            format!(r#"{{method="{method}", action="bandwidth", bytes_per_second={bandwidth:.0}}}"#)
-        };
         match self.limit {
-            Limit::Uploads => rules.push(line("PUT")),
-            Limit::Downloads => rules.push(line("GET")),
+            Limit::Uploads => rules.push(self.bandwidth_limit("PUT", workload)),
+            Limit::Downloads => rules.push(self.bandwidth_limit("GET", workload)),
             Limit::Requests => rules.push(self.request_limit(workload)),
             Limit::Latency | Limit::EachConnection | Limit::Handlers => {}
         }
         rules
     }
 
+    /// The rule that makes all requests of this method share a bandwidth.
+    fn bandwidth_limit(&self, method: &str, workload: &Workload) -> String {
+        let bandwidth = self.bandwidth(workload);
+        format!(r#"{{method="{method}", action="bandwidth", bytes_per_second={bandwidth:.0}}}"#)
+    }
+
+    /// The rule that throttles requests above a rate.
     fn request_limit(&self, workload: &Workload) -> String {
         let commits = (f64::from(workload.producers) / workload.interval).min(workload.rate);
         // This is about what the commits, the polls and the leases need.
@@ -217,8 +220,8 @@ impl Store {
         format!(r#"{{above={allowed:.0}, action="status", status=503, code="SlowDown"}}"#)
     }
 
-    /// Waits for the end of a restart that is under way or about to begin, since a command that can't
-    /// connect ends at once. `started_us` is when the store was started.
+    /// Waits for the end of a restart that is under way or about to begin, since a command that
+    /// can't connect ends at once. `started_us` is when the store was started.
     pub(super) async fn await_restart(&self, started_us: i64) {
         const CONNECTING_SECONDS: f64 = 3.0;
         let now = (s3mq_clock::wall_us() - started_us) as f64 / 1e6;

@@ -24,16 +24,7 @@ pub(super) async fn requests_usd(scenario: &Scenario, rate: f64) -> f64 {
         change: None,
         ..scenario.store.clone()
     };
-    // These rules never fire, but count the requests that they match.
-    let mut rules = Vec::new();
-    for key in ["*", BENCH_LOCK] {
-        for (method, _) in PRICES {
-            rules.push(format!(
-                r#"{{method="{method}", key="{key}", nth=[999999999], action="delay", delay_ms=1}}"#
-            ));
-        }
-    }
-    let store = start_with(&undisturbed.model(workload), &rules).await;
+    let store = start_with(&undisturbed.model(workload), &counting_rules()).await;
 
     // The requests of random arrivals average out only over many messages.
     let messages = if workload.arrival == "poisson" {
@@ -58,6 +49,21 @@ pub(super) async fn requests_usd(scenario: &Scenario, rate: f64) -> f64 {
     spent / seconds * MONTH_SECONDS
 }
 
+/// Fault rules that never fire, but count the requests of each priced method: first all requests,
+/// and then those for the bench's lock.
+fn counting_rules() -> Vec<String> {
+    let mut rules = Vec::new();
+    for key in ["*", BENCH_LOCK] {
+        for (method, _) in PRICES {
+            rules.push(format!(
+                r#"{{method="{method}", key="{key}", nth=[999999999], action="delay", delay_ms=1}}"#
+            ));
+        }
+    }
+    rules
+}
+
+/// The price of the requests that `counting_rules` have counted so far, without the bench's lock.
 fn spent_usd(store: &TestStore) -> f64 {
     let counts = store.server.as_ref().unwrap().fault_counts();
     let (all, of_the_lock) = counts.split_at(PRICES.len());

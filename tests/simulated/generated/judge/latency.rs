@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use regex::Regex;
 
-use super::super::evidence::{Delivery, Said};
+use super::super::evidence::{Delivery, Reported};
 use super::super::store::Limit;
 use super::{Ruling, Run};
 
@@ -13,11 +13,11 @@ const FILE_BYTES: f64 = (8 << 20) as f64;
 
 /// The ascending latencies of the messages that were due after the warm-up of the whole run.
 fn measured_latencies(run: &Run) -> Vec<f64> {
-    let us = |pointer| (1e6 * run.said.number(pointer)).round() as i64;
+    let us = |pointer| (1e6 * run.reported.number(pointer)).round() as i64;
     let start = run.table.due_us[0] + us("/run/warmup_seconds");
     let window = start..start + us("/run/measured_seconds");
     let measured = run.delivered.iter();
-    ascending_latencies(measured.filter(|one| window.contains(&one.due_us)))
+    ascending_latencies(measured.filter(|delivery| window.contains(&delivery.due_us)))
 }
 
 fn ascending_latencies<'a>(deliveries: impl Iterator<Item = &'a Delivery>) -> Vec<f64> {
@@ -35,27 +35,28 @@ fn nearest_rank(ascending: &[f64], percentile: usize) -> f64 {
 }
 
 /// Holds the summary at a JSON pointer against these ascending latencies.
-fn summary(said: &Said, pointer: &str, latencies: &[f64]) -> Ruling {
+fn summary(reported: &Reported, pointer: &str, latencies: &[f64]) -> Ruling {
     if latencies.is_empty() {
         return Ok(());
     }
     for percentile in [50, 95, 99] {
         let exact = nearest_rank(latencies, percentile);
-        let said = said.number(&format!("{pointer}/p{percentile}_us"));
+        let reported = reported.number(&format!("{pointer}/p{percentile}_us"));
         require!(
-            (said - exact).abs() <= 0.001 * exact,
-            "p{percentile} is {said} µs instead of {exact}"
+            (reported - exact).abs() <= 0.001 * exact,
+            "p{percentile} is {reported} µs instead of {exact}"
         );
     }
     Ok(())
 }
 
+/// The count and the percentiles are those of the raw output.
 pub(super) fn percentiles(run: &Run) -> Ruling {
     let latencies = measured_latencies(run);
     let expected = latencies.len() as f64;
-    let count = run.said.number("/result/consumer/latency/count");
+    let count = run.reported.number("/result/consumer/latency/count");
     // What a paused consumer gets while it catches up isn't measured.
-    let left_out = run.said.number("/result/consumer/pause/messages");
+    let left_out = run.reported.number("/result/consumer/pause/messages");
     require!(
         (expected - left_out..=expected).contains(&count),
         "it measures {count} messages instead of {expected}"
@@ -63,13 +64,13 @@ pub(super) fn percentiles(run: &Run) -> Ruling {
     if left_out > 0.0 {
         return Ok(());
     }
-    summary(&run.said, "/result/consumer/latency", &latencies)
+    summary(&run.reported, "/result/consumer/latency", &latencies)
 }
 
 /// A consumer that was started by hand, and has ended.
 pub(in super::super) struct ConsumerByHand {
     /// The consumer's last event.
-    pub(in super::super) said: Said,
+    pub(in super::super) reported: Reported,
     pub(in super::super) csv: String,
     pub(in super::super) delivered: Vec<Delivery>,
     /// The times that may count as the start of the run, in Unix microseconds.
@@ -81,20 +82,16 @@ pub(in super::super) struct ConsumerByHand {
 pub(in super::super) fn consumer_by_hand(consumer: &ConsumerByHand) -> Ruling {
     let warmup_us = (1e6 * consumer.warmup_seconds) as i64;
     let mut delivered = consumer.delivered.clone();
-    delivered.sort_by_key(|one| one.due_us);
-    let due_after = |start_us: i64| {
-        let is_warmup = |one: &Delivery| warmup_us > 0 && one.due_us < start_us + warmup_us;
-        delivered.len() - delivered.partition_point(is_warmup)
-    };
-    let least = due_after(*consumer.run_start_us.end());
-    let most = due_after(*consumer.run_start_us.start());
-    let count = consumer.said.number("/latency/count") as usize;
+    delivered.sort_by_key(|delivery| delivery.due_us);
+    let least = count_after_warmup(&delivered, *consumer.run_start_us.end(), warmup_us);
+    let most = count_after_warmup(&delivered, *consumer.run_start_us.start(), warmup_us);
+    let count = consumer.reported.number("/latency/count") as usize;
     require!(
         (least..=most).contains(&count),
         "a consumer measures {count} messages instead of {least} to {most}"
     );
     let latencies = ascending_latencies(delivered[delivered.len() - count..].iter());
-    summary(&consumer.said, "/latency", &latencies)?;
+    summary(&consumer.reported, "/latency", &latencies)?;
     if count > 0 {
         let last_cell = consumer.csv.trim_end().rsplit(',').next().unwrap();
         let p99_us = 1e6 * last_cell.parse::<f64>().unwrap();
@@ -107,6 +104,18 @@ pub(in super::super) fn consumer_by_hand(consumer: &ConsumerByHand) -> Ruling {
     Ok(())
 }
 
+/// How many messages are measured if the run began at `start_us`.
+fn count_after_warmup(delivered: &[Delivery], start_us: i64, warmup_us: i64) -> usize {
+    if warmup_us == 0 {
+        return delivered.len();
+    }
+    delivered
+        .iter()
+        .filter(|delivery| delivery.due_us >= start_us + warmup_us)
+        .count()
+}
+
+/// The mean latency isn't below the floor that the report gives for it.
 pub(super) fn floor(run: &Run) -> Ruling {
     let scenario = run.scenario;
     let latencies = measured_latencies(run);
@@ -140,7 +149,10 @@ pub(super) fn phase(run: &Run) -> Ruling {
     // Full data files are committed before their interval ends.
     let fills_files = workload.bytes_per_second() * workload.interval > FILE_BYTES;
     let has_few = latencies.len() < 10;
-    if !run.said.has_outcome("sustained") || workload.arrival == "poisson" || fills_files || has_few
+    if !run.reported.has_outcome("sustained")
+        || workload.arrival == "poisson"
+        || fills_files
+        || has_few
     {
         return Ok(());
     }
@@ -168,7 +180,7 @@ pub(super) fn slow_connections(run: &Run) -> Ruling {
     }
     let filling = FILE_BYTES / workload.bytes_per_second() + 1.0 / run.rate;
     let uploading = FILE_BYTES / store.connection_speed(workload);
-    let longest = run.said.number("/result/consumer/latency/max_us") / 1e6;
+    let longest = run.reported.number("/result/consumer/latency/max_us") / 1e6;
     require!(
         longest < filling + 1.5 * uploading,
         "a message took {longest:.0} s, though a file is uploaded in {uploading:.0} s"

@@ -6,7 +6,7 @@ use super::{Ruling, Run};
 
 /// The bill as the report's detailed tables show it.
 fn exact_bill(run: &Run) -> String {
-    format!("{:.2}", run.said.number("/result/bill/usd_per_month"))
+    format!("{:.2}", run.reported.number("/result/bill/usd_per_month"))
 }
 
 /// Whether the report's table of rates marks the bill as rough.
@@ -16,7 +16,7 @@ pub(super) fn is_bill_marked(run: &Run) -> bool {
 }
 
 pub(super) fn rough_figures(run: &Run) -> Ruling {
-    if !run.is_whole_answer() || !run.said.has_outcome("sustained") {
+    if !run.is_whole_answer() || !run.reported.has_outcome("sustained") {
         return Ok(());
     }
     let shown = &run.shown;
@@ -53,7 +53,7 @@ pub(super) fn rough_figures(run: &Run) -> Ruling {
 
 /// Whether the confidence interval of p99 has no upper end.
 fn has_rough_p99(run: &Run) -> bool {
-    let intervals = run.said.0["result"]["confidence_intervals"].as_array();
+    let intervals = run.reported.json["result"]["confidence_intervals"].as_array();
     let mut intervals = intervals.unwrap().iter();
     intervals.any(|one| one["percentile"] == 99.0 && one["high_us"].is_null())
 }

@@ -1,18 +1,19 @@
 //! Whether the counts of messages, the length of a run and its rate are right.
 
-use super::super::evidence::{Said, Table};
+use super::super::evidence::{Reported, Table};
 use super::super::workload::Workload;
 use super::{Ruling, Run};
 
+/// The counts of messages are those of the table and of the raw output.
 pub(super) fn counts(run: &Run) -> Ruling {
     let stored = run.table.due_us.len();
     let delivered = run.delivered.len();
     require!(
-        run.said.number("/result/producer/committed") == stored as f64,
+        run.reported.number("/result/producer/committed") == stored as f64,
         "the table has {stored} messages"
     );
     require!(
-        run.said.number("/result/consumer/received") == delivered as f64,
+        run.reported.number("/result/consumer/received") == delivered as f64,
         "{delivered} messages were delivered"
     );
     for delivery in &run.delivered {
@@ -22,12 +23,12 @@ pub(super) fn counts(run: &Run) -> Ruling {
         );
     }
     require!(
-        !run.said.has_outcome("lossy"),
+        !run.reported.has_outcome("lossy"),
         "it is called lossy, but all messages are in the table"
     );
     let has_all = delivered >= stored * run.scenario.workload.copies() as usize;
     require!(
-        has_all || run.said.has_outcome("collapsed"),
+        has_all || run.reported.has_outcome("collapsed"),
         "only {delivered} of {stored} messages came, but it is not called collapsed"
     );
     Ok(())
@@ -35,14 +36,14 @@ pub(super) fn counts(run: &Run) -> Ruling {
 
 /// The length and the achieved rate are those of the messages in the table.
 pub(super) fn length(run: &Run) -> Ruling {
-    let achieved = run.said.number("/result/producer/achieved_rate");
+    let achieved = run.reported.number("/result/producer/achieved_rate");
     let sent = run.table.due_us.len() as f64 / run.seconds();
     require!(
         (achieved / sent - 1.0).abs() < 0.01,
         "it has achieved {achieved:.2} a second, but has sent {sent:.2}"
     );
     // An overloaded producer is still sending after its schedule.
-    if run.said.has_outcome("sustained") {
+    if run.reported.has_outcome("sustained") {
         fills_its_length(&run.scenario.workload, run.rate, run.seconds(), &run.table)?;
     }
     Ok(())
@@ -50,10 +51,13 @@ pub(super) fn length(run: &Run) -> Ruling {
 
 pub(in super::super) fn producers_by_hand(
     workload: &Workload,
-    produced: &[Said],
+    produced: &[Reported],
     table: &Table,
 ) -> Ruling {
-    let committed: f64 = produced.iter().map(|one| one.number("/committed")).sum();
+    let committed: f64 = produced
+        .iter()
+        .map(|event| event.number("/committed"))
+        .sum();
     require!(
         committed == table.due_us.len() as f64,
         "the producers have committed {committed}, but the table has {}",

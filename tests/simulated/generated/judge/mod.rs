@@ -16,7 +16,7 @@ mod marks;
 mod messages;
 mod verdict;
 
-use super::evidence::{Delivery, Said, Table};
+use super::evidence::{Delivery, Reported, Table};
 use super::scenario::{Commands, Scenario};
 use super::store::{Change, Limit};
 
@@ -38,7 +38,7 @@ pub(super) struct Run<'a> {
     pub(super) table: Table,
     pub(super) delivered: Vec<Delivery>,
     /// The content of `{rate}.json`.
-    pub(super) said: Said,
+    pub(super) reported: Reported,
     pub(super) shown: Shown,
 }
 
@@ -92,7 +92,7 @@ impl Run<'_> {
     }
 
     fn seconds(&self) -> f64 {
-        self.said.number("/result/producer/sending_seconds")
+        self.reported.number("/result/producer/sending_seconds")
     }
 
     /// The share of the schedule that is over at a time, given in seconds after the store's start.
@@ -116,10 +116,10 @@ impl Run<'_> {
     }
 
     fn is_decided(&self) -> bool {
-        self.said.0["result"]["tentative"] == false
+        self.reported.json["result"]["tentative"] == false
     }
 
     fn reasons(&self) -> String {
-        self.said.0["result"]["verdict"]["reasons"].to_string()
+        self.reported.json["result"]["verdict"]["reasons"].to_string()
     }
 }

@@ -8,13 +8,14 @@ const LIGHT_LOAD: f64 = 0.3;
 /// No store keeps up with this load.
 const OVERLOAD: f64 = 3.0;
 
+/// A light load is sustained, and an overload isn't.
 pub(super) fn outcome(run: &Run) -> Ruling {
     let load = run.load();
     // An outage can cost a consumer its lease, and a paused consumer may never catch up.
     let is_disturbed = run.change().is_some() || run.commands.pause_seconds.is_some();
     if load <= LIGHT_LOAD && run.is_decided() && !is_disturbed {
         require!(
-            run.said.has_outcome("sustained"),
+            run.reported.has_outcome("sustained"),
             "a load of {load} is called overloaded: {}",
             run.reasons()
         );
@@ -22,7 +23,7 @@ pub(super) fn outcome(run: &Run) -> Ruling {
     // Larger batches get around a limit on requests.
     if load >= OVERLOAD && run.scenario.store.limit != Limit::Requests {
         require!(
-            !run.said.has_outcome("sustained") || !run.is_decided(),
+            !run.reported.has_outcome("sustained") || !run.is_decided(),
             "a load of {load} is called sustained"
         );
         require!(
@@ -75,7 +76,7 @@ pub(super) fn lasting_change(run: &Run) -> Ruling {
         _ => return Ok(()),
     };
     require!(
-        run.said.has_outcome("sustained"),
+        run.reported.has_outcome("sustained"),
         "one lasting change fails the rate: {}",
         run.reasons()
     );
@@ -86,6 +87,7 @@ pub(super) fn lasting_change(run: &Run) -> Ruling {
     Ok(())
 }
 
+/// No role reports a stall of a store that had none.
 pub(super) fn outages(run: &Run) -> Ruling {
     if run.change().is_some() {
         return Ok(());
@@ -99,7 +101,7 @@ pub(super) fn outages(run: &Run) -> Ruling {
     };
     for role in undisturbed_roles {
         let stalls = run
-            .said
+            .reported
             .number(&format!("/result/{role}/store_stalls/count"));
         require!(
             stalls == 0.0,
