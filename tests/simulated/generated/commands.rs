@@ -10,7 +10,7 @@ use super::evidence::{Files, Reported, Table, deliveries};
 use super::judge::{self, Run, Shown};
 use super::scenario::{BenchKind, Command, Commands, Scenario};
 use super::store::Limit;
-use super::undisturbed;
+use super::{phrases, undisturbed};
 use crate::support::common::TestStore;
 use crate::support::harness::Finished;
 
@@ -144,7 +144,7 @@ impl<'a> Player<'a> {
             BenchKind::Repeated => "--repeat 2",
         };
         let mut bench = self.store.spawn(&format!(
-            "bench {} {flag} --quiet --raw-output --keep-data --prefix t --output-dir {}",
+            "bench {} {flag} --raw-output --keep-data --prefix t --output-dir {}",
             self.options,
             self.results.display()
         ));
@@ -215,7 +215,7 @@ impl<'a> Player<'a> {
                 self.object(&format!("an interrupted rate gives no figures: {error}"));
             }
         }
-        if bench.stdout.contains('✓') {
+        if bench.stdout.contains(phrases::TICK) {
             self.object("an interrupted bench gets a tick");
         }
     }

@@ -154,10 +154,21 @@ impl Reported {
         Some(Self { json })
     }
 
-    /// The number at a JSON pointer; 0 if there is none.
+    /// The number at a JSON pointer. Panics if there is none, since a check might pass on a 0.
     pub(super) fn number(&self, pointer: &str) -> f64 {
+        let number = self.json.pointer(pointer).and_then(Value::as_f64);
+        number.unwrap_or_else(|| panic!("there is no number at {pointer}"))
+    }
+
+    /// The number of a field that s3mq may leave out.
+    pub(super) fn number_or_zero(&self, pointer: &str) -> f64 {
         let value = self.json.pointer(pointer);
         value.and_then(Value::as_f64).unwrap_or(0.0)
+    }
+
+    /// The reasons for the verdict, as one text.
+    pub(super) fn reasons(&self) -> String {
+        self.json["result"]["verdict"]["reasons"].to_string()
     }
 
     pub(super) fn has_outcome(&self, outcome: &str) -> bool {

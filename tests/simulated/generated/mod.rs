@@ -7,6 +7,7 @@
 mod commands;
 mod evidence;
 mod judge;
+mod phrases;
 mod rare;
 mod roles;
 mod scenario;

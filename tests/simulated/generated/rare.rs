@@ -8,7 +8,7 @@ use super::store::{Change, ChangeKind, Limit, Store};
 use super::workload::{HEAVY_BYTES_PER_SECOND, Workload};
 
 /// One bench of a light workload on a fast store. Each test changes a part of it.
-fn plain() -> Scenario {
+pub(super) fn plain() -> Scenario {
     Scenario {
         workload: Workload {
             rate: 20.0,
@@ -202,5 +202,12 @@ fn group_commit_on_a_store_that_notifies() {
     scenario.workload.has_group_commit = true;
     scenario.store.notifies = true;
     scenario.usage = with_a_limit_on_the_cost();
+    assert_right(&scenario);
+}
+
+#[test]
+fn a_rough_p99_of_many_messages() {
+    let mut scenario = plain();
+    scenario.workload.rate = 100.0;
     assert_right(&scenario);
 }

@@ -26,7 +26,7 @@ fn is_slow_throughout(run: &Run) -> bool {
 /// Holds a firm bill against the dollars a month for the requests of an undisturbed run.
 pub(in super::super) fn bill(run: &Run, undisturbed_usd: f64) -> Ruling {
     let measured = run.reported.number("/result/cost/requests_usd_per_month");
-    let polling = run.reported.number("/result/polling_usd_per_month");
+    let polling = run.reported.number_or_zero("/result/polling_usd_per_month");
     let storage = run.reported.number("/result/bill/parts/storage");
     let tenth = 0.1 * (undisturbed_usd + storage);
     // The estimate of the polls is an upper bound, so with it the bill may be higher.

@@ -54,9 +54,13 @@ fn summary(reported: &Reported, pointer: &str, latencies: &[f64]) -> Ruling {
 pub(super) fn percentiles(run: &Run) -> Ruling {
     let latencies = measured_latencies(run);
     let expected = latencies.len() as f64;
-    let count = run.reported.number("/result/consumer/latency/count");
+    let count = run
+        .reported
+        .number_or_zero("/result/consumer/latency/count");
     // What a paused consumer gets while it catches up isn't measured.
-    let left_out = run.reported.number("/result/consumer/pause/messages");
+    let left_out = run
+        .reported
+        .number_or_zero("/result/consumer/pause/messages");
     require!(
         (expected - left_out..=expected).contains(&count),
         "it measures {count} messages instead of {expected}"
@@ -85,7 +89,7 @@ pub(in super::super) fn consumer_by_hand(consumer: &ConsumerByHand) -> Ruling {
     delivered.sort_by_key(|delivery| delivery.due_us);
     let least = count_after_warmup(&delivered, *consumer.run_start_us.end(), warmup_us);
     let most = count_after_warmup(&delivered, *consumer.run_start_us.start(), warmup_us);
-    let count = consumer.reported.number("/latency/count") as usize;
+    let count = consumer.reported.number_or_zero("/latency/count") as usize;
     require!(
         (least..=most).contains(&count),
         "a consumer measures {count} messages instead of {least} to {most}"

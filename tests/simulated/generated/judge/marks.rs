@@ -4,6 +4,9 @@ use regex::Regex;
 
 use super::{Ruling, Run};
 
+/// With fewer measured messages, the key figures and `compare` leave p99 out.
+const MESSAGES_FOR_P99: f64 = 1_000.0;
+
 /// The bill as the report's detailed tables show it.
 fn exact_bill(run: &Run) -> String {
     format!("{:.2}", run.reported.number("/result/bill/usd_per_month"))
@@ -19,57 +22,78 @@ pub(super) fn rough_figures(run: &Run) -> Ruling {
     if !run.is_whole_answer() || !run.reported.has_outcome("sustained") {
         return Ok(());
     }
-    let shown = &run.shown;
-    if is_bill_marked(run) {
-        let bill = regex::escape(&exact_bill(run));
-        // In the tables of the bill's parts, the sum stands before the minimum cost.
-        require_mark("answer", &shown.answer, r"(.)\$[\d,.]+ at S3")?;
-        require_mark("report", &shown.html, &format!("</th><td(.){bill}<"))?;
-        require_mark(
-            "report",
-            &shown.html,
-            r#"a month</dt><dd class="value"(.)\$"#,
-        )?;
-        require_mark(
-            "Markdown",
-            &shown.markdown,
-            &format!(r"(.){bill} +[\d.]+ +[\d.]+\n"),
-        )?;
-        require_mark("comparison", &shown.comparison, r" cost +(.)\$")?;
-    }
+    bill_marks(run)?;
     if has_rough_p99(run) {
-        require_mark("progress", &shown.progress, r", p99(.)\d")?;
-        require_mark("progress", &shown.answer, r", p99(.)\d")?;
-        require_mark(
-            "report",
-            &shown.html,
-            r#"p99 latency</dt><dd class="value"(.)\d"#,
-        )?;
-        require_mark("Markdown", &shown.markdown, r"p99 latency:(.)\d")?;
-        require_mark("comparison", &shown.comparison, r" p99 +(.)\d")?;
+        p99_marks(run)?;
     }
     Ok(())
+}
+
+fn bill_marks(run: &Run) -> Ruling {
+    let shown = &run.shown;
+    if !is_bill_marked(run) {
+        let plain_cell = format!("| {} |", exact_bill(run));
+        require!(
+            shown.markdown.contains(&plain_cell),
+            "the table of rates doesn't show the bill"
+        );
+        return Ok(());
+    }
+    let bill = regex::escape(&exact_bill(run));
+    require_mark("answer", &shown.answer, r"(~)?\$[\d,.]+ at S3")?;
+    require_mark("report", &shown.html, &format!("</th><td>(~)?{bill}<"))?;
+    let key_figure = r#"a month</dt><dd class="value">(~)?\$"#;
+    require_mark("report", &shown.html, key_figure)?;
+    // In the table of the bill's parts, two columns follow the sum.
+    let sum_of_parts = format!(r" (~)?{bill} +[\d.]+ +[\d.]+\n");
+    require_mark("Markdown", &shown.markdown, &sum_of_parts)?;
+    require_mark("comparison", &shown.comparison, r" cost +(~)?\$")
+}
+
+fn p99_marks(run: &Run) -> Ruling {
+    let shown = &run.shown;
+    require_mark("progress", &shown.progress, r"sustained.*, p99 (~)?\d")?;
+    // The answer's table has p99 in its second column.
+    let second_cell = r"p50 +p99 .*\n *~?[\d.,]+ \S+ +(~)?\d";
+    require_mark("answer", &shown.answer, second_cell)?;
+    if run.reported.number("/result/consumer/latency/count") < MESSAGES_FOR_P99 {
+        return Ok(());
+    }
+    let key_figure = r#"p99 latency</dt><dd class="value">(~)?\d"#;
+    require_mark("report", &shown.html, key_figure)?;
+    require_mark("Markdown", &shown.markdown, r"p99 latency: (\\~)?\d")?;
+    require_mark("comparison", &shown.comparison, r" p99 +(~)?\d")
 }
 
 /// Whether the confidence interval of p99 has no upper end.
 fn has_rough_p99(run: &Run) -> bool {
     let intervals = run.reported.json["result"]["confidence_intervals"].as_array();
     let mut intervals = intervals.unwrap().iter();
-    intervals.any(|one| one["percentile"] == 99.0 && one["high_us"].is_null())
+    intervals.any(|bounds| bounds["percentile"] == 99.0 && bounds["high_us"].is_null())
 }
 
-/// Objects if `pattern` finds the figure without its mark. The pattern's group is the character
-/// before the figure.
+/// Objects unless `pattern` finds the figure, and each time with its mark. The mark is the
+/// pattern's optional group.
 fn require_mark(place: &str, text: &str, pattern: &str) -> Ruling {
     let pattern = Regex::new(pattern).unwrap();
+    require!(
+        pattern.is_match(text),
+        "`{pattern}` finds no figure in the {place}:\n{text:.2000}"
+    );
     for found in pattern.captures_iter(text) {
-        let before = &found[1];
-        let is_part_of_a_number = before.chars().all(|one| one.is_ascii_digit());
         require!(
-            before == "~" || is_part_of_a_number,
+            found.get(1).is_some(),
             "the {place} shows a rough figure without its mark: {}",
             found[0].trim()
         );
     }
     Ok(())
+}
+
+#[test]
+fn a_figure_must_be_found_and_have_its_mark() {
+    let passes = |text| require_mark("answer", text, r"p99 (~)?\d").is_ok();
+    assert!(passes("p99 ~5 ms"));
+    assert!(!passes("p99 ~5 ms, p99 5 ms"));
+    assert!(!passes("99th percentile: 5 ms"));
 }

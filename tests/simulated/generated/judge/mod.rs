@@ -120,6 +120,6 @@ impl Run<'_> {
     }
 
     fn reasons(&self) -> String {
-        self.reported.json["result"]["verdict"]["reasons"].to_string()
+        self.reported.reasons()
     }
 }

@@ -1,5 +1,6 @@
 //! Whether the verdict and its reasons are right.
 
+use super::super::phrases;
 use super::super::store::{ChangeKind, Limit};
 use super::{Ruling, Run};
 
@@ -27,7 +28,7 @@ pub(super) fn outcome(run: &Run) -> Ruling {
             "a load of {load} is called sustained"
         );
         require!(
-            !run.is_whole_answer() || !run.shown.answer.contains('✓'),
+            !run.is_whole_answer() || !run.shown.answer.contains(phrases::TICK),
             "a load of {load} gets a tick"
         );
     }
@@ -41,7 +42,7 @@ pub(super) fn growth(run: &Run) -> Ruling {
         .is_some_and(|change| change.is_outage() && run.share_at(change.end()) > 0.75);
     if run.load() <= LIGHT_LOAD && !ends_in_outage {
         require!(
-            !run.reasons().contains("backlog grows"),
+            !run.reasons().contains(phrases::BACKLOG_GROWS),
             "the backlog is called growing: {}",
             run.reasons()
         );
@@ -57,7 +58,7 @@ pub(super) fn lasting_change(run: &Run) -> Ruling {
     let Some(change) = store.change else {
         require!(
             store.limit != Limit::Latency
-                || (!is_mentioned("latency rose by") && !is_mentioned("latency fell by")),
+                || (!is_mentioned(phrases::LATENCY_ROSE) && !is_mentioned(phrases::LATENCY_FELL)),
             "a change is mentioned that the store didn't have"
         );
         return Ok(());
@@ -71,8 +72,8 @@ pub(super) fn lasting_change(run: &Run) -> Ruling {
         && commits >= 24.0
         && (0.3..0.6).contains(&run.share_at(change.at));
     let words = match change.kind {
-        ChangeKind::Slower if is_plain_to_see => "latency rose by",
-        ChangeKind::Faster if is_plain_to_see => "latency fell by",
+        ChangeKind::Slower if is_plain_to_see => phrases::LATENCY_ROSE,
+        ChangeKind::Faster if is_plain_to_see => phrases::LATENCY_FELL,
         _ => return Ok(()),
     };
     require!(
@@ -116,9 +117,9 @@ pub(super) fn named_limit(run: &Run) -> Ruling {
     let reasons = run.reasons();
     let limit = run.scenario.store.limit;
     for (named, words) in [
-        (Limit::Uploads, "uploads reached a bandwidth"),
-        (Limit::Downloads, "downloads reached a bandwidth"),
-        (Limit::EachConnection, "each upload"),
+        (Limit::Uploads, phrases::UPLOAD_BANDWIDTH),
+        (Limit::Downloads, phrases::DOWNLOAD_BANDWIDTH),
+        (Limit::EachConnection, phrases::CONNECTION_SPEED),
     ] {
         if reasons.contains(words) {
             require!(
