@@ -27,6 +27,7 @@ mod maintain;
 mod many;
 mod mistakes;
 mod oracle;
+mod outdated;
 mod pause;
 mod prefix;
 mod released;
