@@ -207,16 +207,21 @@ impl Lateness {
 
     /// The trend according to a fitted line. The error rate is divided by `series_count`.
     fn fitted_trend(&self, warmup_end: f64, series_count: usize) -> Trend {
-        let points = self.independent_points(warmup_end);
+        let measured = self.after_warmup(warmup_end);
+        let points = measured.independent_points();
         if points.len() < MIN_POINTS {
             return Trend::Unknown;
         }
-        let line = LineFit::of_lateness(&points);
-        let slope = line.slope;
-        let error_rate = self.error_rate(&points) / series_count as f64;
-        let Some(margin) = self.slope_margin(&points, &line, error_rate) else {
+        let Ok(students_t) = StudentsT::new(0.0, 1.0, degrees_of_freedom(&points)) else {
             return Trend::Unknown;
         };
+        let slope = LineFit::of_lateness(&points).slope;
+        // A few merged points can line up by chance. Merging adds no knowledge, so their slope is
+        // no more certain than that of the points before merging.
+        let unmerged_error = self.slope_error(&measured.points());
+        let slope_error = self.slope_error(&points).max(unmerged_error);
+        let error_rate = self.error_rate(&points) / series_count as f64;
+        let margin = students_t.inverse_cdf(1.0 - error_rate) * slope_error;
 
         if slope - margin > MIN_GROWING_SLOPE && self.may_be_growing(&points, slope) {
             Trend::Growing {
@@ -238,19 +243,16 @@ impl Lateness {
         }
     }
 
-    /// Half the width of the confidence interval of the line's slope; `None` for too few points.
-    fn slope_margin(&self, points: &[Commit], line: &LineFit, error_rate: f64) -> Option<f64> {
-        let degrees_of_freedom = points.len() as f64 - 2.0;
-        let students_t = StudentsT::new(0.0, 1.0, degrees_of_freedom).ok()?;
-
+    /// The standard error of the slope of a line through these points.
+    fn slope_error(&self, points: &[Commit]) -> f64 {
+        let line = LineFit::of_lateness(points);
         let mut squared_error = line.squared_error;
         // A store that is never idle delivers at its own pace. Uneven arrivals then scatter the
         // lateness, but only the scatter of the deliveries is the store's noise.
         if self.has_uneven_arrivals && self.is_never_idle(points) {
             squared_error = squared_error.min(LineFit::of_deliveries(points).squared_error);
         }
-        let standard_error = (squared_error / degrees_of_freedom / line.x_spread).sqrt();
-        Some(students_t.inverse_cdf(1.0 - error_rate) * standard_error)
+        (squared_error / degrees_of_freedom(points) / line.x_spread).sqrt()
     }
 
     /// Whether a rise with this slope is large and long enough to come from a backlog.
@@ -280,9 +282,9 @@ impl Lateness {
         kept
     }
 
-    /// The points after the warm-up, merged until a slow commit hardly affects the next point.
-    fn independent_points(&self, warmup_end: f64) -> Vec<Commit> {
-        let mut kept = self.after_warmup(warmup_end);
+    /// The points, merged until a slow commit hardly affects the next point.
+    fn independent_points(&self) -> Vec<Commit> {
+        let mut kept = self.clone();
         let wanted_seconds = INDEPENDENCE_FACTOR * least_lateness(&kept.points());
         while kept.bucket_seconds < wanted_seconds {
             let coarser = kept.coarser();
@@ -297,6 +299,11 @@ impl Lateness {
 
 fn jitter_seconds(interval_seconds: f64) -> f64 {
     JITTER_SECONDS.max(JITTER_INTERVALS * interval_seconds)
+}
+
+/// The degrees of freedom that a line leaves to these points.
+fn degrees_of_freedom(points: &[Commit]) -> f64 {
+    points.len() as f64 - 2.0
 }
 
 fn least_lateness(points: &[Commit]) -> f64 {
@@ -389,6 +396,39 @@ mod tests {
             Lateness::trend(&[lateness], 1.0),
             Trend::Growing { .. }
         ));
+    }
+
+    #[test]
+    fn merged_points_that_line_up_by_chance_are_no_growth() {
+        // These points are from a store that takes 400 ms for a request, and has no other limit.
+        let mut lateness = Lateness::new(Duration::from_millis(400), false);
+        let mut received = 0.0;
+        for (messages, ready, late) in [
+            (182.0, 11.994, 2.487),
+            (99.0, 12.718, 2.019),
+            (158.0, 13.318, 1.951),
+            (190.0, 14.333, 2.174),
+            (193.0, 15.180, 2.265),
+            (89.0, 15.866, 2.436),
+            (200.0, 16.641, 1.985),
+            (119.0, 17.509, 2.235),
+            (184.0, 18.148, 2.246),
+            (182.0, 19.043, 2.654),
+            (100.0, 19.838, 2.319),
+            (222.0, 20.716, 2.123),
+            (187.0, 21.639, 2.370),
+            (123.0, 22.352, 2.292),
+            (172.0, 23.186, 2.938),
+        ] {
+            received += messages;
+            lateness.add(Commit {
+                messages,
+                ready,
+                delivered: ready + late,
+                received,
+            });
+        }
+        assert_eq!(Lateness::trend(&[lateness], 12.513), Trend::Unknown);
     }
 
     #[test]
