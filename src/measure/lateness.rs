@@ -16,7 +16,9 @@ use super::fit::LineFit;
 use super::shift::Shift;
 
 /// With more points than this, neighbouring points are merged.
-const MAX_POINTS: usize = 16;
+const MAX_POINTS: usize = 64;
+/// The trend is judged by at most this many points, so that each averages many commits.
+const MAX_TREND_POINTS: usize = 16;
 /// No line is fitted to fewer points than this.
 const MIN_POINTS: usize = 4;
 /// Points of the warm-up are left out as long as this many points remain.
@@ -132,6 +134,15 @@ impl Lateness {
         coarser
     }
 
+    /// The same commits, at the resolution by which their trend is judged.
+    fn for_trend(&self) -> Self {
+        let mut merged = self.clone();
+        while merged.points.len() > MAX_TREND_POINTS {
+            merged = merged.coarser();
+        }
+        merged
+    }
+
     pub(crate) fn points(&self) -> Vec<Commit> {
         self.points.values().copied().collect()
     }
@@ -141,7 +152,7 @@ impl Lateness {
         all_series
             .iter()
             .filter(|series| !series.points.is_empty())
-            .map(|series| series.own_trend(warmup_end, all_series.len()))
+            .map(|series| series.for_trend().own_trend(warmup_end, all_series.len()))
             .reduce(Trend::worse)
             .unwrap_or(Trend::Unknown)
     }
@@ -169,7 +180,19 @@ impl Lateness {
     }
 
     /// A lasting change of the lateness after the warm-up, if there was one.
+    ///
+    /// Fine points give a shift enough points on each side, while coarse points average the noise
+    /// away. So each resolution is tried, down to that of the trend, until the shift is certain.
     pub(crate) fn shift(&self, warmup_end: f64) -> Option<Shift> {
+        let shift = self.shift_at_this_resolution(warmup_end);
+        let is_certain = shift.is_some_and(|shift| shift.is_certain);
+        if is_certain || self.points.len() <= MAX_TREND_POINTS {
+            return shift;
+        }
+        self.coarser().shift(warmup_end)
+    }
+
+    fn shift_at_this_resolution(&self, warmup_end: f64) -> Option<Shift> {
         let shift = Shift::find(&self.after_warmup(warmup_end).points())?;
         let exceeds_jitter = shift.height.abs() > jitter_seconds(self.interval_seconds);
         exceeds_jitter.then_some(shift)
@@ -486,6 +509,19 @@ mod tests {
     }
 
     #[test]
+    fn a_clear_shift_is_certain_in_a_run_of_any_length() {
+        for commits in 24..300 {
+            let seconds = f64::from(commits);
+            for at in [0.3 * seconds, 0.7 * seconds] {
+                let shifted = run(commits, |second| if second < at { 0.1 } else { 0.9 });
+                let shift = shifted.shift(0.1 * seconds);
+                let is_certain = shift.is_some_and(|shift| shift.is_certain);
+                assert!(is_certain, "at {at} of {seconds} s");
+            }
+        }
+    }
+
+    #[test]
     fn a_backlog_that_begins_late_is_no_shift() {
         for start in (30..50).map(f64::from) {
             let behind = run(64, |second| 0.1 + 0.25 * (second - start).max(0.0));
@@ -535,7 +571,7 @@ mod tests {
     #[test]
     fn a_climb_that_bends_is_growth_and_one_jump_is_no_climb() {
         let bent = run(60, |second| 2.0 + (0.5 * second).min(24.0 - 0.2 * second));
-        assert_eq!(bent.fitted_trend(6.0, 1), Trend::Unknown);
+        assert_eq!(bent.for_trend().fitted_trend(6.0, 1), Trend::Unknown);
         assert!(matches!(
             Lateness::trend(&[bent], 6.0),
             Trend::Growing { .. }
@@ -549,7 +585,7 @@ mod tests {
                         20.0 - recovery * (second - jump)
                     }
                 };
-                assert_eq!(run(60, late).climb(), None, "at {jump} s");
+                assert_eq!(run(60, late).for_trend().climb(), None, "at {jump} s");
             }
         }
     }

@@ -16,6 +16,8 @@ const BETTER_FIT: f64 = 0.5;
 /// each side.
 const CERTAIN_FIT: f64 = 0.2;
 const MIN_CERTAIN_SIDE: usize = 4;
+/// Each side of a certain shift also has this share of the points. A shorter level may not last.
+const MIN_CERTAIN_SIDE_SHARE: f64 = 0.125;
 
 /// From their first half to their second, the points after a shift rise by at most this share of
 /// its height. Otherwise they are the start of a backlog, which two levels fit well too.
@@ -53,11 +55,12 @@ impl Shift {
         }
 
         let shorter_side = best.index.min(others.len() - best.index);
+        let both_levels_last = shorter_side >= MIN_CERTAIN_SIDE
+            && shorter_side as f64 >= MIN_CERTAIN_SIDE_SHARE * others.len() as f64;
         Some(Self {
             at: between.ready,
             height,
-            is_certain: best.squared_error() < CERTAIN_FIT * line.squared_error
-                && shorter_side >= MIN_CERTAIN_SIDE,
+            is_certain: best.squared_error() < CERTAIN_FIT * line.squared_error && both_levels_last,
         })
     }
 }

@@ -211,3 +211,20 @@ fn a_rough_p99_of_many_messages() {
     scenario.workload.rate = 100.0;
     assert_right(&scenario);
 }
+
+/// The trend sees a run of this length as only nine points.
+#[test]
+fn a_slowdown_in_a_run_of_few_points() {
+    for at in [10.0, 15.0] {
+        let mut scenario = plain();
+        scenario.workload.rate = 1.1;
+        scenario.workload.seconds = 27.0;
+        scenario.workload.interval = 0.4;
+        scenario.store.latency_ms = 30;
+        scenario.store.change = Some(Change {
+            at,
+            kind: ChangeKind::Slower,
+        });
+        assert_right(&scenario);
+    }
+}
