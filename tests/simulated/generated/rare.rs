@@ -228,3 +228,18 @@ fn a_slowdown_in_a_run_of_few_points() {
         assert_right(&scenario);
     }
 }
+
+/// Three full files that share 50 kB/s would be too old for their commit when they arrive.
+#[test]
+#[ignore = "slow"]
+fn files_that_fill_before_the_first_upload_ends() {
+    for interval in [2.0, 5.0] {
+        let mut scenario = plain();
+        scenario.workload.seconds = 60.0;
+        scenario.workload.interval = interval;
+        scenario.workload.message_bytes = 25_000;
+        scenario.store.limit = Limit::Uploads;
+        scenario.store.load = 10.0;
+        assert_right(&scenario);
+    }
+}

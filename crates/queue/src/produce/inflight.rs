@@ -5,11 +5,15 @@ use std::time::Duration;
 
 use super::cadence::Cadence;
 use crate::data::batch::Batch;
+use crate::log::MIN_DELETED_FILE_RETENTION;
 use crate::log::entry::StoredFile;
 use crate::storage::{Direction, SLOW_TRANSFER, Store, Window};
 
-/// What a batch counts for at least, since each takes a socket too.
+/// In the window, a batch counts for at least this size, since each takes a socket too.
 const MIN_BATCH_BYTES: usize = 4 << 20;
+/// Uploads that run together should end within this time. A file is stored again if half of the
+/// retention has passed since its upload began, and the speed of the line is only an estimate.
+const MAX_UPLOAD_SECONDS: f64 = 0.4 * MIN_DELETED_FILE_RETENTION.as_secs_f64();
 
 pub(super) struct InFlight {
     /// The bytes of each batch, in their order.
@@ -44,26 +48,49 @@ impl InFlight {
     }
 
     pub(super) fn has_room(&self) -> bool {
-        match self.window.is_widened() && self.max_uploads == self.usual_batches {
-            // The next batch is taken to be as large as the last.
-            true => {
-                self.batches.len() < self.usual_batches
-                    || self
-                        .batches
-                        .iter()
-                        .chain(self.batches.back())
-                        .sum::<usize>()
-                        <= self.window.bytes()
-            }
-            false => self.batches.len() < self.usual_batches && self.uploads < self.max_uploads,
+        if self.would_upload_too_long() {
+            return false;
+        }
+        let has_few_batches = self.batches.len() < self.usual_batches;
+        if self.window.is_widened() && self.max_uploads == self.usual_batches {
+            has_few_batches || self.next_batch_fits_window()
+        } else {
+            has_few_batches && self.uploads < self.max_uploads
         }
     }
 
+    fn next_batch_fits_window(&self) -> bool {
+        let sizes = self
+            .batches
+            .iter()
+            .copied()
+            .chain([self.next_batch_bytes()]);
+        let counted_bytes: usize = sizes.map(|bytes| bytes.max(MIN_BATCH_BYTES)).sum();
+        counted_bytes <= self.window.bytes()
+    }
+
+    /// The next batch is taken to be as large as the last.
+    fn next_batch_bytes(&self) -> usize {
+        self.batches.back().copied().unwrap_or(0)
+    }
+
+    /// Whether one more upload would slow the others so much that they had to be stored again.
+    /// `max_uploads` can't prevent that, since it falls only once an upload has ended.
+    fn would_upload_too_long(&self) -> bool {
+        if self.batches.is_empty() || self.window.has_slow_connections() {
+            return false;
+        }
+        let Some(bytes_per_second) = self.window.upload_throughput() else {
+            return false;
+        };
+        // A stored file counts until its commit, since the commit may have to store it again.
+        let bytes = self.batches.iter().sum::<usize>() + self.next_batch_bytes();
+        bytes as f64 / bytes_per_second > MAX_UPLOAD_SECONDS
+    }
+
     pub(super) fn began(&mut self, batch: &Batch) {
-        self.batches.push_back(
-            (batch.bytes() + batch.keys.as_ref().map_or(0, |keys| keys.text.len()))
-                .max(MIN_BATCH_BYTES),
-        );
+        let key_bytes = batch.keys.as_ref().map_or(0, |keys| keys.text.len());
+        self.batches.push_back(batch.bytes() + key_bytes);
         self.uploads += 1;
     }
 

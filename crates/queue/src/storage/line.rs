@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::throughput::Throughput;
 use super::upload_speeds::{Upload, UploadSpeeds};
 
 /// A line that carries less than this counts as broken.
@@ -46,6 +47,8 @@ struct Usage {
     changed: Option<Instant>,
     /// The times of all transfers up to that change, added up.
     summed_before: Duration,
+    /// Only uploads are measured.
+    throughput: Throughput,
 }
 
 /// The large uploads or downloads of a connection.
@@ -65,10 +68,13 @@ pub struct Transferred {
 
 impl Usage {
     fn busy(&self) -> Duration {
-        self.busy_before
-            + self
-                .busy_since
-                .map_or(Duration::ZERO, |since| since.elapsed())
+        self.busy_before + self.busy_period()
+    }
+
+    /// For how long some transfer has been under way without a break.
+    fn busy_period(&self) -> Duration {
+        self.busy_since
+            .map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// The times of all transfers so far, added up.
@@ -105,7 +111,9 @@ impl Line {
         let transfers = usage.transfers - 1;
         usage.set_transfers(transfers);
         if transfers == 0 {
-            usage.busy_before = usage.busy();
+            let period = usage.busy_period();
+            usage.throughput.end_period(period);
+            usage.busy_before += period;
             usage.busy_since = None;
         }
     }
@@ -135,6 +143,18 @@ impl Line {
                 connection_speed,
             }
         })
+    }
+
+    /// Notes that a part of a running upload has crossed the line.
+    pub(super) fn note_uploaded(&self, bytes: u64) {
+        let mut usage = self.usage[Direction::Up as usize].lock();
+        usage.throughput.add(bytes);
+    }
+
+    /// The bytes a second of all uploads together; `None` unless they have kept the line busy.
+    pub(super) fn upload_throughput(&self) -> Option<f64> {
+        let usage = self.usage[Direction::Up as usize].lock();
+        usage.throughput.bytes_per_second(usage.busy_period())
     }
 
     fn summed_upload_time(&self) -> Duration {

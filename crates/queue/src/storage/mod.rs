@@ -34,6 +34,7 @@ mod retry;
 mod round_trips;
 mod store_clock;
 mod throttle;
+mod throughput;
 mod transfer;
 mod upload_speeds;
 mod uploads;

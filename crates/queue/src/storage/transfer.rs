@@ -10,6 +10,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -63,6 +64,7 @@ impl HttpService for Timed {
             state,
             began,
             paid_until: began.into(),
+            buffered: AtomicUsize::new(0),
             timeout: self.timeout,
             first_grace: grace.as_ref().map_or(Duration::ZERO, |grace| *grace.lock()),
             grace,
@@ -73,7 +75,6 @@ impl HttpService for Timed {
                 HttpResponseBody::new(Upload {
                     body,
                     left: Bytes::new(),
-                    buffered: 0,
                     carried: 0,
                     attempt: attempt.clone(),
                 })
@@ -88,6 +89,10 @@ impl HttpService for Timed {
             answer = self.client.execute(request) => answer?,
             error = std::future::poll_fn(|context| attempt.poll_timeout(&mut timer, context)) => return Err(error),
         };
+        if answer.status().is_success() {
+            // Only the answer shows that the buffers have drained.
+            attempt.note_uploaded(attempt.buffered.load(Relaxed));
+        }
         let length = text(answer.headers(), CONTENT_LENGTH).and_then(|length| length.parse().ok());
         let state = attempt
             .state
@@ -112,6 +117,8 @@ struct Attempt {
     began: Instant,
     /// Never in the future, so that a fast start doesn't pay for a dead connection.
     paid_until: Mutex<Instant>,
+    /// The bytes of the upload that the buffers took at once.
+    buffered: AtomicUsize,
     first_grace: Duration,
     grace: Option<Grace>,
     timeout: Duration,
@@ -128,6 +135,15 @@ impl Attempt {
         *paid_until = Instant::now().min(
             *paid_until + Duration::from_secs_f64(bytes as f64 / MIN_BYTES_PER_SECOND) * sharing,
         );
+    }
+
+    /// Counts bytes that have crossed the line towards its throughput.
+    fn note_uploaded(&self, bytes: usize) {
+        if bytes > 0
+            && let Some(state) = &self.state
+        {
+            state.line.note_uploaded(bytes as u64);
+        }
     }
 
     /// Notes that the store takes the upload, and allows for the buffers to drain at half the speed
@@ -180,9 +196,7 @@ struct Upload {
     body: HttpRequestBody,
     /// The rest of the body's current frame.
     left: Bytes,
-    /// The bytes that the buffers took at once, and those that they took later, as the line made
-    /// room.
-    buffered: usize,
+    /// The bytes that the buffers took after they were full, as the line made room.
     carried: usize,
     attempt: Arc<Attempt>,
 }
@@ -196,7 +210,6 @@ impl Body for Upload {
             body,
             left,
             attempt,
-            buffered,
             carried,
         } = self.get_mut();
         while left.is_empty() {
@@ -208,10 +221,11 @@ impl Body for Upload {
         let piece = left.split_to(left.len().min(PIECE_BYTES));
         attempt.moved(Direction::Up, piece.len());
         if attempt.began.elapsed() <= FILLING_BUFFERS {
-            *buffered += piece.len();
+            attempt.buffered.fetch_add(piece.len(), Relaxed);
         } else {
             *carried += piece.len();
-            attempt.note_speed(*carried, *buffered);
+            attempt.note_uploaded(piece.len());
+            attempt.note_speed(*carried, attempt.buffered.load(Relaxed));
         }
         Poll::Ready(Some(Ok(Frame::data(piece))))
     }

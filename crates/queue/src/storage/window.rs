@@ -144,6 +144,11 @@ impl Window {
         line.connection_speed(self.direction).is_some()
     }
 
+    /// The bytes a second of all uploads together; `None` unless they have kept the line busy.
+    pub(crate) fn upload_throughput(&self) -> Option<f64> {
+        self.connection.line.upload_throughput()
+    }
+
     /// Gives all widenings back once no round has ended for long. Never completes if there are
     /// none. Cancel safe.
     pub(crate) async fn narrow_when_idle(&mut self) {
