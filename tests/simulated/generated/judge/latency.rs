@@ -30,6 +30,22 @@ fn mean(values: &[f64]) -> f64 {
     values.iter().sum::<f64>() / values.len() as f64
 }
 
+/// The mean latency of the messages that were due after this second of the run, minus that of the
+/// earlier messages.
+pub(super) fn rise_seconds(run: &Run, after_seconds: f64) -> f64 {
+    let change_us = run.table.due_us[0] + (1e6 * after_seconds) as i64;
+    let mut before = Vec::new();
+    let mut after = Vec::new();
+    for delivery in &run.delivered {
+        if delivery.due_us < change_us {
+            before.push(delivery.latency_us());
+        } else {
+            after.push(delivery.latency_us());
+        }
+    }
+    (mean(&after) - mean(&before)) / 1e6
+}
+
 fn nearest_rank(ascending: &[f64], percentile: usize) -> f64 {
     ascending[(percentile * ascending.len()).div_ceil(100) - 1]
 }

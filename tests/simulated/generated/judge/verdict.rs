@@ -2,7 +2,7 @@
 
 use super::super::phrases;
 use super::super::store::{ChangeKind, Limit};
-use super::{Ruling, Run};
+use super::{Ruling, Run, latency};
 
 /// A store carries this load with room to spare.
 const LIGHT_LOAD: f64 = 0.3;
@@ -54,14 +54,8 @@ pub(super) fn growth(run: &Run) -> Ruling {
 pub(super) fn lasting_change(run: &Run) -> Ruling {
     let workload = &run.scenario.workload;
     let store = &run.scenario.store;
-    let is_mentioned = |words| run.shown.markdown.contains(words);
     let Some(change) = store.change else {
-        require!(
-            store.limit != Limit::Latency
-                || (!is_mentioned(phrases::LATENCY_ROSE) && !is_mentioned(phrases::LATENCY_FELL)),
-            "a change is mentioned that the store didn't have"
-        );
-        return Ok(());
+        return mentioned_change_is_real(run);
     };
     let commits = run.seconds() / workload.interval.max(1.0 / run.rate);
     let is_plain_to_see = store.limit == Limit::Latency
@@ -82,8 +76,35 @@ pub(super) fn lasting_change(run: &Run) -> Ruling {
         run.reasons()
     );
     require!(
-        is_mentioned(words) || !run.is_whole_answer(),
+        run.shown.markdown.contains(words) || !run.is_whole_answer(),
         "the store's change is not mentioned"
+    );
+    Ok(())
+}
+
+/// The latency can change on a store that doesn't, as when the roles take long to settle. Such a
+/// change may be mentioned only if the raw output shows it too.
+fn mentioned_change_is_real(run: &Run) -> Ruling {
+    if run.scenario.store.limit != Limit::Latency {
+        return Ok(());
+    }
+    if run.reported.json["result"]["latency_shift"].is_null() {
+        let markdown = &run.shown.markdown;
+        let is_mentioned =
+            markdown.contains(phrases::LATENCY_ROSE) || markdown.contains(phrases::LATENCY_FELL);
+        require!(
+            !is_mentioned || !run.is_whole_answer(),
+            "a change is mentioned that the result doesn't have"
+        );
+        return Ok(());
+    }
+    let after_seconds = run.reported.number("/result/latency_shift/after_seconds");
+    let reported = run.reported.number("/result/latency_shift/by_seconds");
+    let real = latency::rise_seconds(run, after_seconds);
+    // The latencies include the wait for the commit, which scatters.
+    require!(
+        (0.5..2.0).contains(&(real / reported)),
+        "a change of {reported:.3} s is mentioned, but the latency changed by {real:.3} s"
     );
     Ok(())
 }
