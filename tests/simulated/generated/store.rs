@@ -59,7 +59,7 @@ pub(super) enum ChangeKind {
 /// How long a stall or a restart lasts, in seconds.
 pub(super) const OUTAGE_SECONDS: f64 = 5.0;
 /// How much longer an upload takes on one side of a lasting change.
-const SLOWDOWN_MS: u32 = 800;
+pub(super) const SLOWDOWN_MS: u32 = 800;
 /// How many uploads a producer has under way at first.
 const USUAL_UPLOADS: f64 = 4.0;
 
@@ -165,13 +165,14 @@ impl Store {
         format!("--work-time-us {:.0}", work_us.min(6e7))
     }
 
+    /// The 99th percentile of the time that a request takes.
+    pub(super) fn p99_ms(&self) -> u32 {
+        3 * self.latency_ms / 2
+    }
+
     /// The text of a file for `--store-model`.
     pub(super) fn model(&self, workload: &Workload) -> String {
-        let times = format!(
-            "p50_ms={}, p99_ms={}",
-            self.latency_ms,
-            3 * self.latency_ms / 2
-        );
+        let times = format!("p50_ms={}, p99_ms={}", self.latency_ms, self.p99_ms());
         let mut put_times = times.clone();
         if self.limit == Limit::EachConnection {
             put_times += &format!(", bytes_per_second={:.0}", self.connection_speed(workload));

@@ -1,7 +1,7 @@
 //! Whether the verdict and its reasons are right.
 
 use super::super::phrases;
-use super::super::store::{ChangeKind, Limit};
+use super::super::store::{ChangeKind, Limit, SLOWDOWN_MS};
 use super::{Ruling, Run, latency};
 
 /// A store carries this load with room to spare.
@@ -119,6 +119,7 @@ pub(super) fn outages(run: &Run) -> Ruling {
         Limit::Requests => &[][..],
         Limit::Uploads if run.load() > 1.0 => &["producer"],
         Limit::Downloads if run.load() > 1.0 => &["consumer"],
+        _ if slowed_uploads_are_stalls(run) => &["consumer"],
         _ => &["producer", "consumer"],
     };
     for role in undisturbed_roles {
@@ -131,6 +132,18 @@ pub(super) fn outages(run: &Run) -> Ruling {
         );
     }
     Ok(())
+}
+
+/// Whether a lasting slowdown makes an upload take as long as a stall, which is ten commit
+/// intervals and at least a second.
+fn slowed_uploads_are_stalls(run: &Run) -> bool {
+    let store = &run.scenario.store;
+    let is_slowed = store
+        .change
+        .is_some_and(|change| change.kind == ChangeKind::Slower);
+    let upload_p99_seconds = f64::from(SLOWDOWN_MS + store.p99_ms()) / 1e3;
+    let stall_seconds = (10.0 * run.scenario.workload.interval).max(1.0);
+    is_slowed && upload_p99_seconds > stall_seconds
 }
 
 /// The limit that a verdict names is the one that was drawn.
