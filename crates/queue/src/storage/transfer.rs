@@ -94,13 +94,15 @@ impl HttpService for Timed {
             attempt.note_uploaded(attempt.buffered.load(Relaxed));
         }
         let length = text(answer.headers(), CONTENT_LENGTH).and_then(|length| length.parse().ok());
-        let state = attempt
-            .state
-            .clone()
-            .filter(|_| answer.status().is_success() && length.is_some_and(is_large));
-        state
-            .iter()
-            .for_each(|state| state.line.begin(Direction::Down));
+        let is_large_download = answer.status().is_success() && length.is_some_and(is_large);
+        let state = if is_large_download {
+            attempt.state.clone()
+        } else {
+            None
+        };
+        if let Some(state) = &state {
+            state.line.begin(Direction::Down);
+        }
         Ok(answer.map(|body| {
             HttpResponseBody::new(Download {
                 body,
@@ -279,8 +281,8 @@ impl Body for Download {
 
 impl Drop for Download {
     fn drop(&mut self) {
-        self.state
-            .iter()
-            .for_each(|state| state.line.end(Direction::Down));
+        if let Some(state) = &self.state {
+            state.line.end(Direction::Down);
+        }
     }
 }
