@@ -42,7 +42,8 @@ impl Bandwidth {
     /// Waits until `bytes` are through, after everything that was sent before them.
     async fn send(&self, bytes: usize) {
         let wait_ns = {
-            let (mut free_ns, now_ns) = (self.free_ns.lock(), monotonic_ns());
+            let mut free_ns = self.free_ns.lock();
+            let now_ns = monotonic_ns();
             let takes_ns =
                 u128::from(bytes as u64) * 1_000_000_000 / u128::from(self.bytes_per_second);
             *free_ns = (*free_ns)
@@ -54,25 +55,25 @@ impl Bandwidth {
     }
 }
 
-/// The same body at the speed of `line`.
-pub(super) fn paced(body: Body, line: Arc<Bandwidth>) -> Body {
+/// The same body at the speed of `bandwidth`.
+pub(super) fn paced(body: Body, bandwidth: Arc<Bandwidth>) -> Body {
     if body.is_end_stream() {
         // A request without a body must not get one.
         return body;
     }
     let pieces = stream::unfold(
-        (body, Bytes::new(), line),
-        |(mut body, mut left, line)| async move {
+        (body, Bytes::new(), bandwidth),
+        |(mut body, mut left, bandwidth)| async move {
             while left.is_empty() {
                 match body.frame().await?.map(Frame::into_data) {
                     Ok(Ok(data)) => left = data,
-                    Ok(Err(trailers)) => return Some((Ok(trailers), (body, left, line))),
-                    Err(error) => return Some((Err(error), (body, left, line))),
+                    Ok(Err(trailers)) => return Some((Ok(trailers), (body, left, bandwidth))),
+                    Err(error) => return Some((Err(error), (body, left, bandwidth))),
                 }
             }
-            let piece = left.split_to(left.len().min(line.piece_bytes()));
-            line.send(piece.len()).await;
-            Some((Ok(Frame::data(piece)), (body, left, line)))
+            let piece = left.split_to(left.len().min(bandwidth.piece_bytes()));
+            bandwidth.send(piece.len()).await;
+            Some((Ok(Frame::data(piece)), (body, left, bandwidth)))
         },
     );
     Body::http_body_unsync(StreamBody::new(pieces))
@@ -124,11 +125,11 @@ pub(super) fn corrupted(body: Body, offset: u64) -> Body {
 
 /// The length of an answer's body, if it is known.
 pub(in super::super) fn length(answer: &HttpResponse) -> Option<u64> {
-    let said = answer
+    let announced = answer
         .headers()
         .get(CONTENT_LENGTH)
         .and_then(|length| length.to_str().ok()?.parse().ok());
-    said.or_else(|| answer.body().size_hint().exact())
+    announced.or_else(|| answer.body().size_hint().exact())
 }
 
 /// Replaces an answer's body and keeps its `Content-Length`, so that the client expects the same

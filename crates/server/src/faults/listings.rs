@@ -20,8 +20,13 @@ pub(super) struct Writes(Mutex<HashMap<String, bool>>);
 impl Writes {
     /// What the conditions of a PUT say about whether it replaces an object if it succeeds.
     pub(super) fn replaces(headers: &HeaderMap) -> Option<bool> {
-        let has = |name| headers.contains_key(name);
-        (has(IF_MATCH) || has(IF_NONE_MATCH)).then(|| has(IF_MATCH))
+        if headers.contains_key(IF_MATCH) {
+            Some(true)
+        } else if headers.contains_key(IF_NONE_MATCH) {
+            Some(false)
+        } else {
+            None
+        }
     }
 
     pub(super) fn note(&self, key: &str, replaces: Option<bool>) {
@@ -55,23 +60,31 @@ impl Omission {
         Ok((Response::from_parts(head, Body::from(body)), has_omitted))
     }
 
+    /// Whether the rule may omit this key or common prefix.
+    fn may_omit(&self, name: &str, writes: Option<&Writes>) -> bool {
+        if let Some(pattern) = &self.listed
+            && !pattern.matches(name)
+        {
+            return false;
+        }
+        !self.overwritten || writes.is_some_and(|writes| writes.is_overwritten(name))
+    }
+
+    /// The listing without the omitted entries; `None` if it has none that may be omitted.
     fn without(&self, xml: &str, nth: u64, writes: Option<&Writes>) -> Option<String> {
         let is_url = text_of(xml, "EncodingType") == Some("url");
-        let is_candidate = |entry: &Range<usize>| {
-            let entry = &xml[entry.clone()];
-            text_of(entry, "Key")
-                .or_else(|| text_of(entry, "Prefix"))
-                .is_some_and(|name| {
-                    let name = decoded(name, is_url);
-                    self.listed
-                        .as_ref()
-                        .is_none_or(|pattern| pattern.matches(&name))
-                        && (!self.overwritten
-                            || writes.is_some_and(|writes| writes.is_overwritten(&name)))
-                })
-        };
         let entries = elements(xml, "Contents").chain(elements(xml, "CommonPrefixes"));
-        let mut omitted: Vec<_> = entries.filter(is_candidate).collect();
+        let mut omitted = Vec::new();
+        for range in entries {
+            let entry = &xml[range.clone()];
+            let name = text_of(entry, "Key").or_else(|| text_of(entry, "Prefix"));
+            if let Some(name) = name
+                && self.may_omit(&decoded(name, is_url), writes)
+            {
+                omitted.push(range);
+            }
+        }
+
         // The candidates take turns.
         let first = (nth - 1).checked_rem(omitted.len() as u64)?;
         omitted.rotate_left(first as usize);
@@ -79,25 +92,26 @@ impl Omission {
         omitted.sort_by_key(|entry| entry.start);
 
         let mut shorter = xml.to_owned();
-        omitted
-            .iter()
-            .rev()
-            .for_each(|entry| shorter.replace_range(entry.clone(), ""));
-        let count = |count| format!("<KeyCount>{count}</KeyCount>");
-        Some(
-            match text_of(xml, "KeyCount").and_then(|all| all.parse::<usize>().ok()) {
-                Some(all) => {
-                    shorter.replacen(&count(all), &count(all.saturating_sub(omitted.len())), 1)
-                }
-                None => shorter,
-            },
-        )
+        for range in omitted.iter().rev() {
+            shorter.replace_range(range.clone(), "");
+        }
+        if let Some(count) = text_of(xml, "KeyCount")
+            && let Ok(count) = count.parse::<usize>()
+        {
+            let remaining = count.saturating_sub(omitted.len());
+            let old = format!("<KeyCount>{count}</KeyCount>");
+            let new = format!("<KeyCount>{remaining}</KeyCount>");
+            shorter = shorter.replacen(&old, &new, 1);
+        }
+        Some(shorter)
     }
 }
 
 /// Where the elements of this name are, with their tags.
 fn elements(xml: &str, name: &str) -> impl Iterator<Item = Range<usize>> {
-    let (open, close, mut end) = (format!("<{name}>"), format!("</{name}>"), 0);
+    let open = format!("<{name}>");
+    let close = format!("</{name}>");
+    let mut end = 0;
     std::iter::from_fn(move || {
         let start = end + xml[end..].find(&open)?;
         end = start + xml[start..].find(&close)? + close.len();
@@ -106,10 +120,9 @@ fn elements(xml: &str, name: &str) -> impl Iterator<Item = Range<usize>> {
 }
 
 fn text_of<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
-    xml.split_once(&format!("<{name}>"))?
-        .1
-        .split_once('<')
-        .map(|(text, _)| text)
+    let (_, after_tag) = xml.split_once(&format!("<{name}>"))?;
+    let (text, _) = after_tag.split_once('<')?;
+    Some(text)
 }
 
 fn decoded(name: &str, is_url: bool) -> String {
@@ -118,16 +131,19 @@ fn decoded(name: &str, is_url: bool) -> String {
             .decode_utf8_lossy()
             .into_owned();
     }
-    let quotes = [
+    // `&amp;` comes last, so that nothing is decoded twice.
+    let entities = [
         ("&quot;", "\""),
         ("&#34;", "\""),
         ("&apos;", "'"),
         ("&#39;", "'"),
+        ("&lt;", "<"),
+        ("&gt;", ">"),
+        ("&amp;", "&"),
     ];
-    let entities = quotes
-        .into_iter()
-        .chain([("&lt;", "<"), ("&gt;", ">"), ("&amp;", "&")]);
-    entities.fold(name.to_owned(), |name, (entity, character)| {
-        name.replace(entity, character)
-    })
+    let mut name = name.to_owned();
+    for (entity, character) in entities {
+        name = name.replace(entity, character);
+    }
+    name
 }

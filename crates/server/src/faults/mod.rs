@@ -2,6 +2,11 @@
 //! (`docs/simulating.md`). [`Faults`] is the file, checked before the server starts. [`Plan`]
 //! decides which rules fire on a request, counts them, and applies them before and after the
 //! request is served.
+//!
+//! Delays and bandwidth limits of several rules combine. Of all other actions, only that of the
+//! first rule that fires is applied. A rule that finds nothing to change in an answer doesn't count
+//! as fired. Weakening a condition is left to the service, and resetting a connection to its
+//! socket: this module only marks the request or its [`Link`].
 
 mod bodies;
 mod listings;
@@ -79,22 +84,24 @@ impl Plan {
         let decision = self.decide(&summary);
         // As on a slow network: a write takes effect late. A read returns what is there now, but
         // its answer is late.
-        let writes = [Method::PUT, Method::POST, Method::DELETE].contains(request.method());
-        if writes {
+        let is_write = [Method::PUT, Method::POST, Method::DELETE].contains(request.method());
+        if is_write {
             pause(decision.delay).await;
         }
-        for line in &decision.bandwidths {
-            request = request.map(|body| paced(body, line.clone()));
+        for bandwidth in &decision.bandwidths {
+            request = request.map(|body| paced(body, bandwidth.clone()));
         }
-        let noted = self
-            .writes
-            .as_ref()
-            .filter(|_| request.method() == Method::PUT);
-        let (key, replaces) = (&summary.key, Writes::replaces(request.headers()));
+
+        let is_put = request.method() == Method::PUT;
+        let key = &summary.key;
+        let replaces = Writes::replaces(request.headers());
         let work = |request| async move {
             let answer = work(request).await?;
-            if let Some(noted) = noted.filter(|_| answer.status().is_success()) {
-                noted.note(key, replaces);
+            if let Some(writes) = &self.writes
+                && is_put
+                && answer.status().is_success()
+            {
+                writes.note(key, replaces);
             }
             Ok::<_, HttpError>(answer)
         };
@@ -102,13 +109,18 @@ impl Plan {
             None => work(request).await,
             Some(hit) => self.inject(hit, &summary, request, link, work).await,
         };
-        if !writes {
+        if !is_write {
             pause(decision.delay).await;
         }
-        let slowed = |answer, line| replace_body(answer, |body| paced(body, line));
-        Ok(decision.bandwidths.into_iter().fold(answer?, slowed))
+
+        let mut answer = answer?;
+        for bandwidth in decision.bandwidths {
+            answer = replace_body(answer, |body| paced(body, bandwidth));
+        }
+        Ok(answer)
     }
 
+    /// Applies the action of `hit`, which decides whether and when `work` runs.
     async fn inject<F>(
         &self,
         hit: Hit<'_>,
@@ -146,8 +158,11 @@ impl Plan {
                 std::future::pending().await
             }
             Action::Stall { seconds } => {
-                let rest = || hit.rule.until.saturating_sub(self.since_start());
-                tokio::time::sleep(seconds.map_or_else(rest, Duration::from_secs_f64)).await;
+                let stall = match seconds {
+                    Some(seconds) => Duration::from_secs_f64(*seconds),
+                    None => hit.rule.until.saturating_sub(self.since_start()),
+                };
+                tokio::time::sleep(stall).await;
                 work(request).await
             }
             Action::IgnoreCondition {} => {
@@ -165,9 +180,10 @@ impl Plan {
                 let (answer, has_omitted) = omission
                     .apply(answer, hit.nth, self.writes.as_ref())
                     .await?;
-                match has_omitted {
-                    true => self.log(hit, summary),
-                    false => self.undo_hit(hit, summary),
+                if has_omitted {
+                    self.log(hit, summary);
+                } else {
+                    self.undo_hit(hit, summary);
                 }
                 Ok(answer)
             }
@@ -176,9 +192,7 @@ impl Plan {
             | Action::SlowBody { .. }
             | Action::Hide { .. }) => {
                 let answer = work(request).await?;
-                let is_longer = |bytes| length(&answer).is_none_or(|length| length > bytes);
-                let is_short = matches!(action, Action::Truncate { bytes } | Action::Corrupt { offset: bytes } if !is_longer(bytes.0));
-                if is_short || !answer.status().is_success() {
+                if ends_before_fault(&answer, action) || !answer.status().is_success() {
                     self.undo_hit(hit, summary);
                     return Ok(answer);
                 }
@@ -193,18 +207,29 @@ impl Plan {
                     Action::SlowBody { bytes_per_second } => replace_body(answer, |body| {
                         paced(body, Arc::new(Bandwidth::new(bytes_per_second.0)))
                     }),
-                    _ => {
-                        let code = "NoSuchKey".to_owned();
-                        Refusal {
-                            status: StatusCode::NOT_FOUND,
-                            code,
-                            message: rules::MESSAGE,
-                        }
-                        .answer(&method)
-                    }
+                    _ => no_such_key().answer(&method),
                 })
             }
         }
+    }
+}
+
+/// Whether the body is known to end before the byte at which `action` would cut or corrupt it.
+fn ends_before_fault(answer: &HttpResponse, action: &Action) -> bool {
+    let offset = match action {
+        Action::Truncate { bytes } => bytes.0,
+        Action::Corrupt { offset } => offset.0,
+        _ => return false,
+    };
+    length(answer).is_some_and(|length| length <= offset)
+}
+
+/// The answer for an object that a rule hides.
+fn no_such_key() -> Refusal {
+    Refusal {
+        status: StatusCode::NOT_FOUND,
+        code: "NoSuchKey".to_owned(),
+        message: rules::MESSAGE,
     }
 }
 
@@ -215,28 +240,28 @@ impl RequestSummary {
         let path = path.strip_prefix('/').unwrap_or(path);
         let key = path.split_once('/').map_or("", |(_, key)| key);
         let is_listing = request.method() == Method::GET && key.is_empty();
-        let prefix = || {
-            let query = request.uri().query().unwrap_or_default();
-            let prefix =
-                url::form_urlencoded::parse(query.as_bytes()).find(|(name, _)| name == "prefix");
-            prefix
-                .map(|(_, prefix)| prefix.into_owned())
-                .unwrap_or_default()
-        };
+        if is_listing {
+            return Self {
+                method: "LIST".to_owned(),
+                key: listed_prefix(request),
+            };
+        }
         Self {
-            method: if is_listing {
-                "LIST"
-            } else {
-                request.method().as_str()
-            }
-            .to_owned(),
-            key: if is_listing {
-                prefix()
-            } else {
-                percent_decode_str(key).decode_utf8_lossy().into_owned()
-            },
+            method: request.method().as_str().to_owned(),
+            key: percent_decode_str(key).decode_utf8_lossy().into_owned(),
         }
     }
+}
+
+/// The prefix that a listing asks for; empty if it has none.
+fn listed_prefix(request: &Request<Body>) -> String {
+    let query = request.uri().query().unwrap_or_default();
+    for (name, value) in url::form_urlencoded::parse(query.as_bytes()) {
+        if name == "prefix" {
+            return value.into_owned();
+        }
+    }
+    String::new()
 }
 
 /// Waits with a precision of some tens of microseconds. Tokio's timer rounds up to whole

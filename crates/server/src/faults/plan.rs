@@ -13,7 +13,7 @@ use rand::{Rng, SeedableRng};
 
 use super::bodies::Bandwidth;
 use super::listings::Writes;
-use super::rules::{Action, Bounded, Faults, Omission, Rule, Trigger};
+use super::rules::{Action, Bounded, Faults, Rule, Trigger};
 use s3mq_clock::monotonic_ns;
 
 /// How often a rule matched and fired.
@@ -45,24 +45,24 @@ pub(super) struct RequestSummary {
 pub(in super::super) struct Plan {
     rules: Vec<Rule>,
     start_ns: u64,
-    states: Mutex<Vec<State>>,
+    states: Mutex<Vec<RuleState>>,
     /// Which keys were overwritten; `None` unless a rule needs to know.
     pub(super) writes: Option<Writes>,
 }
 
 #[derive(Debug)]
-struct State {
+struct RuleState {
     matched: u64,
     fired: u64,
     random: SmallRng,
     /// For `above`, a token bucket: how many more requests may come at once.
-    room: f64,
-    /// When `room` was computed, counted from the start.
-    room_at: Duration,
+    tokens: f64,
+    /// When `tokens` was computed, counted from the start.
+    refilled_at: Duration,
     /// For `hide`: how many reads of each key were answered as if the object didn't exist.
     hidden: HashMap<String, u64>,
     /// For `bandwidth`: the limit that all requests of the rule share.
-    line: Option<Arc<Bandwidth>>,
+    bandwidth: Option<Arc<Bandwidth>>,
 }
 
 #[derive(Default)]
@@ -82,31 +82,17 @@ pub(super) struct Hit<'a> {
 
 impl Plan {
     pub(in super::super) fn new(faults: Faults) -> Self {
-        let state = |(index, rule): (u64, &Rule)| State {
-            matched: 0,
-            fired: 0,
-            random: SmallRng::seed_from_u64(faults.seed.wrapping_add(index << 32)),
-            room: f64::INFINITY,
-            room_at: Duration::ZERO,
-            hidden: HashMap::new(),
-            line: match rule.action {
-                Action::Bandwidth {
-                    bytes_per_second: Bounded(speed),
-                } => Some(Arc::new(Bandwidth::new(speed))),
-                _ => None,
-            },
-        };
-        let states = (0..).zip(&faults.rules).map(state).collect();
-        let asks = |rule: &Rule| {
-            matches!(
-                rule.action,
-                Action::Omit(Omission {
-                    overwritten: true,
-                    ..
-                })
-            )
-        };
-        let writes = faults.rules.iter().any(asks).then(Writes::default);
+        let mut states = Vec::new();
+        let mut writes = None;
+        for (index, rule) in faults.rules.iter().enumerate() {
+            let seed = faults.seed.wrapping_add((index as u64) << 32);
+            states.push(RuleState::new(rule, seed));
+            if let Action::Omit(omission) = &rule.action
+                && omission.overwritten
+            {
+                writes = Some(Writes::default());
+            }
+        }
         Self {
             start_ns: monotonic_ns(),
             states: Mutex::new(states),
@@ -142,7 +128,7 @@ impl Plan {
                 Action::Delay {
                     delay_ms: Bounded(ms),
                 } => decision.delay += Duration::from_millis(*ms),
-                Action::Bandwidth { .. } => decision.bandwidths.extend(state.line.clone()),
+                Action::Bandwidth { .. } => decision.bandwidths.extend(state.bandwidth.clone()),
                 _ if decision.hit.is_some() => continue,
                 _ => decision.hit = Some(hit),
             }
@@ -174,28 +160,52 @@ impl Plan {
 
     pub(in super::super) fn counts(&self) -> Vec<FaultCount> {
         let states = self.states.lock();
-        let count = |(position, (rule, state)): (usize, (&Rule, &State))| FaultCount {
-            position,
-            rule: rule.name.clone(),
-            matcher: rule.matcher.clone(),
-            action: rule.kind,
-            matched: state.matched,
-            fired: state.fired,
-        };
-        (1..)
-            .zip(self.rules.iter().zip(states.iter()))
-            .map(count)
-            .collect()
+        let mut counts = Vec::new();
+        for (index, (rule, state)) in self.rules.iter().zip(states.iter()).enumerate() {
+            counts.push(FaultCount {
+                position: index + 1,
+                rule: rule.name.clone(),
+                matcher: rule.matcher.clone(),
+                action: rule.kind,
+                matched: state.matched,
+                fired: state.fired,
+            });
+        }
+        counts
     }
 
     /// Logs that a rule had an effect.
     pub(super) fn log(&self, hit: Hit<'_>, summary: &RequestSummary) {
-        let (rule, action, nth) = (&hit.rule.name, hit.rule.kind, hit.nth);
-        tracing::info!(rule = ?rule, action, nth, method = %summary.method, key = ?summary.key, "fault");
+        tracing::info!(
+            rule = ?hit.rule.name,
+            action = hit.rule.kind,
+            nth = hit.nth,
+            method = %summary.method,
+            key = ?summary.key,
+            "fault"
+        );
     }
 }
 
-impl State {
+impl RuleState {
+    fn new(rule: &Rule, seed: u64) -> Self {
+        let bandwidth = match rule.action {
+            Action::Bandwidth {
+                bytes_per_second: Bounded(speed),
+            } => Some(Arc::new(Bandwidth::new(speed))),
+            _ => None,
+        };
+        Self {
+            matched: 0,
+            fired: 0,
+            random: SmallRng::seed_from_u64(seed),
+            tokens: f64::INFINITY,
+            refilled_at: Duration::ZERO,
+            hidden: HashMap::new(),
+            bandwidth,
+        }
+    }
+
     /// Whether a rule fires on the match that was just counted.
     fn is_due(&mut self, when: &Trigger, since_start: Duration) -> bool {
         match when {
@@ -205,10 +215,14 @@ impl State {
             Trigger::Probability(probability) => self.random.random_bool(*probability),
             Trigger::Above(Bounded(per_second)) => {
                 let per_second = *per_second as f64;
-                let gained = since_start.saturating_sub(self.room_at).as_secs_f64() * per_second;
-                (self.room, self.room_at) = ((self.room + gained).min(per_second), since_start);
-                let is_above = self.room < 1.0;
-                self.room -= if is_above { 0.0 } else { 1.0 };
+                let gained =
+                    since_start.saturating_sub(self.refilled_at).as_secs_f64() * per_second;
+                self.tokens = (self.tokens + gained).min(per_second);
+                self.refilled_at = since_start;
+                let is_above = self.tokens < 1.0;
+                if !is_above {
+                    self.tokens -= 1.0;
+                }
                 is_above
             }
         }

@@ -129,10 +129,10 @@ impl<const MIN: u64, const MAX: u64> TryFrom<u64> for Bounded<MIN, MAX> {
     type Error = String;
 
     fn try_from(number: u64) -> Result<Self, String> {
-        let is_within = (MIN..=MAX).contains(&number);
-        is_within
-            .then_some(Self(number))
-            .ok_or_else(|| format!("must be a whole number from {MIN} to {MAX}"))
+        if !(MIN..=MAX).contains(&number) {
+            return Err(format!("must be a whole number from {MIN} to {MAX}"));
+        }
+        Ok(Self(number))
     }
 }
 
@@ -202,7 +202,8 @@ impl Faults {
             return Err(FaultsError("there is no [[rule]]".to_owned()));
         }
         let written = tables.iter().map(|table| json(table.get_ref())).collect();
-        let (mut rules, mut names) = (Vec::new(), BTreeSet::new());
+        let mut rules = Vec::new();
+        let mut names = BTreeSet::new();
         for (number, table) in (1..).zip(tables) {
             let start = table.span().start;
             let wrong = |problem: String| {
@@ -240,17 +241,12 @@ impl Faults {
     /// Names the first rule that weakens conditions. The condition headers are signed, so the store
     /// would refuse a request without them.
     pub fn check_for_a_proxy(&self) -> Result<(), FaultsError> {
-        let weakens = |rule: &Rule| {
-            matches!(
-                rule.action,
-                Action::IgnoreCondition {} | Action::RacyCondition { .. }
-            )
-        };
-        let Some(index) = self.rules.iter().position(weakens) else {
+        let Some(index) = self.rules.iter().position(Rule::weakens_conditions) else {
             return Ok(());
         };
         Err(FaultsError(format!(
-            "rule {} (`{}`): the action `{}` does not go with --proxy, because a proxy can't change a request's signed conditions; remove the rule",
+            "rule {} (`{}`): the action `{}` does not go with --proxy, \
+             because a proxy can't change a request's signed conditions; remove the rule",
             index + 1,
             self.rules[index].name.escape_debug(),
             self.rules[index].kind
@@ -271,6 +267,53 @@ struct Matcher {
     times: Option<Count>,
 }
 
+impl Matcher {
+    /// The methods that a rule with the action `kind` matches; `None` if it matches any.
+    fn methods(&self, kind: &str, supported: &[&str]) -> Result<Option<Vec<String>>, String> {
+        let Some(methods) = &self.method else {
+            if supported.len() == METHODS.len() {
+                return Ok(None);
+            }
+            return Ok(Some(supported.iter().copied().map(str::to_owned).collect()));
+        };
+        let are_supported = methods
+            .iter()
+            .all(|method| supported.contains(&method.as_str()));
+        if methods.is_empty() || !are_supported {
+            let supported = supported.join(", ");
+            return Err(format!(
+                "`method` of the action `{kind}` must be one or more of {supported}"
+            ));
+        }
+        Ok(Some(methods.clone()))
+    }
+
+    /// On which matches a rule with the action `kind` fires.
+    fn trigger(&self, kind: &str) -> Result<Trigger, String> {
+        let probability =
+            check_range("probability", self.probability, 0.0..=1.0)?.map(Trigger::Probability);
+        let counted = [
+            self.nth.clone().map(Trigger::Nth),
+            self.every.map(Trigger::Every),
+            self.above.map(Trigger::Above),
+        ];
+        if kind == "hide" && counted.iter().any(Option::is_some) {
+            return Err(
+                "`nth`, `every` and `above` do not go with the action `hide`, which counts `reads`"
+                    .to_owned(),
+            );
+        }
+        let mut given = counted.into_iter().chain([probability]).flatten();
+        let when = given.next().unwrap_or(Trigger::Always);
+        if given.next().is_some() {
+            return Err(
+                "only one of `nth`, `every`, `probability` and `above` can be given".to_owned(),
+            );
+        }
+        Ok(when)
+    }
+}
+
 impl Rule {
     fn read(number: usize, mut table: Table) -> Result<Self, String> {
         let place = format!("rule {number}");
@@ -287,21 +330,9 @@ impl Rule {
 
     fn checked(name: String, mut table: Table) -> Result<Self, String> {
         let written = written_matcher(&table);
-        let names = || ACTIONS.map(|(name, _)| name).join(", ");
-        let (kind, possible) = match table.remove("action") {
-            None => return Err(format!("there is no `action`; it is one of {}", names())),
-            Some(Value::String(action)) => *ACTIONS
-                .iter()
-                .find(|(name, _)| *name == action)
-                .ok_or_else(|| {
-                    format!(
-                        "there is no `action` `{}`; it is one of {}",
-                        action.escape_debug(),
-                        names()
-                    )
-                })?,
-            Some(_) => return Err("`action` must be a text".to_owned()),
-        };
+        let (kind, supported_methods) = take_action(&mut table)?;
+
+        // A single value stands for a list of one.
         for key in ["method", "nth"] {
             if let Some(single) = table.get_mut(key).filter(|value| !value.is_array()) {
                 *single = Value::Array(vec![single.clone()]);
@@ -314,69 +345,27 @@ impl Rule {
         let action = action.map_err(|error| {
             format!("in the values of the action `{kind}`: {}", one_line(&error))
         })?;
-        let Matcher {
-            method,
-            key,
-            after,
-            until,
-            nth,
-            every,
-            probability,
-            above,
-            times,
-        } = Table::try_into(matcher).map_err(|error| one_line(&error))?;
+        let matcher: Matcher = Table::try_into(matcher).map_err(|error| one_line(&error))?;
 
-        let is_any = method.is_none() && possible.len() == METHODS.len();
-        let methods =
-            method.unwrap_or_else(|| possible.iter().copied().map(str::to_owned).collect());
-        if methods.is_empty()
-            || methods
-                .iter()
-                .any(|method| !possible.contains(&method.as_str()))
+        let methods = matcher.methods(kind, supported_methods)?;
+        if matcher.key.as_ref().is_some_and(String::is_empty)
+            || matcher.nth.as_ref().is_some_and(Vec::is_empty)
         {
-            let possible = possible.join(", ");
-            return Err(format!(
-                "`method` of the action `{kind}` must be one or more of {possible}"
-            ));
-        }
-        if key.as_ref().is_some_and(String::is_empty) || nth.as_ref().is_some_and(Vec::is_empty) {
             return Err("`key` and `nth` must not be empty".to_owned());
         }
         if let Action::Stall { seconds } = action {
-            check("seconds", seconds, 0.001..=MAX_SECONDS)?;
+            check_range("seconds", seconds, 0.001..=MAX_SECONDS)?;
         }
-        let seconds = |key, value| {
-            check(key, value, 0.0..=MAX_SECONDS).map(|s| s.map(Duration::from_secs_f64))
-        };
-        let after = seconds("after", after)?.unwrap_or(Duration::ZERO);
-        let until = seconds("until", until)?.unwrap_or(Duration::MAX);
+
+        let after = duration("after", matcher.after)?.unwrap_or(Duration::ZERO);
+        let until = duration("until", matcher.until)?.unwrap_or(Duration::MAX);
         if until <= after {
             return Err("`until` must be later than `after`".to_owned());
         }
-        let probability = check("probability", probability, 0.0..=1.0)?.map(Trigger::Probability);
-        let counted = [
-            nth.map(Trigger::Nth),
-            every.map(Trigger::Every),
-            above.map(Trigger::Above),
-        ];
-        if kind == "hide" && counted.iter().any(Option::is_some) {
-            return Err(
-                "`nth`, `every` and `above` do not go with the action `hide`, which counts `reads`"
-                    .to_owned(),
-            );
-        }
-        let mut given = counted.into_iter().chain([probability]).flatten();
-        let when = given.next().unwrap_or(Trigger::Always);
-        if given.next().is_some() {
-            return Err(
-                "only one of `nth`, `every`, `probability` and `above` can be given".to_owned(),
-            );
-        }
-        let (key, times) = (
-            key.map(Pattern::from),
-            times.map_or(u64::MAX, |times| times.0),
-        );
-        let methods = (!is_any).then_some(methods);
+
+        let when = matcher.trigger(kind)?;
+        let key = matcher.key.map(Pattern::from);
+        let times = matcher.times.map_or(u64::MAX, |times| times.0);
         Ok(Self {
             name,
             kind,
@@ -391,6 +380,13 @@ impl Rule {
         })
     }
 
+    fn weakens_conditions(&self) -> bool {
+        matches!(
+            self.action,
+            Action::IgnoreCondition {} | Action::RacyCondition { .. }
+        )
+    }
+
     /// Whether the rule matches a request that comes `since_start` after the server's start.
     pub(super) fn matches(&self, method: &str, key: &str, since_start: Duration) -> bool {
         self.methods
@@ -401,8 +397,34 @@ impl Rule {
     }
 }
 
+/// Removes `action` from a rule's table, and returns its entry of [`ACTIONS`].
+fn take_action(table: &mut Table) -> Result<(&'static str, &'static [&'static str]), String> {
+    let names = ACTIONS.map(|(name, _)| name).join(", ");
+    let Some(action) = table.remove("action") else {
+        return Err(format!("there is no `action`; it is one of {names}"));
+    };
+    let Value::String(action) = action else {
+        return Err("`action` must be a text".to_owned());
+    };
+    let known = ACTIONS.into_iter().find(|(name, _)| *name == action);
+    known.ok_or_else(|| {
+        let action = action.escape_debug();
+        format!("there is no `action` `{action}`; it is one of {names}")
+    })
+}
+
+/// Checks a number of seconds, and converts it.
+fn duration(key: &str, seconds: Option<f64>) -> Result<Option<Duration>, String> {
+    let seconds = check_range(key, seconds, 0.0..=MAX_SECONDS)?;
+    Ok(seconds.map(Duration::from_secs_f64))
+}
+
 /// Returns the given number, or an error if it is outside the range.
-fn check(key: &str, value: Option<f64>, range: RangeInclusive<f64>) -> Result<Option<f64>, String> {
+fn check_range(
+    key: &str,
+    value: Option<f64>,
+    range: RangeInclusive<f64>,
+) -> Result<Option<f64>, String> {
     match value {
         Some(number) if !range.contains(&number) => Err(format!(
             "`{key}` must be a number from {} to {}",
@@ -467,11 +489,7 @@ fn refusal<'de, D: Deserializer<'de>>(values: D) -> Result<Refusal, D::Error> {
         code,
     } = Values::deserialize(values)?;
     let status = StatusCode::from_u16(status as u16).map_err(D::Error::custom)?;
-    let is_code = |code: &str| {
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-        (1..=64).contains(&code.len()) && code.bytes().all(is_plain)
-    };
-    if code.as_deref().is_some_and(|code| !is_code(code)) {
+    if code.as_deref().is_some_and(|code| !is_valid_code(code)) {
         return Err(D::Error::custom(
             "`code` must be 1 to 64 letters, digits, dots and dashes",
         ));
@@ -481,6 +499,12 @@ fn refusal<'de, D: Deserializer<'de>>(values: D) -> Result<Refusal, D::Error> {
         code: code.unwrap_or_else(|| usual_code(status).to_owned()),
         message: MESSAGE,
     })
+}
+
+/// Whether an error code is short and needs no escaping in XML.
+fn is_valid_code(code: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    (1..=64).contains(&code.len()) && code.bytes().all(is_plain)
 }
 
 /// The code that S3 usually sends with a status.
@@ -507,13 +531,13 @@ impl From<String> for Pattern {
 
 impl Pattern {
     pub(super) fn matches(&self, text: &str) -> bool {
-        let (Some((first, rest)), Some(last)) = (self.0.split_first(), self.0.last()) else {
+        let Some((first, rest)) = self.0.split_first() else {
             return false;
         };
         let Some(mut text) = text.strip_prefix(first.as_str()) else {
             return false;
         };
-        let Some((_, middle)) = rest.split_last() else {
+        let Some((last, middle)) = rest.split_last() else {
             return text.is_empty();
         };
         // Matching each piece as early as possible leaves the most text for the next one.
