@@ -20,7 +20,10 @@ struct Holders {
 }
 
 /// Holds a lock until it is dropped.
-pub(super) struct KeyGuard<'a>(&'a KeyLocks, String);
+pub(super) struct KeyGuard<'a> {
+    locks: &'a KeyLocks,
+    key: String,
+}
 
 impl KeyLocks {
     pub(super) async fn take(
@@ -33,7 +36,7 @@ impl KeyLocks {
             self.collisions.fetch_add(1, Relaxed);
             tokio::time::sleep(pause()).await;
         }
-        KeyGuard(self, key)
+        KeyGuard { locks: self, key }
     }
 
     fn try_take(&self, key: &str, write: bool) -> bool {
@@ -42,19 +45,22 @@ impl KeyLocks {
             .entry(key.to_owned())
             .or_insert(Holders { write, count: 0 });
         let is_free = holders.count == 0 || !(write || holders.write);
-        holders.count += usize::from(is_free);
+        if is_free {
+            holders.count += 1;
+        }
         is_free
     }
 }
 
 impl Drop for KeyGuard<'_> {
     fn drop(&mut self) {
-        let mut locks = self.0.held.lock();
-        match locks.get_mut(&self.1) {
-            Some(Holders {
-                count: count @ 2.., ..
-            }) => *count -= 1,
-            _ => drop(locks.remove(&self.1)),
+        let mut locks = self.locks.held.lock();
+        if let Some(holders) = locks.get_mut(&self.key)
+            && holders.count > 1
+        {
+            holders.count -= 1;
+        } else {
+            locks.remove(&self.key);
         }
     }
 }

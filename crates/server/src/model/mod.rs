@@ -56,11 +56,6 @@ impl Operation {
     /// Returns `Get` for every GET of an object, since it isn't known yet whether the object
     /// exists.
     fn classify<T>(request: &Request<T>) -> Self {
-        let is_conditional = || {
-            [IF_MATCH, IF_NONE_MATCH]
-                .iter()
-                .any(|header| request.headers().contains_key(header))
-        };
         let path = request.uri().path().trim_start_matches('/');
         let has_key = path.split_once('/').is_some_and(|(_, key)| !key.is_empty());
         let query = request.uri().query().unwrap_or_default();
@@ -68,7 +63,7 @@ impl Operation {
             Method::GET if has_key => Self::Get,
             Method::GET => Self::List,
             Method::HEAD => Self::Head,
-            Method::PUT if is_conditional() => Self::PutConditional,
+            Method::PUT if is_conditional(request) => Self::PutConditional,
             Method::DELETE => Self::Delete,
             Method::POST if query == "delete" || query.starts_with("delete=") => Self::Delete,
             _ => Self::Put,
@@ -124,6 +119,13 @@ const BUILT_IN: [(&str, &str); 3] = [
     ("minio-lan", include_str!("minio-lan.toml")),
 ];
 
+/// Where a model's file comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    BuiltIn,
+    User,
+}
+
 impl Model {
     /// The names of the built-in models.
     pub fn built_in_names() -> impl Iterator<Item = &'static str> {
@@ -133,7 +135,9 @@ impl Model {
     /// The built-in model of this name; `None` if there is none.
     pub fn built_in(name: &str) -> Result<Option<Self>, ModelError> {
         let known = BUILT_IN.into_iter().find(|(known, _)| *known == name);
-        known.map(|(_, text)| Self::read(text, true)).transpose()
+        known
+            .map(|(_, text)| Self::read(text, Origin::BuiltIn))
+            .transpose()
     }
 
     /// Parses a user's own file. `crates/server/reference.md` describes the format.
@@ -141,10 +145,10 @@ impl Model {
     /// # Errors
     /// Says on one line what is wrong and with which key.
     pub fn parse(text: &str) -> Result<Self, ModelError> {
-        Self::read(text, false)
+        Self::read(text, Origin::User)
     }
 
-    fn read(text: &str, is_built_in: bool) -> Result<Self, ModelError> {
+    fn read(text: &str, origin: Origin) -> Result<Self, ModelError> {
         let File {
             name,
             seed,
@@ -153,11 +157,13 @@ impl Model {
             operations,
         } = read_toml(text).map_err(ModelError)?;
         let written = read_toml::<File<_>>(text).map_err(ModelError)?.operations;
-        let (start, name) = (name.span().start, name.into_inner());
+        let start = name.span().start;
+        let name = name.into_inner();
         let wrong = |problem: &str| Err(ModelError(at_line(problem, text, start)));
-        if !is_built_in && Self::built_in_names().any(|built_in| built_in == name) {
+        if origin == Origin::User && Self::built_in_names().any(|built_in| built_in == name) {
             return wrong(&format!(
-                "`name` must not be the name of a built-in model, `{name}`: results would not tell them apart; rename it"
+                "`name` must not be the name of a built-in model, `{name}`: \
+                 results would not tell them apart; rename it"
             ));
         }
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
@@ -269,16 +275,16 @@ impl LatencyModel {
     where
         F: Future<Output = Result<HttpResponse, HttpError>>,
     {
-        let (uri, bytes) = (request.uri().clone(), sent_bytes(&request));
-        let (is_put, is_of_bucket) = (
-            request.method() == Method::PUT,
-            Operation::classify(&request) == Operation::List,
-        );
+        let uri = request.uri().clone();
+        let bytes = sent_bytes(&request);
+        let is_put = request.method() == Method::PUT;
+        let is_of_bucket = Operation::classify(&request) == Operation::List;
         let longest = Duration::from_millis(self.model.key_lock_ms.into());
         let pause = || longest.mul_f64(self.random.lock().random());
-        let lock = match longest.is_zero() || is_of_bucket {
-            true => None,
-            false => Some(self.locks.take(uri.path().to_owned(), is_put, pause).await),
+        let lock = if longest.is_zero() || is_of_bucket {
+            None
+        } else {
+            Some(self.locks.take(uri.path().to_owned(), is_put, pause).await)
         };
         let answer = self.paced(request, work).await?;
         drop(lock);
@@ -301,7 +307,8 @@ impl LatencyModel {
     where
         F: Future<Output = Result<HttpResponse, HttpError>>,
     {
-        let (mut timer, begun_ns) = (Timer::new(), monotonic_ns());
+        let mut timer = Timer::new();
+        let begun_ns = monotonic_ns();
         let operation = Operation::classify(&request);
         let deviate = draw(&mut *self.random.lock());
         let times = self.model.times(operation);
@@ -343,12 +350,17 @@ impl LatencyModel {
     }
 }
 
+fn is_conditional<T>(request: &Request<T>) -> bool {
+    let headers = request.headers();
+    headers.contains_key(IF_MATCH) || headers.contains_key(IF_NONE_MATCH)
+}
+
 fn sent_bytes(request: &Request<Body>) -> u64 {
-    let said = request
+    let announced = request
         .headers()
         .get(CONTENT_LENGTH)
         .and_then(|length| length.to_str().ok()?.parse().ok());
-    said.unwrap_or(0)
+    announced.unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -19,9 +19,24 @@ const MAX_UNSENT: usize = 1024;
 /// An empty line is sent after this long without an event.
 const PING: Duration = Duration::from_secs(10);
 
-/// Carries `/BUCKET/KEY` and the size of each new object.
+/// An object that a PUT has written.
+#[derive(Clone, Debug)]
+struct Written {
+    /// The path has the form `/BUCKET/KEY`.
+    path: String,
+    size: u64,
+}
+
+/// A client that listens for the objects below a prefix.
+struct Subscriber {
+    events: broadcast::Receiver<Written>,
+    bucket_path: String,
+    prefix: String,
+}
+
+/// Tells all subscribers of each new object.
 #[derive(Debug)]
-pub(super) struct Notifications(broadcast::Sender<(String, u64)>);
+pub(super) struct Notifications(broadcast::Sender<Written>);
 
 fn parameter(uri: &Uri, name: &str) -> Option<String> {
     let mut parameters = url::form_urlencoded::parse(uri.query()?.as_bytes());
@@ -54,31 +69,26 @@ impl Notifications {
     }
 
     pub(super) fn written(&self, uri: &Uri, size: u64) {
-        let _ = self.0.send((
-            percent_decode_str(uri.path())
-                .decode_utf8_lossy()
-                .into_owned(),
-            size,
-        ));
+        let path = percent_decode_str(uri.path())
+            .decode_utf8_lossy()
+            .into_owned();
+        // Sending fails only if nobody listens.
+        let _ = self.0.send(Written { path, size });
     }
 
     /// The stream that a GET of a bucket asks for; `None` if it is a listing.
     pub(super) fn stream(&self, uri: &Uri) -> Option<HttpResponse> {
         parameter(uri, "events")?;
-        let place = (
-            format!("{}/", uri.path().trim_end_matches('/')),
-            parameter(uri, "prefix").unwrap_or_default(),
-        );
-        let lines = futures::stream::unfold(
-            (self.0.subscribe(), place),
-            |(mut events, place)| async move {
-                let line = next_line(&mut events, &place.0, &place.1).await? + "\n";
-                Some((
-                    Ok::<_, Infallible>(Frame::data(Bytes::from(line))),
-                    (events, place),
-                ))
-            },
-        );
+        let subscriber = Subscriber {
+            bucket_path: format!("{}/", uri.path().trim_end_matches('/')),
+            prefix: parameter(uri, "prefix").unwrap_or_default(),
+            events: self.0.subscribe(),
+        };
+        let lines = futures::stream::unfold(subscriber, |mut subscriber| async move {
+            let line = subscriber.next_line().await? + "\n";
+            let frame = Frame::data(Bytes::from(line));
+            Some((Ok::<_, Infallible>(frame), subscriber))
+        });
         let mut answer = HttpResponse::new(Body::http_body_unsync(StreamBody::new(lines)));
         answer
             .headers_mut()
@@ -87,21 +97,20 @@ impl Notifications {
     }
 }
 
-async fn next_line(
-    events: &mut broadcast::Receiver<(String, u64)>,
-    bucket: &str,
-    prefix: &str,
-) -> Option<String> {
-    let ping_at = Instant::now() + PING;
-    while let Ok(event) = timeout_at(ping_at, events.recv()).await {
-        let (path, size) = event.ok()?;
-        if let Some(key) = path
-            .strip_prefix(bucket)
-            .filter(|key| key.starts_with(prefix))
-        {
-            let event = json!({ "eventName": "s3:ObjectCreated:Put", "s3": { "object": { "key": key, "size": size } } });
-            return Some(json!({ "Records": [event] }).to_string());
+impl Subscriber {
+    /// The next event, or an empty line after [`PING`]; `None` if the stream ends.
+    async fn next_line(&mut self) -> Option<String> {
+        let ping_at = Instant::now() + PING;
+        while let Ok(event) = timeout_at(ping_at, self.events.recv()).await {
+            let Written { path, size } = event.ok()?;
+            if let Some(key) = path.strip_prefix(&self.bucket_path)
+                && key.starts_with(&self.prefix)
+            {
+                let s3 = json!({ "object": { "key": key, "size": size } });
+                let event = json!({ "eventName": "s3:ObjectCreated:Put", "s3": s3 });
+                return Some(json!({ "Records": [event] }).to_string());
+            }
         }
+        Some(String::new())
     }
-    Some(String::new())
 }

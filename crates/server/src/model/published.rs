@@ -65,6 +65,12 @@ const LOGS: [Published; 2] = [
         request: "a write to a log, 290 kB", sources: "SlateDB", p50: &[114.0, 117.0], p99: &[215.0, 221.0] },
 ];
 
+/// The times that a model gives, in milliseconds.
+struct Percentiles {
+    p50: f64,
+    p99: f64,
+}
+
 impl Published {
     fn modelled_ms(&self, model: &Model, deviate: f64) -> f64 {
         let times = model.times(self.operation);
@@ -72,7 +78,7 @@ impl Published {
     }
 
     /// The p50 and p99 of the writes to a log that makes one such request at a time, every 100 ms.
-    fn modelled_log_ms(&self, model: &Model) -> [f64; 2] {
+    fn modelled_log_ms(&self, model: &Model) -> Percentiles {
         const INTERVAL_MS: f64 = 100.0;
         let mut random = SmallRng::seed_from_u64(1);
         let mut latencies = Vec::new();
@@ -87,11 +93,14 @@ impl Published {
             }
         }
         latencies.sort_by(f64::total_cmp);
-        [50, 99].map(|percentile| latencies[latencies.len() * percentile / 100])
+        Percentiles {
+            p50: latencies[latencies.len() * 50 / 100],
+            p99: latencies[latencies.len() * 99 / 100],
+        }
     }
 
     /// Checks the modelled p50 and p99, and returns the row of the documentation's table.
-    fn checked_row(&self, [p50, p99]: [f64; 2]) -> String {
+    fn checked_row(&self, Percentiles { p50, p99 }: Percentiles) -> String {
         let mut row = format!("| {} |", self.request);
         for (published, modelled) in [(self.p50, p50), (self.p99, p99)] {
             let least = published.iter().copied().reduce(f64::min);
@@ -103,18 +112,18 @@ impl Published {
                     "{}: {modelled} ms, and not {published:?}",
                     self.request
                 );
-                write!(row, " {}", in_words(least)).unwrap();
+                write!(row, " {}", format_ms(least)).unwrap();
                 if least < most {
-                    write!(row, " to {}", in_words(most)).unwrap();
+                    write!(row, " to {}", format_ms(most)).unwrap();
                 }
             }
-            write!(row, " | {} |", in_words(modelled)).unwrap();
+            write!(row, " | {} |", format_ms(modelled)).unwrap();
         }
         format!("{row} {} |\n", self.sources)
     }
 }
 
-fn in_words(ms: f64) -> String {
+fn format_ms(ms: f64) -> String {
     if ms < 20.0 {
         format!("{ms:.1}")
     } else {
@@ -128,7 +137,10 @@ fn the_models_meet_the_published_times_as_the_documentation_says() {
     let mut table = String::new();
     for request in &REQUESTS {
         let model = model(request);
-        let percentiles = [0.0, P99].map(|deviate| request.modelled_ms(&model, deviate));
+        let percentiles = Percentiles {
+            p50: request.modelled_ms(&model, 0.0),
+            p99: request.modelled_ms(&model, P99),
+        };
         table += &request.checked_row(percentiles);
     }
     for log in &LOGS {

@@ -39,11 +39,19 @@ const MAX_MS: f64 = 60_000.0;
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(try_from = "BTreeMap<String, f64>")]
 pub(super) struct Times {
-    /// Standard normal deviates and the logarithms of their times in nanoseconds, both ascending;
-    /// at least two.
-    points: Vec<(f64, f64)>,
+    /// The given percentiles in ascending order. There are at least two.
+    points: Vec<Point>,
     /// The time that a body adds; `None` if it adds none.
     transfer: Option<Transfer>,
+}
+
+/// A given percentile.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Point {
+    /// The percentile's standard normal deviate.
+    deviate: f64,
+    /// The logarithm of its time in nanoseconds.
+    ln_ns: f64,
 }
 
 impl TryFrom<BTreeMap<String, f64>> for Times {
@@ -61,7 +69,8 @@ impl TryFrom<BTreeMap<String, f64>> for Times {
             ));
         }
         let mut points = Vec::new();
-        let mut before = ("", MIN_MS);
+        let mut previous_key = "";
+        let mut previous_ms = MIN_MS;
         for (key, deviate) in PERCENTILES {
             let Some(&ms) = table.get(key) else { continue };
             if !(MIN_MS..=MAX_MS).contains(&ms) {
@@ -69,11 +78,15 @@ impl TryFrom<BTreeMap<String, f64>> for Times {
                     "`{key}` must be a number from {MIN_MS} to {MAX_MS}"
                 ));
             }
-            if ms < before.1 {
-                return Err(format!("`{key}` must not be below `{}`", before.0));
+            if ms < previous_ms {
+                return Err(format!("`{key}` must not be below `{previous_key}`"));
             }
-            before = (key, ms);
-            points.push((deviate, (ms * 1e6).ln()));
+            previous_key = key;
+            previous_ms = ms;
+            points.push(Point {
+                deviate,
+                ln_ns: (ms * 1e6).ln(),
+            });
         }
         if !table.contains_key("p50_ms") || points.len() < 2 {
             return Err("must have `p50_ms` and another percentile".to_owned());
@@ -89,10 +102,13 @@ impl Times {
     /// The time at a standard normal deviate, in nanoseconds.
     pub(super) fn at_ns(&self, deviate: f64) -> u64 {
         let deviate = deviate.clamp(-FURTHEST, FURTHEST);
-        let above = self.points.partition_point(|(point, _)| *point < deviate);
+        let above = self.points.partition_point(|point| point.deviate < deviate);
         let upper = above.clamp(1, self.points.len() - 1);
-        let ((left, from), (right, to)) = (self.points[upper - 1], self.points[upper]);
-        let ln_ns = from + (to - from) * (deviate - left) / (right - left);
+        let left = self.points[upper - 1];
+        let right = self.points[upper];
+        let rise = right.ln_ns - left.ln_ns;
+        let width = right.deviate - left.deviate;
+        let ln_ns = left.ln_ns + rise * (deviate - left.deviate) / width;
         ln_ns.exp().clamp(MIN_MS * 1e6, MAX_MS * 1e6).round() as u64
     }
 
