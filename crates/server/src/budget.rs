@@ -1,6 +1,6 @@
 //! The memory that a server holds for its clients, and its limit. It counts bodies being received,
 //! parts of unfinished uploads, objects in memory, and for each object or upload its key, its
-//! headers and a flat [`ENTRY_BYTES`]. Each of these is kept together with its reservation, a
+//! headers and a flat [`ENTRY_BYTES`]. Each of these is kept together with its
 //! [`Reservation`].
 
 use std::io;
@@ -57,8 +57,9 @@ impl Reservation {
             .is_err()
         {
             let problem = format!(
-                "it may hold {} MiB in memory, and this request would exceed that (--data-dir keeps objects in \
-                 files, and --max-memory-mib of `s3mq serve` raises the limit)",
+                "it may hold {} MiB in memory, and this request would exceed that \
+                 (--data-dir keeps objects in files, and \
+                 --max-memory-mib of `s3mq serve` raises the limit)",
                 max_bytes >> 20
             );
             return Err(io::Error::new(io::ErrorKind::StorageFull, problem));

@@ -39,7 +39,7 @@ const GRACE: Duration = Duration::from_secs(1);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The least time between two warnings about failed accepts.
-const SAY_AGAIN: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Maximum size of a request's line and headers. S3 allows keys of 1 KiB and 2 KiB of an object's
 /// own headers.
@@ -75,7 +75,7 @@ pub(super) async fn serve(mut listener: Listener, work: Work, mut stopped: onesh
     let work = Arc::new(work);
     let graceful = GracefulShutdown::new();
     let mut connections = JoinSet::new();
-    let mut said = None;
+    let mut warned_at: Option<Instant> = None;
     loop {
         tokio::select! {
             biased;
@@ -84,7 +84,8 @@ pub(super) async fn serve(mut listener: Listener, work: Work, mut stopped: onesh
             Some(_) = connections.join_next() => {}
             accepted = listener.accept() => match accepted {
                 Ok(stream) => {
-                    let connection = graceful.watch(connect(stream, work.clone(), Arc::clone(&injected)));
+                    let connection = connect(stream, work.clone(), Arc::clone(&injected));
+                    let connection = graceful.watch(connection);
                     connections.spawn(async move {
                         // Clients may disconnect at any time, so this is not worth a warning.
                         if let Err(error) = connection.await {
@@ -93,9 +94,12 @@ pub(super) async fn serve(mut listener: Listener, work: Work, mut stopped: onesh
                     });
                 }
                 Err(error) => {
-                    if said.is_none_or(|said: Instant| said.elapsed() > SAY_AGAIN) {
-                        tracing::warn!("cannot accept a connection: {error}; is the limit of open files too low (ulimit -n)?");
-                        said = Some(Instant::now());
+                    if warned_at.is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
+                        tracing::warn!(
+                            "cannot accept a connection: {error}; \
+                             is the limit of open files too low (ulimit -n)?"
+                        );
+                        warned_at = Some(Instant::now());
                     }
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
@@ -119,7 +123,7 @@ fn connect(
     stream: Box<dyn Stream>,
     work: Arc<Work>,
     injected: Arc<str>,
-) -> http1::Connection<TokioIo<Socket>, Served> {
+) -> http1::Connection<TokioIo<Socket>, ConnectionService> {
     let link = work.faults.as_ref().map(|_| Arc::<Link>::default());
     let socket = Socket::new(stream, work.idle_timeout, link.clone());
     http1::Builder::new()
@@ -128,7 +132,7 @@ fn connect(
         .header_read_timeout(work.idle_timeout)
         .serve_connection(
             TokioIo::new(socket),
-            Served {
+            ConnectionService {
                 work,
                 injected,
                 link,
@@ -138,7 +142,7 @@ fn connect(
 
 /// Appends the injected model and faults to the `Server` header, which names this server or the
 /// store behind a proxy, as in `s3mq/0.1.0 (modelled: s3-express)`.
-fn name(headers: &mut HeaderMap, injected: &str) {
+fn set_server_header(headers: &mut HeaderMap, injected: &str) {
     let server = headers
         .get(SERVER)
         .map_or(NAME.as_bytes(), HeaderValue::as_bytes);
@@ -149,21 +153,21 @@ fn name(headers: &mut HeaderMap, injected: &str) {
 
 /// Sets an answer's `Date` by the clock that dates objects, unless the store behind a proxy has set
 /// it. Clients compare the two dates, and hyper's own date ignores a simulated clock.
-fn date(headers: &mut HeaderMap) {
+fn set_date_header(headers: &mut HeaderMap) {
     if let Ok(now) = HeaderValue::try_from(httpdate::fmt_http_date(crate::blob::now())) {
         headers.entry(DATE).or_insert(now);
     }
 }
 
 #[derive(Clone)]
-struct Served {
+struct ConnectionService {
     work: Arc<Work>,
     injected: Arc<str>,
     /// The link between the fault rules and the socket; `None` without faults.
     link: Option<Arc<Link>>,
 }
 
-impl Service<Request<Incoming>> for Served {
+impl Service<Request<Incoming>> for ConnectionService {
     type Response = HttpResponse;
     type Error = HttpError;
     type Future = BoxFuture<'static, Result<HttpResponse, HttpError>>;
@@ -184,8 +188,8 @@ impl Service<Request<Incoming>> for Served {
                 }
                 _ => work.answer(request).await?,
             };
-            name(response.headers_mut(), &injected);
-            date(response.headers_mut());
+            set_server_header(response.headers_mut(), &injected);
+            set_date_header(response.headers_mut());
             Ok(response)
         })
     }
@@ -203,10 +207,9 @@ async fn refuse_key(request: Request<Body>, bytes: usize) -> HttpResponse {
     tracing::warn!(
         "refused a {method} of a key of {bytes} bytes; a key has at most {MAX_KEY_BYTES}"
     );
-    let (status, code) = (StatusCode::BAD_REQUEST, "KeyTooLongError".to_owned());
     let too_long = Refusal {
-        status,
-        code,
+        status: StatusCode::BAD_REQUEST,
+        code: "KeyTooLongError".to_owned(),
         message: "A key has at most 1024 bytes.",
     };
     refuse(StreamingBlob::from(request.into_body()), too_long)
@@ -214,16 +217,33 @@ async fn refuse_key(request: Request<Body>, bytes: usize) -> HttpResponse {
         .answer(&method)
 }
 
+impl Worker {
+    /// Answers a request without the model and without faults.
+    async fn answer(&self, request: Request<Body>) -> Result<HttpResponse, HttpError> {
+        match self {
+            Self::Own(s3) => {
+                let bytes = key_bytes(&request);
+                if bytes > MAX_KEY_BYTES {
+                    return Ok(refuse_key(request, bytes).await);
+                }
+                s3.call(request).await
+            }
+            Self::Other(forward) => forward(request).await,
+        }
+    }
+}
+
 impl Work {
     /// The injected model and faults, as a suffix of the server's name; empty if nothing is
     /// injected.
     fn injected(&self) -> String {
-        let model = self
-            .model
-            .as_ref()
-            .map(|model| format!("modelled: {}", model.name()));
-        let faults = self.faults.as_ref().map(|_| "faults injected".to_owned());
-        let notes: Vec<_> = model.into_iter().chain(faults).collect();
+        let mut notes = Vec::new();
+        if let Some(model) = &self.model {
+            notes.push(format!("modelled: {}", model.name()));
+        }
+        if self.faults.is_some() {
+            notes.push("faults injected".to_owned());
+        }
         if notes.is_empty() {
             String::new()
         } else {
@@ -232,15 +252,7 @@ impl Work {
     }
 
     async fn answer(&self, request: Request<Body>) -> Result<HttpResponse, HttpError> {
-        let work = |request: Request<Body>| async {
-            match &self.worker {
-                Worker::Own(s3) => match key_bytes(&request) {
-                    bytes if bytes > MAX_KEY_BYTES => Ok(refuse_key(request, bytes).await),
-                    _ => s3.call(request).await,
-                },
-                Worker::Other(forward) => forward(request).await,
-            }
-        };
+        let work = |request| self.worker.answer(request);
         match &self.model {
             Some(model) => model.intercept(request, work).await,
             None => work(request).await,

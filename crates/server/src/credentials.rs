@@ -38,14 +38,17 @@ impl fmt::Debug for Credentials {
 
 /// Looks up the secret key for `s3s`, whose own `SimpleAuth` doesn't answer an unknown access key
 /// as S3 does.
-pub(super) struct KnownKeys(pub(super) Credentials, pub(super) Sessions);
+pub(super) struct KnownKeys {
+    pub(super) credentials: Credentials,
+    pub(super) sessions: Sessions,
+}
 
 #[async_trait::async_trait]
 impl S3Auth for KnownKeys {
     async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
-        if access_key == self.0.access_key {
-            Ok(SecretKey::from(self.0.secret_key.as_str()))
-        } else if let Some(secret_key) = self.1.secret_key(access_key) {
+        if access_key == self.credentials.access_key {
+            Ok(SecretKey::from(self.credentials.secret_key.as_str()))
+        } else if let Some(secret_key) = self.sessions.secret_key(access_key) {
             Ok(secret_key.into())
         } else {
             Err(s3_error!(

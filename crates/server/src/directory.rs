@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::HeaderValue;
 use parking_lot::Mutex;
 use s3mq_seam::random;
 use s3s::access::{S3Access, S3AccessContext};
@@ -40,8 +41,8 @@ pub(super) fn check_listing(input: &ListObjectsV2Input) -> S3Result<()> {
             "A directory bucket has no start-after."
         ));
     }
-    let [prefix, delimiter] =
-        [&input.prefix, &input.delimiter].map(|text| text.as_deref().unwrap_or_default());
+    let prefix = input.prefix.as_deref().unwrap_or_default();
+    let delimiter = input.delimiter.as_deref().unwrap_or_default();
     match (prefix.chars().last(), delimiter) {
         (None | Some('/'), "" | "/") => Ok(()),
         _ => Err(s3_error!(
@@ -62,8 +63,18 @@ struct Session {
     ends: Instant,
 }
 
-/// Decides which keys may send which requests. The second field is the server's own access key.
-pub(super) struct SessionCheck(pub(super) Sessions, pub(super) String);
+/// Decides which keys may send which requests.
+pub(super) struct SessionCheck {
+    pub(super) sessions: Sessions,
+    pub(super) server_access_key: String,
+}
+
+impl Session {
+    /// Whether the session is for this bucket and has this token. It may have ended.
+    fn matches(&self, bucket: &str, token: Option<&HeaderValue>) -> bool {
+        self.bucket == bucket && token.is_some_and(|token| *token == self.token)
+    }
+}
 
 impl Sessions {
     pub(super) fn create(&self, bucket: String) -> SessionCredentials {
@@ -71,7 +82,8 @@ impl Sessions {
             access_key,
             secret_key,
         } = Credentials::random();
-        let (token, begins) = (random::id().to_string(), Instant::now());
+        let token = random::id().to_string();
+        let begins = Instant::now();
         let credentials = SessionCredentials {
             access_key_id: access_key.clone(),
             secret_access_key: secret_key.clone(),
@@ -103,23 +115,21 @@ impl Sessions {
 #[async_trait::async_trait]
 impl S3Access for SessionCheck {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
-        let Self(Sessions(sessions), own_key) = self;
         let signer = request
             .credentials()
             .ok_or_else(|| s3_error!(AccessDenied, "Signature is required"))?;
         let bucket = request.s3_path().get_bucket_name().unwrap_or_default();
         let needs_session =
             is_directory(bucket) && !WITHOUT_SESSION.contains(&request.s3_op().name());
-        if !needs_session && signer.access_key == *own_key {
+        if !needs_session && signer.access_key == self.server_access_key {
             return Ok(());
         }
         let token = request.headers().get("x-amz-s3session-token");
-        let fits = |session: &&Session| {
-            needs_session
-                && session.bucket == bucket
-                && token.is_some_and(|token| *token == session.token)
-        };
-        match sessions.lock().get(&signer.access_key).filter(fits) {
+        let sessions = self.sessions.0.lock();
+        let session = sessions
+            .get(&signer.access_key)
+            .filter(|session| needs_session && session.matches(bucket, token));
+        match session {
             Some(session) if session.ends > Instant::now() => Ok(()),
             Some(_) => Err(s3_error!(ExpiredToken, "The session has ended.")),
             None => Err(s3_error!(

@@ -24,6 +24,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream;
+use parking_lot::RwLock;
 use s3s::Body;
 use s3s::dto::StreamingBlob;
 use serde::{Deserialize, Serialize};
@@ -31,7 +32,7 @@ use serde::{Deserialize, Serialize};
 use super::blob::{Blob, Object, ObjectInfo};
 use super::budget::Chunk;
 use super::error::ServerError;
-use super::store::{Objects, Recovered};
+use super::store::{Bucket, Objects, Recovered};
 
 /// How much of a file is read at once. Larger objects are streamed in chunks of this size.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -62,34 +63,31 @@ struct Header<K> {
 impl Files {
     /// Opens a directory, which is created if absent, and finds the objects in it.
     pub(super) fn open(root: PathBuf) -> Result<(Self, Recovered), ServerError> {
-        let failed = |path: &Path| {
-            let path = path.to_owned();
-            move |source| ServerError::DataDir(path, source)
-        };
-        let (tmp, buckets, lock_file) = (
-            root.join("tmp"),
-            root.join("buckets"),
-            root.join("s3mq.lock"),
-        );
-        fs::create_dir_all(&root).map_err(failed(&root))?;
-        let is_empty = fs::read_dir(&root).map_err(failed(&root))?.next().is_none();
+        let tmp = root.join("tmp");
+        let buckets = root.join("buckets");
+        let lock_file = root.join("s3mq.lock");
+        fs::create_dir_all(&root).map_err(data_dir_error(&root))?;
+        let is_empty = fs::read_dir(&root)
+            .map_err(data_dir_error(&root))?
+            .next()
+            .is_none();
         if !is_empty && !lock_file.exists() {
             return Err(ServerError::NotADataDir(root));
         }
         let lock = File::options().create(true).append(true).open(&lock_file);
-        let lock = lock.map_err(failed(&lock_file))?;
+        let lock = lock.map_err(data_dir_error(&lock_file))?;
         lock.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => ServerError::DataDirInUse(root.clone()),
-            TryLockError::Error(source) => failed(&lock_file)(source),
+            TryLockError::Error(source) => data_dir_error(&lock_file)(source),
         })?;
-        fs::create_dir_all(&tmp).map_err(failed(&tmp))?;
-        for unpublished in fs::read_dir(&tmp).map_err(failed(&tmp))? {
+        fs::create_dir_all(&tmp).map_err(data_dir_error(&tmp))?;
+        for unpublished in fs::read_dir(&tmp).map_err(data_dir_error(&tmp))? {
             unpublished
                 .and_then(|file| fs::remove_file(file.path()))
-                .map_err(failed(&tmp))?;
+                .map_err(data_dir_error(&tmp))?;
         }
-        fs::create_dir_all(&buckets).map_err(failed(&buckets))?;
-        let found = find(&buckets).map_err(failed(&buckets))?;
+        fs::create_dir_all(&buckets).map_err(data_dir_error(&buckets))?;
+        let found = recover_buckets(&buckets).map_err(data_dir_error(&buckets))?;
         Ok((
             Self {
                 tmp,
@@ -141,6 +139,11 @@ impl Files {
     }
 }
 
+/// For `map_err`: adds to an I/O error the path that it concerns.
+fn data_dir_error(path: &Path) -> impl FnOnce(io::Error) -> ServerError {
+    move |source| ServerError::DataDir(path.to_owned(), source)
+}
+
 /// A file that isn't published. Dropping it deletes the file.
 pub(super) struct StagedFile {
     path: PathBuf,
@@ -177,11 +180,9 @@ pub(super) struct ObjectFile {
 
 impl ObjectFile {
     pub(super) async fn read(&self, range: Range<u64>) -> io::Result<StreamingBlob> {
-        let (path, range) = (
-            self.path.clone(),
-            self.offset + range.start..self.offset + range.end,
-        );
-        let whole = range.end - range.start <= CHUNK_BYTES;
+        let path = self.path.clone();
+        let range = self.offset + range.start..self.offset + range.end;
+        let is_one_chunk = range.end - range.start <= CHUNK_BYTES;
         let rest = (range.start + CHUNK_BYTES).min(range.end)..range.end;
         let (file, first) = blocking(move || {
             let file = File::open(path)?;
@@ -189,7 +190,7 @@ impl ObjectFile {
             Ok((file, first))
         })
         .await?;
-        if whole {
+        if is_one_chunk {
             return Ok(StreamingBlob::from(Body::from(first)));
         }
         // The open file stays whole even if the object is removed or replaced meanwhile.
@@ -226,16 +227,21 @@ fn read_chunk(file: &File, range: &Range<u64>) -> io::Result<Bytes> {
     Ok(chunk.into())
 }
 
-fn find(buckets: &Path) -> io::Result<Recovered> {
+/// Reads the buckets that an earlier server left.
+fn recover_buckets(buckets: &Path) -> io::Result<Recovered> {
     let mut found = Recovered::default();
     for entry in fs::read_dir(buckets)? {
         let entry = entry?;
         match entry.file_name().to_str() {
             Some(name) if s3s::path::check_bucket_name(name) => {
                 let created = entry.metadata()?.modified()?;
-                let (objects, last_sequence) = find_objects(&entry.path())?;
+                let (objects, last_sequence) = recover_objects(&entry.path())?;
                 found.last_sequence = found.last_sequence.max(last_sequence);
-                found.buckets.insert(name.to_owned(), (created, objects));
+                let bucket = Bucket {
+                    created,
+                    objects: RwLock::new(objects),
+                };
+                found.buckets.insert(name.to_owned(), Arc::new(bucket));
             }
             _ => tracing::warn!("{} is not a bucket; ignored", entry.path().display()),
         }
@@ -243,33 +249,43 @@ fn find(buckets: &Path) -> io::Result<Recovered> {
     Ok(found)
 }
 
-fn find_objects(bucket: &Path) -> io::Result<(Objects, u64)> {
-    let mut latest: BTreeMap<String, (u64, Object)> = BTreeMap::new();
+/// One write of a key, as found in a file.
+struct Version {
+    sequence: u64,
+    object: Object,
+}
+
+/// Returns a bucket's objects and its highest sequence number. Removes files that were superseded.
+fn recover_objects(bucket: &Path) -> io::Result<(Objects, u64)> {
+    let mut latest: BTreeMap<String, Version> = BTreeMap::new();
     let mut last_sequence = 0;
     for entry in fs::read_dir(bucket)? {
         let path = entry?.path();
-        let Some((sequence, key, object)) = read_object(&path)? else {
+        let Some((key, version)) = read_object(&path)? else {
             tracing::warn!("{} is not a whole object; ignored", path.display());
             continue;
         };
-        last_sequence = last_sequence.max(sequence);
+        last_sequence = last_sequence.max(version.sequence);
         match latest.entry(key) {
-            Entry::Vacant(free) => drop(free.insert((sequence, object))),
-            Entry::Occupied(mut other) if other.get().0 < sequence => {
-                other.insert((sequence, object)).1.blob.remove()?;
+            Entry::Vacant(free) => {
+                free.insert(version);
             }
-            Entry::Occupied(_) => object.blob.remove()?,
+            Entry::Occupied(mut other) if other.get().sequence < version.sequence => {
+                let older = other.insert(version);
+                older.object.blob.remove()?;
+            }
+            Entry::Occupied(_) => version.object.blob.remove()?,
         }
     }
     let objects = latest
         .into_iter()
-        .map(|(key, (_, object))| (key, Arc::new(object)))
+        .map(|(key, version)| (key, Arc::new(version.object)))
         .collect();
     Ok((objects, last_sequence))
 }
 
 /// The object in a file, with its sequence number and key; `None` if the file isn't a whole object.
-fn read_object(path: &Path) -> io::Result<Option<(u64, String, Object)>> {
+fn read_object(path: &Path) -> io::Result<Option<(String, Version)>> {
     let name = path.file_name().and_then(|name| name.to_str());
     let Some(Ok(sequence)) = name.map(|name| u64::from_str_radix(name, 16)) else {
         return Ok(None);
@@ -289,13 +305,10 @@ fn read_object(path: &Path) -> io::Result<Option<(u64, String, Object)>> {
         path: path.to_owned(),
         offset,
     });
-    Ok(Some((
-        sequence,
-        header.key,
-        Object {
-            info: header.info,
-            blob,
-            _held: None,
-        },
-    )))
+    let object = Object {
+        info: header.info,
+        blob,
+        _held: None,
+    };
+    Ok(Some((header.key, Version { sequence, object })))
 }

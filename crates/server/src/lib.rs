@@ -38,7 +38,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use s3mq_seam::spawn_blocking;
-use s3s::S3Error;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -49,7 +48,7 @@ use files::Files;
 use listener::Listener;
 use model::LatencyModel;
 use proxy::Forwarder;
-use store::Store;
+use store::{Recovered, Store};
 
 /// What a server listens on and where it keeps its objects.
 #[derive(Debug, Clone)]
@@ -173,9 +172,10 @@ impl Server {
             Some(forward) => Worker::Other(forward),
             None => {
                 let budget = Budget::new(limits.max_memory_bytes);
-                let (data_dir, buckets) = (config.data_dir, config.buckets);
+                let data_dir = config.data_dir;
+                let buckets = config.buckets;
                 // Opening a data directory reads the header of every object in it.
-                let opened = spawn_blocking(move || open(data_dir, &buckets, budget)).await;
+                let opened = spawn_blocking(move || open_store(data_dir, &buckets, budget)).await;
                 let store = opened.map_err(|error| ServerError::Start(error.to_string()))??;
                 Worker::Own(service::build(
                     store,
@@ -245,20 +245,27 @@ impl Server {
     }
 }
 
-fn open(
+/// Opens the store, and creates those of `buckets` that it lacks.
+fn open_store(
     data_dir: Option<PathBuf>,
     buckets: &[String],
     budget: Arc<Budget>,
 ) -> Result<Store, ServerError> {
-    let (files, found) = data_dir.map(Files::open).transpose()?.unzip();
-    let store = Store::new(files, found.unwrap_or_default(), budget);
+    let store = match data_dir {
+        Some(data_dir) => {
+            let (files, recovered) = Files::open(data_dir)?;
+            Store::new(Some(files), recovered, budget)
+        }
+        None => Store::new(None, Recovered::default(), budget),
+    };
+
     for name in buckets {
-        if store.bucket(name).is_err() {
-            let failed = |error: S3Error| {
-                let why = error.message().unwrap_or("no reason given").to_owned();
-                ServerError::CreateBucket(name.clone(), why)
-            };
-            store.create_bucket(name).map_err(failed)?;
+        if store.bucket(name).is_ok() {
+            continue;
+        }
+        if let Err(error) = store.create_bucket(name) {
+            let reason = error.message().unwrap_or("no reason given").to_owned();
+            return Err(ServerError::CreateBucket(name.clone(), reason));
         }
     }
     Ok(store)

@@ -16,7 +16,7 @@ use super::store::Objects;
 const MAX_KEYS: usize = 1000;
 
 /// The characters that S3 escapes with `encoding-type=url`.
-const SHOWN: &AsciiSet = &NON_ALPHANUMERIC
+const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'/')
     .remove(b'-')
     .remove(b'_')
@@ -58,7 +58,8 @@ pub(super) fn page(all: &Objects, query: &Query<'_>) -> Page {
     };
     let mut last = None;
     loop {
-        let mut group_end = None;
+        // A common prefix ends the scan, and the next scan starts behind all of its keys.
+        let mut resume_at = None;
         for (key, object) in
             all.range::<str, _>((from.as_ref().map(String::as_str), Bound::Unbounded))
         {
@@ -76,15 +77,15 @@ pub(super) fn page(all: &Objects, query: &Query<'_>) -> Page {
                 let prefix = &key[..query.prefix.len() + length];
                 page.prefixes.push(prefix.to_owned());
                 last = Some(Position::Prefix(prefix.to_owned()));
-                group_end = Some(prefix_successor(prefix));
+                resume_at = prefix_successor(prefix);
                 break;
             }
             page.objects.push((key.clone(), object.clone()));
             last = Some(Position::Key(key.clone()));
         }
-        match group_end {
-            Some(Some(end)) => from = Bound::Included(end),
-            Some(None) | None => return page,
+        match resume_at {
+            Some(end) => from = Bound::Included(end),
+            None => return page,
         }
     }
 }
@@ -145,13 +146,26 @@ impl Position {
     }
 }
 
-/// A name as it appears in a listing. Clients ask for URL encoding because XML can't hold every
-/// key.
-pub(super) fn encode_name(name: String, url: bool) -> String {
-    if url {
-        utf8_percent_encode(&name, SHOWN).to_string()
-    } else {
-        name
+/// How names appear in a listing. Clients ask for URL encoding because XML can't hold every key.
+#[derive(Clone, Copy)]
+pub(super) enum NameEncoding {
+    Plain,
+    Url,
+}
+
+impl NameEncoding {
+    pub(super) fn new(requested: Option<&EncodingType>) -> Self {
+        match requested {
+            Some(requested) if requested.as_str() == EncodingType::URL => Self::Url,
+            _ => Self::Plain,
+        }
+    }
+
+    pub(super) fn encode(self, name: String) -> String {
+        match self {
+            Self::Plain => name,
+            Self::Url => utf8_percent_encode(&name, URL_ESCAPED).to_string(),
+        }
     }
 }
 
@@ -164,29 +178,24 @@ pub(super) fn max_keys(asked: Option<i32>) -> S3Result<usize> {
     }
 }
 
-pub(super) fn is_url(encoding: &Option<EncodingType>) -> bool {
-    encoding
-        .as_ref()
-        .is_some_and(|encoding| encoding.as_str() == EncodingType::URL)
-}
-
 /// The entries of a page as S3 types.
-pub(super) fn rows(page: Page, url: bool) -> (Vec<Object>, Vec<CommonPrefix>) {
-    let prefix = |prefix| CommonPrefix {
-        prefix: Some(encode_name(prefix, url)),
-    };
-    let object = |(key, object): (String, Arc<blob::Object>)| Object {
-        key: Some(encode_name(key, url)),
-        e_tag: Some(etag(&object.info)),
-        size: Some(object.info.size as i64),
-        last_modified: Some(Timestamp::from(object.info.modified)),
-        storage_class: Some(ObjectStorageClass::from_static(
-            ObjectStorageClass::STANDARD,
-        )),
-        ..Object::default()
-    };
-    (
-        page.objects.into_iter().map(object).collect(),
-        page.prefixes.into_iter().map(prefix).collect(),
-    )
+pub(super) fn rows(page: Page, encoding: NameEncoding) -> (Vec<Object>, Vec<CommonPrefix>) {
+    let mut objects = Vec::with_capacity(page.objects.len());
+    for (key, object) in page.objects {
+        objects.push(Object {
+            key: Some(encoding.encode(key)),
+            e_tag: Some(etag(&object.info)),
+            size: Some(object.info.size as i64),
+            last_modified: Some(Timestamp::from(object.info.modified)),
+            storage_class: Some(ObjectStorageClass::from_static(
+                ObjectStorageClass::STANDARD,
+            )),
+            ..Object::default()
+        });
+    }
+
+    let prefixes = page.prefixes.into_iter().map(|prefix| CommonPrefix {
+        prefix: Some(encoding.encode(prefix)),
+    });
+    (objects, prefixes.collect())
 }

@@ -19,7 +19,7 @@ pub(super) const MAX_PARTS: i32 = 10_000;
 const MIN_PART_BYTES: usize = 5 << 20;
 
 #[derive(Default)]
-pub(super) struct Uploads(pub(super) Mutex<HashMap<String, Upload>>);
+pub(super) struct Uploads(Mutex<HashMap<String, Upload>>);
 
 pub(super) struct Upload {
     pub(super) bucket: String,
@@ -37,6 +37,14 @@ pub(super) struct UploadedPart {
 }
 
 impl Uploads {
+    pub(super) fn insert(&self, id: String, upload: Upload) {
+        self.0.lock().insert(id, upload);
+    }
+
+    pub(super) fn remove(&self, id: &str) {
+        self.0.lock().remove(id);
+    }
+
     /// Calls `work` with the upload that has this id, which must be for this bucket and key.
     pub(super) fn with<T>(
         &self,
@@ -96,14 +104,14 @@ pub(super) fn select_parts(
     let mut pieces: Vec<Chunk> = Vec::with_capacity(asked.len());
     for part in asked {
         let found = part.part_number.and_then(|number| uploaded.get(&number));
-        let is_same = |found: &&Arc<UploadedPart>| {
-            part.e_tag
-                .as_ref()
-                .is_none_or(|tag| tag.value() == found.etag)
-        };
-        let Some(found) = found.filter(is_same) else {
+        let Some(found) = found else {
             return Err(s3_error!(InvalidPart));
         };
+        if let Some(etag) = &part.e_tag
+            && etag.value() != found.etag
+        {
+            return Err(s3_error!(InvalidPart));
+        }
         pieces.push(found.piece.clone());
     }
     let but_last = &pieces[..pieces.len() - 1];

@@ -19,6 +19,14 @@ use super::store::{failed, matches, precondition_failed};
 /// The largest buffer that is allocated for a body before its first bytes arrive.
 const MAX_RESERVED_BYTES: u64 = 64 << 20;
 
+/// An object whose bytes are ready to be read.
+pub(super) struct OpenObject {
+    pub(super) object: Arc<Stored>,
+    /// Which of the object's bytes `body` has.
+    pub(super) span: Span<u64>,
+    pub(super) body: StreamingBlob,
+}
+
 impl Service {
     /// Looks up an object and opens the requested range of its bytes.
     pub(super) async fn read(
@@ -27,21 +35,21 @@ impl Service {
         key: &str,
         range: Option<Range>,
         conditions: &ReadConditions,
-    ) -> S3Result<(Arc<Stored>, Span<u64>, StreamingBlob)> {
+    ) -> S3Result<OpenObject> {
         let mut object = self.store.object(bucket, key)?;
         loop {
             conditions.check(&object.info)?;
             let span = span(range, object.info.size)?;
             match object.blob.read(span.clone()).await {
-                Ok(body) => return Ok((object, span, body)),
+                Ok(body) => return Ok(OpenObject { object, span, body }),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                     // The object was replaced or removed between look-up and opening: use the
                     // current one.
-                    let now = self.store.object(bucket, key)?;
-                    if Arc::ptr_eq(&now, &object) {
+                    let current = self.store.object(bucket, key)?;
+                    if Arc::ptr_eq(&current, &object) {
                         return Err(unreadable(error));
                     }
-                    object = now;
+                    object = current;
                 }
                 Err(error) => return Err(unreadable(error)),
             }
@@ -109,7 +117,8 @@ fn span(range: Option<Range>, size: u64) -> S3Result<Span<u64>> {
     }
 }
 
-pub(super) fn only_version(version: Option<&str>) -> S3Result<()> {
+/// Refuses a request for a version. S3 calls the only version of an unversioned object `null`.
+pub(super) fn check_no_version(version: Option<&str>) -> S3Result<()> {
     match version {
         None | Some("null") => Ok(()),
         Some(_) => Err(s3_error!(NotImplemented, "Versions are not implemented.")),
@@ -120,12 +129,12 @@ pub(super) fn condition(
     headers: &HeaderMap,
     name: http::HeaderName,
 ) -> S3Result<Option<ETagCondition>> {
-    let parse = |value: &http::HeaderValue| ETagCondition::parse_http_header(value.as_bytes());
-    headers
-        .get(name)
-        .map(parse)
-        .transpose()
-        .map_err(|error| s3_error!(error, InvalidArgument))
+    let Some(value) = headers.get(name) else {
+        return Ok(None);
+    };
+    let condition = ETagCondition::parse_http_header(value.as_bytes())
+        .map_err(|error| s3_error!(error, InvalidArgument))?;
+    Ok(Some(condition))
 }
 
 pub(super) fn unreadable(error: impl std::fmt::Display) -> S3Error {
@@ -187,13 +196,13 @@ pub(super) async fn receive(
 /// closed connection may never read why it was refused.
 const MAX_DROPPED_BYTES: u64 = 64 << 20;
 /// A refused body is no longer read after a pause of this length.
-const NO_MORE_COMES: Duration = Duration::from_millis(250);
+const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Reads and discards a refused body, then returns `reason`.
 pub(super) async fn refuse<T>(mut body: StreamingBlob, reason: T) -> T {
     let mut dropped_bytes = 0;
     while dropped_bytes < MAX_DROPPED_BYTES
-        && let Ok(Some(Ok(frame))) = tokio::time::timeout(NO_MORE_COMES, body.next()).await
+        && let Ok(Some(Ok(frame))) = tokio::time::timeout(DRAIN_IDLE_TIMEOUT, body.next()).await
     {
         dropped_bytes += frame.len() as u64;
     }

@@ -35,8 +35,8 @@ pub struct Upstream(Authority);
 /// The error for an address that a proxy can't forward to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "must be http://host:port, without a path and without a user; if the store only speaks https, start \
-     a TLS tunnel to it, such as stunnel in client mode, and give the tunnel's address"
+    "must be http://host:port, without a path and without a user; if the store only speaks https, \
+     start a TLS tunnel to it, such as stunnel in client mode, and give the tunnel's address"
 )]
 pub struct UpstreamError;
 
@@ -80,20 +80,32 @@ const HOP_BY_HOP: [HeaderName; 9] = [
     UPGRADE,
 ];
 
-/// Status, code and message that the client gets if the store doesn't answer, and the reason for
-/// the log.
-type NoAnswer = ((StatusCode, &'static str, &'static str), String);
+/// Why the store gave no answer. The text is for the log.
+#[derive(Debug, thiserror::Error)]
+enum NoAnswer {
+    #[error("{0}")]
+    Failed(String),
+    #[error("nothing moved for {seconds} s")]
+    Idle { seconds: f64 },
+}
 
-const FAILED: (StatusCode, &str, &str) = (
-    StatusCode::BAD_GATEWAY,
-    "BadGateway",
-    "The store behind this proxy gave no answer.",
-);
-const IDLE: (StatusCode, &str, &str) = (
-    StatusCode::GATEWAY_TIMEOUT,
-    "GatewayTimeout",
-    "The store behind this proxy gave no answer in time.",
-);
+impl NoAnswer {
+    /// What the client gets in place of the store's answer.
+    fn refusal(&self) -> Refusal {
+        match self {
+            Self::Failed(_) => Refusal {
+                status: StatusCode::BAD_GATEWAY,
+                code: "BadGateway".to_owned(),
+                message: "The store behind this proxy gave no answer.",
+            },
+            Self::Idle { .. } => Refusal {
+                status: StatusCode::GATEWAY_TIMEOUT,
+                code: "GatewayTimeout".to_owned(),
+                message: "The store behind this proxy gave no answer in time.",
+            },
+        }
+    }
+}
 
 /// Forwards requests to the upstream.
 pub(super) struct Forwarder {
@@ -130,7 +142,7 @@ impl Forwarder {
                 remove_hop_by_hop(request.headers_mut());
                 self.send(request).await
             }
-            Err(error) => Err((FAILED, error.to_string())),
+            Err(error) => Err(NoAnswer::Failed(error.to_string())),
         };
         match sent {
             Ok(mut answer) => {
@@ -138,47 +150,42 @@ impl Forwarder {
                 *answer.version_mut() = Version::HTTP_11;
                 answer.map(|body| idle_timeout::limited(body, self.idle_timeout))
             }
-            Err(((status, code, message), problem)) => {
+            Err(problem) => {
                 tracing::warn!("no answer from {} to a {method}: {problem}", self.upstream);
-                Refusal {
-                    status,
-                    code: code.to_owned(),
-                    message,
-                }
-                .answer(&method)
+                problem.refusal().answer(&method)
             }
         }
     }
 
-    async fn send(&self, request: Request<Body>) -> Result<Response<Incoming>, NoAnswer> {
-        let moved = Arc::new(Mutex::new(Instant::now()));
-        let request = match request.body().is_end_stream() {
-            true => request,
-            false => {
-                let moved = moved.clone();
-                let note = move |frame| {
-                    *moved.lock() = Instant::now();
-                    frame
-                };
-                request.map(|body| Body::http_body_unsync(body.map_frame(note)))
-            }
-        };
+    /// Sends a request. The idle timeout starts anew with each frame of its body.
+    async fn send(&self, mut request: Request<Body>) -> Result<Response<Incoming>, NoAnswer> {
+        let last_progress = Arc::new(Mutex::new(Instant::now()));
+        if !request.body().is_end_stream() {
+            request = request.map(|body| track_progress(body, last_progress.clone()));
+        }
+
         let mut answer = pin!(self.client.request(request));
         loop {
-            let end = *moved.lock() + self.idle_timeout;
+            let end = *last_progress.lock() + self.idle_timeout;
             match timeout_at(end, &mut answer).await {
-                Ok(answer) => return answer.map_err(|error| (FAILED, chain(&error))),
+                Ok(answer) => return answer.map_err(|error| NoAnswer::Failed(chain(&error))),
                 // More of the request body was sent meanwhile.
-                Err(_) if *moved.lock() + self.idle_timeout > end => {}
+                Err(_) if *last_progress.lock() + self.idle_timeout > end => {}
                 Err(_) => {
-                    return Err((
-                        IDLE,
-                        format!("nothing moved for {} s", self.idle_timeout.as_secs_f64()),
-                    ));
+                    let seconds = self.idle_timeout.as_secs_f64();
+                    return Err(NoAnswer::Idle { seconds });
                 }
             }
         }
     }
+}
+
+/// The same body, which sets `last_progress` whenever a frame is taken from it.
+fn track_progress(body: Body, last_progress: Arc<Mutex<Instant>>) -> Body {
+    Body::http_body_unsync(body.map_frame(move |frame| {
+        *last_progress.lock() = Instant::now();
+        frame
+    }))
 }
 
 /// Removes the hop-by-hop headers, and those that `Connection` names.

@@ -31,7 +31,8 @@ impl Refusal {
                 .headers_mut()
                 .insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
             *answer.body_mut() = Body::from(format!(
-                "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<Error><Code>{}</Code><Message>{}</Message></Error>",
+                "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
+                 <Error><Code>{}</Code><Message>{}</Message></Error>",
                 self.code, self.message
             ));
         }

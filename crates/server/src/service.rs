@@ -17,10 +17,10 @@ use super::budget::Chunk;
 use super::credentials::{Credentials, KnownKeys};
 use super::directory::{self, SessionCheck, Sessions, is_directory};
 use super::faults::{IgnoreCondition, RacyCondition};
-use super::listing::{Page, Position, Query, encode_name, is_url, max_keys, page, rows};
+use super::listing::{NameEncoding, Page, Position, Query, max_keys, page, rows};
 use super::multipart::{MAX_PARTS, Upload, UploadedPart, Uploads, select_parts};
 use super::objects::{
-    ReadConditions, condition, etag, only_version, receive, too_large, unreadable,
+    OpenObject, ReadConditions, check_no_version, condition, etag, receive, too_large, unreadable,
 };
 use super::store::{Conditions, Store, failed, precondition_failed};
 
@@ -75,11 +75,14 @@ pub(super) fn build(store: Store, credentials: Credentials, max_object_bytes: u6
         max_object_bytes,
     };
     let mut builder = S3ServiceBuilder::new(service);
-    builder.set_access(SessionCheck(
-        sessions.clone(),
-        credentials.access_key.clone(),
-    ));
-    builder.set_auth(KnownKeys(credentials, sessions));
+    builder.set_access(SessionCheck {
+        sessions: sessions.clone(),
+        server_access_key: credentials.access_key.clone(),
+    });
+    builder.set_auth(KnownKeys {
+        credentials,
+        sessions,
+    });
     builder.set_route(crate::model::Listen);
     builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
     builder.build()
@@ -135,6 +138,29 @@ impl Service {
 /// removed before the signature is checked.
 fn ignores_conditions<T>(request: &S3Request<T>) -> bool {
     request.extensions.get::<IgnoreCondition>().is_some()
+}
+
+/// What became of one key of a request that deletes many.
+struct Deletion {
+    key: String,
+    result: S3Result<()>,
+}
+
+/// Deletes the objects one by one. A failure doesn't stop the rest.
+fn delete_each(store: &Store, bucket: &str, objects: Vec<ObjectIdentifier>) -> Vec<Deletion> {
+    let mut deletions = Vec::with_capacity(objects.len());
+    for object in objects {
+        let conditions = Conditions {
+            if_match: object.e_tag.map(ETagCondition::ETag),
+            if_none_match: None,
+        };
+        let result = store.delete(bucket, &object.key, &conditions);
+        deletions.push(Deletion {
+            key: object.key,
+            result,
+        });
+    }
+    deletions
 }
 
 type Answer<T> = S3Result<S3Response<T>>;
@@ -234,15 +260,15 @@ impl S3 for Service {
             // AWS promises no order.
             page.objects.reverse();
         }
-        let url = is_url(&input.encoding_type);
+        let encoding = NameEncoding::new(input.encoding_type.as_ref());
         let next = page.next.as_ref().map(Position::token);
         let key_count = page.objects.len() + page.prefixes.len();
-        let (contents, common_prefixes) = rows(page, url);
+        let (contents, common_prefixes) = rows(page, encoding);
         Ok(S3Response::new(ListObjectsV2Output {
             name: Some(input.bucket),
-            prefix: Some(encode_name(input.prefix.unwrap_or_default(), url)),
-            delimiter: input.delimiter.map(|delimiter| encode_name(delimiter, url)),
-            start_after: input.start_after.map(|key| encode_name(key, url)),
+            prefix: Some(encoding.encode(input.prefix.unwrap_or_default())),
+            delimiter: input.delimiter.map(|delimiter| encoding.encode(delimiter)),
+            start_after: input.start_after.map(|key| encoding.encode(key)),
             encoding_type: input.encoding_type,
             max_keys: Some(max_keys as i32),
             key_count: Some(key_count as i32),
@@ -279,17 +305,17 @@ impl S3 for Service {
             after,
             max_keys,
         )?;
-        let url = is_url(&input.encoding_type);
+        let encoding = NameEncoding::new(input.encoding_type.as_ref());
         let next = page
             .next
             .take()
-            .map(|position| encode_name(position.name(), url));
-        let (contents, common_prefixes) = rows(page, url);
+            .map(|position| encoding.encode(position.name()));
+        let (contents, common_prefixes) = rows(page, encoding);
         Ok(S3Response::new(ListObjectsOutput {
             name: Some(input.bucket),
-            prefix: Some(encode_name(input.prefix.unwrap_or_default(), url)),
-            marker: Some(encode_name(input.marker.unwrap_or_default(), url)),
-            delimiter: input.delimiter.map(|delimiter| encode_name(delimiter, url)),
+            prefix: Some(encoding.encode(input.prefix.unwrap_or_default())),
+            marker: Some(encoding.encode(input.marker.unwrap_or_default())),
+            delimiter: input.delimiter.map(|delimiter| encoding.encode(delimiter)),
             encoding_type: input.encoding_type,
             max_keys: Some(max_keys as i32),
             is_truncated: Some(next.is_some()),
@@ -302,12 +328,11 @@ impl S3 for Service {
 
     async fn put_object(&self, mut request: S3Request<PutObjectInput>) -> Answer<PutObjectOutput> {
         if ignores_conditions(&request) {
-            (request.input.if_match, request.input.if_none_match) = (None, None);
+            request.input.if_match = None;
+            request.input.if_none_match = None;
         }
-        let (input, race) = (
-            request.input,
-            request.extensions.get::<RacyCondition>().copied(),
-        );
+        let input = request.input;
+        let race = request.extensions.get::<RacyCondition>().copied();
         if input.write_offset_bytes.is_some() || input.sse_customer_key.is_some() {
             return Err(s3_error!(
                 NotImplemented,
@@ -327,8 +352,12 @@ impl S3 for Service {
             if_match: input.if_match,
             if_none_match: input.if_none_match,
         };
-        let (bucket, key) = (input.bucket, input.key);
-        if let Some(RacyCondition(gap)) = race.filter(|_| is_conditional) {
+        let bucket = input.bucket;
+        let key = input.key;
+        if let Some(RacyCondition(gap)) = race
+            && is_conditional
+        {
+            // The conditions are checked now and taken away, so the write ignores them.
             std::mem::take(&mut conditions)
                 .check(self.store.bucket(&bucket)?.object(&key).as_deref())?;
             tokio::time::sleep(gap).await;
@@ -350,14 +379,14 @@ impl S3 for Service {
                 "Reading single parts is not implemented."
             ));
         }
-        only_version(input.version_id.as_deref())?;
+        check_no_version(input.version_id.as_deref())?;
         let conditions = ReadConditions {
             if_match: input.if_match,
             if_none_match: input.if_none_match,
             if_modified_since: input.if_modified_since,
             if_unmodified_since: input.if_unmodified_since,
         };
-        let (object, span, body) = self
+        let OpenObject { object, span, body } = self
             .read(&input.bucket, &input.key, input.range, &conditions)
             .await?;
         let info = &object.info;
@@ -388,7 +417,7 @@ impl S3 for Service {
 
     async fn head_object(&self, request: S3Request<HeadObjectInput>) -> Answer<HeadObjectOutput> {
         let input = request.input;
-        only_version(input.version_id.as_deref())?;
+        check_no_version(input.version_id.as_deref())?;
         let object = self.store.object(&input.bucket, &input.key)?;
         let info = &object.info;
         let conditions = ReadConditions {
@@ -438,7 +467,7 @@ impl S3 for Service {
                 "Access points are not implemented."
             ));
         };
-        only_version(version_id.as_deref())?;
+        check_no_version(version_id.as_deref())?;
         let source_conditions = ReadConditions {
             if_match: input.copy_source_if_match,
             if_none_match: input.copy_source_if_none_match,
@@ -448,7 +477,7 @@ impl S3 for Service {
         let source = self
             .read(from_bucket, from_key, None, &source_conditions)
             .await;
-        let (object, _, body) = source.map_err(|error| match error.code() {
+        let OpenObject { object, body, .. } = source.map_err(|error| match error.code() {
             // A copy answers 412 if a GET would answer 304.
             S3ErrorCode::NotModified => precondition_failed(),
             _ => error,
@@ -474,7 +503,8 @@ impl S3 for Service {
             if_match: condition(&headers, IF_MATCH)?,
             if_none_match: condition(&headers, IF_NONE_MATCH)?,
         };
-        let (bucket, key) = (input.bucket, input.key);
+        let bucket = input.bucket;
+        let key = input.key;
         let info = self
             .write(move |store| store.put(&bucket, &key, &conditions, attributes, pieces))
             .await?;
@@ -497,7 +527,7 @@ impl S3 for Service {
             request.input.if_match = None;
         }
         let input = request.input;
-        only_version(input.version_id.as_deref())?;
+        check_no_version(input.version_id.as_deref())?;
         if input.if_match_last_modified_time.is_some() || input.if_match_size.is_some() {
             return Err(s3_error!(
                 NotImplemented,
@@ -535,26 +565,15 @@ impl S3 for Service {
             ));
         }
         for object in &objects {
-            only_version(object.version_id.as_deref())?;
+            check_no_version(object.version_id.as_deref())?;
         }
         self.store.bucket(&input.bucket)?;
-        let delete_each = move |store: &Store| {
-            let delete = |object: ObjectIdentifier| {
-                let if_match = object.e_tag.map(ETagCondition::ETag);
-                let conditions = Conditions {
-                    if_match,
-                    if_none_match: None,
-                };
-                (
-                    store.delete(&input.bucket, &object.key, &conditions),
-                    object.key,
-                )
-            };
-            Ok(objects.into_iter().map(delete).collect::<Vec<_>>())
-        };
+
+        let delete_all = move |store: &Store| Ok(delete_each(store, &input.bucket, objects));
         let quiet = input.delete.quiet.unwrap_or_default();
-        let (mut deleted, mut errors) = (Vec::new(), Vec::new());
-        for (result, key) in self.write(delete_each).await? {
+        let mut deleted = Vec::new();
+        let mut errors = Vec::new();
+        for Deletion { key, result } in self.write(delete_all).await? {
             match result {
                 Ok(()) if quiet => {}
                 Ok(()) => deleted.push(DeletedObject {
@@ -569,10 +588,9 @@ impl S3 for Service {
                 }),
             }
         }
-        let (deleted, errors) = (Some(deleted), Some(errors));
         Ok(S3Response::new(DeleteObjectsOutput {
-            deleted,
-            errors,
+            deleted: Some(deleted),
+            errors: Some(errors),
             ..DeleteObjectsOutput::default()
         }))
     }
@@ -587,7 +605,8 @@ impl S3 for Service {
         }
         self.store.bucket(&input.bucket)?;
         let attributes = attributes!(input);
-        let (bucket, key) = (input.bucket.clone(), input.key.clone());
+        let bucket = input.bucket.clone();
+        let key = input.key.clone();
         let held = self
             .store
             .budget
@@ -601,7 +620,7 @@ impl S3 for Service {
             _held: held,
         };
         let id = random::id().simple().to_string();
-        self.uploads.0.lock().insert(id.clone(), upload);
+        self.uploads.insert(id.clone(), upload);
         Ok(S3Response::new(CreateMultipartUploadOutput {
             bucket: Some(input.bucket),
             key: Some(input.key),
@@ -612,12 +631,10 @@ impl S3 for Service {
 
     async fn upload_part(&self, request: S3Request<UploadPartInput>) -> Answer<UploadPartOutput> {
         let input = request.input;
-        let (id, bucket, key, number) = (
-            &input.upload_id,
-            &input.bucket,
-            &input.key,
-            input.part_number,
-        );
+        let id = &input.upload_id;
+        let bucket = &input.bucket;
+        let key = &input.key;
+        let number = input.part_number;
         if !(1..=MAX_PARTS).contains(&number) {
             return Err(s3_error!(
                 InvalidArgument,
@@ -625,11 +642,17 @@ impl S3 for Service {
             ));
         }
         // Checks the upload first, so that no body is received for an unknown one.
-        let others = self
+        let other_parts_bytes = self
             .uploads
             .with(id, bucket, key, |upload| upload.bytes_without(number))?;
-        let left = self.max_object_bytes.saturating_sub(others);
-        let piece = receive(input.body, input.content_length, left, &self.store.budget).await?;
+        let max_part_bytes = self.max_object_bytes.saturating_sub(other_parts_bytes);
+        let piece = receive(
+            input.body,
+            input.content_length,
+            max_part_bytes,
+            &self.store.budget,
+        )
+        .await?;
         let tag = random::id().simple().to_string();
         let part = Arc::new(UploadedPart {
             etag: tag.clone(),
@@ -687,7 +710,8 @@ impl S3 for Service {
         mut request: S3Request<CompleteMultipartUploadInput>,
     ) -> Answer<CompleteMultipartUploadOutput> {
         if ignores_conditions(&request) {
-            (request.input.if_match, request.input.if_none_match) = (None, None);
+            request.input.if_match = None;
+            request.input.if_none_match = None;
         }
         let input = request.input;
         let asked = input
@@ -708,12 +732,13 @@ impl S3 for Service {
             if_match: input.if_match,
             if_none_match: input.if_none_match,
         };
-        let (bucket, key) = (input.bucket.clone(), input.key.clone());
+        let bucket = input.bucket.clone();
+        let key = input.key.clone();
         // Joining the parts takes long in memory, too.
         let info = self
             .write_blocking(move |store| store.put(&bucket, &key, &conditions, attributes, pieces))
             .await?;
-        self.uploads.0.lock().remove(&input.upload_id);
+        self.uploads.remove(&input.upload_id);
         Ok(S3Response::new(CompleteMultipartUploadOutput {
             location: Some(format!("/{}/{}", input.bucket, input.key)),
             bucket: Some(input.bucket),
@@ -730,7 +755,7 @@ impl S3 for Service {
         let input = request.input;
         self.uploads
             .with(&input.upload_id, &input.bucket, &input.key, |_| ())?;
-        self.uploads.0.lock().remove(&input.upload_id);
+        self.uploads.remove(&input.upload_id);
         Ok(S3Response::new(AbortMultipartUploadOutput::default()))
     }
 }

@@ -45,7 +45,7 @@ pub(super) struct Bucket {
 /// What a store finds on disk when it starts.
 #[derive(Default)]
 pub(super) struct Recovered {
-    pub(super) buckets: BTreeMap<String, (SystemTime, Objects)>,
+    pub(super) buckets: BTreeMap<String, Arc<Bucket>>,
     pub(super) last_sequence: u64,
 }
 
@@ -64,12 +64,8 @@ pub(super) struct Conditions {
 
 impl Store {
     pub(super) fn new(files: Option<Files>, found: Recovered, budget: Arc<Budget>) -> Self {
-        let buckets = found.buckets.into_iter().map(|(name, (created, objects))| {
-            let objects = RwLock::new(objects);
-            (name, Arc::new(Bucket { created, objects }))
-        });
         Self {
-            buckets: RwLock::new(buckets.collect()),
+            buckets: RwLock::new(found.buckets),
             stripes: [const { Mutex::new(()) }; STRIPES],
             hasher: RandomState::new(),
             sequence: AtomicU64::new(found.last_sequence),
@@ -167,8 +163,8 @@ impl Store {
         };
 
         let _sole_writer = self.lock(bucket, key);
-        let home = self.bucket(bucket)?;
-        conditions.check(home.object(key).as_deref())?;
+        let target_bucket = self.bucket(bucket)?;
+        conditions.check(target_bucket.object(key).as_deref())?;
         let sequence = 1 + self.sequence.fetch_add(1, Ordering::Relaxed);
         let blob = match staged {
             Staged::Memory(piece) => Blob::Memory(piece),
@@ -179,8 +175,10 @@ impl Store {
             blob,
             _held: held,
         });
-        let replaced = home.objects.write().insert(key.to_owned(), object);
-        if let Some(Err(error)) = replaced.map(|old| old.blob.remove()) {
+        let replaced = target_bucket.objects.write().insert(key.to_owned(), object);
+        if let Some(replaced) = replaced
+            && let Err(error) = replaced.blob.remove()
+        {
             // The write has succeeded. The next start removes the file that is left over.
             tracing::warn!("cannot remove what was overwritten in bucket {bucket}: {error}");
         }
@@ -190,15 +188,15 @@ impl Store {
     /// Removes an object if the conditions hold. A missing object is no error, as in S3.
     pub(super) fn delete(&self, bucket: &str, key: &str, conditions: &Conditions) -> S3Result<()> {
         let _sole_writer = self.lock(bucket, key);
-        let home = self.bucket(bucket)?;
-        conditions.check(home.object(key).as_deref())?;
+        let target_bucket = self.bucket(bucket)?;
+        conditions.check(target_bucket.object(key).as_deref())?;
         // Remove the object from the index first: a reader that finds the file gone looks the key
         // up again.
-        let Some(object) = home.objects.write().remove(key) else {
+        let Some(object) = target_bucket.objects.write().remove(key) else {
             return Ok(());
         };
         if let Err(error) = object.blob.remove() {
-            home.objects.write().insert(key.to_owned(), object);
+            target_bucket.objects.write().insert(key.to_owned(), object);
             return Err(failed(error));
         }
         Ok(())

@@ -21,24 +21,19 @@ pub fn read_toml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
 
 /// Adds to a problem the line of `text` that has the byte at `offset`.
 pub(super) fn at_line(problem: &str, text: &str, offset: usize) -> String {
-    format!(
-        "{problem} at line {}",
-        text.bytes()
-            .take(offset)
-            .filter(|byte| *byte == b'\n')
-            .count()
-            + 1
-    )
+    let newlines = text.bytes().take(offset).filter(|byte| *byte == b'\n');
+    let line = newlines.count() + 1;
+    format!("{problem} at line {line}")
 }
 
 /// An error's message without line breaks and control characters, which a key may contain.
 pub(super) fn one_line(error: &toml::de::Error) -> String {
-    let said = error
+    let message = error
         .to_string()
         .split_whitespace()
         .collect::<Vec<_>>()
         .join(" ");
-    said.replace(char::is_control, "?")
+    message.replace(char::is_control, "?")
 }
 
 #[cfg(test)]

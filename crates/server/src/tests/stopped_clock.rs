@@ -8,7 +8,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::advance;
 
 /// The real time after which a test counts as hanging.
-const HANGS: Duration = Duration::from_secs(600);
+const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Runs a test in which tokio's clock moves only by `advance`.
 pub(super) fn run(test: impl Future<Output = ()>) {
@@ -20,7 +20,7 @@ pub(super) fn run(test: impl Future<Output = ()>) {
         .block_on(async {
             // A paused clock doesn't jump to the next timer while a blocking task lives.
             let (_running, ended) = mpsc::channel::<()>();
-            let watchdog = spawn_blocking(move || ended.recv_timeout(HANGS));
+            let watchdog = spawn_blocking(move || ended.recv_timeout(WATCHDOG_TIMEOUT));
             tokio::select! {
                 biased;
                 _ = watchdog => panic!("the test waits for something that never happens"),
