@@ -21,7 +21,13 @@ def refuse_eventlet() -> None:
         raise UnsupportedError("eventlet has patched this process, and s3mq would block it; use gevent or threads")
 
 
+def _report_log_level() -> None:
+    """Tells the queue whether to make debug records. `logging` doesn't announce a change of its level."""
+    _native.set_debug_logging(logger.isEnabledFor(logging.DEBUG))
+
+
 def forward_logs() -> None:
+    _report_log_level()
     for level, text in _native.take_logs():
         logger.log(level, text)
 
@@ -54,6 +60,7 @@ def end_logging() -> None:
 
 def wait(call: _native.Call[T], timeout: Seconds | None = None) -> T:
     try:
+        _report_log_level()
         return _gevent.wait(call, timeout) if _gevent.is_cooperative() else call.wait(timeout)
     finally:
         forward_logs()
@@ -82,6 +89,7 @@ async def finish(call: _native.Call[T]) -> T:
         waiters = _waiters[loop] = _Waiters()
         loop.add_reader(waiters.wakeups.fileno(), waiters.wake)
     try:
+        _report_log_level()
         while (result := call.poll(waiters.wakeups, token)) is None:
             waiters.futures[token] = loop.create_future()
             await waiters.futures[token]

@@ -31,7 +31,7 @@ mod _native {
         arrow::{RecordBatches, Rows},
         call::{Call, Wakeups, closed_all},
         consumer::Consumer,
-        logs::{take_logs, wait_for_logs},
+        logs::{set_debug_logging, take_logs, wait_for_logs},
         message::{Batch, Message},
         options::seconds,
         producer::{Commit, Producer},
