@@ -62,17 +62,14 @@ pub(crate) struct Columns {
 
 impl Columns {
     pub(crate) fn of(batch: &MessageBatch) -> Self {
-        let bytes = || {
-            let mut data =
-                LargeBinaryBuilder::with_capacity(batch.len(), batch.data().map(<[u8]>::len).sum());
-            batch.data().for_each(|message| data.append_value(message));
-            Content::Bytes(data.finish())
-        };
         let mut keys = LargeStringBuilder::with_capacity(batch.len(), 0);
         keys.extend(batch.keys());
         Self {
             keys: keys.finish(),
-            content: batch.rows().map_or_else(bytes, Content::Rows),
+            content: match batch.rows() {
+                Some(rows) => Content::Rows(rows),
+                None => Content::Bytes(copy_data(batch)),
+            },
         }
     }
 
@@ -104,6 +101,16 @@ impl Columns {
     }
 }
 
+/// Copies the bytes of a batch's messages into one array.
+fn copy_data(batch: &MessageBatch) -> LargeBinaryArray {
+    let total_bytes = batch.data().map(<[u8]>::len).sum();
+    let mut data = LargeBinaryBuilder::with_capacity(batch.len(), total_bytes);
+    for message in batch.data() {
+        data.append_value(message);
+    }
+    data.finish()
+}
+
 /// Whether a column is an index of pandas without a name, which a frame exports once it was
 /// filtered or sorted.
 fn is_unnamed_index(name: &str) -> bool {
@@ -113,17 +120,20 @@ fn is_unnamed_index(name: &str) -> bool {
     level.is_some_and(|level| level.parse::<usize>().is_ok())
 }
 
+/// Refuses columns that a table of bytes has no place for.
 fn check_names(fields: &Fields) -> Result<(), String> {
-    for (index, field) in fields
-        .iter()
-        .enumerate()
-        .filter(|(_, field)| !is_unnamed_index(field.name()))
-    {
+    for (index, field) in fields.iter().enumerate() {
         let name = field.name();
-        if name != DATA && name != KEY || fields.find(name).is_some_and(|(first, _)| first != index)
-        {
+        if is_unnamed_index(name) {
+            continue;
+        }
+        let is_known = name == DATA || name == KEY;
+        let is_duplicate = fields.find(name).is_some_and(|(first, _)| first != index);
+        if !is_known || is_duplicate {
             return Err(format!(
-                "the column `{name}` would be lost, since the table was created for bytes; for rows, give `schema` to the producer of a new table, or else select `{DATA}` and, for keys, `{KEY}`"
+                "the column `{name}` would be lost, since the table was created for bytes; for \
+                 rows, give `schema` to the producer of a new table, or else select \
+                 `{DATA}` and, for keys, `{KEY}`"
             ));
         }
     }
@@ -214,18 +224,11 @@ struct Reading {
 
 impl Reading {
     fn next(&mut self) -> Result<Option<Rows>, String> {
-        let empty = self
-            .rows
-            .is_none()
-            .then(|| StructArray::new_null(self.frames.fields().clone(), 0));
-        let Some(frame) = self
-            .frames
-            .next()
-            .transpose()
-            .map_err(|error| error.to_string())?
-            .or(empty)
-        else {
-            return Ok(None);
+        let frame = match self.frames.next() {
+            Some(frame) => frame.map_err(|error| error.to_string())?,
+            // An object without any batch yields an empty one.
+            None if self.rows.is_none() => StructArray::new_null(self.frames.fields().clone(), 0),
+            None => return Ok(None),
         };
         let before = self.rows.unwrap_or(0);
         let messages = match self.schema.clone() {
@@ -260,15 +263,35 @@ impl Reading {
                 }
                 Err(refusal) => refusal,
             };
-            let newer = || {
-                runtime()
-                    .ok()?
-                    .block_on(self.producer.upgrade()?.newer_schema(&schema, &refusal))
+            let Some(newer) = self.newer_schema(&schema, &refusal) else {
+                return Err(refusal.after_rows(before).to_string());
             };
-            schema = newer().ok_or_else(|| refusal.after_rows(before).to_string())?;
-            self.frames.check_for(&schema)?;
+            schema = newer;
+            self.frames.check_for(&schema).map_err(|error| error.0)?;
             self.schema = Some(schema.clone());
         }
+    }
+
+    /// Asks the table for a schema with added columns. This blocks, so the GIL must not be held.
+    fn newer_schema(&self, schema: &Schema, refusal: &RowError) -> Option<Schema> {
+        let runtime = runtime().ok()?;
+        let producer = self.producer.upgrade()?;
+        runtime.block_on(producer.newer_schema(schema, refusal))
+    }
+
+    /// The exception for a batch that can't be read. It says how many rows were sent before.
+    fn exception(&self, problem: &str) -> PyErr {
+        // Arrow's interface passes on only the text of a Python generator's exception.
+        if problem
+            .lines()
+            .any(|line| line.ends_with("KeyboardInterrupt"))
+        {
+            return PyKeyboardInterrupt::new_err(());
+        }
+        InvalidError::new_err(match self.rows {
+            None | Some(0) => format!("{problem} (nothing was sent)"),
+            Some(rows) => format!("{problem} (the first {rows} rows were sent)"),
+        })
     }
 }
 
@@ -292,7 +315,8 @@ fn as_refusal(py: Python<'_>, error: PyErr) -> PyErr {
 
 impl RecordBatches {
     pub(crate) fn new(batch: &Bound<'_, PyAny>, producer: &Arc<QueueProducer>) -> PyResult<Self> {
-        let (schema, producer) = (producer.current_schema(), Arc::downgrade(producer));
+        let schema = producer.current_schema();
+        let producer = Arc::downgrade(producer);
         let frames = Frames::import(batch, schema.as_ref())
             .map_err(|error| as_refusal(batch.py(), error))?;
         if schema.is_none() {
@@ -316,19 +340,9 @@ impl RecordBatches {
     fn __next__(&self, py: Python<'_>) -> PyResult<Option<Rows>> {
         py.detach(|| {
             let mut reading = self.0.lock();
-            reading.next().map_err(|problem| match reading.rows {
-                // Arrow's interface passes on only the text of a Python generator's exception.
-                _ if problem
-                    .lines()
-                    .any(|line| line.ends_with("KeyboardInterrupt")) =>
-                {
-                    PyKeyboardInterrupt::new_err(())
-                }
-                None | Some(0) => InvalidError::new_err(format!("{problem} (nothing was sent)")),
-                Some(rows) => {
-                    InvalidError::new_err(format!("{problem} (the first {rows} rows were sent)"))
-                }
-            })
+            reading
+                .next()
+                .map_err(|problem| reading.exception(&problem))
         })
     }
 }
@@ -346,23 +360,21 @@ impl Rows {
         self.content.len()
     }
 
+    fn key(&self, row: usize) -> Option<&str> {
+        let keys = self.keys.as_ref()?;
+        keys.is_valid(row).then(|| keys.value(row))
+    }
+
     /// Sends some of the messages from index `first` on, and returns how many.
     pub(crate) async fn send_some(
         &self,
         first: usize,
         producer: &QueueProducer,
     ) -> Result<(usize, Confirmation), Error> {
-        let key = |row| {
-            self.keys
-                .as_ref()
-                .filter(|keys| keys.is_valid(row))
-                .map(|keys| keys.value(row))
-        };
         match &self.content {
             Content::Bytes(data) => {
-                producer
-                    .send_some((first..data.len()).map(|row| (key(row), data.value(row))))
-                    .await
+                let messages = (first..data.len()).map(|row| (self.key(row), data.value(row)));
+                producer.send_some(messages).await
             }
             Content::Rows(rows) => {
                 producer

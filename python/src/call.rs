@@ -22,7 +22,7 @@ use crate::options::deadline;
 use crate::runtime::{Local, runtime};
 
 /// How long a thread waits before it looks for signals.
-const SLICE: Duration = Duration::from_millis(100);
+const SIGNAL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Tracks the tasks that are closing something: each holds a receiver of this channel.
 static CLOSING: LazyLock<watch::Sender<()>> = LazyLock::new(Default::default);
@@ -71,7 +71,12 @@ impl Call {
         Ok(Self::repeatable(move || {
             let task = task.clone();
             async move {
-                let joined = task.lock().await.join_next().await.ok_or_else(is_over)?;
+                let joined = task
+                    .lock()
+                    .await
+                    .join_next()
+                    .await
+                    .ok_or_else(call_over_error)?;
                 joined
                     .map_err(|error| Error::new_err(format!("a defect of s3mq: {error}")))?
                     .map_err(exception)
@@ -84,7 +89,8 @@ impl Call {
     pub(crate) fn closing(
         work: impl Future<Output = Result<(), s3mq_queue::Error>> + Send + 'static,
     ) -> PyResult<Self> {
-        let ((sender, closed), running) = (oneshot::channel(), CLOSING.subscribe());
+        let (sender, closed) = oneshot::channel();
+        let running = CLOSING.subscribe();
         runtime()?.spawn(async move {
             if let Err(Err(error)) = sender.send(work.await) {
                 tracing::error!(target: "s3mq", "closing failed: {error}");
@@ -101,7 +107,7 @@ impl Call {
     }
 }
 
-fn is_over() -> PyErr {
+fn call_over_error() -> PyErr {
     ClosedError::new_err("the call is over")
 }
 
@@ -111,18 +117,20 @@ impl Call {
     /// producer or consumer.
     #[pyo3(signature = (seconds = None))]
     fn wait(&self, py: Python<'_>, seconds: Option<&Bound<'_, PyAny>>) -> PyResult<Py<PyAny>> {
-        let (runtime, deadline) = (runtime()?, deadline(seconds)?);
-        let work = Local::new(Mutex::new(self.0.get()?.lock().take().ok_or_else(is_over)?));
+        let runtime = runtime()?;
+        let deadline = deadline(seconds)?;
+        let work = self.0.get()?.lock().take().ok_or_else(call_over_error)?;
+        let work = Local::new(Mutex::new(work));
         loop {
             let left = deadline.map_or(Duration::MAX, |deadline| {
                 deadline.duration_since(Instant::now())
             });
             // A signal handler may have forked.
             let attempt = (work.get()?.lock().attempt)();
-            match py.detach(|| runtime.block_on(async { timeout(left.min(SLICE), attempt).await }))
-            {
+            let limited = async { timeout(left.min(SIGNAL_INTERVAL), attempt).await };
+            match py.detach(|| runtime.block_on(limited)) {
                 Ok(outcome) => return outcome(py),
-                Err(_) if left <= SLICE => {
+                Err(_) if left <= SIGNAL_INTERVAL => {
                     return Err(PyTimeoutError::new_err(
                         "the call timed out, but it goes on in the background",
                     ));
@@ -140,18 +148,22 @@ impl Call {
         wakeups: &Wakeups,
         token: usize,
     ) -> PyResult<Option<(Py<PyAny>,)>> {
-        let (runtime, work) = (runtime()?, self.0.get()?);
+        let runtime = runtime()?;
+        let work = self.0.get()?;
         let waker = Waker::from(Arc::new(Wakeup {
             queue: wakeups.0.clone(),
             token,
         }));
         let polled = py.detach(|| {
-            let (_entered, mut work) = (runtime.enter(), work.lock());
-            let Work { attempt, polled } = work.as_mut().ok_or_else(is_over)?;
+            let _entered = runtime.enter();
+            let mut work = work.lock();
+            let Work { attempt, polled } = work.as_mut().ok_or_else(call_over_error)?;
             let polled = polled
                 .get_or_insert_with(attempt)
                 .poll_unpin(&mut Context::from_waker(&waker));
-            work.take_if(|_| polled.is_ready());
+            if polled.is_ready() {
+                *work = None;
+            }
             PyResult::Ok(polled)
         })?;
         match polled {
@@ -163,19 +175,19 @@ impl Call {
     /// Drops the attempt that is being polled, with the locks that it holds. The next `poll` makes
     /// another.
     fn pause(&self) -> PyResult<()> {
-        drop(
-            self.0
-                .get()?
-                .lock()
-                .as_mut()
-                .and_then(|work| work.polled.take()),
-        );
+        if let Some(work) = self.0.get()?.lock().as_mut() {
+            work.polled = None;
+        }
         Ok(())
     }
 
     /// Ends the call now, without waiting for its drop: a traceback may keep the object alive.
     fn cancel(&self) {
-        drop(self.0.get().map(|work| work.lock().take()));
+        if let Ok(work) = self.0.get() {
+            // The work is dropped after the lock is released.
+            let cancelled = work.lock().take();
+            drop(cancelled);
+        }
     }
 }
 
@@ -235,6 +247,7 @@ impl Wakeups {
     }
 
     fn take(&self) -> PyResult<Vec<usize>> {
+        // This fails in a forked process, which must not read from its parent's socket.
         runtime()?;
         let mut tokens = self.0.tokens.lock();
         if !tokens.is_empty() {

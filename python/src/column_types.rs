@@ -5,9 +5,20 @@ use arrow_schema::{DataType, Fields};
 use pyo3::prelude::*;
 use serde_json::Value as Json;
 
+use crate::errors::InvalidError;
+
 /// Extension types whose stored values mean the same without the type. That doesn't hold for
 /// others: pandas stores January 2026 as 672, and `arrow.bool8` stores true as any number but 0.
 const PLAIN_EXTENSIONS: [&str; 3] = ["arrow.json", "arrow.fixed_shape_tensor", "ogc.wkb"];
+
+/// Why a frame's columns can't be sent, in words for the user.
+pub(crate) struct UnusableFrame(pub String);
+
+impl From<UnusableFrame> for PyErr {
+    fn from(error: UnusableFrame) -> Self {
+        InvalidError::new_err(error.0)
+    }
+}
 
 /// The library that has exported a frame or a schema.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -19,14 +30,9 @@ pub(crate) enum Exporter {
 impl Exporter {
     pub(crate) fn of(value: &Bound<'_, PyAny>) -> PyResult<Self> {
         for class in value.get_type().mro() {
-            if class
-                .getattr("__module__")?
-                .str()?
-                .to_str()?
-                .split('.')
-                .next()
-                == Some("polars")
-            {
+            let module = class.getattr("__module__")?.str()?;
+            let package = module.to_str()?.split('.').next();
+            if package == Some("polars") {
                 return Ok(Self::Polars);
             }
         }
@@ -39,21 +45,17 @@ impl Exporter {
         name: &str,
         column: &FFI_ArrowSchema,
         table: &Fields,
-    ) -> Result<(), String> {
-        let problem = self.problem(column, table.find(name).map(|(_, field)| field.data_type()));
-        problem.map_or(Ok(()), |problem| {
-            Err(format!("the column `{name}` {problem}"))
-        })
+    ) -> Result<(), UnusableFrame> {
+        let target = table.find(name).map(|(_, field)| field.data_type());
+        match self.problem(column, target) {
+            Some(problem) => Err(UnusableFrame(format!("the column `{name}` {problem}"))),
+            None => Ok(()),
+        }
     }
 
     /// Why a column's type is refused, if it is. `target` is the table's type in the same place, if
     /// it has one.
     fn problem(self, schema: &FFI_ArrowSchema, target: Option<&DataType>) -> Option<String> {
-        let lacked = |kind: &str| {
-            Some(format!(
-                "has the type {kind}, which Delta lacks; cast it to another"
-            ))
-        };
         match metadata(schema, "ARROW:extension:name").as_deref() {
             // The 16 bytes of some UUIDs would pass for text.
             Some("arrow.uuid") if target == Some(&DataType::Utf8) => {
@@ -63,7 +65,7 @@ impl Exporter {
             }
             Some(kind) if kind.starts_with("geoarrow.") => {}
             Some(kind) if kind != "arrow.uuid" && !PLAIN_EXTENSIONS.contains(&kind) => {
-                return lacked(kind);
+                return Some(not_in_delta(kind));
             }
             _ => {}
         }
@@ -74,19 +76,23 @@ impl Exporter {
                 "has Python objects (polars's type Object); convert them to strings or bytes"
                     .to_owned(),
             ),
-            "_pli128" => lacked("Int128"),
-            "_plu128" => lacked("UInt128"),
+            "_pli128" => Some(not_in_delta("Int128")),
+            "_plu128" => Some(not_in_delta("UInt128")),
             _ => {
-                let children = schema
-                    .children()
-                    .map(|child| (child, target.and_then(|target| within(target, child))));
-                let values = schema.dictionary().map(|values| (values, target));
-                children
-                    .chain(values)
-                    .find_map(|(child, target)| self.problem(child, target))
+                for child in schema.children() {
+                    let child_target = target.and_then(|target| within(target, child));
+                    if let Some(problem) = self.problem(child, child_target) {
+                        return Some(problem);
+                    }
+                }
+                self.problem(schema.dictionary()?, target)
             }
         }
     }
+}
+
+fn not_in_delta(kind: &str) -> String {
+    format!("has the type {kind}, which Delta lacks; cast it to another")
 }
 
 /// The type within a table's `parent` that gets the values of `child`.
@@ -106,14 +112,16 @@ fn within<'a>(parent: &'a DataType, child: &FFI_ArrowSchema) -> Option<&'a DataT
 
 /// Refuses a named index that pandas doesn't export as a column. That happens if its numbers have
 /// equal steps, even if `set_index` made it from a column.
-pub(crate) fn check_index(table: &FFI_ArrowSchema) -> Result<(), String> {
+pub(crate) fn check_index(table: &FFI_ArrowSchema) -> Result<(), UnusableFrame> {
     let described: Json = metadata(table, "pandas")
         .and_then(|json| json.parse().ok())
         .unwrap_or_default();
     match described["index_columns"][0]["name"].as_str() {
-        Some(name) if table.children().all(|column| column.name() != Some(name)) => Err(format!(
-            "the index `{name}` of pandas would be lost; make it a column with reset_index()"
-        )),
+        Some(name) if table.children().all(|column| column.name() != Some(name)) => {
+            Err(UnusableFrame(format!(
+                "the index `{name}` of pandas would be lost; make it a column with reset_index()"
+            )))
+        }
         _ => Ok(()),
     }
 }

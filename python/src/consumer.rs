@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures::FutureExt;
-use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 use s3mq_queue::{
@@ -91,14 +90,33 @@ impl Shared {
         }
         Some(batch)
     }
+
+    /// Waits for the source and then for its next batch, which it puts into `received`. Returns
+    /// false if the consumer is closed.
+    async fn receive_batch(&self, max: usize) -> Result<bool, Error> {
+        let mut source = self.source.lock().await;
+        let Some(source) = source.as_mut() else {
+            return Ok(false);
+        };
+        let batch = source.receive_batch(max).await?;
+        self.received.lock().push_back(batch);
+        Ok(true)
+    }
 }
 
-fn at_most(max_messages: &Bound<'_, PyAny>) -> PyResult<usize> {
-    let max = Argument {
-        name: "max_messages",
-        value: max_messages,
+/// Waits until the deadline, or for ever if there is none.
+async fn wait_until(deadline: Option<Instant>) {
+    let Some(deadline) = deadline else {
+        return std::future::pending().await;
+    };
+    // A timer takes a millisecond even if its time has come.
+    if Instant::now() < deadline {
+        sleep_until(deadline).await;
     }
-    .integer()?;
+}
+
+fn parse_max_messages(max_messages: &Bound<'_, PyAny>) -> PyResult<usize> {
+    let max = Argument::new("max_messages", max_messages).integer()?;
     if max == 0 {
         Err(InvalidError::new_err("max_messages must be at least 1"))
     } else {
@@ -112,13 +130,12 @@ impl Consumer {
             Source::All(consumer) => Control::All(consumer.control()),
             Source::Subscription(subscription) => Control::Subscription(subscription.control()),
         };
-        let (source, (received, stopped, closed)) = (Some(source).into(), Default::default());
         Self(Local::new(Arc::new(Shared {
-            source,
-            received,
+            source: tokio::sync::Mutex::new(Some(source)),
+            received: Mutex::default(),
             control,
-            stopped,
-            closed,
+            stopped: SetOnce::new(),
+            closed: Closed::default(),
         })))
     }
 
@@ -141,26 +158,16 @@ impl Consumer {
     /// Receives `max` messages at most. The result is false once the timeout is over or the
     /// consumer is stopped.
     fn receiving(&self, timeout: Option<&Bound<'_, PyAny>>, max: usize) -> PyResult<Call> {
-        let (shared, deadline) = (self.open()?.clone(), deadline(timeout)?);
+        let shared = self.open()?.clone();
+        let deadline = deadline(timeout)?;
         Ok(Call::repeatable(move || {
             let shared = shared.clone();
             async move {
-                let taken = async {
-                    let mut source = shared.source.lock().await;
-                    let batch = source.as_mut()?.receive_batch(max).await;
-                    Some(batch.map(|batch| shared.received.lock().push_back(batch)))
-                };
-                // A timer takes a millisecond even if its time has come.
-                let until = async |deadline| {
-                    if Instant::now() < deadline {
-                        sleep_until(deadline).await;
-                    }
-                };
                 tokio::select! {
                     biased;
                     () = shared.stopped.wait() => Ok(false),
-                    taken = taken => taken.transpose().map(|taken| taken.is_some()).map_err(exception),
-                    Some(()) = OptionFuture::from(deadline.map(until)) => Ok(false),
+                    received = shared.receive_batch(max) => received.map_err(exception),
+                    () = wait_until(deadline) => Ok(false),
                 }
             }
         }))
@@ -205,13 +212,15 @@ impl Consumer {
         py: Python<'_>,
         max_messages: &Bound<'_, PyAny>,
     ) -> PyResult<Option<Batch>> {
-        let (shared, max) = (self.open()?, at_most(max_messages)?);
-        let batch = if shared.stopped.initialized() {
-            None
-        } else {
-            shared.take(max)
+        let shared = self.open()?;
+        let max = parse_max_messages(max_messages)?;
+        if shared.stopped.initialized() {
+            return Ok(None);
+        }
+        let Some(batch) = shared.take(max) else {
+            return Ok(None);
         };
-        Ok(batch.map(|batch| py.detach(|| Batch::new(batch, shared.closed.clone()))))
+        Ok(Some(py.detach(|| Batch::new(batch, shared.closed.clone()))))
     }
 
     /// Waits until `take_batch` has a batch.
@@ -220,7 +229,7 @@ impl Consumer {
         timeout: Option<&Bound<'_, PyAny>>,
         max_messages: &Bound<'_, PyAny>,
     ) -> PyResult<Call> {
-        self.receiving(timeout, at_most(max_messages)?)
+        self.receiving(timeout, parse_max_messages(max_messages)?)
     }
 
     fn flush(&self) -> PyResult<Call> {
@@ -242,7 +251,9 @@ impl Consumer {
     }
 
     fn stop(&self) -> PyResult<()> {
-        self.0.get().map(|shared| _ = shared.stopped.set(()))
+        // The consumer may be stopped already.
+        let _ = self.0.get()?.stopped.set(());
+        Ok(())
     }
 
     fn is_stopped(&self) -> PyResult<bool> {
@@ -261,11 +272,9 @@ impl Consumer {
         Call::closing(async move {
             // The lock is held to the end, so that a second call waits for the first.
             let mut source = shared.source.lock().await;
-            shared
-                .received
-                .lock()
-                .drain(..)
-                .for_each(|batch| batch.into_receipt().take_back());
+            for batch in shared.received.lock().drain(..) {
+                batch.into_receipt().take_back();
+            }
             match source.take() {
                 Some(Source::Subscription(subscription)) => subscription.close_with(reason).await,
                 _ => Ok(()),
@@ -283,18 +292,14 @@ impl<'py> IntoPyObject<'py> for Statistics {
     type Error = PyErr;
 
     fn into_pyobject(self, py: Python<'py>) -> PyResult<Self::Output> {
-        let Self(of) = self;
-        let (kind, until) = (
-            of.subscription_type.to_string(),
-            Position(of.acknowledged_until),
-        );
+        let Self(statistics) = self;
         let fields = (
-            kind,
-            of.backlog,
-            of.unacknowledged,
-            until,
-            of.versions_behind,
-            of.consumers,
+            statistics.subscription_type.to_string(),
+            statistics.backlog,
+            statistics.unacknowledged,
+            Position(statistics.acknowledged_until),
+            statistics.versions_behind,
+            statistics.consumers,
         );
         py.import("s3mq._types")?.call_method1("Statistics", fields)
     }

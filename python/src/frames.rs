@@ -17,7 +17,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use s3mq_queue::rows::{MAX_DEPTH, Schema};
 
-use crate::column_types::{Exporter, check_index};
+use crate::column_types::{Exporter, UnusableFrame, check_index};
 use crate::errors::InvalidError;
 use crate::options::Argument;
 
@@ -46,7 +46,7 @@ pub(crate) fn import_schema(value: &Bound<'_, PyAny>) -> PyResult<Option<Fields>
     if schema.format() != STRUCT {
         return Ok(None);
     }
-    check_rows(Exporter::of(value)?, schema, &Fields::empty()).map_err(InvalidError::new_err)?;
+    check_rows(Exporter::of(value)?, schema, &Fields::empty())?;
     Ok(Some(
         arrow_schema::Schema::try_from(schema)
             .map_err(invalid)?
@@ -55,26 +55,34 @@ pub(crate) fn import_schema(value: &Bound<'_, PyAny>) -> PyResult<Option<Fields>
 }
 
 /// Checks the types of a frame for a table of rows with these columns.
-fn check_rows(exporter: Exporter, frame: &FFI_ArrowSchema, table: &Fields) -> Result<(), String> {
+fn check_rows(
+    exporter: Exporter,
+    frame: &FFI_ArrowSchema,
+    table: &Fields,
+) -> Result<(), UnusableFrame> {
     if frame.format() != STRUCT {
-        return Err("the table has rows, so the batch must be a table, not one column".to_owned());
+        return Err(UnusableFrame(
+            "the table has rows, so the batch must be a table, not one column".to_owned(),
+        ));
     }
-    frame
-        .children()
-        .try_for_each(|column| exporter.check(column.name().unwrap_or_default(), column, table))?;
+    for column in frame.children() {
+        exporter.check(column.name().unwrap_or_default(), column, table)?;
+    }
     check_index(frame)
 }
 
 /// Checks the types of a frame for a table of bytes. No other column of the frame is sent.
-fn check_bytes(exporter: Exporter, frame: &FFI_ArrowSchema) -> Result<(), String> {
+fn check_bytes(exporter: Exporter, frame: &FFI_ArrowSchema) -> Result<(), UnusableFrame> {
     let table = Fields::from(vec![Field::new(KEY, DataType::Utf8, true)]);
     if frame.format() != STRUCT {
         return exporter.check(DATA, frame, &table);
     }
-    frame.children().try_for_each(|column| match column.name() {
-        Some(name @ (DATA | KEY)) => exporter.check(name, column, &table),
-        _ => Ok(()),
-    })
+    for column in frame.children() {
+        if let Some(name @ (DATA | KEY)) = column.name() {
+            exporter.check(name, column, &table)?;
+        }
+    }
+    Ok(())
 }
 
 /// Limits the nesting of a schema. Arrow would recurse until the stack overflows.
@@ -111,10 +119,8 @@ impl Frames {
         if let Some(export) = value.getattr_opt("__arrow_c_array__")? {
             let (schema, array): (Bound<'_, PyCapsule>, Bound<'_, PyCapsule>) =
                 export.call0()?.extract()?;
-            let (schema_at, array_at) = (
-                schema.pointer_checked(Some(SCHEMA))?,
-                array.pointer_checked(Some(ARRAY))?,
-            );
+            let schema_at = schema.pointer_checked(Some(SCHEMA))?;
+            let array_at = array.pointer_checked(Some(ARRAY))?;
             // SAFETY: the names of the capsules promise these structs, and the capsules outlive
             // their use.
             let (schema, array) = unsafe {
@@ -126,11 +132,9 @@ impl Frames {
             return Self::new(schema, once(Ok(array)), exporter, table);
         }
         let Some(export) = value.getattr_opt("__arrow_c_stream__")? else {
-            return Err(Argument {
-                name: "batch",
-                value,
-            }
-            .wrong_type("an Arrow table, record batch or array"));
+            return Err(
+                Argument::new("batch", value).wrong_type("an Arrow table, record batch or array")
+            );
         };
         let capsule = export.call0()?.cast_into::<PyCapsule>()?;
         let stream_at = capsule.pointer_checked(Some(STREAM))?;
@@ -140,13 +144,8 @@ impl Frames {
         let schema = stream
             .get(stream.0.get_schema, FFI_ArrowSchema::empty())
             .map_err(invalid)?;
-        let next = move || {
-            let array = stream.get(stream.0.get_next, FFI_ArrowArray::empty());
-            array
-                .map(|array| (!array.is_released()).then_some(array))
-                .transpose()
-        };
-        Self::new(&schema, from_fn(next).fuse(), exporter, table)
+        let arrays = from_fn(move || stream.next_array().transpose()).fuse();
+        Self::new(&schema, arrays, exporter, table)
     }
 
     fn new(
@@ -156,11 +155,11 @@ impl Frames {
         table: Option<&Schema>,
     ) -> PyResult<Self> {
         check_depth(schema)?;
-        let checked = match table {
-            Some(table) => check_rows(exporter, schema, table.arrow().fields()),
-            None => check_bytes(exporter, schema),
-        };
-        checked.map_err(InvalidError::new_err)?;
+        match table {
+            Some(table) => check_rows(exporter, schema, table.arrow().fields())?,
+            None => check_bytes(exporter, schema)?,
+        }
+
         let nullable = |field: &FieldRef| Field::clone(field).with_nullable(true);
         let (fields, is_table) = match DataType::try_from(schema).map_err(invalid)? {
             DataType::Struct(fields) => (fields.iter().map(nullable).collect(), true),
@@ -174,13 +173,10 @@ impl Frames {
     }
 
     /// Checks the types again for a table that has got more columns.
-    pub(crate) fn check_for(&self, table: &Schema) -> Result<(), String> {
-        let frame = FFI_ArrowSchema::try_from(DataType::Struct(self.fields.clone()));
-        check_rows(
-            Exporter::Other,
-            &frame.map_err(|error| error.to_string())?,
-            table.arrow().fields(),
-        )
+    pub(crate) fn check_for(&self, table: &Schema) -> Result<(), UnusableFrame> {
+        let frame = FFI_ArrowSchema::try_from(DataType::Struct(self.fields.clone()))
+            .map_err(|error| UnusableFrame(error.to_string()))?;
+        check_rows(Exporter::Other, &frame, table.arrow().fields())
     }
 
     pub(crate) fn fields(&self) -> &Fields {
@@ -188,17 +184,19 @@ impl Frames {
     }
 
     fn read(&self, mut array: FFI_ArrowArray) -> Result<StructArray, ArrowError> {
-        let kind = match self.is_table {
-            true => DataType::Struct(self.fields.clone()),
-            false => self.fields[0].data_type().clone(),
+        let kind = if self.is_table {
+            DataType::Struct(self.fields.clone())
+        } else {
+            self.fields[0].data_type().clone()
         };
         hide_buffers_of_nulls(&mut array, &kind);
         // SAFETY: the exporter promises that its arrays have the layout of its schema.
         let data = unsafe { from_ffi_and_data_type(array, kind) }?;
         let array = make_array(slice(&data, 0, data.len()));
-        match self.is_table {
-            true => Ok(array.as_struct().clone()),
-            false => StructArray::try_new(self.fields.clone(), vec![array], None),
+        if self.is_table {
+            Ok(array.as_struct().clone())
+        } else {
+            StructArray::try_new(self.fields.clone(), vec![array], None)
         }
     }
 }
@@ -207,7 +205,10 @@ impl Frames {
 fn hide_buffers_of_nulls(array: &mut FFI_ArrowArray, kind: &DataType) {
     use DataType::*;
     let children = match kind {
-        Null => return array.n_buffers = 0,
+        Null => {
+            array.n_buffers = 0;
+            return;
+        }
         Struct(fields) => &fields[..],
         List(item) | LargeList(item) | FixedSizeList(item, _) | Map(item, _) => {
             std::slice::from_ref(item)
@@ -259,6 +260,15 @@ struct Stream(FFI_ArrowArrayStream);
 type Getter<T> = Option<unsafe extern "C" fn(*mut FFI_ArrowArrayStream, *mut T) -> c_int>;
 
 impl Stream {
+    /// The next array; `None` at the end, which the stream marks with a released array.
+    fn next_array(&mut self) -> Result<Option<FFI_ArrowArray>, ArrowError> {
+        let array = self.get(self.0.get_next, FFI_ArrowArray::empty())?;
+        if array.is_released() {
+            return Ok(None);
+        }
+        Ok(Some(array))
+    }
+
     /// Calls one of the stream's own functions to fill `value`.
     fn get<T>(&mut self, getter: Getter<T>, mut value: T) -> Result<T, ArrowError> {
         let (Some(getter), Some(_)) = (getter, self.0.release) else {

@@ -35,10 +35,11 @@ impl<'py> IntoPyObject<'py> for Position {
 }
 
 /// The receipt for an `ack` or a `bury`, unless that would have no effect.
-fn in_time<'a>(receipt: &'a Receipt, closed: &Closed, call: &str) -> PyResult<&'a Receipt> {
+fn usable_receipt<'a>(receipt: &'a Receipt, closed: &Closed, call: &str) -> PyResult<&'a Receipt> {
     if closed.get() && receipt.is_open() {
         let problem = format!(
-            "the subscription is closed, so the message will be delivered again; call {call} before closing"
+            "the subscription is closed, so the message will be delivered again; call {call} \
+             before closing"
         );
         return Err(ClosedError::new_err(problem));
     }
@@ -48,53 +49,35 @@ fn in_time<'a>(receipt: &'a Receipt, closed: &Closed, call: &str) -> PyResult<&'
 fn nack(receipt: &Receipt, delay: Option<&Bound<'_, PyAny>>) -> PyResult<()> {
     match delay {
         None => receipt.nack(),
-        Some(value) => receipt.nack_after(
-            Argument {
-                name: "delay",
-                value,
-            }
-            .duration()?,
-        ),
+        Some(value) => receipt.nack_after(Argument::new("delay", value).duration()?),
     }
     Ok(())
 }
 
-/// A lone surrogate, as in the text of an error about a file name, must not keep a message from
-/// being buried.
+/// The reason for a dead letter. Lone surrogates, as in an error about a file name, are replaced,
+/// since they must not keep the message from being dead-lettered.
 fn reason_text<'a>(value: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, str>> {
-    let text = value.cast::<PyString>().map_err(|_| {
-        Argument {
-            name: "reason",
-            value,
-        }
-        .wrong_type("a str")
-    })?;
+    let text = value
+        .cast::<PyString>()
+        .map_err(|_| Argument::new("reason", value).wrong_type("a str"))?;
     Ok(text.to_string_lossy())
 }
 
 fn indexes(rows: &Bound<'_, PyAny>) -> PyResult<Vec<usize>> {
-    let rows = rows.try_iter().map_err(|_| {
-        Argument {
-            name: "rows",
-            value: rows,
-        }
-        .wrong_type("an iterable of ints")
-    })?;
-    let index = |row: PyResult<Bound<'_, PyAny>>| {
-        // `__index__` converts the integers of NumPy and Arrow.
-        let row = row?;
-        let index = if row.is_instance_of::<PyInt>() {
-            None
-        } else {
-            row.call_method0("__index__").ok()
-        };
-        Argument {
-            name: "a row",
-            value: &index.unwrap_or(row),
-        }
-        .integer()
-    };
-    rows.map(index).collect()
+    let rows = rows
+        .try_iter()
+        .map_err(|_| Argument::new("rows", rows).wrong_type("an iterable of ints"))?;
+    rows.map(|row| row_index(row?)).collect()
+}
+
+/// Converts an int, or an integer of NumPy or Arrow, which has `__index__`.
+fn row_index(mut row: Bound<'_, PyAny>) -> PyResult<usize> {
+    if !row.is_instance_of::<PyInt>()
+        && let Ok(index) = row.call_method0("__index__")
+    {
+        row = index;
+    }
+    Argument::new("a row", &row).integer()
 }
 
 fn no_rows() -> PyErr {
@@ -188,7 +171,8 @@ impl Message {
     /// Only the first `ack`, `nack` or `bury` of a message counts. Without a subscription, they do
     /// nothing. Raises ClosedError if the subscription was closed first.
     fn ack(&self) -> PyResult<()> {
-        in_time(self.message.get()?.receipt(), &self.closed, "ack").map(Receipt::ack)
+        usable_receipt(self.message.get()?.receipt(), &self.closed, "ack")?.ack();
+        Ok(())
     }
 
     /// Refuses the message. It is delivered again after `delay` or the subscription's `nack_delay`,
@@ -205,15 +189,14 @@ impl Message {
     ///
     /// The call doesn't wait. The move is durable after the subscription's next `flush` or `close`.
     fn bury(&self, reason: &Bound<'_, PyAny>) -> PyResult<()> {
-        in_time(self.message.get()?.receipt(), &self.closed, "bury")?.bury(&reason_text(reason)?);
+        usable_receipt(self.message.get()?.receipt(), &self.closed, "bury")?
+            .bury(&reason_text(reason)?);
         Ok(())
     }
 
     fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
-        let (key, position) = (
-            self.key().into_pyobject(py)?,
-            self.position().into_pyobject(py)?,
-        );
+        let key = self.key().into_pyobject(py)?;
+        let position = self.position().into_pyobject(py)?;
         Ok(format!(
             "<s3mq.Message of {} bytes, key={key:?}, at {position:?}>",
             self.data().len()
@@ -292,7 +275,8 @@ impl Batch {
 
     /// Acknowledges all messages of the batch; see `Message.ack`.
     fn ack(&self) -> PyResult<()> {
-        in_time(self.receipt.get()?, &self.closed, "ack").map(Receipt::ack)
+        usable_receipt(self.receipt.get()?, &self.closed, "ack")?.ack();
+        Ok(())
     }
 
     /// Refuses all messages of the batch; see `Message.nack`. With `max_redeliveries` they come
@@ -313,14 +297,15 @@ impl Batch {
 
     /// Buries all messages of the batch; see `Message.bury`.
     fn bury(&self, reason: &Bound<'_, PyAny>) -> PyResult<()> {
-        in_time(self.receipt.get()?, &self.closed, "bury")?.bury(&reason_text(reason)?);
+        usable_receipt(self.receipt.get()?, &self.closed, "bury")?.bury(&reason_text(reason)?);
         Ok(())
     }
 
     /// Like `nack_rows`, but moves the messages to `Queue.dead_letters`.
     fn bury_rows(&self, rows: &Bound<'_, PyAny>, reason: &Bound<'_, PyAny>) -> PyResult<()> {
-        let (rows, reason) = (indexes(rows)?, reason_text(reason)?);
-        in_time(self.receipt.get()?, &self.closed, "bury")?
+        let rows = indexes(rows)?;
+        let reason = reason_text(reason)?;
+        usable_receipt(self.receipt.get()?, &self.closed, "bury")?
             .bury_rows(rows, &reason)
             .map_err(exception)
     }

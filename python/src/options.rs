@@ -20,7 +20,11 @@ pub(crate) struct Argument<'a, 'py> {
     pub value: &'a Bound<'py, PyAny>,
 }
 
-impl Argument<'_, '_> {
+impl<'a, 'py> Argument<'a, 'py> {
+    pub(crate) fn new(name: &'a str, value: &'a Bound<'py, PyAny>) -> Self {
+        Self { name, value }
+    }
+
     pub(crate) fn wrong_type(&self, wanted: &str) -> PyErr {
         PyTypeError::new_err(self.describe_wrong_type(wanted))
     }
@@ -46,13 +50,17 @@ impl Argument<'_, '_> {
     }
 
     pub(crate) fn integer<T: TryFrom<i128>>(&self) -> PyResult<T> {
-        let number = self
-            .value
-            .extract::<i128>()
-            .ok()
-            .filter(|_| !self.value.is_instance_of::<PyBool>());
-        T::try_from(number.ok_or_else(|| self.wrong_type("an int"))?)
-            .map_err(|_| self.invalid("that is out of range"))
+        match self.value.extract::<i128>() {
+            Ok(number) if !self.is_bool() => {
+                T::try_from(number).map_err(|_| self.invalid("that is out of range"))
+            }
+            _ => Err(self.wrong_type("an int")),
+        }
+    }
+
+    /// Whether the value is `True` or `False`, which Python would accept as a number.
+    fn is_bool(&self) -> bool {
+        self.value.is_instance_of::<PyBool>()
     }
 
     fn seconds(&self) -> PyResult<f64> {
@@ -68,12 +76,10 @@ impl Argument<'_, '_> {
             };
             return Ok(time.as_secs_f64());
         }
-        let seconds = self
-            .value
-            .extract()
-            .ok()
-            .filter(|_| !self.value.is_instance_of::<PyBool>());
-        seconds.ok_or_else(|| self.wrong_type("seconds or a timedelta"))
+        match self.value.extract() {
+            Ok(seconds) if !self.is_bool() => Ok(seconds),
+            _ => Err(self.wrong_type("seconds or a timedelta")),
+        }
     }
 
     pub(crate) fn duration(&self) -> PyResult<Duration> {
@@ -106,11 +112,11 @@ impl Argument<'_, '_> {
     }
 
     fn start(&self) -> PyResult<StartAt> {
-        self.start_or("")
+        self.start_with_hint("")
     }
 
     /// Parses where to start. `hint` is appended to the errors that list the allowed values.
-    pub(crate) fn start_or(&self, hint: &str) -> PyResult<StartAt> {
+    pub(crate) fn start_with_hint(&self, hint: &str) -> PyResult<StartAt> {
         let value = self.value;
         if let Ok(text) = value.cast::<PyString>() {
             text.to_str()?
@@ -135,11 +141,8 @@ impl Argument<'_, '_> {
 
     /// Parses a position; `None` unless the argument is a tuple, or text with a slash.
     pub(crate) fn position(&self) -> PyResult<Option<Position>> {
-        if let Some(text) = self
-            .value
-            .extract::<&str>()
-            .ok()
-            .filter(|text| text.contains('/'))
+        if let Ok(text) = self.value.extract::<&str>()
+            && text.contains('/')
         {
             return text.parse().map(Some).map_err(|error| self.invalid(error));
         }
@@ -163,12 +166,10 @@ impl Argument<'_, '_> {
 
 /// When a timeout ends; `None` for never.
 pub(crate) fn deadline(timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Option<Instant>> {
-    let Some(timeout) = timeout.map(|value| Argument {
-        name: "timeout",
-        value,
-    }) else {
+    let Some(timeout) = timeout else {
         return Ok(None);
     };
+    let timeout = Argument::new("timeout", timeout);
     // Timers overflow with far longer timeouts.
     if timeout.seconds()? > 1e9 {
         return Ok(None);
@@ -184,23 +185,19 @@ pub(crate) fn seconds(timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Option<f64
 
 /// Sets all arguments that aren't `None`.
 pub(crate) fn apply<Builder>(
-    builder: Builder,
+    mut builder: Builder,
     arguments: &Bound<'_, PyDict>,
     set: fn(Builder, &Argument<'_, '_>) -> PyResult<Builder>,
 ) -> PyResult<Builder> {
-    let mut given = arguments.iter().filter(|(_, value)| !value.is_none());
-    given.try_fold(builder, |builder, (name, value)| {
-        set(
-            builder,
-            &Argument {
-                name: name.extract()?,
-                value: &value,
-            },
-        )
-    })
+    for (name, value) in arguments {
+        if !value.is_none() {
+            builder = set(builder, &Argument::new(name.extract()?, &value))?;
+        }
+    }
+    Ok(builder)
 }
 
-pub(crate) fn of_queue(
+pub(crate) fn set_queue_option(
     builder: QueueBuilder,
     argument: &Argument<'_, '_>,
 ) -> PyResult<QueueBuilder> {
@@ -214,7 +211,7 @@ pub(crate) fn of_queue(
     })
 }
 
-pub(crate) fn of_producer(
+pub(crate) fn set_producer_option(
     builder: ProducerBuilder,
     argument: &Argument<'_, '_>,
 ) -> PyResult<ProducerBuilder> {
@@ -239,7 +236,7 @@ pub(crate) fn of_producer(
     })
 }
 
-pub(crate) fn of_consumer(
+pub(crate) fn set_consumer_option(
     builder: ConsumerBuilder,
     argument: &Argument<'_, '_>,
 ) -> PyResult<ConsumerBuilder> {
@@ -256,7 +253,7 @@ pub(crate) fn of_consumer(
     })
 }
 
-pub(crate) fn of_subscription(
+pub(crate) fn set_subscription_option(
     builder: SubscriptionBuilder,
     argument: &Argument<'_, '_>,
 ) -> PyResult<SubscriptionBuilder> {

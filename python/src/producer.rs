@@ -42,19 +42,19 @@ pub(crate) fn content<'a>(value: &'a Bound<'_, PyAny>) -> PyResult<Option<Cow<'a
 }
 
 fn bytes<'a>(name: &str, value: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, [u8]>> {
-    content(value)?.ok_or_else(|| Argument { name, value }.wrong_type("bytes or a str"))
+    content(value)?.ok_or_else(|| Argument::new(name, value).wrong_type("bytes or a str"))
 }
 
 fn text<'a>(key: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, str>> {
     if let Ok(text) = key.cast::<PyString>() {
         return Ok(text.to_str()?.into());
     }
-    let text = String::from_utf8(bytes("key", key)?.into_owned());
-    Ok(text
-        .map_err(|_| {
-            InvalidError::new_err("a key must be UTF-8; encode other bytes, for example with hex()")
-        })?
-        .into())
+    match String::from_utf8(bytes("key", key)?.into_owned()) {
+        Ok(text) => Ok(text.into()),
+        Err(_) => Err(InvalidError::new_err(
+            "a key must be UTF-8; encode other bytes, for example with hex()",
+        )),
+    }
 }
 
 /// What `send` is given.
@@ -71,18 +71,26 @@ impl<'a> Message<'a> {
     fn new(
         data: &'a Bound<'_, PyAny>,
         key: Option<&'a Bound<'_, PyAny>>,
-        has_rows: bool,
+        producer: &QueueProducer,
     ) -> PyResult<Self> {
-        if !has_rows && data.is_instance_of::<PyDict>() {
-            Err(PyTypeError::new_err(
-                "data must be bytes or a str, not dict; rows need a table that was created with a `schema`",
-            ))
-        } else if !has_rows {
-            Ok(Self::Bytes {
-                data: bytes("data", data)?,
-                key: key.map(text).transpose()?,
-            })
-        } else if key.is_some() {
+        if producer.schema().is_some() {
+            return Self::row(data, key);
+        }
+        if data.is_instance_of::<PyDict>() {
+            return Err(PyTypeError::new_err(
+                "data must be bytes or a str, not dict; rows need a table that was created with a \
+                 `schema`",
+            ));
+        }
+        Ok(Self::Bytes {
+            data: bytes("data", data)?,
+            key: key.map(text).transpose()?,
+        })
+    }
+
+    /// A message for a table of rows.
+    fn row(data: &'a Bound<'_, PyAny>, key: Option<&Bound<'_, PyAny>>) -> PyResult<Self> {
+        if key.is_some() {
             Err(InvalidError::new_err(
                 "a row has its key in a column; send it without one",
             ))
@@ -94,11 +102,7 @@ impl<'a> Message<'a> {
         } else if data.is_instance_of::<PyMapping>() {
             from_python(data).map(Self::Row)
         } else {
-            Err(Argument {
-                name: "a row",
-                value: data,
-            }
-            .wrong_type("a dict or JSON"))
+            Err(Argument::new("a row", data).wrong_type("a dict or JSON"))
         }
     }
 
@@ -120,6 +124,39 @@ impl<'a> Message<'a> {
     }
 }
 
+/// Rows that are sent in parts. An attempt continues where a dropped attempt has stopped.
+struct SendingRows {
+    producer: Arc<QueueProducer>,
+    rows: Rows,
+    progress: Mutex<Progress>,
+}
+
+struct Progress {
+    sent_rows: usize,
+    /// The confirmation of all that was sent so far, including earlier batches.
+    confirmation: Option<Confirmation>,
+}
+
+impl SendingRows {
+    async fn send_rest(self: Arc<Self>) -> PyResult<Commit> {
+        loop {
+            let first = self.progress.lock().sent_rows;
+            let sent = self.rows.send_some(first, &self.producer).await;
+            let (count, mut confirmation) = sent.map_err(exception)?;
+
+            let mut progress = self.progress.lock();
+            if let Some(earlier) = progress.confirmation.take() {
+                confirmation = earlier.and(confirmation);
+            }
+            progress.sent_rows += count;
+            if progress.sent_rows == self.rows.len() {
+                return Ok(Commit(Local::new(confirmation)));
+            }
+            progress.confirmation = Some(confirmation);
+        }
+    }
+}
+
 #[pymethods]
 impl Producer {
     /// Sends a message if that needs no waiting. Otherwise it sends nothing and returns `None`.
@@ -129,7 +166,7 @@ impl Producer {
         key: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<Option<Commit>> {
         let producer = self.0.get()?;
-        Message::new(data, key, producer.schema().is_some())?
+        Message::new(data, key, producer)?
             .send(producer)
             .now_or_never()
             .transpose()
@@ -137,7 +174,7 @@ impl Producer {
 
     fn send(&self, data: &Bound<'_, PyAny>, key: Option<&Bound<'_, PyAny>>) -> PyResult<Call> {
         let producer = self.0.get()?.clone();
-        let message = Message::new(data, key, producer.schema().is_some())?.into_owned();
+        let message = Message::new(data, key, &producer)?.into_owned();
         let sending = Arc::new((producer, message));
         Ok(Call::repeatable(move || {
             let sending = sending.clone();
@@ -156,31 +193,15 @@ impl Producer {
     /// Returns the commit of these rows and the `earlier` ones.
     fn send_rows(&self, rows: &Rows, earlier: Option<&Commit>) -> PyResult<Call> {
         let earlier = earlier.map(|commit| commit.0.get().cloned()).transpose()?;
-        let sending = Arc::new((
-            self.0.get()?.clone(),
-            rows.clone(),
-            Mutex::new((0, earlier)),
-        ));
-        Ok(Call::repeatable(move || {
-            let sending = sending.clone();
-            async move {
-                let (producer, rows, progress) = &*sending;
-                loop {
-                    let first = progress.lock().0;
-                    let (count, last) = rows.send_some(first, producer).await.map_err(exception)?;
-                    let (sent, earlier) = &mut *progress.lock();
-                    let all = earlier
-                        .take()
-                        .into_iter()
-                        .fold(last, |last, earlier| earlier.and(last));
-                    *sent += count;
-                    if *sent == rows.len() {
-                        return Commit::of(Ok(all));
-                    }
-                    *earlier = Some(all);
-                }
-            }
-        }))
+        let sending = Arc::new(SendingRows {
+            producer: self.0.get()?.clone(),
+            rows: rows.clone(),
+            progress: Mutex::new(Progress {
+                sent_rows: 0,
+                confirmation: earlier,
+            }),
+        });
+        Ok(Call::repeatable(move || sending.clone().send_rest()))
     }
 
     fn flush(&self) -> PyResult<Call> {
@@ -197,11 +218,11 @@ impl Producer {
     /// `seconds` is how long the caller will wait.
     fn close(&self, seconds: Option<f64>) -> PyResult<Call> {
         let producer = self.0.get()?.clone();
-        // The other half is left for giving the lease of a round back.
+        // Upkeep gets half of the time. The other half is left for releasing its lease.
         if let Some(Ok(time)) = seconds.map(std::time::Duration::try_from_secs_f64) {
             producer.end_upkeep_within(time / 2);
         }
-        // No message is taken once this returns.
+        // The first poll of `close` makes the producer refuse messages before this call returns.
         let _ = producer.close().now_or_never();
         Call::closing(async move { producer.close().await })
     }

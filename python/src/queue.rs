@@ -26,7 +26,7 @@ pub(crate) fn open_queue(
     let builder = s3mq_queue::Queue::builder(url)
         .options(storage_options)
         .wording(wording);
-    let builder = apply(builder, arguments, options::of_queue)?;
+    let builder = apply(builder, arguments, options::set_queue_option)?;
     Call::spawned(async { Ok(Queue(Local::new(builder.open().await?))) })
 }
 
@@ -55,12 +55,20 @@ impl Queue {
     }
 
     fn producer(&self, arguments: &Bound<'_, PyDict>) -> PyResult<Call> {
-        let builder = apply(self.0.get()?.producer(), arguments, options::of_producer)?;
+        let builder = apply(
+            self.0.get()?.producer(),
+            arguments,
+            options::set_producer_option,
+        )?;
         Call::spawned(async { builder.open().await.map(Producer::new) })
     }
 
     fn consumer(&self, arguments: &Bound<'_, PyDict>) -> PyResult<Call> {
-        let builder = apply(self.0.get()?.consumer(), arguments, options::of_consumer)?;
+        let builder = apply(
+            self.0.get()?.consumer(),
+            arguments,
+            options::set_consumer_option,
+        )?;
         Call::spawned(async { Ok(Consumer::new(Source::All(builder.open().await?.into()))) })
     }
 
@@ -68,7 +76,7 @@ impl Queue {
         let builder = apply(
             self.0.get()?.subscription(name),
             arguments,
-            options::of_subscription,
+            options::set_subscription_option,
         )?;
         Call::spawned(async {
             Ok(Consumer::new(Source::Subscription(
@@ -92,16 +100,13 @@ impl Queue {
     }
 
     fn seek(&self, name: String, to: &Bound<'_, PyAny>) -> PyResult<Call> {
-        let to = Argument {
-            name: "to",
-            value: to,
-        };
+        let to = Argument::new("to", to);
         if let Some(position) = to.position()? {
             return self.call(|queue| async move {
                 queue.seek_position(&name, position).await.map(Position)
             });
         }
-        let to = to.start_or("; a Position, or its text (17/0/3), works too")?;
+        let to = to.start_with_hint("; a Position, or its text (17/0/3), works too")?;
         self.call(|queue| async move { queue.seek(&name, to).await.map(Position) })
     }
 

@@ -19,13 +19,13 @@ pub(crate) fn is_forked() -> bool {
 }
 
 fn refuse_fork() -> PyResult<()> {
-    match is_forked() {
-        false => Ok(()),
-        true => Err(ForkError::new_err(
-            "this process was forked after s3mq had started its threads; fork before the first Queue, or use \
-             multiprocessing's start method \"spawn\"",
-        )),
+    if is_forked() {
+        return Err(ForkError::new_err(
+            "this process was forked after s3mq had started its threads; fork before the first \
+             Queue, or use multiprocessing's start method \"spawn\"",
+        ));
     }
+    Ok(())
 }
 
 /// The runtime. It starts with the first call, so that a process may fork after the import. It is
@@ -72,7 +72,8 @@ impl<T> Local<T> {
     }
 
     pub(crate) fn get(&self) -> PyResult<&T> {
-        refuse_fork().map(|()| self.read())
+        refuse_fork()?;
+        Ok(self.read())
     }
 
     /// Gives access to plain data, which a forked process may read too.

@@ -20,11 +20,7 @@ pub(crate) fn propose_schema(rows: &Bound<'_, PyAny>) -> PyResult<(String, Vec<S
             Some(line) => sample.push_json(&line),
             None if row.is_instance_of::<PyMapping>() => sample.push(&from_python(&row)?),
             None => {
-                return Err(Argument {
-                    name: "a row",
-                    value: &row,
-                }
-                .wrong_type("a dict or JSON"));
+                return Err(Argument::new("a row", &row).wrong_type("a dict or JSON"));
             }
         };
         pushed.map_err(|error| InvalidError::new_err(format!("row {index}: {error}")))?;

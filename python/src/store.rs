@@ -24,7 +24,7 @@ fn invalid(error: impl ToString) -> PyErr {
 }
 
 fn built_in(name: &str) -> PyResult<Model> {
-    let names = Vec::from_iter(Model::built_in_names()).join(", ");
+    let names = Model::built_in_names().collect::<Vec<_>>().join(", ");
     Model::built_in(name)
         .map_err(invalid)?
         .ok_or_else(|| invalid(format!("model must be one of {names}")))
@@ -37,22 +37,19 @@ pub(crate) fn start_store(
     faults: Option<&str>,
     model: Option<&str>,
 ) -> PyResult<Store> {
-    let (faults, model) = (
-        faults.map(Faults::parse).transpose().map_err(invalid)?,
-        model.map(built_in).transpose()?,
-    );
-    let (runtime, config) = (
-        runtime()?,
-        Config {
-            faults,
-            model,
-            ..Config::in_memory(bucket)
-        },
-    );
+    let faults = faults.map(Faults::parse).transpose().map_err(invalid)?;
+    let model = model.map(built_in).transpose()?;
+    let runtime = runtime()?;
+    let config = Config {
+        faults,
+        model,
+        ..Config::in_memory(bucket)
+    };
     let server = py
         .detach(|| runtime.block_on(Server::start(config)))
         .map_err(invalid)?;
-    let (endpoint, keys) = (server.endpoint(), server.credentials().clone());
+    let endpoint = server.endpoint();
+    let keys = server.credentials().clone();
     let server = Local::new(Mutex::new(Some(server)));
     Ok(Store {
         endpoint,

@@ -51,88 +51,94 @@ fn value(object: &Bound<'_, PyAny>, levels: usize) -> PyResult<Value<'static>> {
             format!("the row is nested more than {MAX_DEPTH} levels deep, or contains itself");
         return Err(InvalidError::new_err(problem));
     };
-    let entry = |(key, item): (Bound<'_, PyAny>, Bound<'_, PyAny>)| {
-        Ok((value(&key, levels)?, value(&item, levels)?))
-    };
-    let items = || {
-        object
-            .try_iter()?
-            .map(|item| value(&item?, levels))
-            .collect::<PyResult<_>>()
-            .map(Value::List)
-    };
     Ok(if let Ok(text) = object.cast::<PyString>() {
-        let unpaired = |_| Value::Unsupported("a str with half of a surrogate pair".into());
-        text.to_str()
-            .map_or_else(unpaired, |text| Value::Text(text.to_owned().into()))
+        match text.to_str() {
+            Ok(text) => Value::Text(text.to_owned().into()),
+            Err(_) => Value::Unsupported("a str with half of a surrogate pair".into()),
+        }
     } else if object.is_none() {
         Value::Null
     } else if let Ok(boolean) = object.cast::<PyBool>() {
         Value::Boolean(boolean.is_true())
     } else if object.is_instance_of::<PyInt>() {
-        let integer = object
-            .extract::<i64>()
-            .map(i128::from)
-            .or_else(|_| object.extract());
-        integer.map_or_else(
-            |_| Value::Unsupported("an int of more than 128 bits".into()),
-            Value::Integer,
-        )
+        integer(object)
     } else if let Ok(float) = object.cast::<PyFloat>() {
         Value::Double(float.value())
     } else if let Ok(dict) = object.cast_exact::<PyDict>() {
         // Converting a value may let another thread change the dict, and PyO3's iterator would
         // panic.
-        Value::Map(dict.copy()?.iter().map(entry).collect::<PyResult<_>>()?)
+        let entries = dict.copy()?.iter().map(|pair| entry(pair, levels));
+        Value::Map(entries.collect::<PyResult<_>>()?)
     } else if object.is_instance_of::<PyList>() || object.is_instance_of::<PyTuple>() {
-        items()?
+        list(object, levels)?
     } else if let Ok(bytes) = object.cast::<PyBytes>() {
         Value::Bytes(bytes.as_bytes().to_vec().into())
     } else if object.is_instance_of::<PyDateTime>() {
         time(object)?
     } else if object.is_instance_of::<PyDate>() {
-        Value::Date {
-            days: object
-                .call_method0(intern!(object.py(), "toordinal"))?
-                .extract::<i32>()?
-                - EPOCH_ORDINAL,
-        }
+        let ordinal = object.call_method0(intern!(object.py(), "toordinal"))?;
+        let days = ordinal.extract::<i32>()? - EPOCH_ORDINAL;
+        Value::Date { days }
     } else if object.is_instance(decimal(object.py())?)? {
         Value::Number(object.str()?.to_str()?.to_owned().into())
     } else if object.is_instance_of::<PyByteArray>() || object.is_instance_of::<PyMemoryView>() {
         Value::Bytes(PyByteArray::from(object)?.to_vec().into())
     } else if let Ok(mapping) = object.cast::<PyMapping>() {
-        Value::Map(
-            mapping
-                .items()?
-                .iter()
-                .map(|pair| entry(pair.extract()?))
-                .collect::<PyResult<_>>()?,
-        )
+        let pairs = mapping.items()?;
+        let entries = pairs.iter().map(|pair| entry(pair.extract()?, levels));
+        Value::Map(entries.collect::<PyResult<_>>()?)
     } else if object.is_instance(UUID.import(object.py(), "uuid", "UUID")?)? {
         Value::Uuid(object.getattr(intern!(object.py(), "int"))?.extract()?)
     } else if object.is_instance(ENUM.import(object.py(), "enum", "Enum")?)? {
         value(&object.getattr(intern!(object.py(), "value"))?, levels)?
     } else {
-        let class = object.get_type();
-        let is_numpy = class.module()? == "numpy";
-        match class.name()?.to_str()? {
-            "NAType" => Value::Null,
-            "ndarray" if is_numpy && object.len().is_ok() => items()?,
-            // The `item()` of a `datetime64` may be a bare number, as for a `timedelta64`.
-            "datetime64" if is_numpy => match object.str()?.to_str()? {
-                "NaT" => Value::Null,
-                text => Value::Text(text.to_owned().into()),
-            },
-            name if is_numpy
-                && ["bool", "int", "uint", "float"]
-                    .iter()
-                    .any(|start| name.starts_with(start)) =>
-            {
-                value(&object.call_method0("item")?, levels)?
-            }
-            name => Value::Unsupported(format!("a value of the class {name}").into()),
-        }
+        by_class_name(object, levels)?
+    })
+}
+
+/// Converts an int. Most fit into 64 bits, which are faster to extract.
+fn integer(object: &Bound<'_, PyAny>) -> Value<'static> {
+    if let Ok(small) = object.extract::<i64>() {
+        return Value::Integer(small.into());
+    }
+    match object.extract() {
+        Ok(large) => Value::Integer(large),
+        Err(_) => Value::Unsupported("an int of more than 128 bits".into()),
+    }
+}
+
+fn entry(
+    (key, item): (Bound<'_, PyAny>, Bound<'_, PyAny>),
+    levels: usize,
+) -> PyResult<(Value<'static>, Value<'static>)> {
+    Ok((value(&key, levels)?, value(&item, levels)?))
+}
+
+fn list(iterable: &Bound<'_, PyAny>, levels: usize) -> PyResult<Value<'static>> {
+    let items = iterable.try_iter()?.map(|item| value(&item?, levels));
+    Ok(Value::List(items.collect::<PyResult<_>>()?))
+}
+
+fn is_numeric_class(name: &str) -> bool {
+    ["bool", "int", "uint", "float"]
+        .iter()
+        .any(|prefix| name.starts_with(prefix))
+}
+
+/// Converts an object of NumPy or pandas. Its class is known by name, so neither is imported.
+fn by_class_name(object: &Bound<'_, PyAny>, levels: usize) -> PyResult<Value<'static>> {
+    let class = object.get_type();
+    let is_numpy = class.module()? == "numpy";
+    Ok(match class.name()?.to_str()? {
+        "NAType" => Value::Null,
+        "ndarray" if is_numpy && object.len().is_ok() => list(object, levels)?,
+        // The `item()` of a `datetime64` may be a bare number, as for a `timedelta64`.
+        "datetime64" if is_numpy => match object.str()?.to_str()? {
+            "NaT" => Value::Null,
+            text => Value::Text(text.to_owned().into()),
+        },
+        name if is_numpy && is_numeric_class(name) => value(&object.call_method0("item")?, levels)?,
+        name => Value::Unsupported(format!("a value of the class {name}").into()),
     })
 }
 
@@ -162,6 +168,15 @@ fn time(time: &Bound<'_, PyAny>) -> PyResult<Value<'static>> {
     })
 }
 
+fn timedelta(py: Python<'_>, micros: i128) -> PyResult<Bound<'_, PyDelta>> {
+    let days = micros.div_euclid(MICROS_PER_DAY) as i32;
+    let micros_of_day = micros.rem_euclid(MICROS_PER_DAY) as i64;
+    let seconds = (micros_of_day / 1_000_000) as i32;
+    let microseconds = (micros_of_day % 1_000_000) as i32;
+    let normalize = false;
+    PyDelta::new(py, days, seconds, microseconds, normalize)
+}
+
 /// An object that [`from_python`] takes for the same value.
 pub(crate) fn to_python<'py>(py: Python<'py>, value: &Value<'_>) -> PyResult<Bound<'py, PyAny>> {
     match value {
@@ -179,18 +194,7 @@ pub(crate) fn to_python<'py>(py: Python<'py>, value: &Value<'_>) -> PyResult<Bou
         Value::Timestamp { nanos } | Value::TimestampNtz { nanos }
             if DAYS.contains(&nanos.div_euclid(MICROS_PER_DAY * 1000)) =>
         {
-            let micros = nanos.div_euclid(1000);
-            let (days, of_day) = (
-                micros.div_euclid(MICROS_PER_DAY),
-                micros.rem_euclid(MICROS_PER_DAY) as i64,
-            );
-            let since = PyDelta::new(
-                py,
-                days as i32,
-                (of_day / 1_000_000) as i32,
-                (of_day % 1_000_000) as i32,
-                false,
-            )?;
+            let since = timedelta(py, nanos.div_euclid(1000))?;
             epoch(py, matches!(value, Value::Timestamp { .. }))?.add(since)
         }
         Value::List(items) => items
@@ -200,9 +204,9 @@ pub(crate) fn to_python<'py>(py: Python<'py>, value: &Value<'_>) -> PyResult<Bou
             .into_bound_py_any(py),
         Value::Struct(fields) => {
             let dict = PyDict::new(py);
-            fields
-                .iter()
-                .try_for_each(|(name, value)| dict.set_item(name, to_python(py, value)?))?;
+            for (name, value) in fields {
+                dict.set_item(name, to_python(py, value)?)?;
+            }
             Ok(dict.into_any())
         }
         Value::Map(entries) => {
@@ -211,10 +215,10 @@ pub(crate) fn to_python<'py>(py: Python<'py>, value: &Value<'_>) -> PyResult<Bou
                 .into_any();
             // A dict can't have lists or dicts as keys, nor one key twice, as another writer may
             // have.
-            let dict = PyDict::from_sequence(&pairs)
-                .ok()
-                .filter(|dict| dict.len() == entries.len());
-            Ok(dict.map_or(pairs, Bound::into_any))
+            match PyDict::from_sequence(&pairs) {
+                Ok(dict) if dict.len() == entries.len() => Ok(dict.into_any()),
+                _ => Ok(pairs),
+            }
         }
         // Times that Python's classes can't hold, in ISO 8601.
         _ => {
