@@ -13,11 +13,11 @@ use crate::tables::{PRODUCER_TXNS, REJECTED, Tables, TransactionalTable};
 
 /// How often each event came out, and how many rows are events that nobody sent.
 struct Seen {
-    sources: Vec<OfSource>,
+    sources: Vec<SourceCounts>,
     unknown: u64,
 }
 
-struct OfSource {
+struct SourceCounts {
     source: Source,
     times: Vec<u8>,
     rejected: u64,
@@ -25,15 +25,15 @@ struct OfSource {
 
 impl Seen {
     /// Counts an event by its message, which is the source and a number.
-    fn count(&mut self, message: &str) -> Option<&mut OfSource> {
+    fn count(&mut self, message: &str) -> Option<&mut SourceCounts> {
         let (name, number) = message.rsplit_once(' ')?;
-        let of = self
+        let counts = self
             .sources
             .iter_mut()
-            .find(|of| of.source.name() == name)?;
-        let times = of.times.get_mut(number.parse::<usize>().ok()?)?;
+            .find(|counts| counts.source.name() == name)?;
+        let times = counts.times.get_mut(number.parse::<usize>().ok()?)?;
         *times = times.saturating_add(1);
-        Some(of)
+        Some(counts)
     }
 }
 
@@ -51,7 +51,7 @@ pub(crate) async fn run(
         let table =
             TransactionalTable::open(&tables.of_source(source)?, OF_SOURCE, PRODUCER_TXNS).await?;
         let [events, _] = table.txns.unwrap_or_default();
-        seen.sources.push(OfSource {
+        seen.sources.push(SourceCounts {
             source,
             times: vec![0; events as usize],
             rejected: 0,
@@ -65,26 +65,28 @@ pub(crate) async fn run(
         };
         for message in &strings(&batch, "message")? {
             match seen.count(message.unwrap_or_default()) {
-                Some(of) => of.rejected += 1,
+                Some(counts) => counts.rejected += 1,
                 None => seen.unknown += 1,
             }
         }
     }
     let mut rows = 0u64;
     for row in csv::Reader::from_reader(BufReader::new(File::open(&args.output)?)).records() {
-        seen.unknown += u64::from(seen.count(row?.get(1).unwrap_or_default()).is_none());
+        let row = row?;
+        let message = row.get(1).unwrap_or_default();
+        if seen.count(message).is_none() {
+            seen.unknown += 1;
+        }
         rows += 1;
     }
-    let times = || seen.sources.iter().flat_map(|of| &of.times);
-    let (lost, doubled) = (
-        times().filter(|times| **times == 0).count(),
-        times().filter(|times| **times > 1).count(),
-    );
+    let times = || seen.sources.iter().flat_map(|counts| &counts.times);
+    let lost = times().filter(|times| **times == 0).count();
+    let doubled = times().filter(|times| **times > 1).count();
     let mut text = format!(
         "{:<16}{:>12}{:>28}\n",
         "", "events", "that can't be converted"
     );
-    for OfSource {
+    for SourceCounts {
         source,
         times,
         rejected,
@@ -92,16 +94,26 @@ pub(crate) async fn run(
     {
         text += &format!("{:<16}{:>12}{:>28}\n", source.name(), times.len(), rejected);
     }
-    let (file, unknown) = (args.output.display(), seen.unknown);
+    let file = args.output.display();
+    let unknown = seen.unknown;
     text += &format!(
-        "{file} has {rows} events; {lost} are lost, {doubled} came more than once, {unknown} were never sent\n\n"
+        "{file} has {rows} events; {lost} are lost, {doubled} came more than once, \
+         {unknown} were never sent\n\n"
     );
-    text += &format!("{:<36}{:>8}{:>8}\n", "latency in ms", "p50", "p99");
-    let [p50_ms, p99_ms] = floor_ms(args);
+    text += &latency_table(args, stages);
+
+    // A closed pipe (`| head`) is no failure.
+    let _ = io::stdout().write_all(text.as_bytes());
+    Ok(lost == 0 && doubled == 0 && seen.unknown == 0)
+}
+
+/// The latencies of the stages, followed by their lower bound.
+fn latency_table(args: &Args, stages: &[Summary]) -> String {
+    let mut text = format!("{:<36}{:>8}{:>8}\n", "latency in ms", "p50", "p99");
     let floor = Summary {
         stage: "lower bound, with any store".to_owned(),
-        p50_ms,
-        p99_ms,
+        p50_ms: floor_ms(args, 0.5),
+        p99_ms: floor_ms(args, 0.99),
     };
     for Summary {
         stage,
@@ -111,15 +123,11 @@ pub(crate) async fn run(
     {
         text += &format!("{stage:<36}{p50_ms:>8.0}{p99_ms:>8.0}\n");
     }
-    // Ignore a closed pipe (`| head`).
-    let _ = io::stdout().write_all(text.as_bytes());
-    Ok(lost == 0 && doubled == 0 && seen.unknown == 0)
+    text
 }
 
 /// The latency without any store: an event is emitted after the next commit with an event that is
 /// newer by the allowed lateness. The wait for that commit is distributed evenly over an interval.
-fn floor_ms(args: &Args) -> [f64; 2] {
-    [0.5, 0.99].map(|quantile| {
-        f64::from(args.allowed_lateness) + quantile * args.commit_interval_ms as f64
-    })
+fn floor_ms(args: &Args, quantile: f64) -> f64 {
+    f64::from(args.allowed_lateness) + quantile * args.commit_interval_ms as f64
 }

@@ -40,7 +40,8 @@ fn column<T: Array + Clone + 'static>(
 ) -> Result<T, AnyError> {
     let rows = batch.part(0..batch.len()).record_batch().ok_or_else(|| {
         format!(
-            "a table has bytes instead of rows, like those of this example's earlier versions; {START_ANEW}"
+            "a table has bytes instead of rows, like those of this example's earlier versions; \
+             {START_ANEW}"
         )
     })?;
     let column = rows

@@ -69,7 +69,9 @@ impl Event {
 /// apart that have the same local time in autumn. Times that are skipped in spring are rejected,
 /// and so are offsets of other zones.
 pub(crate) fn to_utc(date: Option<&str>, message: Option<&str>, zone: Tz) -> Result<Event, String> {
-    let (date, message) = date.zip(message).ok_or("its date or its message is null")?;
+    let (Some(date), Some(message)) = (date, message) else {
+        return Err("its date or its message is null".to_owned());
+    };
     let date = DateTime::parse_from_rfc3339(date)
         .map_err(|error| format!("`{date}` is no date with an offset: {error}"))?;
     let local = date.naive_local();

@@ -139,7 +139,9 @@ fn when_told_to_end() -> CancellationToken {
     let told = stop.clone();
     // Use a plain thread, because the process must be able to exit while the read blocks.
     std::thread::spawn(move || {
-        std::io::stdin().lines().for_each(|_| told.cancel());
+        for _line in std::io::stdin().lines() {
+            told.cancel();
+        }
         std::process::exit(1);
     });
     stop

@@ -126,12 +126,12 @@ impl Merge {
 
     /// Takes the next message of an input; `event` is `None` if it was rejected.
     pub(crate) fn take(&mut self, input: usize, offset: Offset, event: Option<Event>, now_us: i64) {
-        let of = &mut self.inputs[input];
-        of.read_until = Offset {
+        let state = &mut self.inputs[input];
+        state.read_until = Offset {
             message: offset.message + 1,
             ..offset
         };
-        of.is_idle = false;
+        state.is_idle = false;
         let Some(Event {
             timestamp: time_ms,
             message,
@@ -139,9 +139,11 @@ impl Merge {
         else {
             return;
         };
-        of.newest_ms = of.newest_ms.max(Some(time_ms));
+        state.newest_ms = state.newest_ms.max(Some(time_ms));
         let restored = &self.restored;
-        if offset >= restored.inputs[input].read_until || time_ms > restored.emitted_until_ms {
+        let was_emitted =
+            offset < restored.inputs[input].read_until && time_ms <= restored.emitted_until_ms;
+        if !was_emitted {
             self.waiting.push(Reverse(Waiting {
                 time_ms,
                 input,
@@ -159,7 +161,8 @@ impl Merge {
 
     /// Whether to read an input now.
     pub(crate) fn should_read(&self, input: usize) -> bool {
-        let (own, other) = (self.inputs[input], self.inputs[1 - input]);
+        let own = self.inputs[input];
+        let other = self.inputs[1 - input];
         let limit_ms = other
             .newest_ms
             .map(|newest_ms| newest_ms + self.allowed_lateness_ms);
@@ -176,28 +179,33 @@ impl Merge {
         self.inputs[input].is_idle = true;
     }
 
-    /// The events up to the watermark, about `max_events` at most. None while an input is read
-    /// again: what was emitted is only known for all that the checkpoint covers.
+    /// The time up to which events may be emitted; `None` while an active input has had no event.
+    fn watermark_ms(&self) -> Option<i64> {
+        let active = self.inputs.iter().filter(|input| !input.is_idle);
+        let Some(behind) = active.min_by_key(|input| input.newest_ms) else {
+            // Both inputs are idle, so everything is emitted.
+            return Some(i64::MAX);
+        };
+        Some(behind.newest_ms? - self.allowed_lateness_ms)
+    }
+
+    /// Takes the events up to the watermark, about `max_events` at most. Nothing is emitted while
+    /// an input is replayed, because a new checkpoint must cover all that the restored one covers.
     pub(crate) fn emit(&mut self, max_events: usize) -> Vec<Waiting> {
         if self.is_replaying(0) || self.is_replaying(1) {
             return Vec::new();
         }
-        let newest = self
-            .inputs
-            .iter()
-            .filter(|input| !input.is_idle)
-            .map(|input| input.newest_ms);
-        // `None` if an input has had no event yet. With both inputs idle, everything is emitted.
-        let watermark_ms = newest.min().map_or(Some(i64::MAX), |oldest| {
-            Some(oldest? - self.allowed_lateness_ms)
-        });
-        let (mut emitted, before_ms) = (Vec::new(), self.emitted_until_ms);
+        let watermark_ms = self.watermark_ms();
+        let mut emitted = Vec::new();
+        let before_ms = self.emitted_until_ms;
         while let Some(Reverse(next)) = self.waiting.peek()
             && (Some(next.time_ms) <= watermark_ms || next.time_ms <= before_ms)
             // Events of the same time are emitted together.
             && (emitted.len() < max_events || next.time_ms <= self.emitted_until_ms)
         {
-            self.late += u64::from(next.time_ms < before_ms);
+            if next.time_ms < before_ms {
+                self.late += 1;
+            }
             self.emitted_until_ms = self.emitted_until_ms.max(next.time_ms);
             emitted.extend(self.waiting.pop().map(|Reverse(next)| next));
         }
@@ -250,7 +258,8 @@ mod tests {
         steps: &[(usize, usize)],
         emitted: &mut Vec<Emitted>,
     ) -> Checkpoint {
-        let (mut merge, mut saved) = (Merge::new(from, LATENESS_MS), from);
+        let mut merge = Merge::new(from, LATENESS_MS);
+        let mut saved = from;
         let mut next = from.inputs.map(|input| input.replay_from as usize);
         for &(input, max_events) in steps {
             for time in inputs[input].get(next[input]).into_iter().flatten() {
@@ -258,9 +267,11 @@ mod tests {
                 merge.take(input, offset, time.map(event), 0);
             }
             next[input] += 1;
-            (0..2)
-                .filter(|&input| next[input] >= inputs[input].len())
-                .for_each(|input| merge.set_idle(input));
+            for (input, versions) in inputs.iter().enumerate() {
+                if next[input] >= versions.len() {
+                    merge.set_idle(input);
+                }
+            }
             let events = merge.emit(max_events);
             if !events.is_empty() {
                 emitted.extend(
@@ -279,10 +290,9 @@ mod tests {
         let message = prop_oneof![9 => (0i64..8).prop_map(Some), 1 => Just(None)];
         vec(vec(message, 0..6), 0..12).prop_map(|mut versions| {
             for (version, messages) in versions.iter_mut().enumerate() {
-                messages
-                    .iter_mut()
-                    .flatten()
-                    .for_each(|time| *time += 3 * version as i64);
+                for time in messages.iter_mut().flatten() {
+                    *time += 3 * version as i64;
+                }
             }
             versions
         })
@@ -311,7 +321,8 @@ mod tests {
             inputs in [versions(), versions()],
             lives in vec(vec((0usize..2, 1usize..9), 0..12), 0..6),
         ) {
-            let (mut checkpoint, mut emitted) = (Checkpoint::default(), Vec::new());
+            let mut checkpoint = Checkpoint::default();
+            let mut emitted = Vec::new();
             for steps in lives {
                 checkpoint = run(&inputs, checkpoint, &steps, &mut emitted);
             }

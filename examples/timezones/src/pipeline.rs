@@ -87,6 +87,32 @@ struct Input {
     is_asked: bool,
 }
 
+impl Input {
+    fn new(consumer: Consumer) -> Self {
+        Self {
+            consumer,
+            last_received: Instant::now(),
+            is_asked: false,
+        }
+    }
+
+    /// Asks the consumer once whether there is more, if no message has come for `idle_timeout`.
+    fn ask_if_quiet(&mut self, idle_timeout: Duration) {
+        if !self.is_asked && self.last_received.elapsed() > idle_timeout {
+            self.is_asked = true;
+            self.consumer.ask();
+        }
+    }
+}
+
+/// Where an input is read from after a start or a restart.
+fn start_of(checkpoint: Option<Checkpoint>, input: usize) -> Start {
+    match checkpoint {
+        Some(checkpoint) => Start::Version(checkpoint.inputs[input].replay_from),
+        None => Start::Earliest,
+    }
+}
+
 /// The first "nothing more" may answer a question from before the stop. The second one doesn't.
 const LAST_ANSWER: u32 = 2;
 
@@ -99,27 +125,14 @@ impl Pipeline {
             tables.of_source(Source::ALL[0])?,
             tables.of_source(Source::ALL[1])?,
         ];
-        let saved = [
-            output.read_from(&sources).await?,
-            rejected.read_from(&sources).await?,
-        ];
+        let saved_in_output = output.read_from(&sources).await?;
+        let saved_in_rejected = rejected.read_from(&sources).await?;
         let checkpoint = output.txns.map(checkpoint_of);
         let input = async |number: usize| {
-            let start = checkpoint.map_or(Start::Earliest, |checkpoint| {
-                Start::Version(checkpoint.inputs[number].replay_from)
-            });
-            let consumer = resume(
-                args,
-                &sources[number],
-                start,
-                saved[0][number].or(saved[1][number]),
-            )
-            .await?;
-            Ok::<_, AnyError>(Input {
-                consumer,
-                last_received: Instant::now(),
-                is_asked: false,
-            })
+            let start = start_of(checkpoint, number);
+            let saved_table = saved_in_output[number].or(saved_in_rejected[number]);
+            let consumer = resume(args, &sources[number], start, saved_table).await;
+            consumer.map(Input::new)
         };
         let [version, message, others @ ..] = rejected.txns.unwrap_or_default();
         Ok(Self {
@@ -139,7 +152,8 @@ impl Pipeline {
         let idle_timeout = Duration::from_millis(args.idle_timeout_ms).max(3 * commit_interval);
         let mut ticks = interval(commit_interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        let (mut is_stopping, mut answers) = (false, [0; 2]);
+        let mut is_stopping = false;
+        let mut answers = [0; 2];
         while answers.into_iter().any(|count| count < LAST_ANSWER) {
             let reads =
                 [0, 1].map(|input| answers[input] < LAST_ANSWER && self.merge.should_read(input));
@@ -149,17 +163,16 @@ impl Pipeline {
                 received = second.consumer.next_or_nothing(), if reads[1] => (1, received?),
                 _ = ticks.tick() => {
                     for input in &mut self.inputs {
-                        if !input.is_asked && input.last_received.elapsed() > idle_timeout {
-                            input.is_asked = true;
-                            input.consumer.ask();
-                        }
+                        input.ask_if_quiet(idle_timeout);
                     }
                     while self.commit().await? {}
                     continue;
                 }
                 () = stop.cancelled(), if !is_stopping => {
                     is_stopping = true;
-                    self.inputs.iter().for_each(|input| input.consumer.ask());
+                    for input in &self.inputs {
+                        input.consumer.ask();
+                    }
                     continue;
                 }
             };
@@ -192,28 +205,31 @@ impl Pipeline {
     }
 
     fn take(&mut self, input: usize, batch: &ReceivedBatch) -> Result<(), AnyError> {
-        (
-            self.inputs[input].last_received,
-            self.inputs[input].is_asked,
-        ) = (Instant::now(), false);
-        let (source, now_us) = (Source::ALL[input], now_us());
+        self.inputs[input].last_received = Instant::now();
+        self.inputs[input].is_asked = false;
+        let source = Source::ALL[input];
+        let now_us = now_us();
         // The time comes from the log, so that a message gets the same verdict when it is read
         // again.
         let sent_ms = batch
             .stamps
             .as_ref()
             .map(|stamps| stamps.commit_sent_us / 1_000);
-        for (date, message) in strings(batch, "date")?
-            .iter()
-            .zip(&strings(batch, "message")?)
-        {
+        let dates = strings(batch, "date")?;
+        let messages = strings(batch, "message")?;
+        for (date, message) in dates.iter().zip(&messages) {
             let offset = self.merge.next_offset(input, batch.version);
             let event = to_utc(date, message, source.time_zone())
                 .and_then(|event| event.not_after(sent_ms));
             match &event {
                 Ok(event) => self.reading.record(event.timestamp * 1_000, now_us),
                 Err(reason) if offset >= self.checked_until[input] => {
-                    let rejected = json!({ "source": source.name(), "date": date, "message": message, "reason": reason });
+                    let rejected = json!({
+                        "source": source.name(),
+                        "date": date,
+                        "message": message,
+                        "reason": reason,
+                    });
                     self.to_reject.try_push(rejected.to_string().as_bytes())?;
                 }
                 Err(_) => {}
@@ -242,7 +258,9 @@ impl Pipeline {
             let batch = std::mem::replace(&mut self.to_reject, self.rejected.batch());
             self.rejected.append(batch, txns).await?;
         }
-        let (count, now_us, mut batch) = (events.len(), now_us(), self.output.batch());
+        let count = events.len();
+        let now_us = now_us();
+        let mut batch = self.output.batch();
         if count == 0 {
             return Ok(false);
         }

@@ -49,7 +49,8 @@ pub(crate) async fn run(
             while next_due_ns <= now_ns && batch.len() < MAX_EVENTS {
                 let event = draw(source, args.seed, events, next_due_ns / 1_000_000);
                 batch.try_push(&serde_json::to_vec(&event)?)?;
-                (events, next_due_ns) = (events + 1, next_due_ns + period_ns);
+                events += 1;
+                next_due_ns += period_ns;
             }
             output.append(batch, [events, next_due_ns]).await?;
         }

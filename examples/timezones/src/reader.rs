@@ -12,21 +12,23 @@ use super::{AnyError, Args};
 use crate::columns::{longs, strings};
 use crate::event::Event;
 use crate::stages::{Stage, now_us};
-use crate::tables::{Tables, UTC, Variables, number_of, resume};
+use crate::tables::{Tables, UTC, Variables, numeric_table_id, resume};
 
 const HEADER: &str = "timestamp,message,time,diff\n";
 
 /// Runs until it is told to stop and has written all events that the table has.
 pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyError> {
     let table = Tables::connect(args, &Variables::new()).await?.table(UTC)?;
-    let (mut file, start) = go_on(&args.output)
+    let (mut file, start) = reopen(&args.output)
         .map_err(|error| format!("{} can't be written: {error}", args.output.display()))?;
-    // Says which table the versions in the file are of.
+    // A file beside the output names the table that the output's versions belong to.
     let beside = args.output.with_added_extension("table");
-    let saved = std::fs::read_to_string(&beside)
+    let mut saved = std::fs::read_to_string(&beside)
         .ok()
         .and_then(|number| number.parse().ok());
-    let mut saved = saved.filter(|_| start != Start::Earliest);
+    if start == Start::Earliest {
+        saved = None;
+    }
     let mut consumer = resume(args, &table, start, saved).await?;
     let mut writing = Stage::new("pipeline to file", args)?;
     let mut whole = Stage::new("end to end", args)?;
@@ -42,12 +44,13 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
         };
         match received {
             Some(Received::Batch(batch)) => {
-                if let (None, Some(number)) = (saved, number_of(&table)) {
-                    std::fs::write(&beside, saved.insert(number).to_string())?;
+                if let (None, Some(number)) = (saved, numeric_table_id(&table)) {
+                    saved = Some(number);
+                    std::fs::write(&beside, number.to_string())?;
                 }
                 let now_us = now_us();
-                let (timestamps, messages) =
-                    (longs(&batch, "timestamp")?, strings(&batch, "message")?);
+                let timestamps = longs(&batch, "timestamp")?;
+                let messages = strings(&batch, "message")?;
                 for (timestamp, message) in timestamps.values().iter().zip(&messages) {
                     file.serialize((timestamp, message, batch.version, 1))?;
                     whole.record(timestamp * 1_000, now_us);
@@ -72,7 +75,8 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
 pub(crate) async fn prepare(table: &Lake, path: &Path) -> Result<File, AnyError> {
     let cannot = |problem: &str| format!("{} can't be written: {problem}", path.display());
     let file = open(path).map_err(|error| cannot(&error.to_string()))?;
-    let (is_file, mut head) = (file.metadata()?.is_file(), Vec::new());
+    let is_file = file.metadata()?.is_file();
+    let mut head = Vec::new();
     if is_file {
         (&file).take(HEADER.len() as u64).read_to_end(&mut head)?;
     }
@@ -93,23 +97,28 @@ pub(crate) async fn prepare(table: &Lake, path: &Path) -> Result<File, AnyError>
         // The log was cleaned, and its first events may be gone.
         return Ok(file);
     }
-    consumer.ask();
-    let mut in_table = None;
-    while let Some(received) = consumer.next_or_nothing().await? {
-        if let Received::Batch(batch) = received {
-            let (timestamps, messages) = (longs(&batch, "timestamp")?, strings(&batch, "message")?);
-            in_table = Some(Event {
-                timestamp: timestamps.value(0),
-                message: messages.value(0).to_owned(),
-            });
-            break;
-        }
-    }
+    let in_table = first_event(&mut consumer).await?;
     let first = first.map(|(timestamp, message, ..)| Event { timestamp, message });
     if first.is_none() || first != in_table {
         file.set_len(0)?;
     }
     Ok(file)
+}
+
+/// The first event that a consumer gets; `None` if its table has none.
+async fn first_event(consumer: &mut Consumer) -> Result<Option<Event>, AnyError> {
+    consumer.ask();
+    while let Some(received) = consumer.next_or_nothing().await? {
+        if let Received::Batch(batch) = received {
+            let timestamps = longs(&batch, "timestamp")?;
+            let messages = strings(&batch, "message")?;
+            return Ok(Some(Event {
+                timestamp: timestamps.value(0),
+                message: messages.value(0).to_owned(),
+            }));
+        }
+    }
+    Ok(None)
 }
 
 fn open(path: &Path) -> io::Result<File> {
@@ -123,7 +132,7 @@ fn open(path: &Path) -> io::Result<File> {
 
 /// Opens the file to continue it. Cuts off the last version, which may be incomplete, and returns
 /// its number.
-fn go_on(path: &Path) -> io::Result<(Writer<BufWriter<File>>, Start)> {
+fn reopen(path: &Path) -> io::Result<(Writer<BufWriter<File>>, Start)> {
     let mut file = open(path)?;
     let (length, version) = whole_versions(&file)?;
     file.set_len(length)?;
@@ -140,26 +149,35 @@ fn go_on(path: &Path) -> io::Result<(Writer<BufWriter<File>>, Start)> {
     ))
 }
 
+/// Where a row begins in the file, and its version. The header has no version.
+#[derive(Clone, Copy, Default)]
+struct RowStart {
+    begins_at: u64,
+    version: Option<u64>,
+}
+
 /// Where the events of the last version begin, and its number.
 fn whole_versions(file: impl Read) -> io::Result<(u64, Option<u64>)> {
     let mut rows = ReaderBuilder::new()
         .has_headers(false)
         .flexible(true)
         .from_reader(file);
-    let (mut row, mut last) = (csv::StringRecord::new(), (0, None));
+    let mut row = csv::StringRecord::new();
+    let mut last_version = RowStart::default();
     // A crash may have cut off the last row anywhere. A row is complete if another one follows.
-    let mut before: Option<(u64, Option<u64>)> = None;
+    let mut previous_row: Option<RowStart> = None;
     loop {
         let begins_at = rows.position().byte();
         if !matches!(rows.read_record(&mut row), Ok(true)) {
-            return Ok(last);
+            return Ok((last_version.begins_at, last_version.version));
         }
-        if let Some((begun_at, version)) = before
-            && version != last.1
+        if let Some(complete_row) = previous_row
+            && complete_row.version != last_version.version
         {
-            last = (begun_at, version);
+            last_version = complete_row;
         }
-        before = Some((begins_at, row.get(2).and_then(|time| time.parse().ok())));
+        let version = row.get(2).and_then(|time| time.parse().ok());
+        previous_row = Some(RowStart { begins_at, version });
     }
 }
 

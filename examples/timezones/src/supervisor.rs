@@ -28,78 +28,37 @@ const SOON: Duration = Duration::from_secs(2);
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Ctrl-C and SIGTERM.
-struct Signals([Signal; 2]);
+struct Signals {
+    interrupt: Signal,
+    terminate: Signal,
+}
 
 impl Signals {
     async fn next(&mut self) {
-        let [interrupt, terminate] = &mut self.0;
         tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
+            _ = self.interrupt.recv() => {}
+            _ = self.terminate.recv() => {}
         }
     }
 }
 
 /// Runs everything. Returns 0 if each event came through once, else 3.
 pub(crate) async fn run(args: &Args) -> Result<i32, AnyError> {
-    let mut signals = Signals([
-        signal(SignalKind::interrupt())?,
-        signal(SignalKind::terminate())?,
-    ]);
+    let mut signals = Signals {
+        interrupt: signal(SignalKind::interrupt())?,
+        terminate: signal(SignalKind::terminate())?,
+    };
     let is_named = ["MINIO_S3_ENDPOINT", "AWS_S3_BUCKET"]
         .iter()
         .any(|name| std::env::var_os(name).is_some());
-    let (mut variables, mut store) = (Variables::new(), None);
+    let mut variables = Variables::new();
+    let mut store = None;
     if !is_named || args.data_dir.is_some() {
-        variables = of_own_store()?;
-        store = Some(start_store(&variables, args.data_dir.is_some()).await?);
+        variables = own_store_variables()?;
+        store = Some(start_store(args, &variables).await?);
     }
-    let run = async {
-        let prepare = async {
-            let tables = Tables::connect(args, &variables).await?;
-            let file = reader::prepare(&tables.table(UTC)?, &args.output).await?;
-            Ok::<_, AnyError>((tables, file))
-        };
-        let (tables, _file) = tokio::select! {
-            prepared = prepare => prepared?,
-            () = signals.next() => return Err("interrupted before it began".into()),
-        };
-        eprintln!(
-            "events go to {}; Ctrl-C ends that in order",
-            args.output.display()
-        );
-        let mut producers = Group::start(&[Part::NewYork, Part::Paris], &variables, true);
-        let mut pipelines = Group::start(
-            &vec![Part::Pipeline; args.pipelines.into()],
-            &variables,
-            true,
-        );
-        let mut reader = Group::start(&[Part::Reader], &variables, true);
-        let seconds = if args.seconds == 0 {
-            u64::MAX
-        } else {
-            args.seconds
-        };
-        tokio::select! {
-            () = sleep(Duration::from_secs(seconds)) => {}
-            () = signals.next() => {}
-            error = producers.failure() => return Err(error),
-            error = pipelines.failure() => return Err(error),
-            error = reader.failure() => return Err(error),
-        }
-        // A part is told to end when its inputs are complete.
-        let ended = async {
-            let mut stages = producers.end(2).await?;
-            // Only the pipeline that works ends by itself. Standbys are killed.
-            stages.extend(pipelines.end(1).await?);
-            stages.extend(reader.end(1).await?);
-            check::run(&tables, args, &stages).await
-        };
-        tokio::select! {
-            is_whole = ended => is_whole,
-            () = signals.next() => Err("interrupted before all events were through".into()),
-        }
-    };
+
+    let run = run_parts(args, &variables, &mut signals);
     let is_whole = match &mut store {
         None => run.await?,
         Some(store) => tokio::select! {
@@ -108,6 +67,65 @@ pub(crate) async fn run(args: &Args) -> Result<i32, AnyError> {
         },
     };
     Ok(if is_whole { 0 } else { 3 })
+}
+
+/// Runs all parts but the store, and ends them in order. Returns whether each event came once.
+async fn run_parts(
+    args: &Args,
+    variables: &Variables,
+    signals: &mut Signals,
+) -> Result<bool, AnyError> {
+    let prepare = async {
+        let tables = Tables::connect(args, variables).await?;
+        let file = reader::prepare(&tables.table(UTC)?, &args.output).await?;
+        Ok::<_, AnyError>((tables, file))
+    };
+    let (tables, _file) = tokio::select! {
+        prepared = prepare => prepared?,
+        () = signals.next() => return Err("interrupted before it began".into()),
+    };
+    eprintln!(
+        "events go to {}; Ctrl-C ends that in order",
+        args.output.display()
+    );
+    let mut producers = Group::start(&[Part::NewYork, Part::Paris], variables, OnCrash::Restart);
+    let mut pipelines = Group::start(
+        &vec![Part::Pipeline; args.pipelines.into()],
+        variables,
+        OnCrash::Restart,
+    );
+    let mut reader = Group::start(&[Part::Reader], variables, OnCrash::Restart);
+    let seconds = if args.seconds == 0 {
+        u64::MAX
+    } else {
+        args.seconds
+    };
+    tokio::select! {
+        () = sleep(Duration::from_secs(seconds)) => {}
+        () = signals.next() => {}
+        error = producers.failure() => return Err(error),
+        error = pipelines.failure() => return Err(error),
+        error = reader.failure() => return Err(error),
+    }
+    // A part is told to end when its inputs are complete.
+    let ended = async {
+        let mut stages = producers.end(2).await?;
+        // Only the pipeline that works ends by itself. Standbys are killed.
+        stages.extend(pipelines.end(1).await?);
+        stages.extend(reader.end(1).await?);
+        check::run(&tables, args, &stages).await
+    };
+    tokio::select! {
+        is_whole = ended => is_whole,
+        () = signals.next() => Err("interrupted before all events were through".into()),
+    }
+}
+
+/// What becomes of a part whose process has crashed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnCrash {
+    Restart,
+    Fail,
 }
 
 /// Parts that are kept running until they are told to end. Dropping the group kills their
@@ -119,18 +137,19 @@ struct Group {
 }
 
 impl Group {
-    fn start(parts: &[Part], variables: &Variables, can_restart: bool) -> Self {
-        let (stop, started_ms) = (CancellationToken::new(), now_us() / 1_000);
-        let keep = |part: &Part| {
-            keep_running(
-                *part,
+    fn start(parts: &[Part], variables: &Variables, on_crash: OnCrash) -> Self {
+        let stop = CancellationToken::new();
+        let started_ms = now_us() / 1_000;
+        let mut running = JoinSet::new();
+        for &part in parts {
+            running.spawn(keep_running(
+                part,
                 variables.clone(),
                 started_ms,
                 stop.clone(),
-                can_restart,
-            )
-        };
-        let running = parts.iter().map(keep).collect();
+                on_crash,
+            ));
+        }
         Self {
             parts: parts.to_vec(),
             stop,
@@ -150,11 +169,13 @@ impl Group {
     /// Tells all parts to end, waits for `count` of them, and returns their stages.
     async fn end(mut self, count: usize) -> Result<Vec<Summary>, AnyError> {
         self.stop.cancel();
-        let (mut stages, mut ended) = (Vec::new(), 0);
+        let mut stages = Vec::new();
+        let mut ended = 0;
         while ended < count {
             match timeout(PATIENCE, self.running.join_next()).await {
                 Ok(part) => {
-                    stages.extend(part.ok_or("no part is left")???);
+                    let joined = part.ok_or("no part is left")?;
+                    stages.extend(joined??);
                     ended += 1;
                 }
                 Err(_) => eprintln!("still waiting for {:?} to end", self.parts),
@@ -170,13 +191,14 @@ async fn keep_running(
     variables: Variables,
     started_ms: i64,
     stop: CancellationToken,
-    can_restart: bool,
+    on_crash: OnCrash,
 ) -> Result<Vec<Summary>, AnyError> {
     let name = part
         .to_possible_value()
         .map(|value| value.get_name().to_owned())
         .unwrap_or_default();
-    let (mut is_first, mut failures) = (true, 0);
+    let mut is_first = true;
+    let mut failures = 0;
     loop {
         let started = Instant::now();
         let mut process = Command::new(std::env::current_exe()?)
@@ -217,7 +239,8 @@ async fn keep_running(
         let has_failed = output.status.code().is_some() && (is_soon || stop.is_cancelled());
         failures = if has_failed { failures + 1 } else { 0 };
         // Wrong options make a part fail at its first start. It has printed the reason.
-        if !can_restart || failures == MAX_FAILURES || has_failed && is_soon && is_first {
+        let cannot_start = has_failed && is_soon && is_first;
+        if on_crash == OnCrash::Fail || failures == MAX_FAILURES || cannot_start {
             return Err(problem.into());
         }
         is_first = false;
@@ -228,7 +251,7 @@ async fn keep_running(
 
 /// The variables that name a server of its own, on a free port. A restarted server uses the same
 /// one.
-fn of_own_store() -> Result<Variables, AnyError> {
+fn own_store_variables() -> Result<Variables, AnyError> {
     let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
     let Credentials {
         access_key,
@@ -242,9 +265,13 @@ fn of_own_store() -> Result<Variables, AnyError> {
     ])
 }
 
-async fn start_store(variables: &Variables, has_data_dir: bool) -> Result<Group, AnyError> {
+async fn start_store(args: &Args, variables: &Variables) -> Result<Group, AnyError> {
     // A server in memory isn't restarted: its data is gone.
-    let mut store = Group::start(&[Part::Store], variables, has_data_dir);
+    let on_crash = match args.data_dir {
+        Some(_) => OnCrash::Restart,
+        None => OnCrash::Fail,
+    };
+    let mut store = Group::start(&[Part::Store], variables, on_crash);
     let address = variables[0].1.trim_start_matches("http://");
     let listens = async {
         while TcpStream::connect(address).await.is_err() {

@@ -74,7 +74,7 @@ impl Tables {
 }
 
 /// How to follow a table that gets a commit in each interval.
-fn following(args: &Args, start: Start) -> ConsumerOptions {
+fn consumer_options(args: &Args, start: Start) -> ConsumerOptions {
     let poll = Poll::Adaptive {
         expected: Duration::from_millis(args.commit_interval_ms),
     };
@@ -87,7 +87,7 @@ fn following(args: &Args, start: Start) -> ConsumerOptions {
 
 /// A table's id as a transaction identifier can hold it: its first 15 digits. `None` before the
 /// table was opened.
-pub(crate) fn number_of(table: &Lake) -> Option<i64> {
+pub(crate) fn numeric_table_id(table: &Lake) -> Option<i64> {
     let digits = table
         .table_id()?
         .chars()
@@ -107,7 +107,7 @@ pub(crate) async fn resume(
     start: Start,
     saved: Option<i64>,
 ) -> Result<Consumer, AnyError> {
-    let consumer = Consumer::open(table, following(args, start)).await?;
+    let consumer = Consumer::open(table, consumer_options(args, start)).await?;
     if consumer.snapshot().is_some() {
         // Positions are saved as versions, which can't point into a snapshot.
         return Err(format!(
@@ -117,7 +117,7 @@ pub(crate) async fn resume(
         .into());
     }
     let is_beyond = consumer.first_version() > consumer.latest().map_or(0, |latest| latest + 1);
-    if is_beyond || (saved.is_some() && saved != number_of(table)) {
+    if is_beyond || (saved.is_some() && saved != numeric_table_id(table)) {
         let place = table.describe();
         return Err(format!("{place} isn't the table that was read so far; {START_ANEW}").into());
     }
@@ -145,11 +145,10 @@ impl<const N: usize> TransactionalTable<N> {
         columns: Columns,
         names: [&'static str; N],
     ) -> Result<Self, AnyError> {
-        let fields = Vec::from_iter(
-            columns
-                .iter()
-                .map(|(name, kind)| Field::new(*name, kind.clone(), true)),
-        );
+        let fields: Vec<_> = columns
+            .iter()
+            .map(|(name, kind)| Field::new(*name, kind.clone(), true))
+            .collect();
         let schema = Schema::from_arrow(&arrow_schema::Schema::new(fields))?;
         let opening = TransactionalProducer::open_with_schema(
             table,
@@ -202,11 +201,13 @@ impl<const N: usize> TransactionalTable<N> {
         let mut transactions = Vec::from(transactions);
         for (app_id, source) in SOURCE_TABLES.into_iter().zip(&self.sources) {
             let [expected] = self.producer.last_txns([app_id]).await?;
-            transactions.extend(number_of(source).map(|next| Transaction {
-                app_id,
-                expected,
-                next,
-            }));
+            if let Some(next) = numeric_table_id(source) {
+                transactions.push(Transaction {
+                    app_id,
+                    expected,
+                    next,
+                });
+            }
         }
         self.producer.append(batch, &transactions).await?;
         self.txns = Some(txns);
@@ -286,10 +287,8 @@ mod tests {
                 .unwrap()
         };
         let go_on = async |version| {
-            let (mut output, sources) = (
-                open(UTC).await,
-                ["a", "b"].map(|name| tables.table(name).unwrap()),
-            );
+            let mut output = open(UTC).await;
+            let sources = ["a", "b"].map(|name| tables.table(name).unwrap());
             let [saved, _] = output.read_from(&sources).await?;
             resume(&args, &sources[0], Start::Version(version), saved).await?;
             Ok::<_, AnyError>(output.append(Batch::default(), [1]).await?)
