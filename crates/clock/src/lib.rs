@@ -28,7 +28,8 @@ pub use timer::Timer;
 /// Nanoseconds of `CLOCK_MONOTONIC`: since some fixed point of this boot, never stepping back.
 pub fn monotonic_ns() -> u64 {
     if let Some(world) = world() {
-        return world.now().0;
+        let (monotonic_ns, _) = world.now();
+        return monotonic_ns;
     }
     let now = clock_gettime(ClockId::Monotonic);
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
@@ -38,7 +39,8 @@ pub fn monotonic_ns() -> u64 {
 /// suspended.
 pub fn boottime_ns() -> u64 {
     if let Some(world) = world() {
-        return world.now().0 + world.suspended_ns();
+        let (monotonic_ns, _) = world.now();
+        return monotonic_ns + world.suspended_ns();
     }
     let now = clock_gettime(BOOT_CLOCK);
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
@@ -75,7 +77,8 @@ pub fn thread_cpu_us() -> i64 {
 /// is subtracted.
 pub fn wall_us() -> i64 {
     if let Some(world) = world() {
-        return world.now().1;
+        let (_, wall_us) = world.now();
+        return wall_us;
     }
     match SystemTime::now().duration_since(UNIX_EPOCH) {
         Ok(since) => since.as_micros() as i64,
@@ -88,10 +91,35 @@ pub fn wall_us() -> i64 {
 ///
 /// Accurate to the kernel's timer slack (tens of microseconds). A task waits with a [`Timer`].
 pub fn sleep_until_ns(deadline_ns: u64) {
-    match Duration::from_nanos(deadline_ns.saturating_sub(monotonic_ns())) {
-        Duration::ZERO => {}
-        left if is_simulated() => block_on(tokio::time::sleep(left)),
-        left => std::thread::sleep(left),
+    let left = Duration::from_nanos(deadline_ns.saturating_sub(monotonic_ns()));
+    if left.is_zero() {
+        return;
+    }
+    if is_simulated() {
+        block_on(tokio::time::sleep(left));
+    } else {
+        std::thread::sleep(left);
+    }
+}
+
+/// One attempt to read both clocks at the same moment.
+struct Reading {
+    wall_us: i64,
+    monotonic_ns: u64,
+    /// How long the attempt took, which bounds its error.
+    duration_ns: u64,
+}
+
+impl Reading {
+    fn take() -> Self {
+        let before_ns = monotonic_ns();
+        let wall_us = wall_us();
+        let duration_ns = monotonic_ns() - before_ns;
+        Self {
+            wall_us,
+            monotonic_ns: before_ns + duration_ns / 2,
+            duration_ns,
+        }
     }
 }
 
@@ -111,18 +139,16 @@ impl Anchor {
     pub fn now() -> Self {
         // Take the attempt with the shortest time between its readings: a pre-emption between them
         // would shift every stamp of the run.
-        let (_, wall_us, monotonic_ns) = (0..5)
-            .map(|_| {
-                let before = monotonic_ns();
-                let wall = wall_us();
-                let after = monotonic_ns();
-                (after - before, wall, before + (after - before) / 2)
-            })
-            .min_by_key(|(width_ns, ..)| *width_ns)
-            .unwrap_or((0, wall_us(), monotonic_ns()));
+        let mut best = Reading::take();
+        for _ in 0..4 {
+            let reading = Reading::take();
+            if reading.duration_ns < best.duration_ns {
+                best = reading;
+            }
+        }
         Self {
-            wall_us,
-            monotonic_ns,
+            wall_us: best.wall_us,
+            monotonic_ns: best.monotonic_ns,
             boot_id: boot_id(),
             follows_sleep: false,
         }
@@ -202,25 +228,23 @@ impl FromStr for Anchor {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let mut parts = text.splitn(3, ':');
-        let mut next = || parts.next().unwrap_or_default();
+        let malformed = || format!("`{text}` is not WALL_US:MONOTONIC_NS:BOOT_ID");
+        let (wall_us, rest) = text.split_once(':').ok_or_else(malformed)?;
+        let (monotonic_ns, boot_id) = rest.split_once(':').ok_or_else(malformed)?;
+        let wall_us: i64 = wall_us.parse().map_err(|_| malformed())?;
+        let monotonic_ns: u64 = monotonic_ns.parse().map_err(|_| malformed())?;
+
         // Values that no clock can have would overflow in later calculations.
-        let is_a_time = |wall_us: i64, monotonic_ns: u64| {
-            wall_us.unsigned_abs() < 1 << 60 && i64::try_from(monotonic_ns).is_ok()
-        };
-        match (next().parse(), next().parse(), next()) {
-            (Ok(wall_us), Ok(monotonic_ns), boot_id)
-                if !boot_id.is_empty() && is_a_time(wall_us, monotonic_ns) =>
-            {
-                Ok(Self {
-                    wall_us,
-                    monotonic_ns,
-                    boot_id: boot_id.to_owned(),
-                    follows_sleep: false,
-                })
-            }
-            _ => Err(format!("`{text}` is not WALL_US:MONOTONIC_NS:BOOT_ID")),
+        let is_in_range = wall_us.unsigned_abs() < 1 << 60 && i64::try_from(monotonic_ns).is_ok();
+        if boot_id.is_empty() || !is_in_range {
+            return Err(malformed());
         }
+        Ok(Self {
+            wall_us,
+            monotonic_ns,
+            boot_id: boot_id.to_owned(),
+            follows_sleep: false,
+        })
     }
 }
 

@@ -39,15 +39,12 @@ impl Timer {
     /// Cancel safe: a wait that was dropped doesn't disturb the next.
     pub async fn until_ns(&mut self, at_ns: u64) {
         while at_ns > monotonic_ns() {
-            let waited = match &self.fd {
-                Some(fd) => exact::wait(fd, at_ns).await,
-                None => {
-                    tokio::time::sleep(Duration::from_nanos(at_ns.saturating_sub(monotonic_ns())))
-                        .await;
-                    Ok(())
-                }
+            let Some(fd) = &self.fd else {
+                let left = Duration::from_nanos(at_ns.saturating_sub(monotonic_ns()));
+                tokio::time::sleep(left).await;
+                continue;
             };
-            if waited.is_err() {
+            if exact::wait(fd, at_ns).await.is_err() {
                 self.fd = None;
             }
         }

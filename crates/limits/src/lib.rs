@@ -9,13 +9,8 @@ use std::path::{Path, PathBuf};
 /// The memory that this process may use, in bytes: the machine's, or the lowest limit of its
 /// control groups if that is less. `None` if the system doesn't say.
 pub fn memory_bytes() -> Option<u64> {
-    let limits = groups("memory")
-        .into_iter()
-        .filter_map(|group| match group.is_v2 {
-            // `max` means no limit. It isn't a number, so the group is left out.
-            true => group.number("memory.max"),
-            false => group.number("memory.limit_in_bytes"),
-        });
+    let groups = groups("memory");
+    let limits = groups.iter().filter_map(Group::memory_limit);
     limits.chain(s3mq_system::memory_bytes()).min()
 }
 
@@ -32,33 +27,8 @@ pub struct CpuQuota {
 
 /// The lowest quota of the control groups of this process; `None` if there is none.
 pub fn cpu_quota() -> Option<CpuQuota> {
-    let quotas = groups("cpu").into_iter().filter_map(|group| {
-        let (quota_us, period_us) = if group.is_v2 {
-            let max = group.read("cpu.max")?;
-            let (quota, period) = max.trim().split_once(' ')?;
-            (quota.parse::<f64>().ok()?, period.parse::<f64>().ok()?)
-        } else {
-            (
-                group.number::<f64>("cpu.cfs_quota_us")?,
-                group.number("cpu.cfs_period_us")?,
-            )
-        };
-        // -1 means no quota.
-        let processors = (quota_us > 0.0 && period_us > 0.0).then_some(quota_us / period_us)?;
-        let stat = group.read("cpu.stat").unwrap_or_default();
-        let count = |name: &str| {
-            let mut fields = stat.lines().filter_map(|line| line.split_once(' '));
-            fields
-                .find(|(field, _)| *field == name)
-                .and_then(|(_, count)| count.trim().parse().ok())
-                .unwrap_or(0)
-        };
-        Some(CpuQuota {
-            processors,
-            periods: count("nr_periods"),
-            throttled_periods: count("nr_throttled"),
-        })
-    });
+    let groups = groups("cpu");
+    let quotas = groups.iter().filter_map(Group::cpu_quota);
     quotas.min_by(|a, b| a.processors.total_cmp(&b.processors))
 }
 
@@ -70,6 +40,43 @@ struct Group {
 }
 
 impl Group {
+    fn memory_limit(&self) -> Option<u64> {
+        if self.is_v2 {
+            // `max` means no limit. It isn't a number, so it becomes `None`.
+            self.number("memory.max")
+        } else {
+            self.number("memory.limit_in_bytes")
+        }
+    }
+
+    fn cpu_quota(&self) -> Option<CpuQuota> {
+        let processors = self.processors()?;
+        let stat = self.read("cpu.stat").unwrap_or_default();
+        Some(CpuQuota {
+            processors,
+            periods: counter(&stat, "nr_periods").unwrap_or(0),
+            throttled_periods: counter(&stat, "nr_throttled").unwrap_or(0),
+        })
+    }
+
+    /// The group's quota as a number of processors.
+    fn processors(&self) -> Option<f64> {
+        let quota_us: f64;
+        let period_us: f64;
+        if self.is_v2 {
+            let max = self.read("cpu.max")?;
+            let (quota, period) = max.trim().split_once(' ')?;
+            quota_us = quota.parse().ok()?;
+            period_us = period.parse().ok()?;
+        } else {
+            quota_us = self.number("cpu.cfs_quota_us")?;
+            period_us = self.number("cpu.cfs_period_us")?;
+        }
+        // -1 means no quota.
+        let has_quota = quota_us > 0.0 && period_us > 0.0;
+        has_quota.then_some(quota_us / period_us)
+    }
+
     fn read(&self, file: &str) -> Option<String> {
         fs::read_to_string(self.directory.join(file)).ok()
     }
@@ -79,21 +86,26 @@ impl Group {
     }
 }
 
+/// Reads a counter from the text of `cpu.stat`.
+fn counter(stat: &str, name: &str) -> Option<u64> {
+    let mut fields = stat.lines().filter_map(|line| line.split_once(' '));
+    let (_, count) = fields.find(|(field, _)| *field == name)?;
+    count.trim().parse().ok()
+}
+
 /// The control groups for a controller, from this process's own group up to the root.
 fn groups(controller: &str) -> Vec<Group> {
     let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let found = member_of(&membership, controller).map(|(path, is_v2)| {
-        let root = Path::new("/sys/fs/cgroup");
-        let root = if is_v2 {
-            root.to_owned()
-        } else {
-            root.join(controller)
-        };
-        (root, path, is_v2)
-    });
-    let Some((root, path, is_v2)) = found else {
+    let Some((path, is_v2)) = member_of(&membership, controller) else {
         return Vec::new();
     };
+    let mount = Path::new("/sys/fs/cgroup");
+    let root = if is_v2 {
+        mount.to_owned()
+    } else {
+        mount.join(controller)
+    };
+
     let own = root.join(path.trim_start_matches('/'));
     // In a container the path may be the host's, and only the root of the mounted hierarchy exists.
     let own = if own.is_dir() { own } else { root.clone() };
@@ -111,17 +123,18 @@ fn groups(controller: &str) -> Vec<Group> {
 /// The path of the control group for a controller, from the text of `/proc/self/cgroup`, and
 /// whether it is of version 2.
 fn member_of<'a>(membership: &'a str, controller: &str) -> Option<(&'a str, bool)> {
-    let entries = || {
-        membership
-            .lines()
-            .filter_map(|line| line.split_once(':')?.1.split_once(':'))
-    };
-    let of_v1 =
-        entries().find(|(controllers, _)| controllers.split(',').any(|name| name == controller));
-    let of_v2 = || entries().find(|(controllers, _)| controllers.is_empty());
-    of_v1
-        .map(|(_, path)| (path, false))
-        .or_else(|| of_v2().map(|(_, path)| (path, true)))
+    // Each line is `ID:CONTROLLERS:PATH`. The line of version 2 names no controllers.
+    let mut entries = membership.lines().filter_map(|line| {
+        let (_id, rest) = line.split_once(':')?;
+        rest.split_once(':')
+    });
+    for (controllers, path) in entries.clone() {
+        if controllers.split(',').any(|name| name == controller) {
+            return Some((path, false));
+        }
+    }
+    let (_, path) = entries.find(|(controllers, _)| controllers.is_empty())?;
+    Some((path, true))
 }
 
 #[cfg(test)]

@@ -124,10 +124,10 @@ pub fn process() -> Option<Arc<dyn Process>> {
 
 /// The value of an environment variable of the running process.
 pub fn variable(name: &str) -> Option<String> {
-    process().map_or_else(
-        || std::env::var(name).ok(),
-        |process| process.variable(name),
-    )
+    match process() {
+        Some(process) => process.variable(name),
+        None => std::env::var(name).ok(),
+    }
 }
 
 /// Wraps the future of a new task that prints, so that a simulation knows which process the output
@@ -148,14 +148,14 @@ pub fn spawn_blocking<T: Send + 'static>(
         return tokio::task::spawn_blocking(work);
     };
     let (done, result) = oneshot::channel();
-    spawn_simulated(
-        world.unblock(Box::new(move || drop(done.send(work())))),
-        result,
-    )
+    let work = world.unblock(Box::new(move || {
+        let _ = done.send(work());
+    }));
+    spawn_simulated(work, result)
 }
 
-/// A function of its own, so that tokio's task is compiled for each type of result and not for each
-/// closure.
+/// Runs simulated work as a task. This is a function of its own, so that tokio's task is compiled
+/// for each type of result and not for each closure.
 fn spawn_simulated<T: Send + 'static>(
     work: BoxFuture<'static, ()>,
     result: oneshot::Receiver<T>,

@@ -6,12 +6,16 @@ use crate::world;
 
 /// A random number.
 pub fn number() -> u64 {
-    world().map_or_else(rand::random, |world| world.random())
+    match world() {
+        Some(world) => world.random(),
+        None => rand::random(),
+    }
 }
 
 /// A number from 0 to below 1.
 pub fn fraction() -> f64 {
-    (number() >> (u64::BITS - f64::MANTISSA_DIGITS)) as f64 / (1_u64 << f64::MANTISSA_DIGITS) as f64
+    let mantissa = number() >> (u64::BITS - f64::MANTISSA_DIGITS);
+    mantissa as f64 / (1_u64 << f64::MANTISSA_DIGITS) as f64
 }
 
 /// A random UUID.
@@ -21,6 +25,6 @@ pub fn id() -> Uuid {
     let Some(world) = world() else {
         return Uuid::new_v4();
     };
-    Builder::from_random_bytes(Uuid::from_u64_pair(world.random(), world.random()).into_bytes())
-        .into_uuid()
+    let bytes = Uuid::from_u64_pair(world.random(), world.random()).into_bytes();
+    Builder::from_random_bytes(bytes).into_uuid()
 }

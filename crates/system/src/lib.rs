@@ -55,7 +55,11 @@ pub fn kernel() -> Option<String> {
 pub fn cpu_model() -> Option<String> {
     let mut system = System::new();
     system.refresh_cpu_list(CpuRefreshKind::nothing());
-    Some(system.cpus().first()?.brand().to_owned()).filter(|model| !model.is_empty())
+    let model = system.cpus().first()?.brand();
+    if model.is_empty() {
+        return None;
+    }
+    Some(model.to_owned())
 }
 
 /// Measures how busy the processors of the machine are, whatever a control group allows.
@@ -74,10 +78,8 @@ impl CpuMeter {
     /// busy.
     pub fn stop(mut self) -> (usize, f64) {
         self.0.refresh_cpu_usage();
-        (
-            self.0.cpus().len(),
-            f64::from(self.0.global_cpu_usage()) / 100.0,
-        )
+        let busy_share = f64::from(self.0.global_cpu_usage()) / 100.0;
+        (self.0.cpus().len(), busy_share)
     }
 }
 
@@ -85,7 +87,8 @@ impl CpuMeter {
 pub fn memory_bytes() -> Option<u64> {
     let mut system = System::new();
     system.refresh_memory();
-    Some(system.total_memory()).filter(|&bytes| bytes > 0)
+    let bytes = system.total_memory();
+    (bytes > 0).then_some(bytes)
 }
 
 /// Raises the soft limit of open files as far as possible. Each connection needs a file, and shells
@@ -95,8 +98,9 @@ pub fn raise_file_limit() {
     const OPEN_MAX: u64 = 10_240;
     let limit = getrlimit(Resource::Nofile);
     let raise_to = |current| setrlimit(Resource::Nofile, Rlimit { current, ..limit });
-    let _ = raise_to(limit.maximum)
-        .or_else(|_| raise_to(limit.current.map(|files| files.max(OPEN_MAX))));
+    if raise_to(limit.maximum).is_err() {
+        let _ = raise_to(limit.current.map(|files| files.max(OPEN_MAX)));
+    }
 }
 
 /// Whether SIGHUP is ignored, as under `nohup`: watching for the signal would undo that.
@@ -112,9 +116,8 @@ pub fn hangup_is_ignored() -> bool {
 }
 
 /// Makes the allocator reuse freed memory of any size. By default, glibc returns allocations of
-/// more than 32 MB to the system each time. When data files were that large, a consumer spent half
-/// of its time mapping such pages again. Single messages and the buffers of the embedded store may
-/// still be that large.
+/// more than 32 MB to the system each time, and mapping such pages again can take half of a
+/// consumer's time. Single messages and the buffers of the embedded store may be that large.
 #[allow(
     unsafe_code,
     reason = "sets two numbers of the allocator; an unknown one is refused"

@@ -14,8 +14,10 @@ pub const BOOT_CLOCK: ClockId = ClockId::Boottime;
 
 /// Tells this boot of this host from any other.
 pub fn boot_id() -> String {
-    fs::read_to_string("/proc/sys/kernel/random/boot_id")
-        .map_or_else(|_| portable::boot_id(), |id| id.trim().to_owned())
+    match fs::read_to_string("/proc/sys/kernel/random/boot_id") {
+        Ok(id) => id.trim().to_owned(),
+        Err(_) => portable::boot_id(),
+    }
 }
 
 /// The executable of this process, even if another build has replaced the file since: results of
@@ -44,7 +46,8 @@ pub fn peak_rss_bytes() -> Option<u64> {
 fn status_bytes(field: &str) -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let amount = status.lines().find_map(|line| line.strip_prefix(field))?;
-    Some(amount.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
+    let kibibytes: u64 = amount.trim().strip_suffix(" kB")?.parse().ok()?;
+    Some(kibibytes * 1024)
 }
 
 /// Sets the nice value of the calling thread alone.

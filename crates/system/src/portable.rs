@@ -28,6 +28,7 @@ pub fn this_program() -> io::Result<PathBuf> {
     unchanged(std::env::current_exe()?, &MODIFIED)
 }
 
+/// Returns `program` if it still has the time of modification that the first call has noted.
 pub(crate) fn unchanged(
     program: PathBuf,
     first_modified: &OnceLock<SystemTime>,
@@ -46,10 +47,12 @@ pub fn name_process(_name: &str) {}
 
 /// Resident memory of this process.
 pub fn rss_bytes() -> Option<u64> {
-    let (pid, mut system) = (sysinfo::get_current_pid().ok()?, System::new());
+    let pid = sysinfo::get_current_pid().ok()?;
+    let mut system = System::new();
     let memory = ProcessRefreshKind::nothing().without_tasks().with_memory();
     system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, memory);
-    Some(system.process(pid)?.memory()).filter(|&bytes| bytes > 0)
+    let bytes = system.process(pid)?.memory();
+    (bytes > 0).then_some(bytes)
 }
 
 /// Peak resident memory of this process.
@@ -63,9 +66,13 @@ pub fn peak_rss_bytes() -> Option<u64> {
     // SAFETY: zeroes are a valid `rusage`, and the call only fills it in.
     let usage = unsafe {
         let mut usage: libc::rusage = std::mem::zeroed();
-        (libc::getrusage(libc::RUSAGE_SELF, &mut usage) == 0).then_some(usage)
-    }?;
-    Some(u64::try_from(usage.ru_maxrss).ok()? * UNIT_BYTES).filter(|&bytes| bytes > 0)
+        if libc::getrusage(libc::RUSAGE_SELF, &mut usage) != 0 {
+            return None;
+        }
+        usage
+    };
+    let bytes = u64::try_from(usage.ru_maxrss).ok()? * UNIT_BYTES;
+    (bytes > 0).then_some(bytes)
 }
 
 /// Unsupported: in POSIX the nice value is the whole process's.

@@ -23,7 +23,8 @@ static NOTE_CLOSED: extern "C" fn() = note_closed;
 extern "C" fn note_closed() {
     for (fd, was_closed) in (0..).zip(&WAS_CLOSED) {
         // SAFETY: F_GETFD only reads a flag, and fails if the descriptor is closed.
-        was_closed.store(unsafe { libc::fcntl(fd, libc::F_GETFD) } == -1, Relaxed);
+        let flags = unsafe { libc::fcntl(fd, libc::F_GETFD) };
+        was_closed.store(flags == -1, Relaxed);
     }
 }
 
@@ -54,12 +55,11 @@ impl Stream {
 
     /// The file, if it is a regular one.
     pub fn regular_file(&self) -> Option<&File> {
-        self.0
-            .metadata()
-            .is_ok_and(|metadata| metadata.is_file())
-            .then_some(&self.0)
+        let metadata = self.0.metadata().ok()?;
+        metadata.is_file().then_some(&self.0)
     }
 
+    /// Repeats a read or write until it neither is interrupted nor would block.
     #[allow(unsafe_code, reason = "rustix is built without poll")]
     fn when_ready(
         &self,
