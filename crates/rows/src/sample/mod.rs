@@ -10,7 +10,8 @@ use std::fmt::{self, Display};
 
 use serde_json::Value as Json;
 
-use self::shape::{Form, Shape};
+use self::scalars::Choice;
+use self::shape::{Fields, Form, Shape};
 use crate::column::repeated_field;
 use crate::error::{RowError, SchemaError, excerpt};
 use crate::json;
@@ -93,12 +94,13 @@ impl Sample {
         if self.rows.width_with(&columns) > Self::MAX_FIELDS {
             let most = Self::MAX_FIELDS;
             return Err(RowError::new(format!(
-                "the rows have more than {most} columns; if their keys are data, put each row into a field"
+                "the rows have more than {most} columns; if their keys are data, put each row \
+                 into a field"
             )));
         }
         self.rows.merge(row);
         while self.rows.size > Self::MAX_FIELDS {
-            self.rows.shrink(true);
+            self.rows.shrink_largest_child();
         }
         Ok(())
     }
@@ -136,73 +138,48 @@ impl Writer {
         });
     }
 
+    /// The JSON of the type for a shape. `indent` counts the structs around it, so it is 0 for the
+    /// row itself.
     fn data_type(
         &mut self,
         mut shape: Shape,
         path: &str,
         indent: usize,
     ) -> Result<String, SchemaError> {
-        if let Some(cause) = shape.cause_for_map().filter(|_| indent > 0) {
+        let is_row = indent == 0;
+        if !is_row && let Some(cause) = shape.cause_for_map() {
             shape.make_map(cause);
         }
-        let advice = match shape.form {
-            Form::Null => format!("; if you know its type, write that and remove {JSON}"),
-            _ => String::new(),
-        };
+
+        let is_null = matches!(shape.form, Form::Null);
         let cause = match shape.form {
-            Form::Struct(fields) => {
-                let (margin, mut lines) = ("  ".repeat(indent), Vec::new());
-                for (name, shape) in shape::in_order(fields) {
-                    let kind = self.data_type(shape, &join(path, &name), indent + 1)?;
-                    let metadata = self
-                        .setting
-                        .take()
-                        .map(|key| format!(r#""{key}": true"#))
-                        .unwrap_or_default();
-                    let name = Json::from(name);
-                    lines.push(format!(
-                        r#"{margin}  {{"name": {name}, "type": {kind}, "nullable": true, "metadata": {{{metadata}}}}}"#
-                    ));
-                }
-                return Ok(format!(
-                    "{{\"type\": \"struct\", \"fields\": [\n{}\n{margin}]}}",
-                    lines.join(",\n")
-                ));
-            }
-            Form::List(items) => {
-                let kind = self.data_type(*items, &join(path, "element"), indent)?;
-                return Ok(format!(
-                    r#"{{"type": "array", "elementType": {kind}, "containsNull": true}}"#
-                ));
-            }
+            Form::Struct(fields) => return self.struct_type(fields, path, indent),
+            Form::List(items) => return self.array_type(*items, path, indent),
             Form::Map(values, cause) => {
                 self.guess(path, format!("{cause}, so it is a map"));
-                let kind = self.data_type(*values, &join(path, "value"), indent)?;
-                return Ok(format!(
-                    r#"{{"type": "map", "keyType": "string", "valueType": {kind}, "valueContainsNull": true}}"#
-                ));
+                return self.map_type(*values, path, indent);
             }
             Form::Scalars(scalars) => match scalars.choose(path) {
-                Ok(choice) => {
-                    self.setting = choice.setting;
-                    choice
-                        .remark
-                        .into_iter()
-                        .for_each(|remark| self.guess(path, remark));
-                    return Ok(format!(r#""{}""#, choice.kind));
-                }
+                Ok(choice) => return Ok(self.scalar_type(choice, path)),
                 Err(cause) => cause,
             },
             Form::Null if shape.count == 0 => "has no value in the sample",
             Form::Null => "is always null",
             Form::Any(cause) => cause,
         };
+
+        // No type of Delta fits, which leaves a string of JSON.
         if shape.lacks_json {
             return Err(SchemaError::column(
                 path,
                 format!("{cause}, and JSON can't hold its values; give it one type"),
             ));
         }
+        let advice = if is_null {
+            format!("; if you know its type, write that and remove {JSON}")
+        } else {
+            String::new()
+        };
         self.guess(
             path,
             format!(
@@ -211,5 +188,64 @@ impl Writer {
         );
         self.setting = Some(JSON);
         Ok(r#""string""#.to_owned())
+    }
+
+    fn struct_type(
+        &mut self,
+        fields: Fields,
+        path: &str,
+        indent: usize,
+    ) -> Result<String, SchemaError> {
+        let margin = "  ".repeat(indent);
+        let mut lines = Vec::new();
+        for (name, shape) in shape::in_order(fields) {
+            let kind = self.data_type(shape, &join(path, &name), indent + 1)?;
+            let metadata = match self.setting.take() {
+                Some(key) => format!(r#""{key}": true"#),
+                None => String::new(),
+            };
+            let name = Json::from(name);
+            let attributes = format!(r#""nullable": true, "metadata": {{{metadata}}}"#);
+            lines.push(format!(
+                r#"{margin}  {{"name": {name}, "type": {kind}, {attributes}}}"#
+            ));
+        }
+        let lines = lines.join(",\n");
+        Ok(format!(
+            "{{\"type\": \"struct\", \"fields\": [\n{lines}\n{margin}]}}"
+        ))
+    }
+
+    fn array_type(
+        &mut self,
+        items: Shape,
+        path: &str,
+        indent: usize,
+    ) -> Result<String, SchemaError> {
+        let kind = self.data_type(items, &join(path, "element"), indent)?;
+        Ok(format!(
+            r#"{{"type": "array", "elementType": {kind}, "containsNull": true}}"#
+        ))
+    }
+
+    fn map_type(
+        &mut self,
+        values: Shape,
+        path: &str,
+        indent: usize,
+    ) -> Result<String, SchemaError> {
+        let kind = self.data_type(values, &join(path, "value"), indent)?;
+        let types = format!(r#""keyType": "string", "valueType": {kind}"#);
+        Ok(format!(
+            r#"{{"type": "map", {types}, "valueContainsNull": true}}"#
+        ))
+    }
+
+    fn scalar_type(&mut self, choice: Choice, path: &str) -> String {
+        self.setting = choice.setting;
+        if let Some(remark) = choice.remark {
+            self.guess(path, remark);
+        }
+        format!(r#""{}""#, choice.kind)
     }
 }

@@ -38,61 +38,91 @@ pub(super) struct Scalars {
     has_unusual_time: bool,
 }
 
+/// A proposed type, with the setting that it needs and what the user should check about it.
 pub(super) struct Choice {
     pub kind: Kind,
     pub setting: Option<&'static str>,
     pub remark: Option<String>,
 }
 
+impl Choice {
+    fn certain(kind: Kind) -> Self {
+        Self {
+            kind,
+            setting: None,
+            remark: None,
+        }
+    }
+
+    fn doubtful(kind: Kind, remark: String) -> Self {
+        Self {
+            kind,
+            setting: None,
+            remark: Some(remark),
+        }
+    }
+}
+
 impl Scalars {
     pub(super) fn of(value: &Value<'_>) -> Self {
-        let only = |types| Self {
-            types,
-            ..Self::default()
-        };
-        let of_time = |types, nanos: &i128| match i64::try_from(nanos.div_euclid(1000)) {
-            Ok(_) => Self {
-                has_finer_digits: nanos % 1000 != 0,
-                ..only(types)
-            },
-            Err(_) => only(0),
-        };
         match value {
-            Value::Boolean(_) => only(BOOLEAN),
-            Value::Bytes(_) => only(BINARY),
-            Value::Uuid(_) => only(STRING),
-            Value::Date { .. } => only(DATE),
-            Value::Timestamp { nanos } => of_time(TIMESTAMP, nanos),
-            Value::TimestampNtz { nanos } => of_time(TIMESTAMP_NTZ, nanos),
-            Value::Text(_) if number::double(value).is_some() => only(STRING | DOUBLE),
-            Value::Text(text) => match (json::number(text), as_time(text).as_ref().map(Self::of)) {
-                // Digits in quotes may be an identifier.
-                (Some(number), _) => Self {
-                    types: STRING,
-                    ..Self::of(&number)
-                },
-                (_, Some(time)) => Self {
-                    types: STRING | time.types,
-                    has_unusual_time: !is_usual_time(text),
-                    ..time
-                },
-                _ => only(STRING),
-            },
+            Value::Boolean(_) => Self::only(BOOLEAN),
+            Value::Bytes(_) => Self::only(BINARY),
+            Value::Uuid(_) => Self::only(STRING),
+            Value::Date { .. } => Self::only(DATE),
+            Value::Timestamp { nanos } => Self::of_time(*nanos, TIMESTAMP),
+            Value::TimestampNtz { nanos } => Self::of_time(*nanos, TIMESTAMP_NTZ),
+            Value::Text(_) if number::double(value).is_some() => Self::only(STRING | DOUBLE),
+            Value::Text(text) => Self::of_text(text),
             Value::Integer(integer) => {
-                let long = if i64::try_from(*integer).is_ok() {
-                    LONG
-                } else {
-                    0
-                };
-                let double = if integer.unsigned_abs() <= 1 << f64::MANTISSA_DIGITS {
-                    DOUBLE
-                } else {
-                    0
-                };
-                Self::of_number(value, long | double)
+                let mut types = 0;
+                if i64::try_from(*integer).is_ok() {
+                    types |= LONG;
+                }
+                if integer.unsigned_abs() <= 1 << f64::MANTISSA_DIGITS {
+                    types |= DOUBLE;
+                }
+                Self::of_number(value, types)
             }
             Value::Float(_) | Value::Double(_) => Self::of_number(value, DOUBLE),
             _ => Self::of_number(value, 0),
+        }
+    }
+
+    fn only(types: u16) -> Self {
+        Self {
+            types,
+            ..Self::default()
+        }
+    }
+
+    fn of_time(nanos: i128, types: u16) -> Self {
+        // No type holds a time whose microseconds exceed 64 bits.
+        if i64::try_from(nanos.div_euclid(1000)).is_err() {
+            return Self::default();
+        }
+        Self {
+            has_finer_digits: nanos % 1000 != 0,
+            ..Self::only(types)
+        }
+    }
+
+    fn of_text(text: &str) -> Self {
+        if let Some(number) = json::number(text) {
+            // Digits in quotes stay a string, because they may be an identifier.
+            return Self {
+                types: STRING,
+                ..Self::of(&number)
+            };
+        }
+        let Some(time) = as_time(text) else {
+            return Self::only(STRING);
+        };
+        let time = Self::of(&time);
+        Self {
+            types: STRING | time.types,
+            has_unusual_time: !is_usual_time(text),
+            ..time
         }
     }
 
@@ -101,24 +131,20 @@ impl Scalars {
             significant, point, ..
         }) = Digits::of(value)
         else {
-            return Self {
-                types: types | NUMBER,
-                ..Self::default()
-            };
+            return Self::only(types | NUMBER);
         };
-        let (double, scale) = (
-            number::double(value).unwrap_or(0.0),
-            significant.len() as i64 - point,
-        );
-        let is_likely = |&(_, power): &(_, u8)| {
-            LIKELY_SECONDS.contains(&(double / 10f64.powi(9 - i32::from(power))))
-        };
-        let unit = UNITS.iter().position(is_likely);
+        let double = number::double(value).unwrap_or(0.0);
+        let scale = significant.len() as i64 - point;
+        let unit = UNITS.iter().position(|unit| {
+            let seconds = double / 10f64.powi(9 - i32::from(unit.power));
+            LIKELY_SECONDS.contains(&seconds)
+        });
+
         // A decimal such as 12.50 shows its scale by its zeros.
         let written = match value {
-            Value::Number(text) if !text.contains(['e', 'E']) => {
-                text.split_once('.').map_or(0, |it| it.1.len())
-            }
+            Value::Number(text) if !text.contains(['e', 'E']) => text
+                .split_once('.')
+                .map_or(0, |(_, fraction)| fraction.len()),
             _ => 0,
         };
         Self {
@@ -127,7 +153,7 @@ impl Scalars {
             scale: scale.max(written as i64),
             unit,
             has_unusual_time: false,
-            has_finer_digits: unit.is_some_and(|unit| scale + 3 > UNITS[unit].1.into()),
+            has_finer_digits: unit.is_some_and(|unit| scale + 3 > UNITS[unit].power.into()),
         }
     }
 
@@ -135,79 +161,102 @@ impl Scalars {
         self.types &= other.types;
         self.whole_digits = self.whole_digits.max(other.whole_digits);
         self.scale = self.scale.max(other.scale);
-        self.unit = self.unit.filter(|_| self.unit == other.unit);
+        if self.unit != other.unit {
+            self.unit = None;
+        }
         self.has_unusual_time |= other.has_unusual_time;
         self.has_finer_digits |= other.has_finer_digits;
     }
 
     /// The closest type, or why there is none.
     pub(super) fn choose(&self, path: &str) -> Result<Choice, &'static str> {
-        let fits = |types| self.types & types != 0;
-        let time = if fits(TIMESTAMP_NTZ) {
-            Kind::TimestampNtz
-        } else {
-            Kind::Timestamp
-        };
-        let (mut setting, mut remark) = (None, None);
-        let kind = match fits(TIMESTAMP | TIMESTAMP_NTZ) {
-            true if self.has_finer_digits && fits(STRING) => {
-                remark = Some(format!(
-                    r#"has times finer than microseconds, so it is a string; to cut them off, give it the type {time} and the metadata {{"{TRUNCATE}": true}}"#
-                ));
-                Kind::String
-            }
-            true if self.has_finer_digits => {
-                remark = Some(format!(
-                    "has times finer than microseconds, which its {TRUNCATE} cuts off"
-                ));
-                setting = Some(TRUNCATE);
-                time
-            }
-            true if self.has_unusual_time && fits(STRING) => {
-                remark = Some(format!(
-                    "is a string, but looks like times; if so, give it the type {time}"
-                ));
-                Kind::String
-            }
-            true => time,
-            _ if fits(DATE) => Kind::Date,
-            _ if fits(STRING) => Kind::String,
-            _ if fits(BINARY) => Kind::Binary,
-            _ if fits(BOOLEAN) => Kind::Boolean,
-            _ if fits(LONG) => Kind::Long,
-            _ if fits(DOUBLE) => Kind::Double,
-            _ if fits(DECIMAL) && self.whole_digits + self.scale <= MAX_PRECISION.into() => {
-                let kind = Kind::Decimal {
-                    precision: MAX_PRECISION,
-                    scale: self.scale as u8,
-                };
-                remark = Some(format!(
-                    "is a {kind}, which keeps its digits but refuses more after the point"
-                ));
-                kind
-            }
-            _ if fits(NUMBER) => return Err("has numbers that no single type holds exactly"),
-            _ => return Err(MIXED),
-        };
-        if let Some(unit) = self
-            .unit
-            .filter(|_| !is_identifier(path))
-            .map(|unit| UNITS[unit].0)
+        let mut choice = self.closest_type()?;
+        if let Some(unit) = self.unit
+            && !is_identifier(path)
         {
+            let kind = choice.kind;
+            let unit = UNITS[unit].name;
             let truncate = if self.has_finer_digits {
                 format!(r#", "{TRUNCATE}": true"#)
             } else {
                 String::new()
             };
-            remark = Some(format!(
-                r#"is a {kind}, but looks like times; if so, give it the type timestamp and the metadata {{"{EPOCH}": "{unit}"{truncate}}}"#
+            choice.remark = Some(format!(
+                "is a {kind}, but looks like times; if so, give it the type timestamp and the \
+                 metadata {{\"{EPOCH}\": \"{unit}\"{truncate}}}"
             ));
         }
-        Ok(Choice {
-            kind,
-            setting,
-            remark,
-        })
+        Ok(choice)
+    }
+
+    /// Whether one of these types holds all values.
+    fn fits(&self, types: u16) -> bool {
+        self.types & types != 0
+    }
+
+    fn closest_type(&self) -> Result<Choice, &'static str> {
+        if self.fits(TIMESTAMP | TIMESTAMP_NTZ) {
+            return Ok(self.type_for_times());
+        }
+
+        let by_preference = [
+            (DATE, Kind::Date),
+            (STRING, Kind::String),
+            (BINARY, Kind::Binary),
+            (BOOLEAN, Kind::Boolean),
+            (LONG, Kind::Long),
+            (DOUBLE, Kind::Double),
+        ];
+        for (bit, kind) in by_preference {
+            if self.fits(bit) {
+                return Ok(Choice::certain(kind));
+            }
+        }
+
+        if self.fits(DECIMAL) && self.whole_digits + self.scale <= MAX_PRECISION.into() {
+            let kind = Kind::Decimal {
+                precision: MAX_PRECISION,
+                scale: self.scale as u8,
+            };
+            let remark =
+                format!("is a {kind}, which keeps its digits but refuses more after the point");
+            return Ok(Choice::doubtful(kind, remark));
+        }
+        if self.fits(NUMBER) {
+            return Err("has numbers that no single type holds exactly");
+        }
+        Err(MIXED)
+    }
+
+    /// The type for values that all read as times. Texts stay strings if converting them might lose
+    /// something.
+    fn type_for_times(&self) -> Choice {
+        let time = if self.fits(TIMESTAMP_NTZ) {
+            Kind::TimestampNtz
+        } else {
+            Kind::Timestamp
+        };
+        if self.has_finer_digits && self.fits(STRING) {
+            let remark = format!(
+                "has times finer than microseconds, so it is a string; to cut them off, give it \
+                 the type {time} and the metadata {{\"{TRUNCATE}\": true}}"
+            );
+            return Choice::doubtful(Kind::String, remark);
+        }
+        if self.has_finer_digits {
+            let remark =
+                format!("has times finer than microseconds, which its {TRUNCATE} cuts off");
+            return Choice {
+                setting: Some(TRUNCATE),
+                ..Choice::doubtful(time, remark)
+            };
+        }
+        if self.has_unusual_time && self.fits(STRING) {
+            let remark =
+                format!("is a string, but looks like times; if so, give it the type {time}");
+            return Choice::doubtful(Kind::String, remark);
+        }
+        Choice::certain(time)
     }
 }
 

@@ -12,8 +12,14 @@ pub(super) const MIXED: &str = "has values of mixed types";
 /// of them.
 const MANY_KEYS: usize = 50;
 
-/// Each field with the rank of its first appearance.
-type Fields = BTreeMap<String, (usize, Shape)>;
+pub(super) type Fields = BTreeMap<String, FieldShape>;
+
+#[derive(Debug)]
+pub(super) struct FieldShape {
+    /// How many other fields of the struct had appeared before this one first did.
+    rank: usize,
+    shape: Shape,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Shape {
@@ -41,13 +47,6 @@ pub(super) enum Form {
 
 /// The fields of an object whose keys are strings.
 pub(super) fn named<'a>(value: &'a Value<'a>) -> Option<Vec<(&'a str, &'a Value<'a>)>> {
-    let entry = |(key, value): &'a (_, _)| {
-        if let Value::Text(name) = key {
-            Some((&**name, value))
-        } else {
-            None
-        }
-    };
     match value {
         Value::Struct(fields) => Some(
             fields
@@ -55,15 +54,22 @@ pub(super) fn named<'a>(value: &'a Value<'a>) -> Option<Vec<(&'a str, &'a Value<
                 .map(|(name, value)| (&**name, value))
                 .collect(),
         ),
-        Value::Map(entries) => entries.iter().map(entry).collect(),
+        Value::Map(entries) => entries
+            .iter()
+            .map(|(key, value)| match key {
+                Value::Text(name) => Some((&**name, value)),
+                _ => None,
+            })
+            .collect(),
         _ => None,
     }
 }
 
+/// The fields in the order of their first appearance.
 pub(super) fn in_order(fields: Fields) -> impl Iterator<Item = (String, Shape)> {
-    let mut fields = Vec::from_iter(fields);
-    fields.sort_unstable_by_key(|(_, (rank, _))| *rank);
-    fields.into_iter().map(|(name, (_, shape))| (name, shape))
+    let mut fields: Vec<_> = fields.into_iter().collect();
+    fields.sort_unstable_by_key(|(_, field)| field.rank);
+    fields.into_iter().map(|(name, field)| (name, field.shape))
 }
 
 impl Shape {
@@ -111,12 +117,15 @@ impl Shape {
         values: &[(&'a str, &Value<'_>)],
         depth: usize,
     ) -> Result<Self, &'a str> {
-        let (mut fields, mut size, mut lacks_json) = (Fields::new(), 0, false);
+        let mut fields = Fields::new();
+        let mut size = 0;
+        let mut lacks_json = false;
         for (rank, &(name, value)) in values.iter().enumerate() {
             let shape = Self::of(value, depth);
             size += 1 + shape.size;
             lacks_json |= shape.lacks_json;
-            if fields.insert(name.to_owned(), (rank, shape)).is_some() {
+            let earlier = fields.insert(name.to_owned(), FieldShape { rank, shape });
+            if earlier.is_some() {
                 return Err(name);
             }
         }
@@ -131,7 +140,9 @@ impl Shape {
 
     fn merged(shapes: impl Iterator<Item = Self>) -> Self {
         let mut all = Self::default();
-        shapes.for_each(|shape| all.merge(shape));
+        for shape in shapes {
+            all.merge(shape);
+        }
         all
     }
 
@@ -147,7 +158,8 @@ impl Shape {
         match (&mut self.form, other.form) {
             (_, Form::Null) | (Form::Any(_), _) => {}
             (Form::Null, form) | (_, form @ Form::Any(_)) => {
-                (self.form, self.size) = (form, other.size)
+                self.form = form;
+                self.size = other.size;
             }
             (Form::Scalars(own), Form::Scalars(other)) => own.merge(&other),
             (Form::List(own), Form::List(other)) | (Form::Map(own, _), Form::Map(other, _)) => {
@@ -156,14 +168,21 @@ impl Shape {
             }
             (Form::Struct(fields), Form::Struct(others)) => {
                 for (name, other) in in_order(others) {
-                    let next = fields.len();
-                    let (rank, own) = fields.entry(name).or_insert((next, Self::default()));
-                    self.size -= own.size;
-                    own.merge(other);
-                    self.size += own.size + usize::from(*rank == next);
+                    let next_rank = fields.len();
+                    let own = fields.entry(name).or_insert(FieldShape {
+                        rank: next_rank,
+                        shape: Self::default(),
+                    });
+                    let is_new = own.rank == next_rank;
+                    self.size -= own.shape.size;
+                    own.shape.merge(other);
+                    self.size += own.shape.size + usize::from(is_new);
                 }
             }
-            _ => (self.form, self.size) = (Form::Any(MIXED), 0),
+            _ => {
+                self.form = Form::Any(MIXED);
+                self.size = 0;
+            }
         }
     }
 
@@ -172,11 +191,10 @@ impl Shape {
         let Form::Struct(fields) = &self.form else {
             return others.len();
         };
-        fields.len()
-            + others
-                .iter()
-                .filter(|(name, _)| !fields.contains_key(*name))
-                .count()
+        let new_fields = others
+            .iter()
+            .filter(|(name, _)| !fields.contains_key(*name));
+        fields.len() + new_fields.count()
     }
 
     /// Turns a struct into a map, and leaves other forms alone.
@@ -189,23 +207,24 @@ impl Shape {
     }
 
     /// Turns the struct that causes the many fields into a map. That is the first struct on the way
-    /// down whose largest field holds at most half of its fields. The row itself must stay a
-    /// struct.
-    pub(super) fn shrink(&mut self, is_row: bool) {
-        let within = match &mut self.form {
-            Form::List(within) | Form::Map(within, _) => Some(&mut **within),
-            Form::Struct(fields) => fields
-                .values_mut()
-                .map(|(_, shape)| shape)
-                .max_by_key(|shape| shape.size),
-            _ => None,
-        };
-        let Some(within) = within.filter(|within| is_row || 2 * within.size > self.size) else {
-            return self.make_map("has more keys than a proposal may have fields");
-        };
-        self.size -= within.size;
-        within.shrink(false);
-        self.size += within.size;
+    /// down whose largest field holds at most half of its fields.
+    fn shrink(&mut self) {
+        let largest = self.form.largest_child();
+        if largest.is_some_and(|child| 2 * child.size > self.size) {
+            self.shrink_largest_child();
+        } else {
+            self.make_map("has more keys than a proposal may have fields");
+        }
+    }
+
+    /// Reduces the number of fields within the largest child. This shape keeps its own form, as a
+    /// row must.
+    pub(super) fn shrink_largest_child(&mut self) {
+        if let Some(child) = self.form.largest_child() {
+            self.size -= child.size;
+            child.shrink();
+            self.size += child.size;
+        }
     }
 
     /// Why this struct must or should become a map; `None` if it can stay a struct.
@@ -213,21 +232,39 @@ impl Shape {
         let Form::Struct(fields) = &self.form else {
             return None;
         };
-        let mut names = HashSet::new();
-        let is_name = |key: &String| {
-            !key.is_empty() && refused_char(key).is_none() && names.insert(key.to_lowercase())
-        };
-        let values: usize = fields.values().map(|(_, shape)| shape.count).sum();
         if fields.is_empty() {
-            Some("is always empty")
-        } else if !fields.keys().all(is_name) {
-            Some("has keys that can't be the names of fields")
-        } else if fields.len() > 1 && fields.keys().all(|key| looks_like_data(key))
-            || fields.len() >= MANY_KEYS && 10 * values <= fields.len() * (self.count - self.nulls)
-        {
-            Some("has keys that look like data")
-        } else {
-            None
+            return Some("is always empty");
+        }
+
+        let mut names = HashSet::new();
+        for key in fields.keys() {
+            let is_unique = names.insert(key.to_lowercase());
+            if key.is_empty() || refused_char(key).is_some() || !is_unique {
+                return Some("has keys that can't be the names of fields");
+            }
+        }
+
+        let values: usize = fields.values().map(|field| field.shape.count).sum();
+        let objects = self.count - self.nulls;
+        let keys_are_rare = fields.len() >= MANY_KEYS && 10 * values <= fields.len() * objects;
+        let keys_are_data = fields.len() > 1 && fields.keys().all(|key| looks_like_data(key));
+        if keys_are_data || keys_are_rare {
+            return Some("has keys that look like data");
+        }
+        None
+    }
+}
+
+impl Form {
+    /// The shape directly within this form that has the most fields.
+    fn largest_child(&mut self) -> Option<&mut Shape> {
+        match self {
+            Self::List(child) | Self::Map(child, _) => Some(child),
+            Self::Struct(fields) => fields
+                .values_mut()
+                .map(|field| &mut field.shape)
+                .max_by_key(|shape| shape.size),
+            _ => None,
         }
     }
 }

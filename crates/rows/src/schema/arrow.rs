@@ -40,9 +40,10 @@ pub(super) fn data_type(kind: Kind, children: &[Arc<Field>]) -> DataType {
 
 /// The bytes of each value of a type; 0 unless all have the same size.
 pub(crate) fn width(data_type: &DataType) -> usize {
-    data_type
-        .primitive_width()
-        .unwrap_or(usize::from(*data_type == DataType::Boolean))
+    match data_type {
+        DataType::Boolean => 1,
+        _ => data_type.primitive_width().unwrap_or(0),
+    }
 }
 
 /// Whether a column has the row numbers that pandas exports with a frame that was filtered or
@@ -53,14 +54,11 @@ pub(crate) fn is_pandas_index(field: &arrow_schema::Field) -> bool {
 
 /// Converts an Arrow schema to Delta's JSON form, so that one parser checks all schemas.
 pub(super) fn to_delta(schema: &arrow_schema::Schema) -> Result<Json, SchemaError> {
-    struct_json(
-        schema
-            .fields()
-            .iter()
-            .filter(|field| !is_pandas_index(field)),
-        "",
-        0,
-    )
+    let columns = schema
+        .fields()
+        .iter()
+        .filter(|field| !is_pandas_index(field));
+    struct_json(columns, "", 0)
 }
 
 fn struct_json<'a>(
@@ -68,20 +66,22 @@ fn struct_json<'a>(
     path: &str,
     depth: usize,
 ) -> Result<Json, SchemaError> {
-    let json = |field: &FieldRef| {
+    let mut converted = Vec::new();
+    for field in fields {
         let data_type = type_json(field.data_type(), &join(path, field.name()), depth)?;
         let settings = field
             .metadata()
             .iter()
             .filter(|(key, _)| key.starts_with(settings::PREFIX));
         let metadata: Json = settings.map(|(key, value)| (key, value.as_str())).collect();
-        Ok(
-            json!({"name": field.name(), "type": data_type, "nullable": field.is_nullable(), "metadata": metadata}),
-        )
-    };
-    Ok(
-        json!({"type": "struct", "fields": fields.map(json).collect::<Result<Vec<_>, SchemaError>>()?}),
-    )
+        converted.push(json!({
+            "name": field.name(),
+            "type": data_type,
+            "nullable": field.is_nullable(),
+            "metadata": metadata,
+        }));
+    }
+    Ok(json!({"type": "struct", "fields": converted}))
 }
 
 fn type_json(data_type: &DataType, path: &str, depth: usize) -> Result<Json, SchemaError> {
@@ -129,10 +129,11 @@ fn type_json(data_type: &DataType, path: &str, depth: usize) -> Result<Json, Sch
         | ListView(item)
         | LargeListView(item)
         | FixedSizeList(item, _) => {
-            let element = within(item, "element")?;
-            return Ok(
-                json!({"type": "array", "elementType": element, "containsNull": item.is_nullable()}),
-            );
+            return Ok(json!({
+                "type": "array",
+                "elementType": within(item, "element")?,
+                "containsNull": item.is_nullable(),
+            }));
         }
         Map(entries, _) => {
             let Struct(pair) = entries.data_type() else {

@@ -3,6 +3,7 @@
 
 use super::{Field, Kind, Schema, join};
 
+/// What the schema is that a table is compared with.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Given {
     /// A producer's own schema. Its rows are checked against the table's schema.
@@ -24,11 +25,9 @@ impl Schema {
 
     /// Like `check_columns`, for data files that were written with the schema `written`.
     pub fn check_files(&self, written: &Self) -> Result<(), String> {
-        Given::Files.check(
-            "",
-            &self.root,
-            &written.without_void().as_ref().unwrap_or(written).root,
-        )
+        let without_void = written.without_void();
+        let stored = without_void.as_ref().unwrap_or(written);
+        Given::Files.check("", &self.root, &stored.root)
     }
 }
 
@@ -53,21 +52,21 @@ impl Field {
 impl Given {
     pub(super) fn check(self, path: &str, table: &Field, given: &Field) -> Result<(), String> {
         let must_not_be_null = |path: &str| Err(format!("its column `{path}` must not be null"));
-        match (self, table.is_nullable(), given.is_nullable()) {
-            (Self::Files, false, true) => return must_not_be_null(path),
-            (Self::Target, true, false) => {
-                return Err(format!(
-                    "its column `{path}` is nullable, and can't become NOT NULL"
-                ));
-            }
-            _ if table.kind == given.kind => {}
-            _ => {
-                return Err(format!(
-                    "its column `{path}` is {}, not {}",
-                    table.kind, given.kind
-                ));
-            }
+        if self == Self::Files && !table.is_nullable() && given.is_nullable() {
+            return must_not_be_null(path);
         }
+        if self == Self::Target && table.is_nullable() && !given.is_nullable() {
+            return Err(format!(
+                "its column `{path}` is nullable, and can't become NOT NULL"
+            ));
+        }
+        if table.kind != given.kind {
+            return Err(format!(
+                "its column `{path}` is {}, not {}",
+                table.kind, given.kind
+            ));
+        }
+
         for child in &given.children {
             let path = given.path_of(path, child);
             let of_table = table
@@ -75,10 +74,12 @@ impl Given {
                 .ok_or_else(|| format!("it has no column `{path}`"))?;
             self.check(&path, of_table, child)?;
         }
-        let mut required = table.children.iter().filter(|child| !child.is_nullable());
-        match required.find(|child| given.child(child.name()).is_none()) {
-            Some(child) => must_not_be_null(&join(path, child.name())),
-            None => Ok(()),
+
+        for child in &table.children {
+            if !child.is_nullable() && given.child(child.name()).is_none() {
+                return must_not_be_null(&join(path, child.name()));
+            }
         }
+        Ok(())
     }
 }

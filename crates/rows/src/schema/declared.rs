@@ -26,29 +26,26 @@ impl Declared {
     /// The columns in a table's `schemaString`.
     pub fn parse(schema_string: &str) -> Result<Self, SchemaError> {
         let json = delta::parse(schema_string.as_bytes())?;
-        match json["fields"].is_array() {
-            true => Ok(Self::root(&json)),
-            false => Err(SchemaError("the schema has no list of fields".to_owned())),
+        if !json["fields"].is_array() {
+            return Err(SchemaError("the schema has no list of fields".to_owned()));
         }
+        Ok(Self::root(&json))
     }
 
     pub(super) fn root(json: &Json) -> Self {
-        let field = |json: &Json| Self {
-            metadata: json["metadata"].clone(),
-            ..Self::new(
-                json["name"].as_str().unwrap_or_default(),
-                &json["type"],
-                &json["nullable"],
-            )
-        };
+        let fields = json["fields"].as_array().into_iter().flatten();
         Self {
-            fields: json["fields"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .map(field)
-                .collect(),
+            fields: fields.map(Self::struct_field).collect(),
             ..Self::default()
+        }
+    }
+
+    /// Reads an item of a struct's list of `fields`.
+    fn struct_field(json: &Json) -> Self {
+        let name = json["name"].as_str().unwrap_or_default();
+        Self {
+            metadata: json["metadata"].clone(),
+            ..Self::new(name, &json["type"], &json["nullable"])
         }
     }
 
@@ -71,7 +68,11 @@ impl Declared {
             ],
             _ => Vec::new(),
         };
-        let is_nullable = nullable.as_bool().or(nullable.is_null().then_some(true));
+        let is_nullable = if nullable.is_null() {
+            Some(true)
+        } else {
+            nullable.as_bool()
+        };
         Self {
             name: name.to_owned(),
             type_name,
@@ -83,15 +84,16 @@ impl Declared {
 
     /// The name of the field's type; `None` for a nested type.
     pub fn primitive(&self) -> Option<&str> {
-        (!Kind::from_name(&self.type_name).is_some_and(Kind::is_nested)).then_some(&self.type_name)
+        if Kind::from_name(&self.type_name).is_some_and(Kind::is_nested) {
+            return None;
+        }
+        Some(&self.type_name)
     }
 
     /// Finds a field for a reader, ignoring letter case.
     pub fn field(&self, name: &str) -> Option<&Self> {
-        self.fields.get(position(
-            name,
-            self.fields.iter().map(|field| field.name.as_str()),
-        )?)
+        let names = self.fields.iter().map(|field| field.name.as_str());
+        self.fields.get(position(name, names)?)
     }
 
     /// The primitive type of a field for a writer. The name must be exact: readers other than Spark

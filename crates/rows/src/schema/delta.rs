@@ -35,25 +35,34 @@ const DUTIES: [(&str, &str); 5] = [
 ];
 
 pub(super) fn parse(json: &[u8]) -> Result<Json, SchemaError> {
-    serde_json::from_slice(without_bom(json)).map_err(|error| {
-        let values = serde_json::Deserializer::from_slice(without_bom(json)).into_iter::<Json>();
-        SchemaError(
-            match values.map_while(Result::ok).filter(Json::is_object).nth(1) {
-                Some(_) => {
-                    "this looks like rows and not a schema; `s3mq schema` proposes one for them"
-                        .to_owned()
-                }
-                None => format!("the schema can't be read as JSON in UTF-8: {error}"),
-            },
-        )
+    let json = without_bom(json);
+    serde_json::from_slice(json).map_err(|error| {
+        if looks_like_rows(json) {
+            let problem =
+                "this looks like rows and not a schema; `s3mq schema` proposes one for them";
+            SchemaError(problem.to_owned())
+        } else {
+            SchemaError(format!(
+                "the schema can't be read as JSON in UTF-8: {error}"
+            ))
+        }
     })
 }
 
+/// Whether a text has several JSON objects, one after the other.
+fn looks_like_rows(text: &[u8]) -> bool {
+    let values = serde_json::Deserializer::from_slice(text).into_iter::<Json>();
+    let mut objects = values.map_while(Result::ok).filter(Json::is_object);
+    objects.nth(1).is_some()
+}
+
+/// Checks a schema, and builds the struct of its columns.
 pub(super) fn root(json: &Json, purpose: Purpose) -> Result<Field, SchemaError> {
     let is_struct = json["type"].as_str().and_then(Kind::from_name) == Some(Kind::Struct);
-    if let Some(language) = other_language(json).filter(|_| !is_struct) {
+    if !is_struct && let Some(language) = other_language(json) {
         return Err(SchemaError(format!(
-            "this is {language}, not a schema in Delta's form; `s3mq schema` proposes one from a sample of your rows"
+            "this is {language}, not a schema in Delta's form; `s3mq schema` proposes one from a \
+             sample of your rows"
         )));
     }
     if !is_struct || json["fields"].as_array().is_none_or(Vec::is_empty) {
@@ -62,37 +71,37 @@ pub(super) fn root(json: &Json, purpose: Purpose) -> Result<Field, SchemaError> 
             "the schema must have at least one column, in Delta's form: {example}"
         )));
     }
-    Ok(Field::new(
-        "",
-        Kind::Struct,
-        false,
-        Place {
-            purpose,
-            path: String::new(),
-            depth: 0,
-        }
-        .fields(&Declared::root(json))?,
-    ))
+
+    let top = Place {
+        purpose,
+        path: String::new(),
+        depth: 0,
+    };
+    let columns = top.fields(&Declared::root(json))?;
+    let is_nullable = false;
+    Ok(Field::new("", Kind::Struct, is_nullable, columns))
 }
 
+/// Recognizes the kinds of schema that users may give in place of Delta's.
 fn other_language(json: &Json) -> Option<&'static str> {
     // A schema registry answers with the schema in a string.
     if let Some(inner) = json["schema"].as_str().and_then(|text| text.parse().ok()) {
-        other_language(&inner)
-    } else if json
-        .as_array()
-        .into_iter()
-        .flatten()
-        .chain([json])
-        .any(|named| named["type"] == "record")
-    {
-        Some("an Avro schema")
-    } else {
-        let has_keyword = ["$schema", "$ref", "$defs", "properties"]
-            .iter()
-            .any(|key| json.get(key).is_some());
-        (has_keyword || json["type"] == "object").then_some("a JSON Schema")
+        return other_language(&inner);
     }
+
+    let is_record = |json: &Json| json["type"] == "record";
+    let has_record = json
+        .as_array()
+        .is_some_and(|types| types.iter().any(is_record));
+    if is_record(json) || has_record {
+        return Some("an Avro schema");
+    }
+
+    let keywords = ["$schema", "$ref", "$defs", "properties"];
+    if keywords.iter().any(|key| json.get(key).is_some()) || json["type"] == "object" {
+        return Some("a JSON Schema");
+    }
+    None
 }
 
 pub(super) fn too_deep(path: &str) -> SchemaError {
@@ -123,7 +132,8 @@ impl Place {
 
     /// Checks and builds a field that is a child of this place.
     fn field(&self, declared: &Declared, settings: Settings) -> Result<Field, SchemaError> {
-        let (name, place) = (&declared.name, self.child(&declared.name));
+        let name = &declared.name;
+        let place = self.child(name);
         let Some(is_nullable) = declared.is_nullable else {
             return place.refuse("must say true or false for whether it may be null");
         };
@@ -179,12 +189,14 @@ impl Place {
         Ok((kind, children))
     }
 
-    fn fields(&self, Declared { fields, .. }: &Declared) -> Result<Vec<Arc<Field>>, SchemaError> {
-        if fields.is_empty() && self.purpose.writes() {
+    /// Checks and builds the fields of the struct at this place.
+    fn fields(&self, parent: &Declared) -> Result<Vec<Arc<Field>>, SchemaError> {
+        if parent.fields.is_empty() && self.purpose.writes() {
             return self.refuse("is a struct without fields, which Parquet can't store");
         }
         let mut names = HashSet::new();
-        let field = |(index, declared): (usize, &Declared)| {
+        let mut fields = Vec::with_capacity(parent.fields.len());
+        for (index, declared) in parent.fields.iter().enumerate() {
             let name = &declared.name;
             if name.is_empty() {
                 return self.child(&format!("#{}", index + 1)).refuse("has no name");
@@ -202,17 +214,19 @@ impl Place {
             let settings =
                 Settings::read(metadata).or_else(|problem| self.child(name).refuse(problem))?;
             let field = self.field(declared, settings)?;
-            self.child(name)
-                .with_metadata(field, declared)
-                .map(Arc::new)
-        };
-        fields.iter().enumerate().map(field).collect()
+            let field = self.child(name).with_metadata(field, declared)?;
+            fields.push(Arc::new(field));
+        }
+        Ok(fields)
     }
 
     fn with_metadata(&self, mut field: Field, declared: &Declared) -> Result<Field, SchemaError> {
         match self.purpose {
             Purpose::Read(mapping) => match declared.physical(mapping) {
-                Some((name, id)) => (field.physical_name, field.id) = (name.to_owned(), id),
+                Some((name, id)) => {
+                    field.physical_name = name.to_owned();
+                    field.id = id;
+                }
                 None => return self.refuse("has no mapping, although the table maps its columns"),
             },
             Purpose::Write | Purpose::Append => {
@@ -233,18 +247,25 @@ impl Place {
 }
 
 pub(super) fn field_json(field: &Field) -> Json {
-    let (name, nullable) = (field.name(), field.is_nullable());
-    json!({"name": name, "type": type_json(field), "nullable": nullable, "metadata": field.metadata})
+    json!({
+        "name": field.name(),
+        "type": type_json(field),
+        "nullable": field.is_nullable(),
+        "metadata": field.metadata,
+    })
 }
 
 pub(super) fn type_json(field: &Field) -> Json {
     match (field.kind, &field.children[..]) {
         (Kind::Struct, fields) => {
-            json!({"type": "struct", "fields": fields.iter().map(|field| field_json(field)).collect::<Json>()})
+            let fields: Json = fields.iter().map(|field| field_json(field)).collect();
+            json!({"type": "struct", "fields": fields})
         }
-        (_, [element]) => {
-            json!({"type": "array", "elementType": type_json(element), "containsNull": element.is_nullable()})
-        }
+        (_, [element]) => json!({
+            "type": "array",
+            "elementType": type_json(element),
+            "containsNull": element.is_nullable(),
+        }),
         (_, [key, value]) => json!({
             "type": "map",
             "keyType": type_json(key),

@@ -17,20 +17,15 @@ impl Schema {
         schema_string: &str,
         allows_ntz: bool,
     ) -> Result<Option<String>, SchemaError> {
-        let (table, mut json) = (
-            Self::for_appending(schema_string)?,
-            delta::parse(schema_string.as_bytes())?,
-        );
+        let table = Self::for_appending(schema_string)?;
+        let mut json = delta::parse(schema_string.as_bytes())?;
         add("", &mut json, &table.root, &self.root, allows_ntz)?;
         let grown = Self::new(&json, delta::Purpose::Append, &[])?;
-        Given::Target
-            .check("", &grown.root, &self.root)
-            .map_err(|problem| {
-                SchemaError(
-                    problem
-                        + "; s3mq only adds columns, and existing nullable ones can be left out",
-                )
-            })?;
+        if let Err(problem) = Given::Target.check("", &grown.root, &self.root) {
+            return Err(SchemaError(format!(
+                "{problem}; s3mq only adds columns, and existing nullable ones can be left out"
+            )));
+        }
         Ok((grown != table).then(|| json.to_string()))
     }
 
@@ -46,28 +41,32 @@ impl Schema {
     /// Why other clients may fail once this schema's new fields are added to the table.
     #[doc(hidden)]
     pub fn warnings_for(&self, table: &Self) -> Vec<String> {
-        let within_map = added_within_map("", &table.root, &self.root, false).map(|path| format!("the new field `{path}` is within a map, so deltalake 1.7 can't query or delete the earlier rows"));
+        let mut warnings = Vec::new();
+        let is_in_map = false;
+        if let Some(path) = added_within_map("", &table.root, &self.root, is_in_map) {
+            warnings.push(format!(
+                "the new field `{path}` is within a map, so deltalake 1.7 can't query or delete \
+                 the earlier rows"
+            ));
+        }
+
         let known = table.warnings();
-        within_map
-            .into_iter()
-            .chain(
-                self.warnings()
-                    .into_iter()
-                    .filter(|warning| !known.contains(warning)),
-            )
-            .collect()
+        for warning in self.warnings() {
+            if !known.contains(&warning) {
+                warnings.push(warning);
+            }
+        }
+        warnings
     }
 }
 
 /// Gives the fields of `json`, the type of `given`, the table's definition where they only describe
 /// it less exactly.
 fn defer(json: &mut Json, table: &Field, given: &Field) {
-    for (index, child) in given
-        .children
-        .iter()
-        .enumerate()
-        .filter(|_| table.kind == given.kind)
-    {
+    if table.kind != given.kind {
+        return;
+    }
+    for (index, child) in given.children.iter().enumerate() {
         let Some(known) = table.child(child.name()) else {
             continue;
         };
@@ -83,37 +82,46 @@ fn defer(json: &mut Json, table: &Field, given: &Field) {
 
 /// Whether `given` may have been proposed from values of the table's field, although it differs.
 fn is_sample_of(table: &Field, given: &Field) -> bool {
-    let values = |field: &Field| field.children.last().cloned();
-    // No proposal has these settings, so the user has chosen them.
+    // `s3mq schema` never proposes `epoch` or `truncates`. If either is set, the user has edited
+    // this field.
     let is_edited = given.settings.epoch.is_some() || given.settings.truncates;
-    given.is_nullable()
-        && !is_edited
-        && match (table.kind, given.kind) {
-            // A sample of nulls is proposed as JSON, and one of empty objects as a map of JSON.
-            _ if given.settings.is_json || table.settings.is_json => true,
-            (Kind::Struct, Kind::Map) => {
-                values(given).is_some_and(|values| values.settings.is_json)
+    if is_edited || !given.is_nullable() {
+        return false;
+    }
+    // A sample of nulls is proposed as JSON, and a column of JSON may hold values of any type.
+    if given.settings.is_json || table.settings.is_json {
+        return true;
+    }
+
+    // The last child is the element of a list, or the value of a map.
+    let given_values = given.children.last();
+    match (table.kind, given.kind) {
+        // A sample of empty objects is proposed as a map of JSON.
+        (Kind::Struct, Kind::Map) => given_values.is_some_and(|values| values.settings.is_json),
+        (Kind::List, Kind::List) | (Kind::Map, Kind::Map) => {
+            match (table.children.last(), given_values) {
+                (Some(table), Some(given)) => is_sample_of(table, given),
+                _ => false,
             }
-            (Kind::List, Kind::List) | (Kind::Map, Kind::Map) => values(table)
-                .zip(values(given))
-                .is_some_and(|(table, given)| is_sample_of(&table, &given)),
-            (Kind::Double | Kind::Decimal { .. }, Kind::Long)
-            | (Kind::Decimal { .. }, Kind::Double)
-            | (Kind::String, Kind::Date | Kind::Timestamp | Kind::TimestampNtz)
-            | (Kind::Map, Kind::Struct) => true,
-            (_, Kind::Long | Kind::Double) => table.settings.epoch.is_some(),
-            _ => false,
         }
+        (Kind::Double | Kind::Decimal { .. }, Kind::Long)
+        | (Kind::Decimal { .. }, Kind::Double)
+        | (Kind::String, Kind::Date | Kind::Timestamp | Kind::TimestampNtz)
+        | (Kind::Map, Kind::Struct) => true,
+        (_, Kind::Long | Kind::Double) => table.settings.epoch.is_some(),
+        _ => false,
+    }
 }
 
 /// The path of a field that `given` adds to a struct within a map.
 fn added_within_map(path: &str, table: &Field, given: &Field, is_in_map: bool) -> Option<String> {
     given.children.iter().find_map(|child| {
-        match (table.child(child.name()), given.path_of(path, child)) {
-            (Some(known), path) => {
+        let path = given.path_of(path, child);
+        match table.child(child.name()) {
+            Some(known) => {
                 added_within_map(&path, known, child, is_in_map || given.kind == Kind::Map)
             }
-            (None, path) => is_in_map.then_some(path),
+            None => is_in_map.then_some(path),
         }
     })
 }
@@ -131,10 +139,8 @@ fn add(
     }
     for child in &given.children {
         let path = given.path_of(path, child);
-        let Some(index) = position(
-            child.name(),
-            table.children.iter().map(|known| known.name()),
-        ) else {
+        let known_names = table.children.iter().map(|known| known.name());
+        let Some(index) = position(child.name(), known_names) else {
             check_added(&path, child, allows_ntz)?;
             if let Some(fields) = json["fields"].as_array_mut() {
                 fields.push(delta::field_json(child));
@@ -148,7 +154,7 @@ fn add(
         }
         let within = match table.kind {
             Kind::Struct => &mut json["fields"][index]["type"],
-            // `elementType`, `keyType` or `valueType`.
+            // The key is `elementType`, `keyType` or `valueType`.
             _ => &mut json[format!("{}Type", known.name())],
         };
         add(&path, within, known, child, allows_ntz)?;
@@ -163,16 +169,17 @@ fn check_added(path: &str, added: &Field, allows_ntz: bool) -> Result<(), Schema
             "is NOT NULL, but earlier rows lack it; make it nullable",
         ));
     }
-    for (path, field) in [(path.to_owned(), added)]
-        .into_iter()
-        .chain(added.descendants(path))
-    {
+
+    let mut fields = vec![(path.to_owned(), added)];
+    fields.extend(added.descendants(path));
+    for (path, field) in fields {
         field.check_new(&path)?;
         let problem = match field.kind {
             Kind::Void => "has the type void, which not all readers know; give it another",
             // A newer protocol would lock out some of the table's readers.
             Kind::TimestampNtz if !allows_ntz => {
-                "needs the table feature timestampNtz; use timestamp, or add the feature with another Delta client"
+                "needs the table feature timestampNtz; use timestamp, or add the feature with \
+                 another Delta client"
             }
             _ => continue,
         };

@@ -1,4 +1,11 @@
 //! A table's columns and their types.
+//!
+//! A [`Schema`] has been checked for its purpose: reading a table, or writing to one. Every schema
+//! passes through Delta's JSON form, so the same rules hold wherever it comes from. `arrow`
+//! converts to that form, `declared` parses it, and `delta` checks it and builds the fields.
+//! `compare` and `growth` relate a user's schema to a table's.
+//!
+//! Whether a value fits a type is left to the module `column`.
 
 mod arrow;
 mod compare;
@@ -99,9 +106,10 @@ impl Kind {
         }
         let digits = digits.strip_suffix(')')?;
         let (precision, scale) = digits.split_once(',').unwrap_or((digits, "0"));
-        let (precision, scale) = (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
-        ((1..=38).contains(&precision) && scale <= precision)
-            .then_some(Self::Decimal { precision, scale })
+        let precision = precision.trim().parse().ok()?;
+        let scale = scale.trim().parse().ok()?;
+        let is_valid = (1..=38).contains(&precision) && scale <= precision;
+        is_valid.then_some(Self::Decimal { precision, scale })
     }
 
     pub(crate) fn is_integer_or_float(self) -> bool {
@@ -118,14 +126,12 @@ impl Kind {
 
 impl Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Decimal { precision, scale } => write!(f, "decimal({precision},{scale})"),
-            _ => f.write_str(
-                Self::NAMES
-                    .iter()
-                    .find(|(kind, _)| kind == self)
-                    .map_or("", |(_, name)| name),
-            ),
+        if let Self::Decimal { precision, scale } = self {
+            return write!(f, "decimal({precision},{scale})");
+        }
+        match Self::NAMES.iter().find(|(kind, _)| kind == self) {
+            Some((_, name)) => f.write_str(name),
+            None => Ok(()),
         }
     }
 }
@@ -160,23 +166,21 @@ impl Field {
             arrow::data_type(kind, &children),
             is_nullable,
         ));
-        let (json_name, physical_name) = (format!("{}:", Json::from(name)), name.to_owned());
         let fixed_bytes = match kind {
             Kind::Struct => children.iter().map(|child| child.fixed_bytes).sum(),
             Kind::String | Kind::Binary | Kind::List | Kind::Map => size_of::<i32>(),
             _ => width(arrow.data_type()),
         };
-        let (settings, metadata) = (Settings::default(), Map::new());
         Self {
             arrow,
             kind,
             children,
             fixed_bytes,
-            json_name,
-            physical_name,
+            json_name: format!("{}:", Json::from(name)),
+            physical_name: name.to_owned(),
             id: None,
-            settings,
-            metadata,
+            settings: Settings::default(),
+            metadata: Map::new(),
         }
     }
 
@@ -196,19 +200,16 @@ impl Field {
 
     /// Checks the name of a field that a table is about to get.
     fn check_new(&self, path: &str) -> Result<(), SchemaError> {
-        let problem = match refused_char(self.name()) {
-            Some(char) => format!("has {char:?} in its name, which Spark refuses; rename it"),
-            None if path.eq_ignore_ascii_case("data")
-                && matches!(self.kind, Kind::String | Kind::Binary) =>
-            {
-                format!(
-                    "of the type {} would make this a table of bytes; rename it",
-                    self.kind
-                )
-            }
-            None => return Ok(()),
-        };
-        Err(SchemaError::column(path, problem))
+        if let Some(char) = refused_char(self.name()) {
+            let problem = format!("has {char:?} in its name, which Spark refuses; rename it");
+            return Err(SchemaError::column(path, problem));
+        }
+        let kind = self.kind;
+        if path.eq_ignore_ascii_case("data") && matches!(kind, Kind::String | Kind::Binary) {
+            let problem = format!("of the type {kind} would make this a table of bytes; rename it");
+            return Err(SchemaError::column(path, problem));
+        }
+        Ok(())
     }
 
     fn has_void(&self) -> bool {
@@ -255,12 +256,14 @@ impl Field {
     ) {
         let within = match self.kind {
             Kind::List | Kind::Map => Some(Within::ListOrMap),
-            _ => within.or(self.is_nullable().then_some(Within::NullableStruct)),
+            _ if within.is_none() && self.is_nullable() => Some(Within::NullableStruct),
+            _ => within,
         };
         for child in &self.children {
             let path = join(path, child.name());
-            if let Some(within) =
-                within.filter(|_| self.kind == Kind::Struct && !child.is_nullable())
+            if let Some(within) = within
+                && self.kind == Kind::Struct
+                && !child.is_nullable()
             {
                 found.entry(within).or_insert_with(|| path.clone());
             }
@@ -274,6 +277,23 @@ impl Field {
 enum Within {
     NullableStruct,
     ListOrMap,
+}
+
+impl Within {
+    /// The warning about a field that is `NOT NULL` in this place.
+    fn warning(self, path: &str) -> String {
+        let problem = match self {
+            Self::NullableStruct => {
+                "a nullable struct, so Spark's OPTIMIZE fails once that struct is null in a row"
+            }
+            Self::ListOrMap => "an array or a map, so Spark refuses ALTER TABLE",
+        };
+        format!(
+            "`{}` is NOT NULL within {problem}; for Spark, create the table with that field \
+             nullable",
+            excerpt(path)
+        )
+    }
 }
 
 /// A character of a field's name that Spark refuses in a table without column mapping.
@@ -330,7 +350,10 @@ impl Schema {
     /// type `void`, so they stay readable when such a field gets a real type.
     #[doc(hidden)]
     pub fn without_void(&self) -> Option<Self> {
-        let root = self.root.has_void().then(|| self.root.without_void())?;
+        if !self.root.has_void() {
+            return None;
+        }
+        let root = self.root.without_void();
         let arrow = Arc::new(arrow_schema::Schema::new(arrow::fields(&root.children)));
         Some(Self {
             root,
@@ -359,16 +382,9 @@ impl Schema {
         partition_columns: &[String],
     ) -> Result<Self, SchemaError> {
         let root = delta::root(json, purpose)?;
-        let index = |name: &String| {
-            position(name, root.children.iter().map(|column| column.name()))
-                .filter(|index| !root.children[*index].kind.is_nested())
-                .ok_or_else(|| {
-                    SchemaError::column(name, "partitions the table, but is missing or nested")
-                })
-        };
         let partition_columns = partition_columns
             .iter()
-            .map(index)
+            .map(|name| partition_index(&root, name))
             .collect::<Result<_, _>>()?;
         let arrow = Arc::new(arrow_schema::Schema::new(arrow::fields(&root.children)));
         Ok(Self {
@@ -399,10 +415,10 @@ impl Schema {
     /// Checks that a table may be created with this schema: Spark must be able to read the table,
     /// and no reader may mistake it for a table of bytes.
     pub fn check_new_table(&self) -> Result<(), SchemaError> {
-        self.root
-            .descendants("")
-            .iter()
-            .try_for_each(|(path, field)| field.check_new(path))
+        for (path, field) in self.root.descendants("") {
+            field.check_new(&path)?;
+        }
+        Ok(())
     }
 
     /// What Spark would refuse to do with a table of this schema, because of `NOT NULL` within a
@@ -410,34 +426,22 @@ impl Schema {
     pub fn warnings(&self) -> Vec<String> {
         let mut found = BTreeMap::new();
         self.root.find_nested_not_null("", None, &mut found);
-        let warning = |(within, path): (_, String)| {
-            let problem = match within {
-                Within::NullableStruct => {
-                    "a nullable struct, so Spark's OPTIMIZE fails once that struct is null in a row"
-                }
-                Within::ListOrMap => "an array or a map, so Spark refuses ALTER TABLE",
-            };
-            format!(
-                "`{}` is NOT NULL within {problem}; for Spark, create the table with that field nullable",
-                excerpt(&path)
-            )
-        };
-        found.into_iter().map(warning).collect()
+        found
+            .into_iter()
+            .map(|(within, path)| within.warning(&path))
+            .collect()
     }
 
     /// The name itself if a column has it, or else the new name of the column that had it when
     /// column mapping was turned on.
     #[doc(hidden)]
     pub fn current_name(&self, column: &str) -> Option<&str> {
-        let renamed = self
-            .root
-            .children
-            .iter()
-            .find(|field| field.physical_name == column);
-        self.root
-            .child(column)
-            .or(renamed.map(AsRef::as_ref))
-            .map(Field::name)
+        if let Some(field) = self.root.child(column) {
+            return Some(field.name());
+        }
+        let mut columns = self.root.children.iter();
+        let renamed = columns.find(|field| field.physical_name == column)?;
+        Some(renamed.name())
     }
 
     /// Checks that a column can be the key of the messages, and returns its index.
@@ -457,14 +461,25 @@ impl Schema {
     }
 }
 
+/// The index of a column that the table is partitioned by.
+fn partition_index(root: &Field, name: &str) -> Result<usize, SchemaError> {
+    let names = root.children.iter().map(|column| column.name());
+    match position(name, names) {
+        Some(index) if !root.children[index].kind.is_nested() => Ok(index),
+        _ => Err(SchemaError::column(
+            name,
+            "partitions the table, but is missing or nested",
+        )),
+    }
+}
+
 /// Finds a name in any letter case, as Spark does. An exact match goes first.
 pub(crate) fn position<'a>(
     name: &str,
     mut names: impl Iterator<Item = &'a str> + Clone,
 ) -> Option<usize> {
-    let lower = |name: &str| name.to_lowercase();
-    names
-        .clone()
-        .position(|other| other == name)
-        .or_else(|| names.position(|other| lower(other) == lower(name)))
+    if let Some(exact) = names.clone().position(|other| other == name) {
+        return Some(exact);
+    }
+    names.position(|other| other.to_lowercase() == name.to_lowercase())
 }

@@ -11,12 +11,30 @@ pub(crate) const EPOCH: &str = "s3mq.epoch";
 pub(crate) const JSON: &str = "s3mq.json";
 pub(crate) const TRUNCATE: &str = "s3mq.truncate";
 
-/// The units of `s3mq.epoch`, each with the power of ten that turns it into nanoseconds.
-pub(crate) const UNITS: [(&str, u8); 4] = [
-    ("seconds", 9),
-    ("milliseconds", 6),
-    ("microseconds", 3),
-    ("nanoseconds", 0),
+/// A unit of `s3mq.epoch`.
+pub(crate) struct Unit {
+    pub name: &'static str,
+    /// The power of ten that turns the unit into nanoseconds.
+    pub power: u8,
+}
+
+pub(crate) const UNITS: [Unit; 4] = [
+    Unit {
+        name: "seconds",
+        power: 9,
+    },
+    Unit {
+        name: "milliseconds",
+        power: 6,
+    },
+    Unit {
+        name: "microseconds",
+        power: 3,
+    },
+    Unit {
+        name: "nanoseconds",
+        power: 0,
+    },
 ];
 
 /// The settings of a field. Delta has no metadata for an array's elements or a map's values, so
@@ -38,15 +56,17 @@ impl Settings {
         let mut settings = Self::default();
         for (key, value) in metadata.as_object().into_iter().flatten() {
             // Arrow's metadata has only strings.
-            let text = value
-                .as_str()
-                .map_or_else(|| value.to_string(), str::to_ascii_lowercase);
+            let text = match value.as_str() {
+                Some(text) => text.to_ascii_lowercase(),
+                None => value.to_string(),
+            };
             let wrong = |right| format!("has `{}` for {key}; write {right}", excerpt(&text));
             match key.as_str() {
                 EPOCH => {
-                    let unit = UNITS.iter().find(|(name, _)| *name == text);
-                    let names = "seconds, milliseconds, microseconds or nanoseconds";
-                    settings.epoch = Some(unit.ok_or_else(|| wrong(names))?.1);
+                    let Some(unit) = UNITS.iter().find(|unit| unit.name == text) else {
+                        return Err(wrong("seconds, milliseconds, microseconds or nanoseconds"));
+                    };
+                    settings.epoch = Some(unit.power);
                 }
                 JSON => settings.is_json = text.parse().map_err(|_| wrong("true or false"))?,
                 TRUNCATE => {
@@ -91,7 +111,8 @@ impl Schema {
 }
 
 fn check(table: &Field, given: &Field, path: &str) -> Result<(), SchemaError> {
-    let (own, wanted) = (table.settings, given.settings);
+    let own = table.settings;
+    let wanted = given.settings;
     let differences = [
         (EPOCH, wanted.epoch.is_some() && wanted.epoch != own.epoch),
         (JSON, wanted.is_json && !own.is_json),
@@ -104,10 +125,11 @@ fn check(table: &Field, given: &Field, path: &str) -> Result<(), SchemaError> {
             format!("lacks your schema's {key} in the table; {remedy}"),
         ));
     }
-    given.children.iter().try_for_each(|given| {
-        let own = table.children.iter().find(|own| own.name() == given.name());
-        own.map_or(Ok(()), |own| {
-            check(own, given, &super::join(path, given.name()))
-        })
-    })
+
+    for child in &given.children {
+        if let Some(of_table) = table.child(child.name()) {
+            check(of_table, child, &super::join(path, child.name()))?;
+        }
+    }
+    Ok(())
 }
