@@ -72,31 +72,41 @@ impl RowBuilder {
     /// no row is added.
     pub fn append(&mut self, batch: &RecordBatch) -> Result<(), RowError> {
         let schema = self.schema.clone();
-        self.whole(|rows, room| rows.append(&StructArray::from(schema.conform_in(batch, room)?)))
+        self.all_or_nothing(|rows, room| {
+            let conformed = schema.conform_in(batch, room)?;
+            rows.append(&StructArray::from(conformed))
+        })
     }
 
     fn one_row(
         &mut self,
         push: impl FnOnce(&mut Column, &mut Room) -> Result<(), RowError>,
     ) -> Result<(), RowError> {
-        self.whole(|rows, room| {
-            room.take(rows.field.fixed_bytes)
-                .and_then(|()| push(rows, room))
+        self.all_or_nothing(|rows, room| {
+            room.take(rows.field.fixed_bytes)?;
+            push(rows, room)
         })
     }
 
-    fn whole(
+    /// Calls `push`, and removes all that it has added if it fails.
+    fn all_or_nothing(
         &mut self,
         push: impl FnOnce(&mut Column, &mut Room) -> Result<(), RowError>,
     ) -> Result<(), RowError> {
-        let (len, room) = (self.len(), self.room);
-        push(&mut self.rows, &mut self.room).inspect_err(|_| {
-            self.rows.truncate(len);
-            if self.room.taken_bytes - room.taken_bytes > self.rows.bytes() {
-                self.rows.shrink();
-            }
-            self.room = room;
-        })
+        let len_before = self.len();
+        let room_before = self.room;
+        let Err(error) = push(&mut self.rows, &mut self.room) else {
+            return Ok(());
+        };
+
+        self.rows.truncate(len_before);
+        // Shrinking may copy the remaining rows, so it pays only if more than their size is freed.
+        let refused_bytes = self.room.taken_bytes - room_before.taken_bytes;
+        if refused_bytes > self.rows.bytes() {
+            self.rows.shrink();
+        }
+        self.room = room_before;
+        Err(error)
     }
 
     /// The number of rows.

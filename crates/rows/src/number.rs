@@ -35,7 +35,8 @@ pub(crate) fn parse_scaled(text: &str, scale: u8) -> Option<i128> {
     }
     // Zeros are multiplied in only before another digit, so that any number of them may follow the
     // last.
-    let (mut digits, mut zeros) = (0u128, 0u32);
+    let mut digits = 0u128;
+    let mut zeros = 0u32;
     for digit in whole.bytes().chain(fraction.bytes()) {
         match digit {
             b'0' => zeros = zeros.saturating_add(u32::from(digits != 0)),
@@ -43,7 +44,8 @@ pub(crate) fn parse_scaled(text: &str, scale: u8) -> Option<i128> {
                 let shifted = digits
                     .checked_mul(10u128.checked_pow(zeros)?)?
                     .checked_mul(10)?;
-                (digits, zeros) = (shifted.checked_add((digit - b'0').into())?, 0);
+                digits = shifted.checked_add((digit - b'0').into())?;
+                zeros = 0;
             }
             _ => return None,
         }
@@ -66,20 +68,24 @@ pub(crate) fn parse_scaled(text: &str, scale: u8) -> Option<i128> {
 /// The nanoseconds in a number of units of 10^`power` nanoseconds. A fraction of a nanosecond makes
 /// the result odd, within the same microsecond.
 pub(crate) fn nanos(value: &Value<'_>, power: u8) -> Option<i128> {
-    scaled(value, power).or_else(|| {
-        let Digits {
-            is_negative,
-            significant,
-            point,
-        } = Digits::of(value)?;
-        let whole = significant.get(..usize::try_from(point + i64::from(power)).unwrap_or(0))?;
-        let whole = if whole.is_empty() {
-            0
-        } else {
-            whole.parse::<i128>().ok()?
-        };
-        Some(if is_negative { -whole - 1 } else { whole } | 1)
-    })
+    if let Some(nanos) = scaled(value, power) {
+        return Some(nanos);
+    }
+
+    let Digits {
+        is_negative,
+        significant,
+        point,
+    } = Digits::of(value)?;
+    let whole_digits = usize::try_from(point + i64::from(power)).unwrap_or(0);
+    let whole = significant.get(..whole_digits)?;
+    let whole = if whole.is_empty() {
+        0
+    } else {
+        whole.parse::<i128>().ok()?
+    };
+    let rounded_down = if is_negative { -whole - 1 } else { whole };
+    Some(rounded_down | 1)
 }
 
 /// A finite number of any length, in a form that is the same for equal numbers.
@@ -96,9 +102,10 @@ impl Digits {
     pub(crate) fn of(value: &Value<'_>) -> Option<Self> {
         let mut json = Vec::new();
         value.write_json(&mut json);
-        let text = str::from_utf8(&json)
-            .ok()
-            .filter(|text| crate::json::number(text).is_some())?;
+        let text = str::from_utf8(&json).ok()?;
+        // Only a finite number is written as a number of JSON.
+        crate::json::number(text)?;
+
         let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
         let all = [whole, fraction].concat();
@@ -116,13 +123,14 @@ impl Digits {
 /// The digits of a decimal as a number, with `scale` of them after the point.
 pub(crate) fn decimal_text(digits: impl ToString, scale: i8) -> String {
     let mut text = digits.to_string();
-    let Ok(scale @ 1..) = usize::try_from(scale) else {
-        return if scale == 0 {
-            text
-        } else {
-            format!("{text}e{}", scale.unsigned_abs())
-        };
+    if scale == 0 {
+        return text;
+    }
+    let Ok(scale) = usize::try_from(scale) else {
+        // A negative scale stands for zeros before the point.
+        return format!("{text}e{}", scale.unsigned_abs());
     };
+
     let sign = usize::from(text.starts_with('-'));
     while text.len() - sign <= scale {
         text.insert(sign, '0');
@@ -148,14 +156,18 @@ pub(crate) fn double(value: &Value<'_>) -> Option<f64> {
 #[inline]
 pub(crate) fn float(value: &Value<'_>) -> Option<f32> {
     match value {
-        // Not by way of a double, which would round twice.
+        // These are converted directly, because going through a double would round twice.
         Value::Integer(integer) => Some(*integer as f32),
         Value::Number(text) => parse_float(text),
         _ => {
             let double = double(value)?;
             let float = double as f32;
-            (float.is_finite() == double.is_finite() && (float == 0.0) == (double == 0.0))
-                .then_some(float)
+            let overflows = float.is_finite() != double.is_finite();
+            let underflows = (float == 0.0) != (double == 0.0);
+            if overflows || underflows {
+                return None;
+            }
+            Some(float)
         }
     }
 }
@@ -165,5 +177,8 @@ fn parse_float<F: FromStr + Into<f64> + Copy>(text: &str) -> Option<F> {
     let float = text.parse::<F>().ok()?;
     let mut mantissa = text.bytes().take_while(|byte| !matches!(byte, b'e' | b'E'));
     let is_extreme = float.into() == 0.0 || float.into().is_infinite();
-    (!is_extreme || !mantissa.any(|byte| matches!(byte, b'1'..=b'9'))).then_some(float)
+    if is_extreme && mantissa.any(|byte| matches!(byte, b'1'..=b'9')) {
+        return None;
+    }
+    Some(float)
 }

@@ -24,10 +24,8 @@ pub(crate) fn column(
         return Ok(new_null_array(field.arrow.data_type(), rows));
     };
     let mut column = Column::of_stored(field);
-    column.push(
-        &as_stored(field.kind, parse(field.kind, text)),
-        &mut Room::unlimited(),
-    )?;
+    let stored = as_stored(field.kind, parse(field.kind, text));
+    column.push(&stored, &mut Room::unlimited())?;
     let value = column.finish().map_err(RowError::new)?;
     take(&value, &UInt32Array::from(vec![0; rows]), None).map_err(RowError::new)
 }
@@ -47,11 +45,14 @@ fn parse(kind: Kind, text: &str) -> Value<'_> {
 /// delta-rs spells each byte as the six characters `\u00XX`. Any other text stands for its UTF-8,
 /// as Spark writes it.
 fn escaped_bytes(text: &str) -> Option<Vec<u8>> {
-    let byte = |escape: &[u8]| match escape {
-        [b'\\', b'u', b'0', b'0', high, low] => {
-            Some((char::from(*high).to_digit(16)? * 16 + char::from(*low).to_digit(16)?) as u8)
-        }
-        _ => None,
+    text.as_bytes().chunks(6).map(escaped_byte).collect()
+}
+
+fn escaped_byte(escape: &[u8]) -> Option<u8> {
+    let [b'\\', b'u', b'0', b'0', high, low] = escape else {
+        return None;
     };
-    text.as_bytes().chunks(6).map(byte).collect()
+    let high = char::from(*high).to_digit(16)?;
+    let low = char::from(*low).to_digit(16)?;
+    Some((high * 16 + low) as u8)
 }

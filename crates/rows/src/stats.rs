@@ -14,7 +14,7 @@ use arrow_buffer::NullBuffer;
 
 use crate::number::decimal_text;
 use crate::schema::{Field, Kind, Schema};
-use crate::time::{NANOS_PER_DAY, civil_from_days};
+use crate::time::{CivilDate, NANOS_PER_DAY};
 use crate::value::Value;
 
 /// How many characters of a string a bound has.
@@ -53,8 +53,17 @@ enum Bound {
     /// An integer, the digits of a decimal, or days or microseconds since 1970.
     Integer(i128),
     Float(f64),
-    /// A text, and whether it was shortened.
-    Text(String, bool),
+    Text {
+        text: String,
+        is_shortened: bool,
+    },
+}
+
+/// Which of a column's two bounds is meant.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    Lower,
+    Upper,
 }
 
 impl Stats {
@@ -64,8 +73,11 @@ impl Stats {
 
     /// Empty statistics for the first [`Self::DEFAULT_COLUMNS`] columns.
     pub fn new(schema: &Schema) -> Self {
-        let mut left = 0..Self::DEFAULT_COLUMNS;
-        Self::for_columns(schema, |_| left.next().is_some())
+        let mut seen = 0;
+        Self::for_columns(schema, |_| {
+            seen += 1;
+            seen <= Self::DEFAULT_COLUMNS
+        })
     }
 
     /// Empty statistics for chosen columns. `is_chosen` gets the path of each column in the
@@ -91,33 +103,31 @@ impl Stats {
 
     /// The JSON for the field `stats` of a Delta `add` action.
     pub fn to_json(&self) -> String {
-        let section = |name: &'static str, value: Entry| {
-            Some((
-                name.into(),
-                by_name(&self.schema.root.children, &mut self.columns.iter(), value)?,
-            ))
-        };
+        let sections: [(&str, Entry); 3] = [
+            ("minValues", ColumnStats::min_value),
+            ("maxValues", ColumnStats::max_value),
+            ("nullCount", ColumnStats::null_count),
+        ];
+        let mut members = vec![("numRecords".into(), Value::Integer(self.rows.into()))];
+        for (name, entry) in sections {
+            let mut columns = self.columns.iter();
+            if let Some(section) = by_name(&self.schema.root.children, &mut columns, entry) {
+                members.push((name.into(), section));
+            }
+        }
+
         let is_wide = self
             .columns
             .iter()
             .flatten()
             .any(|column| column.bounds.are_wide(column.kind));
-        let sections = [
-            Some(("numRecords".into(), Value::Integer(self.rows.into()))),
-            section("minValues", |column| {
-                Some(column.bounds.spelled(column.kind)?.0)
-            }),
-            section("maxValues", |column| {
-                Some(column.bounds.spelled(column.kind)?.1)
-            }),
-            section("nullCount", |column| {
-                Some(Value::Integer(column.nulls.into()))
-            }),
+        if is_wide {
             // Without this, a reader may answer `max(column)` with a bound that no row has.
-            is_wide.then(|| ("tightBounds".into(), Value::Boolean(false))),
-        ];
+            members.push(("tightBounds".into(), Value::Boolean(false)));
+        }
+
         let mut json = Vec::new();
-        Value::Struct(sections.into_iter().flatten().collect()).write_json(&mut json);
+        Value::Struct(members).write_json(&mut json);
         String::from_utf8_lossy(&json).into_owned()
     }
 }
@@ -146,6 +156,7 @@ fn choose(
     columns
 }
 
+/// Includes the arrays of a struct's fields in `columns`. `parent` has the nulls of the struct.
 fn add(
     fields: &[Arc<Field>],
     arrays: &[ArrayRef],
@@ -181,18 +192,34 @@ fn by_name<'a>(
     columns: &mut slice::Iter<'a, Option<ColumnStats>>,
     entry: Entry,
 ) -> Option<Value<'a>> {
-    let named = |field: &'a Arc<Field>| {
+    let mut entries = Vec::new();
+    for field in fields {
         let value = match field.kind {
-            Kind::Struct => by_name(&field.children, columns, entry)?,
-            _ => entry(columns.next()?.as_ref()?)?,
+            Kind::Struct => by_name(&field.children, columns, entry),
+            _ => columns.next().and_then(Option::as_ref).and_then(entry),
         };
-        Some((field.physical_name.as_str().into(), value))
-    };
-    let entries: Vec<_> = fields.iter().filter_map(named).collect();
+        if let Some(value) = value {
+            entries.push((field.physical_name.as_str().into(), value));
+        }
+    }
     (!entries.is_empty()).then_some(Value::Struct(entries))
 }
 
 impl ColumnStats {
+    fn min_value(&self) -> Option<Value<'_>> {
+        let (min, _) = self.bounds.spelled(self.kind)?;
+        Some(min)
+    }
+
+    fn max_value(&self) -> Option<Value<'_>> {
+        let (_, max) = self.bounds.spelled(self.kind)?;
+        Some(max)
+    }
+
+    fn null_count(&self) -> Option<Value<'_>> {
+        Some(Value::Integer(self.nulls.into()))
+    }
+
     fn merge(&mut self, nulls: u64, bounds: Bounds) {
         self.nulls += nulls;
         self.bounds = match (std::mem::take(&mut self.bounds), bounds) {
@@ -239,14 +266,9 @@ impl Bounds {
             Kind::Float => floats::<Float32Type>(array, present),
             Kind::Double => floats::<Float64Type>(array, present),
             Kind::String => Self::scan(array.as_string::<i32>(), present, |min, max| {
-                let bound = |bound: String, value: &str| {
-                    let is_shortened = bound != value;
-                    Bound::Text(bound, is_shortened)
-                };
-                Some((
-                    bound(min.chars().take(MAX_CHARS).collect(), min),
-                    bound(at_least(max)?, max),
-                ))
+                let lower = Bound::of_text(min.chars().take(MAX_CHARS).collect(), min);
+                let upper = Bound::of_text(at_least(max)?, max);
+                Some((lower, upper))
             }),
             _ => Self::Unknown,
         }
@@ -264,17 +286,21 @@ impl Bounds {
         let Some(first) = values.peek().copied() else {
             return Self::Empty;
         };
-        let (mut min, mut max) = (first, first);
+        let mut min = first;
+        let mut max = first;
         for value in values {
             match value.partial_cmp(&min) {
-                // NaN: readers disagree on where it belongs.
+                // The value is NaN, and readers disagree on where that belongs.
                 None => return Self::Unknown,
                 Some(std::cmp::Ordering::Less) => min = value,
                 Some(_) if value > max => max = value,
                 Some(_) => {}
             }
         }
-        bounds(min, max).map_or(Self::Unknown, |(min, max)| Self::Between(min, max))
+        match bounds(min, max) {
+            Some((min, max)) => Self::Between(min, max),
+            None => Self::Unknown,
+        }
     }
 
     /// Whether a bound is written as a value that the column may not have.
@@ -283,7 +309,7 @@ impl Bounds {
             return false;
         };
         [min, max].into_iter().any(|bound| match bound {
-            Bound::Text(_, is_shortened) => *is_shortened,
+            Bound::Text { is_shortened, .. } => *is_shortened,
             Bound::Float(float) => *float == 0.0,
             Bound::Integer(micros) => {
                 matches!(kind, Kind::Timestamp | Kind::TimestampNtz) && micros % 1000 != 0
@@ -296,16 +322,27 @@ impl Bounds {
         let Self::Between(min, max) = self else {
             return None;
         };
-        Some((min.spelled(kind, false)?, max.spelled(kind, true)?))
+        Some((
+            min.spelled(kind, Side::Lower)?,
+            max.spelled(kind, Side::Upper)?,
+        ))
     }
 }
 
 impl Bound {
-    fn spelled(&self, kind: Kind, is_upper: bool) -> Option<Value<'_>> {
+    /// The bound `text`, which stands for a column's least or greatest `value`.
+    fn of_text(text: String, value: &str) -> Self {
+        let is_shortened = text != value;
+        Self::Text { text, is_shortened }
+    }
+
+    /// The value to write for this bound; `None` if some reader couldn't parse it.
+    fn spelled(&self, kind: Kind, side: Side) -> Option<Value<'_>> {
+        let is_upper = side == Side::Upper;
         // Other years have no spelling that all readers parse.
-        let is_usual = |days: i128| (1..=9999).contains(&civil_from_days(days as i64).0);
+        let is_usual = |days: i128| (1..=9999).contains(&CivilDate::from_days(days as i64).year);
         match (self, kind) {
-            (Self::Text(text, _), _) => Some(Value::Text(text.into())),
+            (Self::Text { text, .. }, _) => Some(Value::Text(text.into())),
             // Some readers sort -0.0 before 0.0.
             (Self::Float(0.0), _) => Some(Value::Double(if is_upper { 0.0 } else { -0.0 })),
             (Self::Float(float), _) => float.is_finite().then_some(Value::Double(*float)),
@@ -318,7 +355,9 @@ impl Bound {
             // Delta has milliseconds here. Rounded outwards, the bounds hold whether or not a
             // reader allows for that.
             (Self::Integer(micros), Kind::Timestamp | Kind::TimestampNtz) => {
-                let nanos = (micros + if is_upper { 999 } else { 0 }).div_euclid(1000) * 1_000_000;
+                let round_up = if is_upper { 999 } else { 0 };
+                let millis = (micros + round_up).div_euclid(1000);
+                let nanos = millis * 1_000_000;
                 let time = if kind == Kind::Timestamp {
                     Value::Timestamp { nanos }
                 } else {
@@ -336,8 +375,12 @@ fn at_least(text: &str) -> Option<String> {
     let Some((end, _)) = text.char_indices().nth(MAX_CHARS) else {
         return Some(text.to_owned());
     };
-    // A range of characters skips the surrogates.
-    let raise =
-        |(at, last): (usize, char)| Some(format!("{}{}", &text[..at], (last..=char::MAX).nth(1)?));
-    text[..end].char_indices().rev().find_map(raise)
+    // The last character that has a successor is replaced by it. A range of characters finds that
+    // successor, because it skips the surrogates.
+    for (at, last) in text[..end].char_indices().rev() {
+        if let Some(successor) = (last..=char::MAX).nth(1) {
+            return Some(format!("{}{successor}", &text[..at]));
+        }
+    }
+    None
 }

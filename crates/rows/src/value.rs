@@ -68,11 +68,8 @@ impl<'a> Value<'a> {
 
     fn from_columns(fields: &'a Fields, columns: &'a [ArrayRef], index: usize) -> Self {
         let names = fields.iter().map(|field| field.name().into());
-        Self::Struct(
-            names
-                .zip(columns.iter().map(|column| Self::from_array(column, index)))
-                .collect(),
-        )
+        let values = columns.iter().map(|column| Self::from_array(column, index));
+        Self::Struct(names.zip(values).collect())
     }
 
     /// A value of an array of any type. Panics unless the array has that index.
@@ -163,13 +160,13 @@ impl<'a> Value<'a> {
                 array => Self::from_array(array.values(), array.get_physical_index(index)),
                 _ => unsupported(),
             },
-            _ => Lists::new(array).map_or_else(unsupported, |lists| {
-                Self::List(
-                    (lists.range)(index)
-                        .map(|index| Self::from_array(lists.items, index))
-                        .collect(),
-                )
-            }),
+            _ => {
+                let Some(lists) = Lists::new(array) else {
+                    return unsupported();
+                };
+                let items = (lists.range)(index).map(|item| Self::from_array(lists.items, item));
+                Self::List(items.collect())
+            }
         }
     }
 
@@ -179,8 +176,10 @@ impl<'a> Value<'a> {
 
     /// Finds the first value that passes `test`, among this value and those nested in it.
     pub(crate) fn find(&self, test: &impl Fn(&Self) -> bool) -> Option<&Self> {
+        if test(self) {
+            return Some(self);
+        }
         match self {
-            _ if test(self) => Some(self),
             Self::List(items) => items.iter().find_map(|item| item.find(test)),
             Self::Struct(fields) => fields.iter().find_map(|(_, value)| value.find(test)),
             Self::Map(entries) => entries

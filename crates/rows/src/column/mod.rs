@@ -47,28 +47,24 @@ pub(crate) struct Column {
 
 impl Clone for Column {
     fn clone(&self) -> Self {
+        let own_nulls = match self.nulls.finish_cloned() {
+            Some(nulls) => nulls,
+            None => NullBuffer::new_valid(self.len()),
+        };
         let mut nulls = NullBufferBuilder::new(0);
-        nulls.append_buffer(
-            &self
-                .nulls
-                .finish_cloned()
-                .unwrap_or_else(|| NullBuffer::new_valid(self.len())),
-        );
+        nulls.append_buffer(&own_nulls);
+
         let mut values = MutableBuffer::new(self.values.len());
         values.extend_from_slice(&self.values);
-        let (field, offsets, children) = (
-            self.field.clone(),
-            self.offsets.clone(),
-            self.children.clone(),
-        );
+
         Self {
-            field,
+            field: self.field.clone(),
             settings: self.settings,
             nulls,
             values,
             width: self.width,
-            offsets,
-            children,
+            offsets: self.offsets.clone(),
+            children: self.children.clone(),
         }
     }
 }
@@ -120,16 +116,18 @@ impl Column {
         self.offsets.truncate(len + 1);
         let end = self.offsets.last().map(|end| end.as_usize());
         self.values.truncate(end.unwrap_or(len * self.width));
-        self.children
-            .iter_mut()
-            .for_each(|child| child.truncate(end.unwrap_or(len)));
+        for child in &mut self.children {
+            child.truncate(end.unwrap_or(len));
+        }
     }
 
     /// Frees the memory of values that were truncated.
     pub(crate) fn shrink(&mut self) {
         self.values.shrink_to_fit();
         self.offsets.shrink_to_fit();
-        self.children.iter_mut().for_each(Self::shrink);
+        for child in &mut self.children {
+            child.shrink();
+        }
     }
 
     /// Adds a value. The caller has taken the field's `fixed_bytes` from `room`.
@@ -163,8 +161,8 @@ impl Column {
                 )
             }
             (Kind::Date, _) => self.push_fixed(time::days(value)),
-            (Kind::Timestamp, _) => self.push_fixed(time::micros(value, true)),
-            (Kind::TimestampNtz, _) => self.push_fixed(time::micros(value, false)),
+            (Kind::Timestamp, _) => self.push_fixed(time::micros(value, time::Zone::Required)),
+            (Kind::TimestampNtz, _) => self.push_fixed(time::micros(value, time::Zone::Forbidden)),
             (Kind::Struct | Kind::List | Kind::Map, _) => return self.push_nested(value, room),
             _ => false,
         };
@@ -179,12 +177,16 @@ impl Column {
     pub(crate) fn push_null(&mut self) {
         self.nulls.append_null();
         self.values.extend_zeros(self.width);
-        match self.offsets.last() {
-            Some(end) => self.offsets.push(*end),
-            None => self.children.iter_mut().for_each(Self::push_null),
+        if let Some(&end) = self.offsets.last() {
+            self.offsets.push(end);
+        } else {
+            for child in &mut self.children {
+                child.push_null();
+            }
         }
     }
 
+    /// Adds a value of a fixed width, and returns whether it fit. `None` is a value that doesn't.
     #[inline]
     fn push_fixed<T: ArrowNativeType>(&mut self, value: Option<T>) -> bool {
         if let Some(value) = value {
@@ -212,9 +214,8 @@ impl Column {
         match (self.field.kind, value) {
             (Kind::Struct, Value::Struct(fields)) => {
                 for (index, (name, value)) in fields.iter().enumerate() {
-                    self.push_field(self.find_field(name, index)?, |column| {
-                        column.push(value, room)
-                    })?;
+                    let field = self.find_field(name, index)?;
+                    self.push_field(field, |column| column.push(value, room))?;
                 }
             }
             (Kind::Struct, Value::Map(fields)) => {
@@ -225,9 +226,8 @@ impl Column {
                             describe(name)
                         )));
                     };
-                    self.push_field(self.find_field(name, index)?, |column| {
-                        column.push(value, room)
-                    })?;
+                    let field = self.find_field(name, index)?;
+                    self.push_field(field, |column| column.push(value, room))?;
                 }
             }
             (Kind::List, Value::List(items)) => {
@@ -239,9 +239,9 @@ impl Column {
                 }
             }
             (Kind::Map, Value::Map(entries)) => {
-                entries
-                    .iter()
-                    .try_for_each(|(key, value)| self.push_entry(key, value, room))?;
+                for (key, value) in entries {
+                    self.push_entry(key, value, room)?;
+                }
             }
             (Kind::Map, Value::List(pairs)) => {
                 for (index, pair) in pairs.iter().enumerate() {
@@ -254,7 +254,9 @@ impl Column {
             (Kind::Map, Value::Struct(fields)) => {
                 for (name, value) in fields {
                     if *value == Value::Null {
-                        let problem = "the frame has a struct here, whose null may be a missing key or a null value; give the frame's column Arrow's map type, or send the rows singly";
+                        let problem = "the frame has a struct here, whose null may be a missing \
+                            key or a null value; give the frame's column Arrow's map type, or \
+                            send the rows singly";
                         return Err(RowError::new(problem).in_field(name));
                     }
                     self.push_entry(&Value::Text(name.as_ref().into()), value, room)?;
@@ -281,8 +283,9 @@ impl Column {
         index: usize,
         push: impl FnOnce(&mut Self) -> Result<(), RowError>,
     ) -> Result<(), RowError> {
-        let (len, child) = (self.len(), &mut self.children[index]);
-        let pushed = if child.len() > len {
+        let closed_structs = self.len();
+        let child = &mut self.children[index];
+        let pushed = if child.len() > closed_structs {
             Err(repeated_field())
         } else {
             push(child)
@@ -359,13 +362,16 @@ impl Column {
     }
 
     fn has_duplicates(&self, keys: Range<usize>) -> bool {
+        // A few strings are compared in pairs, which needs no allocation.
         if keys.len() <= 16 && self.field.kind == Kind::String {
             let key = |index| &self.values[span(&self.offsets, index)];
             return keys
                 .clone()
                 .any(|a| (keys.start..a).any(|b| key(a) == key(b)));
         }
-        let (mut bytes, mut ends) = (Vec::new(), vec![0]);
+
+        let mut bytes = Vec::new();
+        let mut ends = vec![0];
         for key in keys {
             self.write_identity(key, &mut bytes);
             ends.push(bytes.len());
@@ -390,25 +396,18 @@ impl Column {
             return;
         }
         out.extend((range.len() as u32).to_le_bytes());
-        // Adding zero turns -0.0 into 0.0.
-        let canonical = |float: f64| {
-            if float.is_nan() {
-                f64::NAN
-            } else {
-                float + 0.0
-            }
-            .to_le_bytes()
-        };
         match self.field.kind {
-            Kind::Float => out.extend(canonical(self.values.typed_data::<f32>()[index].into())),
-            Kind::Double => out.extend(canonical(self.values.typed_data::<f64>()[index])),
+            Kind::Float => out.extend(float_identity(
+                self.values.typed_data::<f32>()[index].into(),
+            )),
+            Kind::Double => out.extend(float_identity(self.values.typed_data::<f64>()[index])),
             Kind::String | Kind::Binary => out.extend(&self.values[range]),
             Kind::Struct | Kind::List | Kind::Map => {
-                range.for_each(|index| {
-                    self.children
-                        .iter()
-                        .for_each(|child| child.write_identity(index, out))
-                });
+                for item in range {
+                    for child in &self.children {
+                        child.write_identity(item, out);
+                    }
+                }
             }
             _ => out.extend(&self.values[index * self.width..][..self.width]),
         }
@@ -447,10 +446,10 @@ impl Column {
     }
 
     fn append_children(&mut self, arrays: &[ArrayRef]) -> Result<(), RowError> {
-        self.children
-            .iter_mut()
-            .zip(arrays)
-            .try_for_each(|(child, array)| child.append(array))
+        for (child, array) in self.children.iter_mut().zip(arrays) {
+            child.append(array)?;
+        }
+        Ok(())
     }
 
     fn append_bytes<T: ByteArrayType<Offset = i32>>(
@@ -464,8 +463,9 @@ impl Column {
 
     /// Appends the offsets, and returns the range of bytes or items that they span.
     fn append_offsets(&mut self, offsets: &[i32]) -> Result<Range<usize>, RowError> {
-        let (start, end) = (self.offsets[self.len()], offsets[offsets.len() - 1]);
-        let spanned = offsets[0].as_usize()..end.as_usize();
+        let start = self.offsets[self.len()];
+        let spanned = offsets[0].as_usize()..offsets[offsets.len() - 1].as_usize();
+        // The last of the new offsets is the largest, so no other needs a check for overflow.
         offset(start.as_usize() + spanned.len())?;
         self.offsets
             .extend(offsets[1..].iter().map(|end| end - offsets[0] + start));
@@ -479,7 +479,8 @@ impl Column {
             .iter_mut()
             .map(Self::finish)
             .collect::<Result<Vec<_>, _>>()?;
-        let (len, nulls) = (self.len(), self.nulls.finish());
+        let len = self.len();
+        let nulls = self.nulls.finish();
         let values = Buffer::from(mem::take(&mut self.values));
         let mut offsets = || OffsetBuffer::new(mem::replace(&mut self.offsets, vec![0]).into());
         let data_type = self.field.arrow.data_type();
@@ -519,13 +520,15 @@ impl Column {
     /// The error for a value that doesn't fit the type.
     #[cold]
     pub(crate) fn refuse(&self, value: impl Display) -> RowError {
+        let is_row = self.field.name().is_empty();
+        if is_row {
+            return RowError::new(format!(
+                "{value} is not a row, which has its columns by name"
+            ));
+        }
+
         let kind = self.field.kind;
         let takes = match kind {
-            _ if self.field.name().is_empty() => {
-                return RowError::new(format!(
-                    "{value} is not a row, which has its columns by name"
-                ));
-            }
             Kind::Binary => ", which takes bytes, or base64 in JSON",
             Kind::Date => ", which takes a date such as 2026-01-31",
             Kind::Timestamp => {
@@ -538,6 +541,15 @@ impl Column {
         };
         RowError::new(format!("{value} doesn't fit the type {kind}{takes}"))
     }
+}
+
+/// The bytes of a float, which are the same for all NaNs and for both zeros.
+fn float_identity(float: f64) -> [u8; 8] {
+    if float.is_nan() {
+        return f64::NAN.to_le_bytes();
+    }
+    // Adding zero turns -0.0 into 0.0.
+    (float + 0.0).to_le_bytes()
 }
 
 /// An array of structs or, with offsets, of lists or maps.
@@ -591,6 +603,7 @@ fn as_pair<'a, 'v>(pair: &'a Value<'v>) -> Option<(&'a Value<'v>, &'a Value<'v>)
     }
 }
 
+/// A short description of a value, for an error message.
 fn describe(value: &Value<'_>) -> String {
     match value {
         Value::List(_) => "a list".to_owned(),
@@ -605,6 +618,7 @@ fn describe(value: &Value<'_>) -> String {
     }
 }
 
+/// Converts a position to one of Arrow's offsets, which have 32 bits.
 #[inline]
 pub(crate) fn offset(end: usize) -> Result<i32, RowError> {
     end.try_into().map_err(|_| {

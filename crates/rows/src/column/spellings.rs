@@ -7,6 +7,7 @@ use crate::error::RowError;
 use crate::room::Room;
 use crate::schema::Kind;
 use crate::schema::settings::{EPOCH, Settings, TRUNCATE};
+use crate::time::spellings::TimeError;
 use crate::value::{Value, uuid_text};
 use crate::{json, number, time};
 
@@ -15,6 +16,7 @@ const EPOCH_NANOS: std::ops::Range<i128> =
     -719_162 * time::NANOS_PER_DAY..2_932_897 * time::NANOS_PER_DAY;
 
 impl Column {
+    /// Adds a value that isn't in the column's own form, or explains why it doesn't fit.
     #[cold]
     pub(super) fn push_respelled(
         &mut self,
@@ -52,26 +54,21 @@ impl Column {
             }
             _ => None,
         };
-        let time = match (number.as_ref().zip(settings.epoch), value) {
-            (Some((number, power)), _) => {
-                match number::nanos(number, power).filter(|nanos| EPOCH_NANOS.contains(nanos)) {
-                    Some(nanos) if kind == Kind::Timestamp => Ok(Value::Timestamp { nanos }),
-                    nanos => nanos.map(|nanos| Value::TimestampNtz { nanos }).ok_or(None),
-                }
-            }
-            (None, Value::Text(text)) => {
-                time::parse(text).map_or_else(|| time::spellings::parse(text), Ok)
-            }
-            (None, _) => Ok(value.clone()),
+        let time = match (&number, settings.epoch, value) {
+            (Some(number), Some(power), _) => time_since_1970(number, power, kind),
+            (_, _, Value::Text(text)) => parse_any_spelling(text),
+            _ => Ok(value.clone()),
         };
+
         let fits = match (kind, time) {
-            (_, Err(Some(cause))) => return Err(self.misfit_since(value, cause)),
+            (_, Err(TimeError::Ambiguous(cause))) => return Err(self.misfit_since(value, cause)),
             (Kind::Date, Ok(time)) => self.push_fixed(time::days(&time)),
             (Kind::Timestamp, Ok(Value::Timestamp { nanos }))
             | (Kind::TimestampNtz, Ok(Value::TimestampNtz { nanos })) => {
                 if !settings.truncates && nanos % 1000 != 0 {
                     let cause = format!(
-                        r#"Delta stores microseconds; to cut off finer digits, give the column the metadata "{TRUNCATE}": true"#
+                        "Delta stores microseconds; to cut off finer digits, give the column the \
+                         metadata \"{TRUNCATE}\": true"
                     );
                     return Err(self.misfit_since(value, &cause));
                 }
@@ -82,27 +79,19 @@ impl Column {
                     "it has no zone; add one, such as Z or +01:00, or use the type timestamp_ntz";
                 return Err(self.misfit_since(value, cause));
             }
-            (Kind::TimestampNtz, Ok(date)) => self.push_fixed(time::micros(&date, false)),
+            (Kind::TimestampNtz, Ok(date)) => {
+                self.push_fixed(time::micros(&date, time::Zone::Forbidden))
+            }
             _ => false,
         };
-        let cause = match (number, settings.epoch) {
-            _ if fits => return Ok(()),
-            (None, _) => return Err(self.misfit(value)),
-            (Some(number), None) if kind == Kind::Date && spells_date(&number) => {
-                "it is a number; put it in quotes to have it read as year, month and day".to_owned()
-            }
-            (_, None) => {
-                format!(
-                    r#"a number needs its unit in the column's metadata, such as "{EPOCH}": "seconds""#
-                )
-            }
-            _ if kind == Kind::Date => {
-                format!(
-                    "in the unit of its {EPOCH}, the number is not a midnight in the years 1 to 9999"
-                )
-            }
-            _ => format!("in the unit of its {EPOCH}, the number is outside the years 1 to 9999"),
+        if fits {
+            return Ok(());
+        }
+
+        let Some(number) = number else {
+            return Err(self.misfit(value));
         };
+        let cause = why_number_is_no_time(&number, kind, settings);
         Err(self.misfit_since(value, &cause))
     }
 
@@ -125,7 +114,6 @@ impl Column {
         value: &Value<'_>,
         room: &mut Room,
     ) -> Result<(), RowError> {
-        let has_null_field = |value: &Value<'_>| matches!(value, Value::Struct(fields) if fields.iter().any(|it| it.1 == Value::Null));
         let problem = match value {
             Value::Text(text) if json::is_valid(text) => {
                 return self.push_bytes(text.as_bytes(), room);
@@ -151,13 +139,56 @@ impl Column {
     }
 }
 
+/// Reads a number as a time since 1970, in units of 10^`power` nanoseconds.
+fn time_since_1970(number: &Value<'_>, power: u8, kind: Kind) -> Result<Value<'static>, TimeError> {
+    let nanos = number::nanos(number, power).ok_or(TimeError::Invalid)?;
+    if !EPOCH_NANOS.contains(&nanos) {
+        return Err(TimeError::Invalid);
+    }
+    if kind == Kind::Timestamp {
+        Ok(Value::Timestamp { nanos })
+    } else {
+        Ok(Value::TimestampNtz { nanos })
+    }
+}
+
+/// Parses a date or time in ISO 8601 or, failing that, in another spelling.
+fn parse_any_spelling(text: &str) -> Result<Value<'static>, TimeError> {
+    match time::parse(text) {
+        Some(time) => Ok(time),
+        None => time::spellings::parse(text),
+    }
+}
+
+/// Explains why a column of dates or times has refused a number.
+fn why_number_is_no_time(number: &Value<'_>, kind: Kind, settings: Settings) -> String {
+    match (settings.epoch, kind) {
+        (None, Kind::Date) if spells_date(number) => {
+            "it is a number; put it in quotes to have it read as year, month and day".to_owned()
+        }
+        (None, _) => format!(
+            r#"a number needs its unit in the column's metadata, such as "{EPOCH}": "seconds""#
+        ),
+        (Some(_), Kind::Date) => format!(
+            "in the unit of its {EPOCH}, the number is not a midnight in the years 1 to 9999"
+        ),
+        (Some(_), _) => {
+            format!("in the unit of its {EPOCH}, the number is outside the years 1 to 9999")
+        }
+    }
+}
+
+fn has_null_field(value: &Value<'_>) -> bool {
+    let Value::Struct(fields) = value else {
+        return false;
+    };
+    fields.iter().any(|(_, value)| *value == Value::Null)
+}
+
 /// Whether a number, such as 20260314, would be read as a date if it were in quotes.
 fn spells_date(number: &Value<'_>) -> bool {
     let mut digits = Vec::new();
     number.write_json(&mut digits);
     let text = String::from_utf8_lossy(&digits);
-    matches!(
-        time::parse(&text).or_else(|| time::spellings::parse(&text).ok()),
-        Some(Value::Date { .. })
-    )
+    matches!(parse_any_spelling(&text), Ok(Value::Date { .. }))
 }

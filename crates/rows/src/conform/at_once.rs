@@ -30,9 +30,13 @@ pub(super) fn convert(
     if array.is_empty() || field.kind.is_nested() {
         return None;
     }
+    // The values of a frame have to be checked or written as JSON one by one.
+    if source == Source::Frame && field.settings.is_json {
+        return None;
+    }
+
     let data_type = field.arrow.data_type();
     match (field.kind, array.data_type()) {
-        _ if source == Source::Frame && field.settings.is_json => None,
         // Neither pyarrow nor Arrow's C interface checks that strings are UTF-8. Making a new array
         // does.
         (Kind::String, DataType::Utf8) if spanned(array.as_string::<i32>()).is_ascii() => {
@@ -54,21 +58,10 @@ pub(super) fn convert(
         (Kind::Timestamp | Kind::TimestampNtz, DataType::Timestamp(unit, zone))
             if source == Source::File || zone.is_some() == (field.kind == Kind::Timestamp) =>
         {
-            Some(Arc::new(
-                micros(array, *unit, field.settings.truncates)?.with_data_type(data_type.clone()),
-            ))
+            let times = micros(array, *unit, field.settings.truncates)?;
+            Some(Arc::new(times.with_data_type(data_type.clone())))
         }
-        (_, DataType::Dictionary(..)) => {
-            // A short slice keeps the whole dictionary.
-            let dictionary =
-                Some(array.as_any_dictionary()).filter(|it| it.values().len() <= array.len())?;
-            let values = convert(source, field, dictionary.values(), max_bytes)?;
-            let longest = (0..values.len())
-                .map(|index| array_bytes(&values, index..index + 1))
-                .max()?;
-            let fits = (longest - field.fixed_bytes).saturating_mul(array.len()) <= max_bytes;
-            fits.then(|| take(&values, dictionary.keys(), None).ok())?
-        }
+        (_, DataType::Dictionary(..)) => from_dictionary(source, field, array, max_bytes),
         (_, found) if found != data_type => None,
         // Arrow doesn't enforce the precision.
         (Kind::Decimal { precision, .. }, _) => {
@@ -82,16 +75,42 @@ pub(super) fn convert(
     }
 }
 
+/// Converts the values of a dictionary, and copies one of them for each key.
+fn from_dictionary(
+    source: Source,
+    field: &Field,
+    array: &ArrayRef,
+    max_bytes: usize,
+) -> Option<ArrayRef> {
+    let dictionary = array.as_any_dictionary();
+    // A short slice keeps the whole dictionary, so it is cheaper to convert by value.
+    if dictionary.values().len() > array.len() {
+        return None;
+    }
+
+    let values = convert(source, field, dictionary.values(), max_bytes)?;
+    let longest = (0..values.len())
+        .map(|index| array_bytes(&values, index..index + 1))
+        .max()?;
+    if (longest - field.fixed_bytes).saturating_mul(array.len()) > max_bytes {
+        return None;
+    }
+    take(&values, dictionary.keys(), None).ok()
+}
+
 /// The bytes that the array's values span. The buffer of a slice may hold more.
 fn spanned(array: &GenericByteArray<impl ByteArrayType>) -> Buffer {
-    let [start, end] = [0, array.len()].map(|index| array.value_offsets()[index].as_usize());
+    let start = array.value_offsets()[0].as_usize();
+    let end = array.value_offsets()[array.len()].as_usize();
     array.values().slice_with_length(start, end - start)
 }
 
+/// An array that shares the bytes of `array`, with offsets of 32 bits that start at 0.
 fn with_new_offsets<T: ByteArrayType<Offset = i32>>(
     array: &GenericByteArray<impl ByteArrayType>,
 ) -> Option<ArrayRef> {
-    let (bytes, start) = (spanned(array), array.value_offsets()[0].as_usize());
+    let bytes = spanned(array);
+    let start = array.value_offsets()[0].as_usize();
     i32::try_from(bytes.len()).ok()?;
     let offsets = array
         .value_offsets()
@@ -107,7 +126,8 @@ fn from_views<T: ByteArrayType<Offset = i32>>(
     array: &GenericByteViewArray<impl ByteViewType>,
     max_bytes: usize,
 ) -> Option<ArrayRef> {
-    let (mut bytes, mut offsets) = (Vec::<u8>::new(), vec![0]);
+    let mut bytes = Vec::<u8>::new();
+    let mut offsets = vec![0];
     for value in array {
         let value: &[u8] = value.map_or(&[], AsRef::as_ref);
         if bytes.len() + value.len() > max_bytes {

@@ -24,6 +24,7 @@ use crate::room::Room;
 use crate::schema::{Field, Kind, Schema, is_pandas_index, position};
 use crate::value::{Lists, Value, span};
 
+/// Where a batch comes from: a user's frame, or a data file of the table.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Source {
     Frame,
@@ -61,17 +62,19 @@ impl Schema {
         // The size of rows is known only after their conversion, so start with a few.
         let mut first =
             self.conform_frame_within(&frame.slice(0, frame.num_rows().min(1)), max_bytes)?;
-        let mut most = frame.num_rows();
+        let mut max_rows = frame.num_rows();
         loop {
-            let count = first.num_rows();
-            let more =
-                most.min(count * (part_bytes / crate::bytes(&first, 0..count).max(1)).min(64));
-            if more <= count {
+            let rows = first.num_rows();
+            let bytes = crate::bytes(&first, 0..rows).max(1);
+            let growth = (part_bytes / bytes).min(64);
+            let next_rows = max_rows.min(rows * growth);
+            if next_rows <= rows {
                 return Ok(first);
             }
+
             let mut room = Room::new(part_bytes.saturating_mul(2));
-            match self.conform_in(&frame.slice(0, more), &mut room) {
-                Err(_) if room.is_exceeded() => most = more / 2,
+            match self.conform_in(&frame.slice(0, next_rows), &mut room) {
+                Err(_) if room.is_exceeded() => max_rows = next_rows / 2,
                 conformed => first = conformed?,
             }
         }
@@ -83,14 +86,12 @@ impl Schema {
         room: &mut Room,
     ) -> Result<RecordBatch, RowError> {
         room.take(frame.num_rows().saturating_mul(self.root.fixed_bytes))?;
-        let is_data = |field: &arrow_schema::Field| {
-            !is_pandas_index(field) || self.arrow().column_with_name(field.name()).is_some()
-        };
-        let fields = frame.schema_ref().fields().iter().enumerate();
-        let columns: Vec<_> = fields
-            .filter(|(_, field)| is_data(field))
-            .map(|(index, _)| index)
-            .collect();
+        let mut columns = Vec::new();
+        for (index, field) in frame.schema_ref().fields().iter().enumerate() {
+            if !is_pandas_index(field) || self.arrow().column_with_name(field.name()).is_some() {
+                columns.push(index);
+            }
+        }
         let frame = StructArray::from(frame.project(&columns).map_err(RowError::new)?);
         self.batch(Source::Frame.children(&self.root, &frame, None, room)?)
     }
@@ -118,25 +119,18 @@ impl Schema {
         partition_values: &[(String, Option<String>)],
     ) -> Result<RecordBatch, RowError> {
         let file = StructArray::from(batch.clone());
-        let column = |(index, field): (usize, &Arc<Field>)| {
-            if !self.partition_columns.contains(&index) {
-                return Source::File.child(field, &file, None, &mut Room::unlimited());
-            }
-            let found = position(
-                &field.physical_name,
-                partition_values.iter().map(|(name, _)| name.as_str()),
-            );
-            let text = found.and_then(|found| partition_values[found].1.as_deref());
-            partition::column(field, text, file.len()).map_err(|error| error.in_field(field.name()))
-        };
-        self.batch(
-            self.root
-                .children
-                .iter()
-                .enumerate()
-                .map(column)
-                .collect::<Result<_, _>>()?,
-        )
+        let mut columns = Vec::with_capacity(self.root.children.len());
+        for (index, field) in self.root.children.iter().enumerate() {
+            let column = if self.partition_columns.contains(&index) {
+                let text = partition_value(field, partition_values);
+                partition::column(field, text, file.len())
+                    .map_err(|error| error.in_field(field.name()))?
+            } else {
+                Source::File.child(field, &file, None, &mut Room::unlimited())?
+            };
+            columns.push(column);
+        }
+        self.batch(columns)
     }
 
     fn batch(&self, columns: Vec<ArrayRef>) -> Result<RecordBatch, RowError> {
@@ -145,18 +139,14 @@ impl Schema {
 }
 
 impl Source {
+    /// The index of a schema's field among the fields of a frame or file.
     fn find(self, field: &Field, among: &Fields) -> Option<usize> {
-        let id = |field: &arrow_schema::FieldRef| {
-            field
-                .metadata()
-                .get("PARQUET:field_id")?
-                .parse::<i64>()
-                .ok()
-        };
         match self {
             Self::Frame => among.iter().position(|other| other.name() == field.name()),
-            Self::File if field.id.is_some() && among.iter().any(|other| id(other).is_some()) => {
-                among.iter().position(|other| id(other) == field.id)
+            Self::File
+                if field.id.is_some() && among.iter().any(|other| parquet_id(other).is_some()) =>
+            {
+                among.iter().position(|other| parquet_id(other) == field.id)
             }
             Self::File => position(
                 &field.physical_name,
@@ -175,19 +165,7 @@ impl Source {
         room: &mut Room,
     ) -> Result<Vec<ArrayRef>, RowError> {
         if self == Self::Frame {
-            let mut unused: Vec<_> = field.children.iter().map(|child| child.name()).collect();
-            for name in array.column_names() {
-                let Some(index) = unused.iter().position(|unused| *unused == name) else {
-                    let is_known = field.children.iter().any(|child| child.name() == name);
-                    return Err(if is_known {
-                        repeated_field()
-                    } else {
-                        unknown_field()
-                    }
-                    .in_field(name));
-                };
-                unused.remove(index);
-            }
+            check_field_names(field, array)?;
         }
         field
             .children
@@ -196,6 +174,7 @@ impl Source {
             .collect()
     }
 
+    /// Finds a field in `parent` and conforms it. A missing field becomes null if it may.
     fn child(
         self,
         field: &Arc<Field>,
@@ -224,14 +203,17 @@ impl Source {
     ) -> Result<ArrayRef, RowError> {
         let nulls = array.logical_nulls();
         let present = NullBuffer::union(parent, nulls.as_ref());
-        if let Some(nulls) = nulls.filter(|nulls| !field.is_nullable() && nulls.null_count() > 0) {
-            let is_refused = |row: &usize| {
-                nulls.is_null(*row) && parent.is_none_or(|parent| parent.is_valid(*row))
-            };
-            if let Some(row) = (0..array.len()).find(is_refused) {
-                return Err(not_nullable().in_row(row));
+        if let Some(nulls) = nulls
+            && !field.is_nullable()
+            && nulls.null_count() > 0
+        {
+            for row in 0..array.len() {
+                if nulls.is_null(row) && parent.is_none_or(|parent| parent.is_valid(row)) {
+                    return Err(not_nullable().in_row(row));
+                }
             }
         }
+
         match (field.kind, array.data_type(), Lists::new(array)) {
             (Kind::Struct, DataType::Struct(_), _) => {
                 let children = self.children(field, array.as_struct(), present.as_ref(), room)?;
@@ -248,9 +230,11 @@ impl Source {
                 self.lists(field, &lists, present, array.len(), room)
             }
             _ => match at_once::convert(self, field, array, room.left_bytes()) {
-                Some(array) => room
-                    .take(array_bytes(&array, 0..array.len()) - array.len() * field.fixed_bytes)
-                    .map(|()| array),
+                Some(array) => {
+                    let taken_bytes = array.len() * field.fixed_bytes;
+                    room.take(array_bytes(&array, 0..array.len()) - taken_bytes)?;
+                    Ok(array)
+                }
                 None => self.by_value(field, array, present.as_ref(), room),
             },
         }
@@ -271,38 +255,27 @@ impl Source {
             Kind::Map => items.as_struct().columns(),
             _ => std::slice::from_ref(&items),
         };
-        let locate = |error: RowError| {
-            let Some(item) = error.row() else {
-                return error;
-            };
-            let row = offsets.partition_point(|start| start.as_usize() <= item) - 1;
-            error.in_item(item - offsets[row].as_usize()).in_row(row)
-        };
-        let child = |(child, column): (&Arc<Field>, _)| {
-            let named = |error: RowError| {
-                if field.kind == Kind::Map {
-                    error.in_field(child.name())
-                } else {
-                    error
+
+        let mut children = Vec::new();
+        for (child, column) in field.children.iter().zip(columns) {
+            match self.conform(child, column, None, room) {
+                Ok(array) => children.push(array),
+                Err(mut error) => {
+                    if field.kind == Kind::Map {
+                        error = error.in_field(child.name());
+                    }
+                    return Err(locate_in_lists(error, &offsets));
                 }
-            };
-            self.conform(child, column, None, room)
-                .map_err(named)
-                .map_err(locate)
-        };
-        let children = field
-            .children
-            .iter()
-            .zip(columns)
-            .map(child)
-            .collect::<Result<Vec<_>, _>>()?;
+            }
+        }
+
         if field.kind == Kind::Map && self == Self::Frame {
             let mut keys = Column::new(&field.children[0]);
             keys.append(&children[0])?;
-            (0..len).try_for_each(|row| {
+            for row in 0..len {
                 keys.check_keys(span(&offsets, row))
-                    .map_err(|error| error.in_row(row))
-            })?;
+                    .map_err(|error| error.in_row(row))?;
+            }
         }
         nested(
             field.arrow.data_type(),
@@ -350,6 +323,42 @@ impl Source {
     }
 }
 
+/// The text that an `add` action has for a partition column.
+fn partition_value<'a>(field: &Field, values: &'a [(String, Option<String>)]) -> Option<&'a str> {
+    let names = values.iter().map(|(name, _)| name.as_str());
+    let index = position(&field.physical_name, names)?;
+    let (_, text) = &values[index];
+    text.as_deref()
+}
+
+fn parquet_id(field: &arrow_schema::Field) -> Option<i64> {
+    field.metadata().get("PARQUET:field_id")?.parse().ok()
+}
+
+/// Checks that a frame's struct has only fields of the schema, and none of them twice.
+fn check_field_names(field: &Field, array: &StructArray) -> Result<(), RowError> {
+    let mut unused: Vec<_> = field.children.iter().map(|child| child.name()).collect();
+    for name in array.column_names() {
+        if let Some(index) = unused.iter().position(|unused| *unused == name) {
+            unused.remove(index);
+        } else if field.children.iter().any(|child| child.name() == name) {
+            return Err(repeated_field().in_field(name));
+        } else {
+            return Err(unknown_field().in_field(name));
+        }
+    }
+    Ok(())
+}
+
+/// Turns an error's index among the items of all lists into a row and an index within its list.
+fn locate_in_lists(error: RowError, offsets: &[i32]) -> RowError {
+    let Some(item) = error.row() else {
+        return error;
+    };
+    let row = offsets.partition_point(|start| start.as_usize() <= item) - 1;
+    error.in_item(item - offsets[row].as_usize()).in_row(row)
+}
+
 /// The items of the lists that are present, one list after the other, and where each starts.
 fn items(
     field: &Field,
@@ -365,9 +374,15 @@ fn items(
             0..0
         }
     };
-    let (mut offsets, mut count, mut start, mut has_gaps) = (vec![0], 0, None, false);
+    let mut offsets = vec![0];
+    let mut count = 0;
+    let mut start = None;
+    let mut has_gaps = false;
     for range in (0..len).map(range) {
-        has_gaps |= !range.is_empty() && range.start != *start.get_or_insert(range.start) + count;
+        if !range.is_empty() {
+            let first_item = *start.get_or_insert(range.start);
+            has_gaps |= range.start != first_item + count;
+        }
         count += range.len();
         offsets.push(offset(count)?);
     }

@@ -1,4 +1,7 @@
 //! Rows as JSON lines. What is written is read back as the same row.
+//!
+//! The reader knows only the syntax of JSON. It hands each value to its column, which decides
+//! whether the value fits. Splitting the input into lines is left to the caller.
 
 mod read;
 mod write;

@@ -31,7 +31,8 @@ pub fn keys(column: &dyn Array) -> StringArray {
     if let Some(strings) = column.as_string_opt() {
         return strings.clone();
     }
-    let (mut keys, mut json) = (StringBuilder::with_capacity(column.len(), 0), Vec::new());
+    let mut keys = StringBuilder::with_capacity(column.len(), 0);
+    let mut json = Vec::new();
     for index in 0..column.len() {
         match Value::from_array(column, index) {
             Value::Null => keys.append_null(),
@@ -52,14 +53,8 @@ impl Value<'_> {
             Self::Float(float) => Self::Double((*float).into()).write_json(out),
             Self::Double(double) if double.is_finite() => drop(serde_json::to_writer(out, double)),
             Self::Double(double) if double.is_nan() => write_string("NaN", out),
-            Self::Double(double) => write_string(
-                if *double > 0.0 {
-                    "Infinity"
-                } else {
-                    "-Infinity"
-                },
-                out,
-            ),
+            Self::Double(double) if *double > 0.0 => write_string("Infinity", out),
+            Self::Double(_) => write_string("-Infinity", out),
             Self::Number(number) => out.extend(number.as_bytes()),
             Self::Text(text) | Self::Unsupported(text) => write_string(text, out),
             Self::Bytes(bytes) => quoted(out, |out| out.extend(STANDARD.encode(bytes).as_bytes())),
@@ -116,6 +111,7 @@ fn member(name: &str, value: &Value<'_>, out: &mut Vec<u8>) {
     value.write_json(out);
 }
 
+/// Writes the items between a pair of brackets, separated by commas.
 fn joined<T>(
     brackets: &[u8; 2],
     items: impl IntoIterator<Item = T>,

@@ -1,5 +1,9 @@
 //! Dates and times in ISO 8601 and the proleptic Gregorian calendar, over the whole range of
 //! Delta's types. chrono ends at the year 262,142, before either of them.
+//!
+//! A time is carried as nanoseconds since 1970, so that a column can tell whether storing it as
+//! microseconds would lose digits. This file parses and writes ISO 8601, and [`spellings`] parses
+//! other formats. Neither has a database of zones: a zone is UTC or an offset.
 
 pub(crate) mod spellings;
 
@@ -14,82 +18,110 @@ const DAYS_PER_ERA: i64 = 146_097;
 /// Days from 0000-03-01 to 1970-01-01. In years that start in March, the leap day is the last.
 const EPOCH_DAYS: i64 = 719_468;
 
-fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
-    let year = year - i64::from(month <= 2);
-    let (era, year) = (year.div_euclid(400), year.rem_euclid(400));
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    era * DAYS_PER_ERA + year * 365 + year / 4 - year / 100 + day_of_year - EPOCH_DAYS
+/// A date of the calendar. Months and days count from 1.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct CivilDate {
+    pub year: i64,
+    month: i64,
+    day: i64,
 }
 
-/// The year, month and day.
-pub(crate) fn civil_from_days(days: i64) -> (i64, i64, i64) {
-    let days = days.saturating_add(EPOCH_DAYS);
-    let (era, day) = (days.div_euclid(DAYS_PER_ERA), days.rem_euclid(DAYS_PER_ERA));
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day_of_year = day - (365 * year + year / 4 - year / 100);
-    let from_march = (5 * day_of_year + 2) / 153;
-    let month = (from_march + 2) % 12 + 1;
-    (
-        era * 400 + year + i64::from(month <= 2),
-        month,
-        day_of_year - (153 * from_march + 2) / 5 + 1,
-    )
+impl CivilDate {
+    /// The date that lies `days` after 1970-01-01.
+    pub(crate) fn from_days(days: i64) -> Self {
+        let days = days.saturating_add(EPOCH_DAYS);
+        let era = days.div_euclid(DAYS_PER_ERA);
+        let day_of_era = days.rem_euclid(DAYS_PER_ERA);
+        let leap_days = day_of_era / 1460 - day_of_era / 36_524 + day_of_era / 146_096;
+        let year_of_era = (day_of_era - leap_days) / 365;
+        let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+        let months_since_march = (5 * day_of_year + 2) / 153;
+        let month = (months_since_march + 2) % 12 + 1;
+        Self {
+            year: era * 400 + year_of_era + i64::from(month <= 2),
+            month,
+            day: day_of_year - (153 * months_since_march + 2) / 5 + 1,
+        }
+    }
+
+    /// The days since 1970-01-01. A date that doesn't exist gives the days of another date.
+    fn to_days(self) -> i64 {
+        let year = self.year - i64::from(self.month <= 2);
+        let era = year.div_euclid(400);
+        let year_of_era = year.rem_euclid(400);
+        let months_since_march = (self.month + 9) % 12;
+        let day_of_year = (153 * months_since_march + 2) / 5 + self.day - 1;
+        let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
+        era * DAYS_PER_ERA + day_of_era - EPOCH_DAYS
+    }
 }
 
 /// The part of a text that is still to be parsed.
-struct Scanner<'a>(&'a [u8]);
+struct Scanner<'a> {
+    unread: &'a [u8],
+}
 
 impl<'a> Scanner<'a> {
     /// Takes the next byte if it is one of these.
     fn take(&mut self, any: &[u8]) -> Option<u8> {
-        let (first, rest) = self
-            .0
-            .split_first()
-            .filter(|(first, _)| any.iter().any(|byte| byte == *first))?;
-        self.0 = rest;
+        let (first, rest) = self.unread.split_first()?;
+        any.iter().find(|byte| *byte == first)?;
+        self.unread = rest;
         Some(*first)
     }
 
     fn digits(&mut self) -> &'a [u8] {
-        let (digits, rest) = self.0.split_at(
-            self.0
-                .iter()
-                .take_while(|byte| byte.is_ascii_digit())
-                .count(),
-        );
-        self.0 = rest;
+        let count = self
+            .unread
+            .iter()
+            .take_while(|byte| byte.is_ascii_digit())
+            .count();
+        let (digits, rest) = self.unread.split_at(count);
+        self.unread = rest;
         digits
     }
 
     fn two_digits(&mut self, max: i64) -> Option<i64> {
-        let (digits, rest) = self.0.split_first_chunk::<2>()?;
-        self.0 = rest;
-        digits
-            .iter()
-            .all(u8::is_ascii_digit)
-            .then(|| number(digits))
-            .filter(|number| *number <= max)
+        let (digits, rest) = self.unread.split_first_chunk::<2>()?;
+        self.unread = rest;
+        if !digits.iter().all(u8::is_ascii_digit) {
+            return None;
+        }
+        let value = number(digits);
+        (value <= max).then_some(value)
     }
 
+    /// Reads a date such as `2026-01-31`, and returns its days since 1970.
     fn days(&mut self) -> Option<i64> {
         let sign = if self.take(b"+-") == Some(b'-') {
             -1
         } else {
             1
         };
-        let year =
-            sign * number(Some(self.digits()).filter(|digits| (4..=7).contains(&digits.len()))?);
-        let month = self.take(b"-").and_then(|_| self.two_digits(12))?;
-        let day = self.take(b"-").and_then(|_| self.two_digits(31))?;
-        let days = days_from_civil(year, month, day);
-        (month > 0 && (1..=28).contains(&day) || civil_from_days(days) == (year, month, day))
-            .then_some(days)
+        let year_digits = self.digits();
+        if !(4..=7).contains(&year_digits.len()) {
+            return None;
+        }
+        let year = sign * number(year_digits);
+        self.take(b"-")?;
+        let month = self.two_digits(12)?;
+        self.take(b"-")?;
+        let day = self.two_digits(31)?;
+
+        let date = CivilDate { year, month, day };
+        let days = date.to_days();
+        // Every month has 28 days, so most dates need no conversion back to check them.
+        let surely_exists = month > 0 && (1..=28).contains(&day);
+        let exists = surely_exists || CivilDate::from_days(days) == date;
+        exists.then_some(days)
     }
 
     fn nanos_of_day(&mut self) -> Option<i64> {
         let hour = self.two_digits(23)?;
-        let minute = self.take(b":").and_then(|_| self.two_digits(59))?;
-        let (mut second, mut nanos) = (0, 0);
+        self.take(b":")?;
+        let minute = self.two_digits(59)?;
+        let mut second = 0;
+        let mut nanos = 0;
         if self.take(b":").is_some() {
             second = self.two_digits(59)?;
             nanos = self.fraction()?;
@@ -104,7 +136,10 @@ impl<'a> Scanner<'a> {
         if self.take(b".,").is_none() {
             return Some(0);
         }
-        let digits = Some(self.digits()).filter(|digits| !digits.is_empty())?;
+        let digits = self.digits();
+        if digits.is_empty() {
+            return None;
+        }
         let (digits, finer) = digits.split_at(digits.len().min(9));
         let nanos = number(digits) * 10i64.pow(9 - digits.len() as u32);
         Some(nanos | i64::from(finer.iter().any(|digit| *digit != b'0')))
@@ -120,7 +155,7 @@ impl<'a> Scanner<'a> {
         let mut seconds = self.two_digits(23)? * 3600;
         // Zones had offsets with seconds until the 20th century, and Python prints them.
         for unit in [60, 1] {
-            if !self.0.is_empty() {
+            if !self.unread.is_empty() {
                 self.take(b":");
                 seconds += self.two_digits(59)? * unit;
             }
@@ -137,20 +172,22 @@ fn number(digits: &[u8]) -> i64 {
 
 /// Parses a date, or a time with or without a zone.
 pub(crate) fn parse(text: &str) -> Option<Value<'static>> {
-    let mut text = Scanner(text.as_bytes());
+    let mut text = Scanner {
+        unread: text.as_bytes(),
+    };
     let days = text.days()?;
-    if text.0.is_empty() {
+    if text.unread.is_empty() {
         return Some(Value::Date {
             days: days.try_into().ok()?,
         });
     }
     text.take(b"Tt ")?;
     let nanos = i128::from(days) * NANOS_PER_DAY + i128::from(text.nanos_of_day()?);
-    if text.0.is_empty() {
+    if text.unread.is_empty() {
         return Some(Value::TimestampNtz { nanos });
     }
     let nanos = nanos - i128::from(text.offset_seconds()?) * NANOS_PER_SECOND;
-    text.0.is_empty().then_some(Value::Timestamp { nanos })
+    text.unread.is_empty().then_some(Value::Timestamp { nanos })
 }
 
 /// The days since 1970 of a date, or of a midnight without a zone, which is how pandas keeps dates.
@@ -165,21 +202,28 @@ pub(crate) fn days(value: &Value<'_>) -> Option<i32> {
     }
 }
 
-/// The microseconds since 1970 of a time. The time must have a zone if `has_zone` is true, and none
-/// otherwise.
-pub(crate) fn micros(value: &Value<'_>, has_zone: bool) -> Option<i64> {
+/// Whether a time must have a zone, or must not have one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Zone {
+    Forbidden,
+    Required,
+}
+
+/// The microseconds since 1970 of a time, if they are a whole number.
+pub(crate) fn micros(value: &Value<'_>, zone: Zone) -> Option<i64> {
+    let has_zone = zone == Zone::Required;
     let nanos = match value {
         Value::Timestamp { nanos } if has_zone => *nanos,
         Value::TimestampNtz { nanos } if !has_zone => *nanos,
         Value::Date { days } if !has_zone => i128::from(*days) * NANOS_PER_DAY,
-        Value::Text(text) => return micros(&parse(text)?, has_zone),
+        Value::Text(text) => return micros(&parse(text)?, zone),
         _ => return None,
     };
     // Dividing 128 bits is slow, and needed only centuries from now.
-    let micros = i64::try_from(nanos).map_or_else(
-        |_| (nanos / 1000).try_into().ok(),
-        |nanos| Some(nanos / 1000),
-    )?;
+    let micros = match i64::try_from(nanos) {
+        Ok(nanos) => nanos / 1000,
+        Err(_) => i64::try_from(nanos / 1000).ok()?,
+    };
     (i128::from(micros) * 1000 == nanos).then_some(micros)
 }
 
@@ -195,7 +239,7 @@ fn write_part(before: &[u8], mut number: i64, digits: usize, out: &mut Vec<u8>) 
 }
 
 pub(crate) fn write_date(days: i64, out: &mut Vec<u8>) {
-    let (year, month, day) = civil_from_days(days);
+    let CivilDate { year, month, day } = CivilDate::from_days(days);
     match year {
         0..=9999 => write_part(b"", year, 4, out),
         _ => out.extend(format!("{year:+05}").as_bytes()),
@@ -208,10 +252,8 @@ pub(crate) fn write_date(days: i64, out: &mut Vec<u8>) {
 pub(crate) fn write_time(nanos: i128, out: &mut Vec<u8>) {
     write_date(nanos.div_euclid(NANOS_PER_DAY) as i64, out);
     let of_day = nanos.rem_euclid(NANOS_PER_DAY) as i64;
-    let (seconds, nanos) = (
-        of_day / NANOS_PER_SECOND as i64,
-        of_day % NANOS_PER_SECOND as i64,
-    );
+    let seconds = of_day / NANOS_PER_SECOND as i64;
+    let nanos = of_day % NANOS_PER_SECOND as i64;
     write_part(b"T", seconds / 3600, 2, out);
     write_part(b":", seconds / 60 % 60, 2, out);
     write_part(b":", seconds % 60, 2, out);

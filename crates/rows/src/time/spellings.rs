@@ -2,7 +2,7 @@
 //! month is a name or follows the year, and the zone is UTC or an offset, so each spelling has one
 //! meaning.
 
-use super::{NANOS_PER_DAY, NANOS_PER_SECOND, Scanner, civil_from_days, days_from_civil, number};
+use super::{CivilDate, NANOS_PER_DAY, NANOS_PER_SECOND, Scanner, number};
 use crate::value::Value;
 
 const MONTHS: &str =
@@ -10,29 +10,50 @@ const MONTHS: &str =
 /// 1970-01-01 was a Thursday.
 const WEEKDAYS: &str = "thursday friday saturday sunday monday tuesday wednesday";
 
-/// Parses a date, or a time with or without a zone. If the text is ambiguous, the error says why.
-pub(crate) fn parse(text: &str) -> Result<Value<'static>, Option<&'static str>> {
-    let mut rest = Scanner(text.as_bytes());
+/// Why a value can't be read as a date or time.
+pub(crate) enum TimeError {
+    /// The value has several meanings. The text tells the user why, and what to write instead.
+    Ambiguous(&'static str),
+    Invalid,
+}
+
+/// The date at the start of a text.
+struct LeadingDate {
+    /// The year may be missing, because C's `asctime` and its heirs write it after the time.
+    year: Option<i64>,
+    month: i64,
+    day: i64,
+}
+
+/// Parses a date, or a time with or without a zone.
+pub(crate) fn parse(text: &str) -> Result<Value<'static>, TimeError> {
+    let mut rest = Scanner {
+        unread: text.as_bytes(),
+    };
     match rest.attempt(Scanner::spelled) {
-        Some(value) if rest.0.is_empty() => Ok(value),
-        Some(Value::TimestampNtz { .. }) if rest.zone_name().is_some() => Err(Some(
-            "a zone's name is ambiguous; write its offset, such as -06:00",
-        )),
-        Some(Value::Timestamp { .. }) => Err(Some(
+        Some(value) if rest.unread.is_empty() => Ok(value),
+        Some(Value::TimestampNtz { .. }) if rest.zone_name().is_some() => Err(
+            TimeError::Ambiguous("a zone's name is ambiguous; write its offset, such as -06:00"),
+        ),
+        Some(Value::Timestamp { .. }) => Err(TimeError::Ambiguous(
             "the text after its zone makes it ambiguous; end it with one offset",
         )),
-        None if rest.date_in_unknown_order().is_some() => Err(Some(
+        None if rest.date_in_unknown_order().is_some() => Err(TimeError::Ambiguous(
             "the order of day, month and year is ambiguous; write the year first, as in 2026-01-31",
         )),
-        _ => Err(None),
+        _ => Err(TimeError::Invalid),
     }
 }
 
 impl<'a> Scanner<'a> {
     /// Takes nothing unless `read` succeeds.
     fn attempt<T>(&mut self, read: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
-        let mut rest = Self(self.0);
-        read(&mut rest).inspect(|_| *self = rest)
+        let mut rest = Self {
+            unread: self.unread,
+        };
+        let value = read(&mut rest)?;
+        *self = rest;
+        Some(value)
     }
 
     fn skip(&mut self, any: &[u8]) -> &mut Self {
@@ -41,13 +62,13 @@ impl<'a> Scanner<'a> {
     }
 
     fn word(&mut self) -> &'a [u8] {
-        let (word, rest) = self.0.split_at(
-            self.0
-                .iter()
-                .take_while(|byte| byte.is_ascii_alphabetic())
-                .count(),
-        );
-        self.0 = rest;
+        let count = self
+            .unread
+            .iter()
+            .take_while(|byte| byte.is_ascii_alphabetic())
+            .count();
+        let (word, rest) = self.unread.split_at(count);
+        self.unread = rest;
         word
     }
 
@@ -56,23 +77,26 @@ impl<'a> Scanner<'a> {
     fn name(&mut self, names: &str) -> Option<i64> {
         self.attempt(|rest| {
             let word = rest.word();
-            let is_it = |name: &str| {
-                name.as_bytes()[..word.len().max(3).min(name.len())].eq_ignore_ascii_case(word)
-            };
-            names.split(' ').position(is_it).map(|index| index as i64)
+            let index = names.split(' ').position(|name| {
+                let prefix_len = word.len().max(3).min(name.len());
+                name.as_bytes()[..prefix_len].eq_ignore_ascii_case(word)
+            })?;
+            Some(index as i64)
         })
     }
 
+    /// Takes a run of digits, and returns it if it has one of these lengths.
+    fn digits_of_length(&mut self, lengths: &[usize]) -> Option<&'a [u8]> {
+        let digits = self.digits();
+        lengths.contains(&digits.len()).then_some(digits)
+    }
+
     fn short_number(&mut self) -> Option<i64> {
-        Some(self.digits())
-            .filter(|digits| matches!(digits.len(), 1 | 2))
-            .map(number)
+        self.digits_of_length(&[1, 2]).map(number)
     }
 
     fn year(&mut self) -> Option<i64> {
-        Some(self.digits())
-            .filter(|digits| digits.len() == 4)
-            .map(number)
+        self.digits_of_length(&[4]).map(number)
     }
 
     fn month_name(&mut self) -> Option<i64> {
@@ -85,29 +109,34 @@ impl<'a> Scanner<'a> {
         Some(day)
     }
 
-    /// The year, month and day. C's `asctime` and its heirs have the year later, after the time.
-    fn date(&mut self) -> Option<(Option<i64>, i64, i64)> {
+    /// Reads a date such as `2026/3/14`, `20260314`, `March 14th, 2026` or `14 Mar`.
+    fn date(&mut self) -> Option<LeadingDate> {
         const BETWEEN: &[u8] = b" ,-./";
         if let Some(year) = self.attempt(Self::year) {
             let separator = self.take(b" -./")?;
             let month = self.month_name().or_else(|| self.short_number())?;
             self.take(&[separator])?;
-            return Some((Some(year), month, self.day()?));
+            return Some(LeadingDate {
+                year: Some(year),
+                month,
+                day: self.day()?,
+            });
         }
-        if let Some(digits) =
-            self.attempt(|rest| Some(rest.digits()).filter(|digits| digits.len() == 8))
-        {
-            return Some((
-                Some(number(&digits[..4])),
-                number(&digits[4..6]),
-                number(&digits[6..]),
-            ));
+
+        if let Some(digits) = self.attempt(|rest| rest.digits_of_length(&[8])) {
+            return Some(LeadingDate {
+                year: Some(number(&digits[..4])),
+                month: number(&digits[4..6]),
+                day: number(&digits[6..]),
+            });
         }
+
         let (day, month) = match self.month_name() {
             Some(month) => (self.skip(BETWEEN).day()?, month),
             None => (self.day()?, self.skip(BETWEEN).month_name()?),
         };
-        Some((self.attempt(|rest| rest.skip(BETWEEN).year()), month, day))
+        let year = self.attempt(|rest| rest.skip(BETWEEN).year());
+        Some(LeadingDate { year, month, day })
     }
 
     /// The nanoseconds since midnight of `9:30`, `09:30:00.5 PM` or `T093000`, with what separates
@@ -128,21 +157,28 @@ impl<'a> Scanner<'a> {
             ),
             _ => return None,
         };
-        let nanos = second
-            .and_then(|_| self.attempt(Self::fraction))
-            .unwrap_or(0);
+        let nanos = match second {
+            Some(_) => self.attempt(Self::fraction).unwrap_or(0),
+            None => 0,
+        };
+        let second = second.unwrap_or(0);
+
         // Java and browsers put a narrow space before AM and PM.
         let hour = match self.attempt(|rest| rest.skip(" \u{202f}".as_bytes()).name("am pm")) {
-            Some(half) => (1..=12).contains(&hour).then_some(hour % 12 + 12 * half)?,
+            Some(half_days) if (1..=12).contains(&hour) => hour % 12 + 12 * half_days,
+            Some(_) => return None,
             None => hour,
         };
-        let seconds = (hour * 60 + minute) * 60 + second.unwrap_or(0);
-        (hour < 24 && minute < 60 && second < Some(60))
-            .then_some(seconds * NANOS_PER_SECOND as i64 + nanos)
+        if hour >= 24 || minute >= 60 || second >= 60 {
+            return None;
+        }
+        let seconds = (hour * 60 + minute) * 60 + second;
+        Some(seconds * NANOS_PER_SECOND as i64 + nanos)
     }
 
     fn after_colon(&mut self) -> Option<i64> {
-        self.take(b":").and_then(|_| self.two_digits(59))
+        self.take(b":")?;
+        self.two_digits(59)
     }
 
     /// The seconds east of UTC of `UTC`, `GMT+1`, `+01:00` or `+0100 CET`.
@@ -155,8 +191,8 @@ impl<'a> Scanner<'a> {
             return utc.map(|_| 0);
         };
         // JavaScript writes `GMT+0100 (Central European Time)`, in the user's language.
-        if utc.is_some() && self.0.starts_with(b" (") && self.0.ends_with(b")") {
-            self.0 = &[];
+        if utc.is_some() && self.unread.starts_with(b" (") && self.unread.ends_with(b")") {
+            self.unread = &[];
         }
         // Go adds the zone's abbreviation, or the offset again if the zone has none.
         self.attempt(|rest| {
@@ -174,21 +210,24 @@ impl<'a> Scanner<'a> {
 
     fn offset(&mut self) -> Option<i64> {
         let sign = if self.take(b"+-")? == b'-' { -1 } else { 1 };
-        let digits = Some(self.digits()).filter(|digits| matches!(digits.len(), 1 | 2 | 4))?;
-        let (hours, minutes) = digits.split_at(digits.len().min(2));
-        let mut part = || self.attempt(Self::after_colon).unwrap_or(0);
-        let (minutes, seconds) = if minutes.is_empty() {
-            (part(), part())
-        } else {
-            (number(minutes), 0)
-        };
-        (number(hours) < 24 && minutes < 60)
-            .then(|| sign * ((number(hours) * 60 + minutes) * 60 + seconds))
+        let digits = self.digits_of_length(&[1, 2, 4])?;
+        let (hour_digits, minute_digits) = digits.split_at(digits.len().min(2));
+        let hours = number(hour_digits);
+        let mut minutes = number(minute_digits);
+        let mut seconds = 0;
+        if minute_digits.is_empty() {
+            minutes = self.attempt(Self::after_colon).unwrap_or(0);
+            seconds = self.attempt(Self::after_colon).unwrap_or(0);
+        }
+        if hours >= 24 || minutes >= 60 {
+            return None;
+        }
+        Some(sign * ((hours * 60 + minutes) * 60 + seconds))
     }
 
     /// Skips Java's `[Europe/Paris]`. The offset before it decides.
     fn zone_in_brackets(&mut self) -> Option<()> {
-        let name = std::mem::take(&mut self.0)
+        let name = std::mem::take(&mut self.unread)
             .strip_prefix(b"[")?
             .strip_suffix(b"]")?;
         let is_of_id = |byte: &u8| byte.is_ascii_alphanumeric() || b"/_+-:".contains(byte);
@@ -203,33 +242,64 @@ impl<'a> Scanner<'a> {
     fn date_in_unknown_order(&mut self) -> Option<()> {
         let mut has_name = false;
         for _ in 0..2 {
-            has_name |= self
-                .month_name()
-                .map(|_| true)
-                .or_else(|| self.short_number().map(|_| false))?;
+            if self.month_name().is_some() {
+                has_name = true;
+            } else {
+                self.short_number()?;
+            }
             self.take(b" -./")?;
         }
         matches!((self.digits().len(), has_name), (2, _) | (4, false)).then_some(())
     }
 
+    fn year_after_spaces(&mut self) -> Option<i64> {
+        self.skip(b" ").year()
+    }
+
+    /// Looks for a year after the name of a zone. Both stay unread, so that [`parse`] can report
+    /// the name as ambiguous.
+    fn peek_year_after_zone_name(&self) -> Option<i64> {
+        let mut rest = Self {
+            unread: self.unread,
+        };
+        rest.zone_name()?;
+        rest.year_after_spaces()
+    }
+
+    /// Reads a date, with the weekday, time and zone that may surround it.
     fn spelled(&mut self) -> Option<Value<'static>> {
-        let weekday = self.name(WEEKDAYS).inspect(|_| _ = self.skip(b" ,."));
-        let (year, month, day) = self.date()?;
+        let weekday = self.name(WEEKDAYS);
+        if weekday.is_some() {
+            self.skip(b" ,.");
+        }
+        let LeadingDate {
+            mut year,
+            month,
+            day,
+        } = self.date()?;
         let clock = self.attempt(Self::clock);
-        let year = year.or_else(|| self.attempt(|rest| rest.skip(b" ").year()));
-        let zone = clock.and_then(|_| self.attempt(Self::zone));
-        let year = year.or_else(|| self.attempt(|rest| rest.skip(b" ").year()));
-        // A zone's name before the year stays unread, so that the caller can name it as the cause.
-        let year = year.or_else(|| {
-            let mut rest = Self(self.0);
-            rest.zone_name().and_then(|()| rest.skip(b" ").year())
-        })?;
-        let days = days_from_civil(year, month, day);
-        if civil_from_days(days) != (year, month, day)
-            || weekday.is_some_and(|day| day != days.rem_euclid(7))
-        {
+
+        // A year that follows the time may stand before the zone or after it.
+        if year.is_none() {
+            year = self.attempt(Self::year_after_spaces);
+        }
+        let zone = if clock.is_some() {
+            self.attempt(Self::zone)
+        } else {
+            None
+        };
+        if year.is_none() {
+            year = self.attempt(Self::year_after_spaces);
+        }
+        let year = year.or_else(|| self.peek_year_after_zone_name())?;
+
+        let date = CivilDate { year, month, day };
+        let days = date.to_days();
+        let exists = CivilDate::from_days(days) == date;
+        if !exists || weekday.is_some_and(|weekday| weekday != days.rem_euclid(7)) {
             return None;
         }
+
         let Some(clock) = clock else {
             return Some(Value::Date {
                 days: days.try_into().ok()?,

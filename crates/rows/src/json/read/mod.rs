@@ -47,18 +47,20 @@ fn read_line<'a, T>(
         return Err(parser.expected("an object"));
     }
     let row = read(&mut parser)?;
-    parser
-        .peek()
-        .map_or(Ok(row), |_| Err(parser.expected("the end of the line")))
+    if parser.peek().is_some() {
+        return Err(parser.expected("the end of the line"));
+    }
+    Ok(row)
 }
 
 /// What a JSON string stands for in a column.
 #[inline]
 fn from_string(kind: Kind, text: Cow<'_, str>) -> Value<'_> {
     match kind {
-        Kind::Binary => BASE64
-            .decode(&*text)
-            .map_or(Value::Text(text), |bytes| Value::Bytes(bytes.into())),
+        Kind::Binary => match BASE64.decode(&*text) {
+            Ok(bytes) => Value::Bytes(bytes.into()),
+            Err(_) => Value::Text(text),
+        },
         _ => Value::Text(text),
     }
 }
@@ -96,12 +98,17 @@ impl<'a> Parser<'a, '_> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    /// The next byte after white space.
     #[inline]
-    fn peek(&mut self) -> Option<u8> {
+    fn skip_white_space(&mut self) {
         while let Some(b' ' | b'\t' | b'\r' | b'\n') = self.byte() {
             self.at += 1;
         }
+    }
+
+    /// Skips white space, and returns the next byte without taking it.
+    #[inline]
+    fn peek(&mut self) -> Option<u8> {
+        self.skip_white_space();
         self.byte()
     }
 
@@ -113,9 +120,12 @@ impl<'a> Parser<'a, '_> {
         is_next
     }
 
+    /// Takes `text` if it comes next. White space is not skipped.
     fn take_text(&mut self, text: &str) -> bool {
         let is_next = self.text.as_bytes()[self.at..].starts_with(text.as_bytes());
-        self.at += if is_next { text.len() } else { 0 };
+        if is_next {
+            self.at += text.len();
+        }
         is_next
     }
 
@@ -172,7 +182,8 @@ impl<'a> Parser<'a, '_> {
         let mut next_field = 0;
         match column.field.kind {
             Kind::Struct => self.items(b'}', |parser| {
-                parser.peek();
+                parser.skip_white_space();
+                // Fields mostly come in the schema's order, which saves parsing their names.
                 let index = match column.children.get(next_field) {
                     Some(next) if parser.take_text(&next.field.json_name) => next_field,
                     _ => column.find_field(&parser.name()?, next_field)?,
@@ -199,19 +210,22 @@ impl<'a> Parser<'a, '_> {
                 Err(column.refuse("a list"))
             };
         }
-        let (mut index, item_bytes) = (0, column.field.item_bytes());
+        let item_bytes = column.field.item_bytes();
+        let mut index = 0;
         self.items(b']', |parser| {
             parser.room.take(item_bytes)?;
             let item = match &mut column.children[..] {
                 [key, value] => parser.pair(key, value),
                 element => parser.value(&mut element[0]),
             };
+            item.map_err(|error| error.in_item(index))?;
             index += 1;
-            item.map_err(|error| error.in_item(index - 1))
+            Ok(())
         })?;
         column.close()
     }
 
+    /// Reads a map's entry in the form `[key, value]`.
     fn pair(&mut self, key: &mut Column, value: &mut Column) -> Result<(), RowError> {
         for (before, column) in [(b'[', key), (b',', value)] {
             if !self.take(before) {
@@ -343,11 +357,15 @@ impl<'a> Parser<'a, '_> {
         }
         if let Some(b'e' | b'E') = self.byte() {
             self.at += 1;
-            self.at += usize::from(matches!(self.byte(), Some(b'+' | b'-')));
+            if let Some(b'+' | b'-') = self.byte() {
+                self.at += 1;
+            }
             self.digits()?;
         }
-        // 19 digits fit 64 bits. In a float, -0 keeps its sign.
-        if self.at > whole_end || self.at - start > 19 || is_negative && whole == 0 {
+
+        // A number stays text if it has a fraction or an exponent, if it may exceed the 19 digits
+        // that always fit 64 bits, or if it is -0, whose sign a float keeps.
+        if self.at > whole_end || self.at - start > 19 || (is_negative && whole == 0) {
             return Ok(Value::Number(self.text[start..self.at].into()));
         }
         Ok(Value::Integer(if is_negative {
@@ -360,7 +378,8 @@ impl<'a> Parser<'a, '_> {
     /// Reads one or more digits. Their value wraps around on overflow.
     #[inline]
     fn digits(&mut self) -> Result<u64, RowError> {
-        let (start, mut value) = (self.at, 0u64);
+        let start = self.at;
+        let mut value = 0u64;
         while let Some(digit @ b'0'..=b'9') = self.byte() {
             value = value.wrapping_mul(10).wrapping_add((digit - b'0').into());
             self.at += 1;

@@ -16,7 +16,8 @@ pub(crate) fn number(text: &str) -> Option<Value<'_>> {
         at: 0,
         room: &mut Room::unlimited(),
     };
-    parser.number().ok().filter(|_| parser.at == text.len())
+    let number = parser.number().ok()?;
+    (parser.at == text.len()).then_some(number)
 }
 
 pub(crate) fn is_valid(text: &str) -> bool {
@@ -34,40 +35,55 @@ fn narrowed(value: Value<'_>) -> Value<'_> {
     let Value::Number(text) = &value else {
         return value;
     };
-    let is_same =
-        |other: Value<'_>| Digits::of(&other).is_some_and(|own| Some(own) == Digits::of(&value));
+    if let Ok(integer) = text.parse() {
+        return Value::Integer(integer);
+    }
+    match text.parse() {
+        Ok(double) if is_printed_as(double, &value) => Value::Double(double),
+        _ => value,
+    }
+}
+
+/// Whether a common way to print `double` gives the digits of `number`.
+fn is_printed_as(double: f64, number: &Value<'_>) -> bool {
+    let Some(digits) = Digits::of(number) else {
+        return false;
+    };
+    let has_same_digits = |other: Value<'_>| Digits::of(&other).as_ref() == Some(&digits);
+    if has_same_digits(Value::Double(double)) {
+        return true;
+    }
+
     // A double halfway between two shortest spellings gets the even one from some writers, and the
     // larger from others. C's `%.17g` and NumPy's `%.18e` print more digits than the double needs.
-    let is_printed = |double: &f64| {
-        let spellings = || {
-            [
-                format!("{double:e}"),
-                format!("{double:.16e}"),
-                format!("{double:.18e}"),
-            ]
-        };
-        is_same(Value::Double(*double))
-            || spellings()
-                .into_iter()
-                .any(|text| is_same(Value::Number(text.into())))
-    };
-    let double = || text.parse().ok().filter(is_printed).map(Value::Double);
-    text.parse()
-        .ok()
-        .map(Value::Integer)
-        .or_else(double)
-        .unwrap_or(value)
+    let spellings = [
+        format!("{double:e}"),
+        format!("{double:.16e}"),
+        format!("{double:.18e}"),
+    ];
+    spellings
+        .into_iter()
+        .any(|text| has_same_digits(Value::Number(text.into())))
 }
 
 impl<'a> Parser<'a, '_> {
+    /// Reads the next value to a depth of `levels`.
     fn tree(&mut self, levels: usize) -> Result<Value<'a>, RowError> {
-        let (mut fields, mut items) = (Vec::new(), Vec::new());
         match self.peek() {
-            Some(b'{' | b'[') if levels == 0 => drop(self.compact()?),
-            Some(b'[') => self.items(b']', |parser| {
-                parser.tree(levels - 1).map(|item| items.push(item))
-            })?,
+            Some(b'{' | b'[') if levels == 0 => {
+                self.compact()?;
+                Ok(Value::List(Vec::new()))
+            }
+            Some(b'[') => {
+                let mut items = Vec::new();
+                self.items(b']', |parser| {
+                    items.push(parser.tree(levels - 1)?);
+                    Ok(())
+                })?;
+                Ok(Value::List(items))
+            }
             Some(b'{') => {
+                let mut fields = Vec::new();
                 self.items(b'}', |parser| {
                     let name = parser.name()?;
                     let value = parser
@@ -76,11 +92,10 @@ impl<'a> Parser<'a, '_> {
                     fields.push((name, value));
                     Ok(())
                 })?;
-                return Ok(Value::Struct(fields));
+                Ok(Value::Struct(fields))
             }
-            _ => return self.scalar().map(narrowed),
+            _ => self.scalar().map(narrowed),
         }
-        Ok(Value::List(items))
     }
 
     /// Pushes an object or an array to a column of JSON.
@@ -91,7 +106,9 @@ impl<'a> Parser<'a, '_> {
 
     /// The next value without white space. It may have any depth, so this doesn't recurse.
     fn compact(&mut self) -> Result<Vec<u8>, RowError> {
-        let (mut json, mut ends) = (Vec::new(), Vec::new());
+        let mut json = Vec::new();
+        // This stack has the closing bracket of each object and array that is open.
+        let mut ends = Vec::new();
         loop {
             if ends.last() == Some(&b'}') {
                 Value::Text(self.name()?).write_json(&mut json);
@@ -107,7 +124,11 @@ impl<'a> Parser<'a, '_> {
             } else {
                 self.scalar()?.write_json(&mut json);
             }
-            while let Some(end) = ends.pop_if(|end| self.take(*end)) {
+
+            while let Some(&end) = ends.last()
+                && self.take(end)
+            {
+                ends.pop();
                 json.push(end);
             }
             let Some(end) = ends.last() else {
