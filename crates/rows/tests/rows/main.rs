@@ -21,8 +21,11 @@ use s3mq_rows::{RowBuilder, Schema, write_json};
 use serde_json::{Value as Json, json};
 
 fn record<T: Into<Json>>(fields: impl IntoIterator<Item = (&'static str, T)>) -> Json {
-    let field = |(name, kind): (_, T)| json!({"name": name, "type": kind.into(), "nullable": true, "metadata": {}});
-    json!({"type": "struct", "fields": fields.into_iter().map(field).collect::<Vec<_>>()})
+    let mut declared = Vec::new();
+    for (name, kind) in fields {
+        declared.push(json!({"name": name, "type": kind.into(), "nullable": true, "metadata": {}}));
+    }
+    json!({"type": "struct", "fields": declared})
 }
 
 fn list(element: impl Into<Json>) -> Json {
@@ -30,7 +33,12 @@ fn list(element: impl Into<Json>) -> Json {
 }
 
 fn map(key: impl Into<Json>, value: impl Into<Json>) -> Json {
-    json!({"type": "map", "keyType": key.into(), "valueType": value.into(), "valueContainsNull": true})
+    json!({
+        "type": "map",
+        "keyType": key.into(),
+        "valueType": value.into(),
+        "valueContainsNull": true,
+    })
 }
 
 fn schema(json: &Json) -> Schema {
@@ -60,16 +68,17 @@ fn build(schema: &Schema, lines: &[impl AsRef<str>]) -> RecordBatch {
 }
 
 fn lines(batch: &RecordBatch) -> Vec<String> {
-    batch
-        .columns()
-        .iter()
-        .for_each(|column| column.to_data().validate_full().unwrap());
-    let line = |row| {
+    for column in batch.columns() {
+        column.to_data().validate_full().unwrap();
+    }
+
+    let mut lines = Vec::new();
+    for row in 0..batch.num_rows() {
         let mut line = Vec::new();
         write_json(batch, row, &mut line);
-        String::from_utf8(line).unwrap()
-    };
-    (0..batch.num_rows()).map(line).collect()
+        lines.push(String::from_utf8(line).unwrap());
+    }
+    lines
 }
 
 /// The values of the one column `x`, as JSON with spaces between them.

@@ -35,19 +35,23 @@ fn random_type(rng: &mut StdRng, depth: usize) -> Json {
 
 /// An integer of at most `bits` bits with its sign, of any magnitude.
 fn integer(rng: &mut StdRng, bits: u32) -> i128 {
-    rng.random::<i128>()
-        >> (128
-            - if rng.random() {
-                bits
-            } else {
-                rng.random_range(1..=bits)
-            })
+    let random = rng.random::<i128>();
+    let kept_bits = if rng.random() {
+        bits
+    } else {
+        rng.random_range(1..=bits)
+    };
+    random >> (128 - kept_bits)
 }
 
-fn random_value(rng: &mut StdRng, kind: &Json, may_be_null: bool) -> Value<'static> {
-    if may_be_null && rng.random_ratio(1, 6) {
+fn random_value_or_null(rng: &mut StdRng, kind: &Json) -> Value<'static> {
+    if rng.random_ratio(1, 6) {
         return Value::Null;
     }
+    random_value(rng, kind)
+}
+
+fn random_value(rng: &mut StdRng, kind: &Json) -> Value<'static> {
     let special = *[0.0, -0.0, f64::NAN, f64::INFINITY, f64::NEG_INFINITY]
         .choose(rng)
         .unwrap();
@@ -59,16 +63,14 @@ fn random_value(rng: &mut StdRng, kind: &Json, may_be_null: bool) -> Value<'stat
         "integer" => Value::Integer(integer(rng, 32)),
         "long" => Value::Integer(integer(rng, 64)),
         "float" | "double" if rng.random_ratio(1, 8) => Value::Double(special),
-        "float" => Value::Float(
-            Some(f32::from_bits(rng.random()))
-                .filter(|x| !x.is_nan())
-                .unwrap_or(0.0),
-        ),
-        "double" => Value::Double(
-            Some(f64::from_bits(rng.random()))
-                .filter(|x| !x.is_nan())
-                .unwrap_or(0.0),
-        ),
+        "float" => {
+            let float = f32::from_bits(rng.random());
+            Value::Float(if float.is_nan() { 0.0 } else { float })
+        }
+        "double" => {
+            let double = f64::from_bits(rng.random());
+            Value::Double(if double.is_nan() { 0.0 } else { double })
+        }
         "decimal(38,9)" => Value::Number(format!("{}e-9", integer(rng, 127)).into()),
         "decimal(3,3)" => Value::Number(format!("{}e-3", integer(rng, 10)).into()),
         "string" => {
@@ -105,33 +107,25 @@ fn random_value(rng: &mut StdRng, kind: &Json, may_be_null: bool) -> Value<'stat
         },
         "array" => Value::List(
             (0..count)
-                .map(|_| random_value(rng, &kind["elementType"], true))
+                .map(|_| random_value_or_null(rng, &kind["elementType"]))
                 .collect(),
         ),
         "map" => {
-            let entry = |_| {
-                (
-                    random_value(rng, &kind["keyType"], false),
-                    random_value(rng, &kind["valueType"], true),
-                )
-            };
-            Value::Map((0..count).map(entry).collect())
+            let mut entries = Vec::new();
+            for _ in 0..count {
+                let key = random_value(rng, &kind["keyType"]);
+                let value = random_value_or_null(rng, &kind["valueType"]);
+                entries.push((key, value));
+            }
+            Value::Map(entries)
         }
         _ => {
-            let field = |field: &Json| {
-                (
-                    field["name"].as_str().unwrap().to_owned().into(),
-                    random_value(rng, &field["type"], true),
-                )
-            };
-            Value::Struct(
-                kind["fields"]
-                    .as_array()
-                    .unwrap()
-                    .iter()
-                    .map(field)
-                    .collect(),
-            )
+            let mut fields = Vec::new();
+            for field in kind["fields"].as_array().unwrap() {
+                let name = field["name"].as_str().unwrap().to_owned();
+                fields.push((name.into(), random_value_or_null(rng, &field["type"])));
+            }
+            Value::Struct(fields)
         }
     }
 }
@@ -139,7 +133,7 @@ fn random_value(rng: &mut StdRng, kind: &Json, may_be_null: bool) -> Value<'stat
 fn random_rows(rng: &mut StdRng, kind: &Json, count: usize) -> RecordBatch {
     let mut rows = RowBuilder::new(&schema(kind));
     while rows.len() < count {
-        if let Err(error) = rows.push(&random_value(rng, kind, false)) {
+        if let Err(error) = rows.push(&random_value(rng, kind)) {
             assert!(error.to_string().ends_with("a key twice"), "{error}");
         }
     }

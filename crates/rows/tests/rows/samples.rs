@@ -183,7 +183,10 @@ fn random_type(rng: &mut StdRng, depth: usize) -> Json {
 /// A value of a type. Each part is null or empty with the chance `gaps`, and anything at all with
 /// the chance `noise`.
 fn random_json(rng: &mut StdRng, kind: &Json, gaps: f64, noise: f64) -> String {
-    const ODD: &str = r#"{} [] -0 1e400 0.10000000000000001 18446744073709551616 1.152921504606847e18 "12" "NaN" "" {"a":1,"a":2} {"":null,"A":1} {"a=":[]} "2026-01-01T00:00:00.000000001Z""#;
+    const ODD: &str = concat!(
+        r#"{} [] -0 1e400 0.10000000000000001 18446744073709551616 1.152921504606847e18 "12" "#,
+        r#""NaN" "" {"a":1,"a":2} {"":null,"A":1} {"a=":[]} "2026-01-01T00:00:00.000000001Z""#,
+    );
     if rng.random_bool(noise) {
         let other = random_type(rng, 1);
         return if rng.random() {
@@ -210,47 +213,30 @@ fn random_json(rng: &mut StdRng, kind: &Json, gaps: f64, noise: f64) -> String {
         "timestamp_ntz" => format!(r#""{date}T23:59:59""#),
         "array" => {
             let count = if rng.random_bool(gaps) { 0 } else { 2 };
-            format!(
-                "[{}]",
-                Vec::from_iter((0..count).map(|_| random_json(
-                    rng,
-                    &kind["elementType"],
-                    gaps,
-                    noise
-                )))
-                .join(",")
-            )
+            let items: Vec<_> = (0..count)
+                .map(|_| random_json(rng, &kind["elementType"], gaps, noise))
+                .collect();
+            format!("[{}]", items.join(","))
         }
         _ => {
-            let field = |field: &Json| {
-                (!rng.random_bool(gaps)).then(|| {
-                    format!(
-                        "{}:{}",
-                        field["name"],
-                        random_json(rng, &field["type"], gaps, noise)
-                    )
-                })
-            };
-            format!(
-                "{{{}}}",
-                Vec::from_iter(kind["fields"].as_array().unwrap().iter().filter_map(field))
-                    .join(",")
-            )
+            let mut members = Vec::new();
+            for field in kind["fields"].as_array().unwrap() {
+                if rng.random_bool(gaps) {
+                    continue;
+                }
+                let value = random_json(rng, &field["type"], gaps, noise);
+                members.push(format!("{}:{value}", field["name"]));
+            }
+            format!("{{{}}}", members.join(","))
         }
     }
 }
 
 /// The significant digits of a number, and its nearest double for the sign and the magnitude.
 fn exactly(number: &str) -> Option<(String, f64)> {
-    Some((
-        number
-            .split('e')
-            .next()?
-            .replace(['.', '-'], "")
-            .trim_matches('0')
-            .to_owned(),
-        number.parse().ok()?,
-    ))
+    let mantissa = number.split('e').next()?;
+    let digits = mantissa.replace(['.', '-'], "");
+    Some((digits.trim_matches('0').to_owned(), number.parse().ok()?))
 }
 
 fn assert_same(kind: &Json, is_json: bool, sent: &str, got: &str) {
@@ -260,12 +246,11 @@ fn assert_same(kind: &Json, is_json: bool, sent: &str, got: &str) {
     match kind["type"].as_str() {
         _ if sent == "null" => assert_eq!(got, sent),
         Some("struct") => {
-            let (mut sent, got) = (object(sent), object(got));
+            let mut sent = object(sent);
+            let got = object(got);
             for field in kind["fields"].as_array().unwrap() {
-                let (name, is_json) = (
-                    field["name"].as_str().unwrap(),
-                    field["metadata"]["s3mq.json"] == true,
-                );
+                let name = field["name"].as_str().unwrap();
+                let is_json = field["metadata"]["s3mq.json"] == true;
                 assert_same(
                     &field["type"],
                     is_json,
@@ -276,18 +261,20 @@ fn assert_same(kind: &Json, is_json: bool, sent: &str, got: &str) {
             assert!(sent.is_empty());
         }
         Some("map") => {
-            let (sent, got) = (object(sent), object(got));
+            let sent = object(sent);
+            let got = object(got);
             assert!(sent.keys().eq(got.keys()));
-            sent.iter().for_each(|(key, sent)| {
-                assert_same(&kind["valueType"], is_json, sent.get(), got[key].get())
-            });
+            for (key, sent) in &sent {
+                assert_same(&kind["valueType"], is_json, sent.get(), got[key].get());
+            }
         }
         Some(_) => {
-            let (sent, got) = (items(sent), items(got));
+            let sent = items(sent);
+            let got = items(got);
             assert_eq!(sent.len(), got.len());
-            sent.iter().zip(got).for_each(|(sent, got)| {
-                assert_same(&kind["elementType"], is_json, sent.get(), got.get())
-            });
+            for (sent, got) in sent.iter().zip(got) {
+                assert_same(&kind["elementType"], is_json, sent.get(), got.get());
+            }
         }
         None if is_json => assert_eq!(serde_json::from_str::<String>(got).unwrap(), sent),
         None if kind == "double" && exactly(got) != exactly(sent) => {
