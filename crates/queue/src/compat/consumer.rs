@@ -42,7 +42,8 @@ impl Default for ConsumerOptions {
 impl From<(ConsumerOptions, &Lake)> for consumer::ConsumerOptions {
     fn from((options, lake): (ConsumerOptions, &Lake)) -> Self {
         with_fields! {
-            options => start, poll, max_inflight_messages, max_inflight_bytes, ignore_removes, anchor;
+            options =>
+            start, poll, max_inflight_messages, max_inflight_bytes, ignore_removes, anchor;
             with_keys: lake.with_keys,
             widens: false,
             reading: if lake.with_rows { Reading::ANY } else { Reading::default() },
@@ -60,9 +61,8 @@ impl Consumer {
     /// if the store fails, the table is one that s3mq can't read, or the log no longer has the
     /// requested version.
     pub async fn open(lake: &Lake, options: ConsumerOptions) -> Result<Self, QueueError> {
-        Ok(Self(
-            consumer::Consumer::open(&lake.inner, (options, lake).into()).await?,
-        ))
+        let inner = consumer::Consumer::open(&lake.inner, (options, lake).into()).await?;
+        Ok(Self(inner))
     }
 
     /// The version that delivery began with.

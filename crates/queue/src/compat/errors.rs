@@ -56,7 +56,8 @@ pub enum QueueError {
     },
     /// A commit was refused or could not be completed.
     #[error(
-        "the commit of version {version} failed after {attempts} attempts in {seconds:.1} s: {detail}"
+        "the commit of version {version} failed after {attempts} attempts in {seconds:.1} s: \
+         {detail}"
     )]
     Commit {
         /// The version that was to be committed.
@@ -100,7 +101,10 @@ pub enum QueueError {
         foreign: Foreign,
     },
     /// Versions are missing in the middle of the log.
-    #[error("the log has a gap: {} missing, while {next} exists; some writer or cleanup lost messages", versions(.missing))]
+    #[error(
+        "the log has a gap: {} missing, while {next} exists; some writer or cleanup lost messages",
+        versions(.missing)
+    )]
     Gap {
         /// The versions that are not there.
         missing: RangeInclusive<u64>,
@@ -108,7 +112,11 @@ pub enum QueueError {
         next: u64,
     },
     /// Versions that were still to be read have been cleaned away.
-    #[error("{} gone, the oldest that is left is {oldest}; start at `earliest`, and use a longer retention", versions(.gone))]
+    #[error(
+        "{} gone, the oldest that is left is {oldest}; start at `earliest`, and use a longer \
+         retention",
+        versions(.gone)
+    )]
     CleanedAway {
         /// The versions that are no longer there.
         gone: RangeInclusive<u64>,
@@ -125,7 +133,8 @@ pub enum QueueError {
     },
     /// The table was deleted or replaced while it was read or written.
     #[error(
-        "the table at {place} was deleted or made anew: its version {known} is gone or another one has replaced it; start again to use the current table"
+        "the table at {place} was deleted or made anew: its version {known} is gone or another \
+         one has replaced it; start again to use the current table"
     )]
     MadeAnew {
         /// Which table.
@@ -145,7 +154,9 @@ pub enum QueueError {
     },
     /// Versions that a producer committed were deleted while it ran.
     #[error(
-        "{} gone that this producer committed to {place}: the log was deleted or made anew while it ran, so consumers won't receive those messages", versions(.gone)
+        "{} gone that this producer committed to {place}: the log was deleted or made anew while \
+         it ran, so consumers won't receive those messages",
+        versions(.gone)
     )]
     Vanished {
         /// Which table.
@@ -170,7 +181,8 @@ pub enum QueueError {
     Batch(String),
     /// A writer changed existing rows, which a queue can't deliver.
     #[error(
-        "version {version} removes rows that may have been delivered; another writer has deleted or updated rows of this table"
+        "version {version} removes rows that may have been delivered; another writer has deleted \
+         or updated rows of this table"
     )]
     RowsRemoved {
         /// Which version.
@@ -214,15 +226,14 @@ impl QueueError {
         else {
             return None;
         };
-        let columns = [OptionalColumn::Key, OptionalColumn::DueUs].map(Obstacle::MissingColumn);
-        let mut all = [
+        let obstacles = [
             Obstacle::AppendOnly,
             Obstacle::LockHeld,
             Obstacle::LockUnusable,
-        ]
-        .into_iter()
-        .chain(columns);
-        all.find(|obstacle| {
+            Obstacle::MissingColumn(OptionalColumn::Key),
+            Obstacle::MissingColumn(OptionalColumn::DueUs),
+        ];
+        obstacles.into_iter().find(|obstacle| {
             text.ends_with(&obstacle.with_remedy(Remedy::default_words))
                 || text.ends_with(&obstacle.to_string())
         })
@@ -258,7 +269,8 @@ pub enum LeaseError {
     Ended(Path),
     /// The store ignores `If-Match`.
     #[error(
-        "the store doesn't honour the condition of a PUT of {0} (`If-Match` with its ETag); use a store that supports conditional writes"
+        "the store doesn't honour the condition of a PUT of {0} (`If-Match` with its ETag); use \
+         a store that supports conditional writes"
     )]
     NoConditions(Path),
     /// The store failed.
@@ -282,8 +294,8 @@ pub enum SubscriptionError {
     Lease(#[from] LeaseError),
     /// Another consumer has the subscription, and renews its lease.
     #[error(
-        "the subscription `{name}` is consumed by {holder}; stop that consumer first (several can run at once with the types \
-         failover, shared and key_shared)"
+        "the subscription `{name}` is consumed by {holder}; stop that consumer first (several \
+         can run at once with the types failover, shared and key_shared)"
     )]
     Held {
         /// The subscription.
@@ -303,7 +315,8 @@ pub enum SubscriptionError {
     },
     /// A cumulative acknowledgement was tried on a `shared` or `key_shared` subscription.
     #[error(
-        "the subscription `{name}` is {subscription_type}: acknowledge its messages individually, not cumulatively"
+        "the subscription `{name}` is {subscription_type}: acknowledge its messages \
+         individually, not cumulatively"
     )]
     NotCumulative {
         /// The subscription.

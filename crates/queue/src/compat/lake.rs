@@ -18,11 +18,16 @@ impl Lake {
     /// The table at `prefix` in the store's bucket. Sends no request. Fails if bucket and prefix
     /// don't make a valid URL.
     pub fn new(store: &Store, prefix: Prefix) -> Result<Self, QueueError> {
-        Ok(Self {
-            inner: lake::Lake::new(store, prefix)?,
+        Ok(Self::wrap(lake::Lake::new(store, prefix)?))
+    }
+
+    /// Wraps the private type, for consumers that read neither keys nor rows.
+    pub(super) fn wrap(inner: lake::Lake) -> Self {
+        Self {
+            inner,
             with_keys: false,
             with_rows: false,
-        })
+        }
     }
 
     /// The same place, bound to the first table that is opened with the returned value or its

@@ -1,8 +1,17 @@
-//! The low-level API as it was released: frozen options and errors, and wrappers that convert to
-//! and from the private ones. ARCHITECTURE.md names the two places where the rest of the crate
-//! depends on it.
+//! The low-level API as it was released, so that programs which use it keep compiling.
+//!
+//! The options and errors here are frozen: a new field or variant would break their users. Each
+//! wrapper converts them to and from the private types, which may change, and leaves all the work
+//! to the layers below. New features go to `queue`.
+//!
+//! The rest of the crate depends on this module in two places:
+//!
+//! - The source of an `Error` is the released error.
+//! - A connection that has no wording of its own uses the wording from [`Remedy::set_wording`].
 
-/// Makes `Self` of the listed fields of a struct, and of what follows the semicolon.
+/// Builds `Self` from the fields of the same names in another struct.
+///
+/// `with_fields!(from => a, b; c: 1)` is `Self { a: from.a, b: from.b, c: 1 }`.
 macro_rules! with_fields {
     ($from:ident => $($field:ident),*; $($rest:tt)*) => {{
         #[allow(clippy::needless_update, reason = "private options gain fields")]

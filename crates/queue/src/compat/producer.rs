@@ -24,6 +24,7 @@ use crate::produce::preload::{self, PreloadOptions, Preloaded, Writers};
 use crate::produce::producer::{self, Appended};
 use crate::produce::transactional_producer::{self, Transaction};
 use crate::queue::ProducerBuilder;
+use crate::storage::Requests;
 use crate::table::checkpoint::CheckpointOptions;
 
 /// How a producer works.
@@ -112,16 +113,16 @@ impl fmt::Debug for CheckpointBy {
 impl CheckpointBy {
     fn into_hook(self) -> Option<CheckpointHook> {
         let Self::Other(make) = self else { return None };
-        let convert = |(requests, made): CheckpointAnswer| {
-            (
-                requests,
-                made.map_err(|error| CoreError::Checkpoint(error.to_string())),
-            )
-        };
         Some(CheckpointHook(Arc::new(move |version, options| {
-            make(version, options).map(convert).boxed()
+            make(version, options).map(with_core_error).boxed()
         })))
     }
+}
+
+/// Converts the error of a program's own checkpoint function to the private type.
+fn with_core_error((requests, made): CheckpointAnswer) -> (Requests, Result<(), CoreError>) {
+    let made = made.map_err(|error| CoreError::Checkpoint(error.to_string()));
+    (requests, made)
 }
 
 impl ProducerBuilder {
@@ -143,9 +144,8 @@ impl Producer {
     /// Opens the table for appending, and creates it if it doesn't exist. Fails if the store fails
     /// or we may not write to the table.
     pub async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, QueueError> {
-        Ok(Self(
-            producer::Producer::open(&lake.inner, options.into()).await?,
-        ))
+        let inner = producer::Producer::open(&lake.inner, options.into()).await?;
+        Ok(Self(inner))
     }
 
     /// Like [`open`](Self::open) for a table of rows, whose batches are made [with the same
@@ -158,9 +158,8 @@ impl Producer {
         schema: &Schema,
         key: Option<&str>,
     ) -> Result<Self, QueueError> {
-        Ok(Self(
-            producer::Producer::open(&lake.inner, options.with_schema(schema, key)).await?,
-        ))
+        let inner = producer::Producer::open(&lake.inner, options.with_schema(schema, key)).await?;
+        Ok(Self(inner))
     }
 
     /// The producer's id and its epoch.
@@ -228,10 +227,10 @@ impl TransactionalProducer {
     /// # Errors
     /// When the store fails, or we may not write to the table.
     pub async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, QueueError> {
-        Ok(Self(
+        let inner =
             transactional_producer::TransactionalProducer::open(&lake.inner, options.into())
-                .await?,
-        ))
+                .await?;
+        Ok(Self(inner))
     }
 
     /// Like [`open`](Self::open) for a table of rows; see [`Producer::open_with_schema`].
@@ -245,9 +244,9 @@ impl TransactionalProducer {
         key: Option<&str>,
     ) -> Result<Self, QueueError> {
         let options = options.with_schema(schema, key);
-        Ok(Self(
-            transactional_producer::TransactionalProducer::open(&lake.inner, options).await?,
-        ))
+        let inner =
+            transactional_producer::TransactionalProducer::open(&lake.inner, options).await?;
+        Ok(Self(inner))
     }
 
     /// The current versions of these transaction identifiers; `None` for one that was never set.
@@ -296,17 +295,11 @@ pub async fn preload(
     message: impl FnMut() -> Option<Vec<u8>>,
     report: impl FnMut(u64),
 ) -> Result<Preloaded, QueueError> {
-    preload_as(
-        lake,
-        options,
-        Writers {
-            producers: NonZeroU16::MIN,
-            group_commit: false,
-        },
-        message,
-        report,
-    )
-    .await
+    let writers = Writers {
+        producers: NonZeroU16::MIN,
+        group_commit: false,
+    };
+    preload_as(lake, options, writers, message, report).await
 }
 
 /// Like [`preload`], but leaves the files and entries that these writers would write.

@@ -41,8 +41,8 @@ impl Default for SubscriptionOptions {
     fn default() -> Self {
         with_fields! {
             subscription::SubscriptionOptions::default() =>
-            subscription_type, lease, ack_interval, nack_delay, ack_timeout, max_redeliveries, max_ack_holes,
-            max_entries, max_read_bytes;
+            subscription_type, lease, ack_interval, nack_delay, ack_timeout, max_redeliveries,
+            max_ack_holes, max_entries, max_read_bytes;
             consumer: ConsumerOptions::default()
         }
     }
@@ -52,19 +52,13 @@ impl SubscriptionOptions {
     /// PUTs, GETs and LISTs a second for the state of a subscription with this many consumers,
     /// while messages come. They don't depend on the number of messages.
     pub fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
-        let &Self {
-            subscription_type,
-            lease,
-            ack_interval,
-            ..
-        } = self;
-        subscription::SubscriptionOptions {
-            subscription_type,
-            lease,
-            ack_interval,
+        let options = subscription::SubscriptionOptions {
+            subscription_type: self.subscription_type,
+            lease: self.lease,
+            ack_interval: self.ack_interval,
             ..Default::default()
-        }
-        .requests_a_second(consumers)
+        };
+        options.requests_a_second(consumers)
     }
 }
 
@@ -72,8 +66,8 @@ impl From<(SubscriptionOptions, &Lake)> for subscription::SubscriptionOptions {
     fn from((options, lake): (SubscriptionOptions, &Lake)) -> Self {
         with_fields! {
             options =>
-            subscription_type, lease, ack_interval, nack_delay, ack_timeout, max_redeliveries, max_ack_holes,
-            max_entries, max_read_bytes;
+            subscription_type, lease, ack_interval, nack_delay, ack_timeout, max_redeliveries,
+            max_ack_holes, max_entries, max_read_bytes;
             consumer: (options.consumer, lake).into(), ..Self::default()
         }
     }
@@ -104,9 +98,9 @@ impl Subscription {
         name: SubscriptionName,
         options: SubscriptionOptions,
     ) -> Result<Self, SubscriptionError> {
-        Ok(Self(
-            subscription::Subscription::open(&lake.inner, name, (options, lake).into()).await?,
-        ))
+        let inner =
+            subscription::Subscription::open(&lake.inner, name, (options, lake).into()).await?;
+        Ok(Self(inner))
     }
 
     /// What the handlers share. It stays usable after [`Subscription::dispatch`].
@@ -127,10 +121,8 @@ impl Subscription {
     /// Types other than `shared` and `key_shared` always have one receiver.
     pub fn dispatch(self, receivers: usize, queue_size: usize) -> (Dispatcher, Vec<Receiver>) {
         let (dispatcher, receivers) = self.0.dispatch(receivers, queue_size);
-        (
-            Dispatcher(dispatcher),
-            receivers.into_iter().map(Receiver).collect(),
-        )
+        let receivers = receivers.into_iter().map(Receiver).collect();
+        (Dispatcher(dispatcher), receivers)
     }
 
     /// Saves all acknowledgements, whatever has failed before, and gives the subscription back.

@@ -73,16 +73,9 @@ pub struct Owned {
 /// Fails with [`QueueError::Foreign`] if there are too many other objects to look through.
 pub async fn find_owned(lake: &Lake, nested: bool) -> Result<Owned, QueueError> {
     let (tables, foreign) = ownership::find_owned(&lake.inner, nested).await?;
-    let tables = tables.into_iter().map(|(inner, objects)| {
-        (
-            Lake {
-                inner,
-                with_keys: false,
-                with_rows: false,
-            },
-            objects,
-        )
-    });
+    let tables = tables
+        .into_iter()
+        .map(|(inner, objects)| (Lake::wrap(inner), objects));
     Ok(Owned {
         tables: tables.collect(),
         foreign,
