@@ -8,8 +8,8 @@ use crate::error::CoreError;
 /// back.
 const QUICK_BYTES: usize = 64 << 10;
 
-/// Runs `work`, which processes `bytes` bytes; on a thread that may block if that is more than
-/// `QUICK_BYTES`.
+/// Runs `work`, which processes `bytes` bytes. Work on more than `QUICK_BYTES` moves to a thread
+/// that may block.
 pub(crate) async fn offload<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,

@@ -61,7 +61,8 @@ pub(crate) enum CoreError {
         detail: String,
     },
     #[error(
-        "the commit of version {version} failed after {attempts} attempts in {seconds:.1} s: {detail}"
+        "the commit of version {version} failed after {attempts} attempts in {seconds:.1} s: \
+         {detail}"
     )]
     Commit {
         version: u64,
@@ -104,12 +105,19 @@ pub(crate) enum CoreError {
     ForeignTable(String),
     #[error("{place} has {foreign}; use another place")]
     Foreign { place: String, foreign: Foreign },
-    #[error("the log has a gap: {} missing, while {next} exists; some writer or cleanup lost messages", versions(.missing))]
+    #[error(
+        "the log has a gap: {} missing, while {next} exists; some writer or cleanup lost messages",
+        versions(.missing)
+    )]
     Gap {
         missing: RangeInclusive<u64>,
         next: u64,
     },
-    #[error("{} gone, the oldest that is left is {oldest}; start at `earliest`, and use a longer retention", versions(.gone))]
+    #[error(
+        "{} gone, the oldest that is left is {oldest}; start at `earliest`, and use a longer \
+         retention",
+        versions(.gone)
+    )]
     CleanedAway {
         gone: RangeInclusive<u64>,
         oldest: u64,
@@ -120,7 +128,8 @@ pub(crate) enum CoreError {
         detail: String,
     },
     #[error(
-        "the table at {place} was deleted or made anew: its version {known} is gone or another one has replaced it; start again to use the current table"
+        "the table at {place} was deleted or made anew: its version {known} is gone or another \
+         one has replaced it; start again to use the current table"
     )]
     MadeAnew { place: String, known: u64 },
     #[error(
@@ -128,7 +137,9 @@ pub(crate) enum CoreError {
     )]
     TxnConflict { place: String, app_id: String },
     #[error(
-        "{} gone that this producer committed to {place}: the log was deleted or made anew while it ran, so consumers won't receive those messages", versions(.gone)
+        "{} gone that this producer committed to {place}: the log was deleted or made anew while \
+         it ran, so consumers won't receive those messages",
+        versions(.gone)
     )]
     Vanished {
         place: String,
@@ -141,7 +152,8 @@ pub(crate) enum CoreError {
     #[error("a batch {0}")]
     Batch(String),
     #[error(
-        "version {version} removes rows that may have been delivered; another writer has deleted or updated rows of this table"
+        "version {version} removes rows that may have been delivered; another writer has deleted \
+         or updated rows of this table"
     )]
     RowsRemoved { version: u64 },
     #[error("the queue's background task ended unexpectedly: {0}")]
@@ -159,7 +171,8 @@ pub(crate) enum CoreError {
     #[error("the lease {0} has ended")]
     LeaseEnded(Path),
     #[error(
-        "the store doesn't honour the condition of a PUT of {0} (`If-Match` with its ETag); use a store that supports conditional writes"
+        "the store doesn't honour the condition of a PUT of {0} (`If-Match` with its ETag); use \
+         a store that supports conditional writes"
     )]
     NoConditions(Path),
     #[error("{key}: {error}")]
@@ -178,21 +191,24 @@ pub(crate) enum CoreError {
         existing: SubscriptionType,
     },
     #[error(
-        "the subscription `{name}` has the key column `{existing}`; leave the key out, or choose another name"
+        "the subscription `{name}` has the key column `{existing}`; leave the key out, or choose \
+         another name"
     )]
     OtherKey {
         name: SubscriptionName,
         existing: String,
     },
     #[error(
-        "the subscription `{name}` was created to deliver {existing}; leave the option for rows out, or choose another name"
+        "the subscription `{name}` was created to deliver {existing}; leave the option for rows \
+         out, or choose another name"
     )]
     OtherContent {
         name: SubscriptionName,
         existing: &'static str,
     },
     #[error(
-        "the subscription `{name}` is {subscription_type}: acknowledge its messages individually, not cumulatively"
+        "the subscription `{name}` is {subscription_type}: acknowledge its messages \
+         individually, not cumulatively"
     )]
     NotCumulative {
         name: SubscriptionName,
@@ -233,7 +249,8 @@ impl fmt::Display for Obstacle {
                 let (name, kind) = column.described();
                 write!(
                     f,
-                    "it has no column `{name}` of type {kind}, which a table gets when it is created"
+                    "it has no column `{name}` of type {kind}, which a table gets when it is \
+                     created"
                 )
             }
             Self::AppendOnly => f.write_str("it is append-only (delta.appendOnly=true)"),
@@ -253,6 +270,7 @@ impl Obstacle {
         }
     }
 
+    /// Describes the obstacle and what to do about it. `words` supplies the wording of the remedy.
     pub(crate) fn with_remedy(self, words: impl Fn(Remedy) -> &'static str) -> String {
         let remedy = words(self.remedy());
         match self {
@@ -376,6 +394,7 @@ impl Foreign {
         }
     }
 
+    /// Adds up two findings, and keeps the key that sorts first.
     pub(crate) fn and(self, other: Self) -> Self {
         Self {
             first: self.first.min(other.first),
@@ -409,14 +428,16 @@ pub(crate) fn shortened(text: &str) -> String {
         if escaped.len() >= MAX_BYTES {
             return escaped + "…";
         }
-        match character.is_control() {
-            true => escaped.extend(character.escape_default()),
-            false => escaped.push(character),
+        if character.is_control() {
+            escaped.extend(character.escape_default());
+        } else {
+            escaped.push(character);
         }
     }
     escaped
 }
 
+/// The start of a sentence about these versions: `version 3 is` or `versions 3-5 are`.
 pub(crate) fn versions(range: &RangeInclusive<u64>) -> String {
     if range.start() == range.end() {
         format!("version {} is", range.start())

@@ -14,11 +14,27 @@ use crate::subscription_spec::{SubscriptionName, SubscriptionType};
 /// texts and exit codes.
 #[inline]
 pub fn sample_errors(subscription: &SubscriptionName) -> Vec<(String, Error)> {
+    let mut errors = table_errors();
+    errors.extend(lease_and_subscription_errors(subscription));
+    errors
+        .into_iter()
+        .map(|error| (variant_name(&error), error.into()))
+        .collect()
+}
+
+fn place() -> String {
+    "s3://b/t".to_owned()
+}
+
+fn detail() -> String {
+    "why".to_owned()
+}
+
+#[inline]
+fn table_errors() -> Vec<CoreError> {
     use CoreError::*;
-    let (place, detail, action) = (|| "s3://b/t".to_owned(), || "why".to_owned(), "open");
-    let (key, holder) = (|| Path::from("t/lease"), || "host 7".to_owned());
-    let name = || subscription.clone();
-    let errors = [
+    let action = "open";
+    vec![
         Storage(StoreError::other(detail())),
         Request {
             what: "GET".into(),
@@ -100,6 +116,16 @@ pub fn sample_errors(subscription: &SubscriptionName) -> Vec<(String, Error)> {
         Batch(detail()),
         RowsRemoved { version: 1 },
         TaskEnded(detail()),
+    ]
+}
+
+#[inline]
+fn lease_and_subscription_errors(subscription: &SubscriptionName) -> Vec<CoreError> {
+    use CoreError::*;
+    let key = || Path::from("t/lease");
+    let holder = || "host 7".to_owned();
+    let name = || subscription.clone();
+    vec![
         LeaseHeld {
             key: key(),
             holder: holder(),
@@ -141,15 +167,13 @@ pub fn sample_errors(subscription: &SubscriptionName) -> Vec<(String, Error)> {
             name: name(),
             existing: "bytes",
         },
-    ];
-    let variant = |error: &CoreError| {
-        format!("{error:?}")
-            .chars()
-            .take_while(char::is_ascii_alphabetic)
-            .collect()
-    };
-    errors
-        .into_iter()
-        .map(|error| (variant(&error), error.into()))
+    ]
+}
+
+/// The name of the error's variant, which is the first word of its `Debug` output.
+fn variant_name(error: &CoreError) -> String {
+    format!("{error:?}")
+        .chars()
+        .take_while(char::is_ascii_alphabetic)
         .collect()
 }

@@ -73,32 +73,34 @@ impl LogEntry {
             ..
         } = &self.0;
         if let Some(end) = end {
-            return (adds.is_empty() && commit_sent_us.is_none())
-                .then(|| commit_id.map(|commit_id| commit_of_end(commit_id, *end, 0)))?;
+            if !adds.is_empty() || commit_sent_us.is_some() {
+                return None;
+            }
+            return Some(commit_of_end((*commit_id)?, *end, 0));
         }
+
         let by = adds.first()?.origin?.by;
-        let files = adds.iter().map(|add| {
+        let mut files = Vec::new();
+        for add in adds {
             // The names of s3mq's data files need no percent-encoding, and its writer does none.
-            let is_plain = !add.path.contains('%');
-            let origin = add
-                .origin
-                .filter(|origin| origin.by == by && add.rows == Some(origin.rows))?;
-            let (path, stamps) = (add.path.clone(), add.stamps.clone()?);
-            is_plain.then_some(StoredFile {
-                path,
+            if add.path.contains('%') {
+                return None;
+            }
+            let origin = add.origin?;
+            if origin.by != by || add.rows != Some(origin.rows) {
+                return None;
+            }
+            files.push(StoredFile {
+                path: add.path.clone(),
                 size: add.size,
                 data_bytes: 0,
                 upload: None,
                 stats: None,
                 origin,
-                stamps,
-            })
-        });
-        Some(commit_of_files(
-            (*commit_id)?,
-            (*commit_sent_us)?,
-            &files.collect::<Option<Vec<_>>>()?,
-        ))
+                stamps: add.stamps.clone()?,
+            });
+        }
+        Some(commit_of_files((*commit_id)?, (*commit_sent_us)?, &files))
     }
 }
 

@@ -17,15 +17,15 @@ impl FromStr for SubscriptionName {
 
     fn from_str(name: &str) -> Result<Self, String> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        let is_one =
+        let is_valid =
             (1..=100).contains(&name.len()) && name.chars().all(is_plain) && !name.starts_with('.');
-        match is_one {
-            true => Ok(Self(name.to_owned())),
-            false => Err(
+        if !is_valid {
+            return Err(
                 "must be up to 100 letters, digits, `-`, `_` and `.`, and not begin with a dot"
                     .to_owned(),
-            ),
+            );
         }
+        Ok(Self(name.to_owned()))
     }
 }
 

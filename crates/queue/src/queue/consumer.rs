@@ -126,12 +126,14 @@ impl ConsumerBuilder {
             Poll::Adaptive { expected } => ("commit_interval", expected),
             Poll::Fixed { interval } => ("poll_interval", interval),
         };
-        check_duration(name, interval, Duration::from_millis(1)).map(|()| self.options.clone())
+        check_duration(name, interval, Duration::from_millis(1))?;
+        Ok(self.options.clone())
     }
 
     /// Opens the consumer. If there is no table yet, receiving logs a warning and waits for one.
     pub async fn open(self) -> Result<QueueConsumer, Error> {
-        let (options, lake) = (self.checked()?, self.queue.lake.bound());
+        let options = self.checked()?;
+        let lake = self.queue.lake.bound();
         let options = ConsumerOptions {
             start: resolve(self.start, &lake).await?,
             ..options
@@ -148,7 +150,8 @@ impl Queue {
         options: ConsumerOptions,
     ) -> Result<QueueConsumer, Error> {
         let consumer = Consumer::open(&lake, options).await?;
-        let (table, progress) = (lake.describe(), Mutex::new(Progress::new()));
+        let table = lake.describe();
+        let progress = Mutex::new(Progress::new());
         let control = ConsumerControl(Arc::new(Counters {
             lake,
             progress,
@@ -163,7 +166,7 @@ impl Queue {
                 .registry
                 .register(move |page| page.add_consumer(&table, &source.metrics())),
             has_waited: false,
-            rest: None,
+            current: None,
             last_version: u64::MAX,
             has_retractions: false,
             failure: None,
@@ -181,12 +184,22 @@ pub struct QueueConsumer {
     pub(super) consumer: Consumer,
     control: ConsumerControl,
     _registration: Registration,
+    /// Whether the consumer has waited before. Only its first wait warns of a missing table.
     pub(super) has_waited: bool,
-    /// A batch, and the index of its next message.
-    rest: Option<(Arc<ReceivedBatch>, usize)>,
+    current: Option<CurrentBatch>,
+    /// The consumer ends after this version.
     last_version: u64,
     has_retractions: bool,
+    /// The error that has ended the consumer, which all later calls return.
     failure: Option<Error>,
+}
+
+/// The batch whose messages are being handed to the program.
+#[derive(Debug)]
+struct CurrentBatch {
+    batch: Arc<ReceivedBatch>,
+    /// The index of the next message.
+    next: usize,
 }
 
 impl QueueConsumer {
@@ -206,23 +219,24 @@ impl QueueConsumer {
         if let Some(message) = self.try_receive() {
             return Ok(Some(message));
         }
-        Box::pin(tokio::time::timeout(timeout, self.receive()))
-            .await
-            .ok()
-            .transpose()
+        match Box::pin(tokio::time::timeout(timeout, self.receive())).await {
+            Ok(received) => received.map(Some),
+            Err(_elapsed) => Ok(None),
+        }
     }
 
     /// Returns the next message if it was already fetched. The Python package uses this call, which
     /// needs no runtime and fetches nothing.
     #[doc(hidden)]
     pub fn try_receive(&mut self) -> Option<Message> {
-        let (batch, next) = self
-            .rest
-            .as_mut()
-            .filter(|(batch, next)| *next < batch.len())?;
+        let current = self.current.as_mut()?;
+        let index = current.next;
+        if index >= current.batch.len() {
+            return None;
+        }
         self.control.0.add_delivered(1);
-        *next += 1;
-        Some(Message::read(batch, *next - 1))
+        current.next += 1;
+        Some(Message::read(&current.batch, index))
     }
 
     /// Waits for the next message, and returns it with the messages that follow in its data file,
@@ -232,20 +246,25 @@ impl QueueConsumer {
             if let Some(failure) = &self.failure {
                 return Err(failure.clone());
             }
-            if let Some((batch, next)) =
-                self.rest.take().filter(|(batch, next)| *next < batch.len())
+            // A batch that is used up is dropped here, which frees its room for the next files.
+            if let Some(CurrentBatch { batch, next }) = self.current.take()
+                && next < batch.len()
             {
                 let end = batch.len().min(next.saturating_add(max.max(1)));
                 let messages = MessageBatch::read(batch.clone(), next..end);
-                self.rest = Some((batch, end));
+                self.current = Some(CurrentBatch { batch, next: end });
                 self.control.0.add_delivered(end - next);
                 return Ok(messages);
             }
+
             match self.next(max).await {
                 Ok(Some(Received::Batch(batch))) if batch.version <= self.last_version => {
                     self.control.0.progress.lock().has_read(&batch);
                     self.has_retractions |= batch.retractions > 0;
-                    self.rest = Some((Arc::new(batch), 0));
+                    self.current = Some(CurrentBatch {
+                        batch: Arc::new(batch),
+                        next: 0,
+                    });
                 }
                 Ok(Some(Received::Lost(file))) if file.version <= self.last_version => {
                     return Err(Error::lost_file(&file));
@@ -271,8 +290,11 @@ impl QueueConsumer {
             ..
         } = &*self.control.0;
         permits.store(max.max(1), Relaxed);
-        if self.consumer.find_next().now_or_never().is_none() {
-            if !std::mem::replace(&mut self.has_waited, true) {
+
+        let must_wait = self.consumer.find_next().now_or_never().is_none();
+        if must_wait {
+            if !self.has_waited {
+                self.has_waited = true;
                 warn_if_no_table(lake);
             }
             // Batches that the program keeps may use up the in-flight limits.
@@ -287,6 +309,7 @@ impl QueueConsumer {
             }
             self.consumer.find_next().await;
         }
+
         let _wait = self
             .consumer
             .is_fetching()
@@ -322,8 +345,8 @@ struct Counters {
 impl Counters {
     /// Only the consumer writes the count, so no atomic addition is needed.
     fn add_delivered(&self, messages: usize) {
-        self.delivered
-            .store(self.delivered.load(Relaxed) + messages as u64, Relaxed);
+        let delivered = self.delivered.load(Relaxed) + messages as u64;
+        self.delivered.store(delivered, Relaxed);
     }
 }
 
@@ -337,7 +360,11 @@ impl ConsumerControl {
             permits,
         } = &*self.0;
         let progress = progress.lock();
-        let permits = progress.waiting_for().map_or(0, |_| permits.load(Relaxed));
+        let permits = if progress.waiting_for().is_some() {
+            permits.load(Relaxed)
+        } else {
+            0
+        };
         let deliveries = Deliveries {
             delivered: delivered.load(Relaxed),
             permits,

@@ -163,7 +163,8 @@ impl Error {
     }
 
     pub(super) fn from_config(error: ConfigError) -> Self {
-        let (remedy, message) = (error.remedy(), error.to_string());
+        let remedy = error.remedy();
+        let message = error.to_string();
         Self {
             remedy,
             source: Some(Source(Arc::new(error))),
@@ -185,7 +186,8 @@ impl From<RowError> for Error {
 
 impl From<CoreError> for Error {
     fn from(error: CoreError) -> Self {
-        let (kind, remedy) = (error.kind(), error.remedy());
+        let kind = error.kind();
+        let remedy = error.remedy();
         let message = match (&error, remedy) {
             // The texts of these errors don't include their remedy.
             (CoreError::ForeignTable(_) | CoreError::RowsRemoved { .. }, Some(remedy)) => {

@@ -49,14 +49,29 @@ impl fmt::Debug for Message {
     }
 }
 
-/// If messages are rows: the index of the first row in its batch, and one copy that all of them
-/// share.
-type CopiedRows = Option<(usize, Arc<Rows>)>;
+/// A copy of some rows of a batch, which the messages of these rows share.
+struct CopiedRows {
+    /// The index in the batch of the first copied row.
+    first_index: usize,
+    rows: Arc<Rows>,
+}
 
+impl CopiedRows {
+    /// The row with this index in the batch.
+    #[inline]
+    fn row(&self, index: usize) -> Row {
+        Row::new(self.rows.clone(), index - self.first_index)
+    }
+}
+
+/// Copies the rows of `part`. Returns `None` if its messages are bytes.
 #[inline]
-fn copy_rows(part: &BatchPart<'_>) -> CopiedRows {
-    part.rows()
-        .map(|(rows, range)| (range.start, Arc::new(rows.copy(range))))
+fn copy_rows(part: &BatchPart<'_>) -> Option<CopiedRows> {
+    let (rows, range) = part.rows()?;
+    Some(CopiedRows {
+        first_index: range.start,
+        rows: Arc::new(rows.copy(range)),
+    })
 }
 
 impl Message {
@@ -65,7 +80,7 @@ impl Message {
     fn copy(
         batch: &ReceivedBatch,
         index: usize,
-        rows: &CopiedRows,
+        rows: Option<&CopiedRows>,
         delivery: Option<&Messages>,
     ) -> Self {
         let (bytes, key) = batch.bytes_and_key(index);
@@ -78,9 +93,7 @@ impl Message {
         Self {
             buffer,
             key_start: key.map(|_| bytes.len()),
-            row: rows
-                .as_ref()
-                .map(|(first, rows)| Box::new(Row::new(rows.clone(), index - first))),
+            row: rows.map(|rows| Box::new(rows.row(index))),
             position: batch.position_of(index),
             committed_ms: batch.committed_ms,
             redeliveries: delivery.map_or(0, |messages| messages.redeliveries),
@@ -92,12 +105,8 @@ impl Message {
 
     /// The message with this index in a batch, for a consumer without a subscription.
     pub(super) fn read(batch: &ReceivedBatch, index: usize) -> Self {
-        Self::copy(
-            batch,
-            index,
-            &copy_rows(&batch.part(index..index + 1)),
-            None,
-        )
+        let rows = copy_rows(&batch.part(index..index + 1));
+        Self::copy(batch, index, rows.as_ref(), None)
     }
 
     /// The only message of a delivery.
@@ -107,7 +116,7 @@ impl Message {
         let message = Self::copy(
             part.batch,
             part.messages.start,
-            &copy_rows(&part),
+            copy_rows(&part).as_ref(),
             Some(&only),
         );
         Self {
@@ -212,8 +221,29 @@ pub struct MessageBatch {
 }
 
 enum Source {
+    /// A consumer without a subscription has read this range of a data file's batch.
     Read(Arc<ReceivedBatch>, Range<usize>),
+    /// A subscription has delivered these messages.
     Delivered(Messages),
+}
+
+impl Source {
+    /// Returns the first `count` messages, and the others.
+    fn split_at(&self, count: usize) -> [Self; 2] {
+        match self {
+            Self::Read(batch, messages) => {
+                let middle = messages.start + count;
+                [
+                    Self::Read(batch.clone(), messages.start..middle),
+                    Self::Read(batch.clone(), middle..messages.end),
+                ]
+            }
+            Self::Delivered(messages) => {
+                let (first, rest) = messages.clone().split_at(count);
+                [Self::Delivered(first), Self::Delivered(rest)]
+            }
+        }
+    }
 }
 
 impl MessageBatch {
@@ -254,6 +284,7 @@ impl MessageBatch {
         let json = part
             .rows()
             .map(|(rows, range)| self.json.get_or_init(|| rows.json(range)));
+        // A batch has either bytes or rows, so one of the two iterators is empty.
         part.messages()
             .chain(json.into_iter().flat_map(JsonRows::iter))
     }
@@ -354,15 +385,7 @@ impl MessageBatch {
         if count == 0 || count >= self.len() {
             return None;
         }
-        let sources = match &self.source {
-            Source::Read(batch, Range { start, end }) => {
-                [*start..start + count, start + count..*end]
-                    .map(|messages| Source::Read(batch.clone(), messages))
-            }
-            Source::Delivered(messages) => {
-                <[_; 2]>::from(messages.clone().split_at(count)).map(Source::Delivered)
-            }
-        };
+        let sources = self.source.split_at(count);
         let open = self.receipt.take();
         let [first, rest] = sources.map(|source| {
             let receipt = match (&open, &source) {
@@ -386,7 +409,7 @@ impl MessageBatch {
         let mut message = Message::copy(
             part.batch,
             part.messages.start,
-            &copy_rows(&part),
+            copy_rows(&part).as_ref(),
             self.delivery(),
         );
         message.receipt = self.receipt;
@@ -408,12 +431,15 @@ impl IntoIterator for MessageBatch {
     /// Copies the messages, each with a receipt of its own. Rows share one copy, which is freed
     /// with the last of them.
     fn into_iter(self) -> Self::IntoIter {
-        let (part, rows) = (self.part(), copy_rows(&self.part()));
+        let part = self.part();
+        let rows = copy_rows(&self.part());
         let mut messages: Vec<_> = part
             .messages
-            .map(|index| Message::copy(part.batch, index, &rows, self.delivery()))
+            .map(|index| Message::copy(part.batch, index, rows.as_ref(), self.delivery()))
             .collect();
-        if let Some((open, all)) = self.receipt.take().zip(self.delivery()) {
+        if let Some(open) = self.receipt.take()
+            && let Some(all) = self.delivery()
+        {
             for (index, message) in messages.iter_mut().enumerate() {
                 message.receipt = open.receipt_for(all.slice(index..index + 1));
             }

@@ -1,5 +1,14 @@
-//! The main API: a [`Queue`], and the producers, consumers and subscriptions that it opens. The
-//! types that this module defines can grow. The types that it shares with the low level can't:
+//! The front door: a [`Queue`], and the producers, consumers and subscriptions that it opens.
+//!
+//! The layers below work with whole batches, private options and `CoreError`. This layer turns them
+//! into single messages, builders and one [`Error`]. A builder checks its options when it opens,
+//! and the store is checked before the first write. Committing, following the log and redelivery
+//! are left to `produce`, `consume` and `subscription`.
+//!
+//! Sending and receiving are cancel safe. They must also make progress if they are cancelled again
+//! and again, because the Python package interrupts its waits to check for signals.
+//!
+//! The types that this module defines can grow. The types that it shares with the low level can't:
 //! `DataCompression`, `DataEncoding`, `SubscriptionType` and `Position`. The only types of a
 //! dependency in this API are Arrow's, for rows.
 
@@ -42,7 +51,7 @@ use crate::consume::start_at::StartAt;
 use crate::error::{CoreError, ErrorKind};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
-use crate::storage::{Needs, Requests, StoreError, check_store};
+use crate::storage::{Needs, Requests, check_store};
 use crate::subscription::{
     delete_subscription, list_subscriptions, seek_position, seek_snapshot, seek_subscription,
     subscription_stats,
@@ -135,34 +144,30 @@ impl Queue {
             return Ok(None);
         };
         let mut reading = Reading::ANY;
-        Ok(reading
-            .layout(&lake, &table.protocol, &table.metadata)?
-            .rows()
-            .map(|rows| rows.schema.clone()))
+        let layout = reading.layout(&lake, &table.protocol, &table.metadata)?;
+        Ok(layout.rows().map(|rows| rows.schema.clone()))
     }
 
     /// The names of the queue's subscriptions.
     pub async fn subscriptions(&self) -> Result<Vec<String>, Error> {
-        Ok(list_subscriptions(&self.lake)
-            .await?
-            .iter()
-            .map(ToString::to_string)
-            .collect())
+        let names = list_subscriptions(&self.lake).await?;
+        Ok(names.iter().map(ToString::to_string).collect())
     }
 
     /// The state of a subscription, as its consumers last saved it. Each call reads everything
     /// anew; for repeated calls there are [`QueueSubscription::statistics`] and
     /// [`SubscriptionMonitor`](crate::SubscriptionMonitor).
     pub async fn statistics(&self, subscription: &str) -> Result<Statistics, Error> {
-        Ok(Statistics::of(
-            subscription_stats(&self.lake, &name_of(subscription)?).await?,
-        ))
+        let name = name_of(subscription)?;
+        let stats = subscription_stats(&self.lake, &name).await?;
+        Ok(Statistics::of(stats))
     }
 
     /// Moves a subscription that has no consumer. All messages before the returned position count
     /// as acknowledged, and none from there on.
     pub async fn seek(&self, subscription: &str, to: StartAt) -> Result<Position, Error> {
-        let (name, lake) = (name_of(subscription)?, self.lake.bound());
+        let name = name_of(subscription)?;
+        let lake = self.lake.bound();
         if to == StartAt::Snapshot {
             return Ok(seek_snapshot(&lake, &name).await?);
         }
@@ -191,50 +196,49 @@ impl Queue {
     #[doc(hidden)]
     pub fn expect_producer(&self) -> impl Send + Sync + use<> {
         let store = StoreMetrics::new(self.lake.store());
-        let (table, idle) = (
-            self.url(),
-            ProducerMetrics {
-                sent: 0,
-                pending: 0,
-                failed: 0,
-                store,
-            },
-        );
+        let table = self.url();
+        let idle = ProducerMetrics {
+            sent: 0,
+            pending: 0,
+            failed: 0,
+            store,
+        };
         self.registry
             .register(move |page| page.add_producer(&table, &idle))
     }
 
-    /// Runs the preflight before the first write: on a store that ignores conditions, writers
-    /// overwrite each other.
+    /// Runs the preflight, unless it has passed before. It must come before the first write,
+    /// because writers overwrite each other on a store that ignores conditions.
     async fn check_store(&self, needs: Needs) -> Result<(), Error> {
-        let (store, prefix) = (self.lake.store(), self.lake.prefix());
+        let store = self.lake.store();
+        let prefix = self.lake.prefix();
         let check = || async {
             check_store(needs, store, prefix, Box::new(|_| {}))
                 .await
                 .map(drop)
         };
-        let Preflights {
-            of_producer,
-            of_subscription,
-        } = &*self.preflights;
-        let passed = if needs == Needs::Read && !of_producer.initialized() {
-            of_subscription
+
+        // A producer's preflight includes all that a subscription needs.
+        let preflights = &self.preflights;
+        let passed = if needs == Needs::Read && !preflights.of_producer.initialized() {
+            &preflights.of_subscription
         } else {
-            of_producer
+            &preflights.of_producer
         };
-        let failed =
-            |error: StoreError| Error::from_store(CoreError::from(error.clone()).kind(), error);
-        passed.get_or_try_init(check).await.copied().map_err(failed)
+        if let Err(error) = passed.get_or_try_init(check).await {
+            let kind = CoreError::from(error.clone()).kind();
+            return Err(Error::from_store(kind, error));
+        }
+        Ok(())
     }
 }
 
 fn name_of(subscription: &str) -> Result<SubscriptionName, Error> {
-    let invalid = |problem| {
+    subscription.parse().map_err(|problem| {
         Error::invalid(format!(
             "the subscription's name {subscription:?}: {problem}"
         ))
-    };
-    subscription.parse().map_err(invalid)
+    })
 }
 
 /// Finds the version of a time, and warns if the log doesn't reach back to it.
@@ -251,10 +255,10 @@ const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 /// Refuses a duration below `least`, or too long to calculate with.
 fn check_duration(option: &str, given: Duration, least: Duration) -> Result<(), Error> {
-    match (least..=MAX_DURATION).contains(&given) {
-        true => Ok(()),
-        false => Err(Error::invalid(format!(
+    if !(least..=MAX_DURATION).contains(&given) {
+        return Err(Error::invalid(format!(
             "{option} is {given:?}; it must be from {least:?} to 100 years"
-        ))),
+        )));
     }
+    Ok(())
 }

@@ -15,23 +15,47 @@ use crate::storage::{
     UploadSettings, Variables,
 };
 
-/// Options that stand for variables: their names in lower case without `aws_`, and the variables of
-/// both backends.
-const AS_VARIABLES: [(&[&str], &[&str]); 8] = [
-    (
-        &["access_key_id"],
-        &["AWS_S3_ACCESS_KEY", "MINIO_S3_ACCESS_KEY"],
-    ),
-    (
-        &["secret_access_key"],
-        &["AWS_S3_SECRET_ACCESS_KEY", "MINIO_S3_SECRET_ACCESS_KEY"],
-    ),
-    (&["session_token", "token"], &SESSION_TOKENS),
-    (&["profile"], &["AWS_PROFILE"]),
-    (&["server_side_encryption"], &["AWS_SERVER_SIDE_ENCRYPTION"]),
-    (&["sse_kms_key_id"], &["AWS_SSE_KMS_KEY_ID"]),
-    (&["sse_bucket_key_enabled"], &["AWS_SSE_BUCKET_KEY_ENABLED"]),
-    (&["checksum_algorithm"], &["AWS_CHECKSUM_ALGORITHM"]),
+/// An option that overrides environment variables.
+struct VariableOption {
+    /// The option's names, in lower case and without `aws_`. The usual name comes first.
+    names: &'static [&'static str],
+    /// The variables that the option sets, for both backends.
+    variables: &'static [&'static str],
+}
+
+const VARIABLE_OPTIONS: [VariableOption; 8] = [
+    VariableOption {
+        names: &["access_key_id"],
+        variables: &["AWS_S3_ACCESS_KEY", "MINIO_S3_ACCESS_KEY"],
+    },
+    VariableOption {
+        names: &["secret_access_key"],
+        variables: &["AWS_S3_SECRET_ACCESS_KEY", "MINIO_S3_SECRET_ACCESS_KEY"],
+    },
+    VariableOption {
+        names: &["session_token", "token"],
+        variables: &SESSION_TOKENS,
+    },
+    VariableOption {
+        names: &["profile"],
+        variables: &["AWS_PROFILE"],
+    },
+    VariableOption {
+        names: &["server_side_encryption"],
+        variables: &["AWS_SERVER_SIDE_ENCRYPTION"],
+    },
+    VariableOption {
+        names: &["sse_kms_key_id"],
+        variables: &["AWS_SSE_KMS_KEY_ID"],
+    },
+    VariableOption {
+        names: &["sse_bucket_key_enabled"],
+        variables: &["AWS_SSE_BUCKET_KEY_ENABLED"],
+    },
+    VariableOption {
+        names: &["checksum_algorithm"],
+        variables: &["AWS_CHECKSUM_ALGORITHM"],
+    },
 ];
 const SESSION_TOKENS: [&str; 2] = ["AWS_S3_SESSION_TOKEN", "MINIO_S3_SESSION_TOKEN"];
 /// The usual names of the other options.
@@ -60,11 +84,10 @@ pub struct QueueBuilder {
 
 impl QueueBuilder {
     pub(super) fn new(url: &str) -> Self {
-        let (options, overrides) = Default::default();
         Self {
             url: url.to_owned(),
-            options,
-            overrides,
+            options: BTreeMap::new(),
+            overrides: Overrides::default(),
             hedging: true,
             notifications: true,
             wording: |_| None,
@@ -91,21 +114,20 @@ impl QueueBuilder {
     /// | `ec2_metadata_disabled` | ignored beside fixed credentials |
     pub fn option(mut self, name: impl AsRef<str>, value: impl Into<String>) -> Self {
         let name = name.as_ref().to_ascii_lowercase();
-        self.options.insert(
-            name.strip_prefix("aws_").unwrap_or(&name).to_owned(),
-            value.into(),
-        );
+        let name = name.strip_prefix("aws_").unwrap_or(&name);
+        self.options.insert(name.to_owned(), value.into());
         self
     }
 
     /// Sets several [options](QueueBuilder::option).
     pub fn options(
-        self,
+        mut self,
         options: impl IntoIterator<Item = (impl AsRef<str>, impl Into<String>)>,
     ) -> Self {
-        options
-            .into_iter()
-            .fold(self, |builder, (name, value)| builder.option(name, value))
+        for (name, value) in options {
+            self = self.option(name, value);
+        }
+        self
     }
 
     /// The time limit for an attempt of a request that makes no progress; 30 s by default.
@@ -147,33 +169,24 @@ impl QueueBuilder {
 
     /// Connects; see [`Queue::open`].
     pub async fn open(self) -> Result<Queue, Error> {
-        let path: LakePath = self
-            .url
-            .parse()
-            .map_err(|problem| Error::invalid(format!("the queue's URL {problem}")))?;
-        if path.bucket.is_none() && (self.url.contains(":/") || self.url.starts_with('/')) {
-            return Err(Error::invalid(format!(
-                "the queue's URL {:?} must be s3://BUCKET/PATH or a PATH within a bucket",
-                self.url
-            )));
-        }
+        let path = self.parse_url()?;
         let (config, variables) = self.resolve(path.bucket)?;
-        let store = Store::connect_with(
-            Settings {
-                config,
-                wording: self.wording,
-            },
-            Arc::new(variables),
-            None,
-        )
-        .await;
+
+        let settings = Settings {
+            config,
+            wording: self.wording,
+        };
+        let store = Store::connect_with(settings, Arc::new(variables), None).await;
         // The settings are valid, so what fails is the search for credentials.
         let store = store.map_err(|error| Error::from_store(ErrorKind::Credentials, error))?;
-        match store.admin().diagnose(&path.prefix).await {
-            // The store is there. Temporary errors are waited out by whatever is opened next.
-            Err(error) if error.cause != Cause::Failing => return Err(Error::from_probe(error)),
-            _ => {}
+
+        // A temporary error shows that the store is there. Whatever is opened next waits it out.
+        if let Err(error) = store.admin().diagnose(&path.prefix).await
+            && error.cause != Cause::Failing
+        {
+            return Err(Error::from_probe(error));
         }
+
         let store = if self.notifications {
             store
         } else {
@@ -187,121 +200,44 @@ impl QueueBuilder {
         })
     }
 
-    /// The configuration for a URL with this bucket.
-    fn resolve(&self, bucket: Option<String>) -> Result<(Config, Variables), Error> {
-        let Overrides {
-            request_timeout,
-            retry_timeout,
-            stall_timeout,
-            ..
-        } = self.overrides;
-        let timeouts = [
-            ("request_timeout", request_timeout),
-            ("retry_timeout", retry_timeout),
-            ("stall_timeout", stall_timeout),
-        ];
-        for (name, timeout) in timeouts {
-            timeout.map_or(Ok(()), |timeout| {
-                check_duration(name, timeout, Duration::from_millis(1))
-            })?;
+    /// Parses the queue's URL, and refuses local paths and other schemes than `s3`.
+    fn parse_url(&self) -> Result<LakePath, Error> {
+        let path: LakePath = self
+            .url
+            .parse()
+            .map_err(|problem| Error::invalid(format!("the queue's URL {problem}")))?;
+        if path.bucket.is_none() && (self.url.contains(":/") || self.url.starts_with('/')) {
+            return Err(Error::invalid(format!(
+                "the queue's URL {:?} must be s3://BUCKET/PATH or a PATH within a bucket",
+                self.url
+            )));
         }
-        let (mut overrides, mut variables) = (
-            Overrides {
+        Ok(path)
+    }
+
+    /// Combines the options, the environment and the URL's `bucket` into the store's configuration.
+    fn resolve(&self, bucket: Option<String>) -> Result<(Config, Variables), Error> {
+        self.check_timeouts()?;
+        let mut draft = DraftConfig {
+            overrides: Overrides {
                 bucket,
                 ..self.overrides.clone()
             },
-            Variables::default(),
-        );
-        let has = |name: &str| {
-            self.options
-                .get(name)
-                .is_some_and(|value| !value.is_empty())
+            variables: self.variables_without_other_credentials()?,
+            allows_http: true,
         };
-        if has("access_key_id") != has("secret_access_key") {
-            return Err(Error::invalid(
-                "give both of the options access_key_id and secret_access_key, or neither".into(),
-            ));
-        }
-        if has("access_key_id") {
-            // A session token that belongs to other keys would make the store refuse requests.
-            SESSION_TOKENS
-                .iter()
-                .for_each(|token| variables.set(token, ""));
-        } else if has("profile") {
-            ["AWS_S3_ACCESS_KEY", "AWS_S3_SECRET_ACCESS_KEY"]
-                .iter()
-                .for_each(|key| variables.set(key, ""));
-        }
-        let mut allows_http = true;
-        for (name, value) in self.options.iter().filter(|(name, _)| has(name)) {
-            let invalid = |problem: &str| Error::invalid(format!("the option {name:?} {problem}"));
-            let is_on = || parse_switch(value).ok_or_else(|| invalid("must be true or false"));
-            match name.as_str() {
-                "endpoint" | "endpoint_url" | "endpoint_url_s3" => {
-                    overrides.endpoint = Some(value.clone())
-                }
-                // `region` sorts later, and wins.
-                "default_region" | "region" => overrides.region = Some(value.clone()),
-                "bucket" | "bucket_name"
-                    if overrides
-                        .bucket
-                        .as_ref()
-                        .is_some_and(|named| named != value) =>
-                {
-                    return Err(invalid("names another bucket than the URL; leave it out"));
-                }
-                "bucket" | "bucket_name" => overrides.bucket = Some(value.clone()),
-                "virtual_hosted_style_request" => {
-                    overrides.addressing = Some(if is_on()? {
-                        Addressing::Virtual
-                    } else {
-                        Addressing::Path
-                    });
-                }
-                "s3_addressing_style" => {
-                    overrides.addressing = match value.to_ascii_lowercase().as_str() {
-                        "virtual" => Some(Addressing::Virtual),
-                        "path" => Some(Addressing::Path),
-                        "auto" => None,
-                        _ => return Err(invalid("must be virtual, path or auto")),
-                    };
-                }
-                "allow_http" => allows_http = is_on()?,
-                "allow_invalid_certificates" if is_on()? => overrides.trust = Trust::Anyone,
-                "ca_bundle" => {
-                    let pem = std::fs::read(value)
-                        .map_err(|error| invalid(&format!("can't be read: {error}")))?;
-                    overrides.trust = Trust::Also(pem.into());
-                }
-                "allow_invalid_certificates" | "conditional_put" | "s3_allow_unsafe_rename" => {}
-                "ec2_metadata_disabled" if has("access_key_id") => {}
-                "timeout" | "connect_timeout" | "max_retries" | "retry_timeout" => tracing::warn!(
-                    "the option {name:?} is ignored; set the queue's own request_timeout, retry_timeout or stall_timeout"
-                ),
-                name => {
-                    let known = AS_VARIABLES.iter().find(|(names, _)| names.contains(&name));
-                    let (_, targets) = known.ok_or_else(|| invalid(&unknown()))?;
-                    targets
-                        .iter()
-                        .for_each(|variable| variables.set(variable, value));
-                }
+        for (name, value) in &self.options {
+            if !value.is_empty() {
+                self.apply_option(name, value, &mut draft)?;
             }
         }
-        // A forgotten endpoint must not send a MinIO user's messages to AWS.
-        let is_minio =
-            ["MINIO_S3_ENDPOINT", "MINIO_S3_ACCESS_KEY"].map(|name| Variables::default().get(name));
-        let backend = if is_minio != [None, None] && !has("profile") {
-            Backend::Minio
-        } else {
-            Backend::S3
-        };
-        let config = Config::resolve(backend, &overrides, |name| variables.get(name))
+
+        let variables = draft.variables;
+        let config = Config::resolve(self.backend(), &draft.overrides, |name| variables.get(name))
             .map_err(|error| Error::from_config(error.with_wording(self.wording)))?;
-        if !allows_http
-            && config
-                .endpoint
-                .as_ref()
-                .is_some_and(|url| url.scheme() == "http")
+        if !draft.allows_http
+            && let Some(endpoint) = &config.endpoint
+            && endpoint.scheme() == "http"
         {
             return Err(Error::invalid(
                 "the endpoint has no TLS, and allow_http is false; use https://".into(),
@@ -310,13 +246,136 @@ impl QueueBuilder {
         UploadSettings::of(&variables).map_err(Error::invalid)?;
         Ok((config, variables))
     }
+
+    /// Whether this option is set. An empty value counts as not set.
+    fn has(&self, name: &str) -> bool {
+        self.options
+            .get(name)
+            .is_some_and(|value| !value.is_empty())
+    }
+
+    fn check_timeouts(&self) -> Result<(), Error> {
+        let timeouts = [
+            ("request_timeout", self.overrides.request_timeout),
+            ("retry_timeout", self.overrides.retry_timeout),
+            ("stall_timeout", self.overrides.stall_timeout),
+        ];
+        for (name, timeout) in timeouts {
+            if let Some(timeout) = timeout {
+                check_duration(name, timeout, Duration::from_millis(1))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the environment without the credentials that would conflict with the options.
+    fn variables_without_other_credentials(&self) -> Result<Variables, Error> {
+        if self.has("access_key_id") != self.has("secret_access_key") {
+            return Err(Error::invalid(
+                "give both of the options access_key_id and secret_access_key, or neither".into(),
+            ));
+        }
+
+        let mut variables = Variables::default();
+        if self.has("access_key_id") {
+            // A session token that belongs to other keys would make the store refuse requests.
+            for token in SESSION_TOKENS {
+                variables.set(token, "");
+            }
+        } else if self.has("profile") {
+            variables.set("AWS_S3_ACCESS_KEY", "");
+            variables.set("AWS_S3_SECRET_ACCESS_KEY", "");
+        }
+        Ok(variables)
+    }
+
+    /// Checks one option, and records it in `draft`.
+    fn apply_option(&self, name: &str, value: &str, draft: &mut DraftConfig) -> Result<(), Error> {
+        let invalid = |problem: &str| Error::invalid(format!("the option {name:?} {problem}"));
+        let is_on = || parse_switch(value).ok_or_else(|| invalid("must be true or false"));
+        match name {
+            "endpoint" | "endpoint_url" | "endpoint_url_s3" => {
+                draft.overrides.endpoint = Some(value.to_owned())
+            }
+            // Options are applied in alphabetical order, so `region` wins if both are given.
+            "default_region" | "region" => draft.overrides.region = Some(value.to_owned()),
+            "bucket" | "bucket_name" => {
+                if let Some(bucket) = &draft.overrides.bucket
+                    && bucket != value
+                {
+                    return Err(invalid("names another bucket than the URL; leave it out"));
+                }
+                draft.overrides.bucket = Some(value.to_owned());
+            }
+            "virtual_hosted_style_request" => {
+                draft.overrides.addressing = Some(if is_on()? {
+                    Addressing::Virtual
+                } else {
+                    Addressing::Path
+                });
+            }
+            "s3_addressing_style" => {
+                draft.overrides.addressing = match value.to_ascii_lowercase().as_str() {
+                    "virtual" => Some(Addressing::Virtual),
+                    "path" => Some(Addressing::Path),
+                    "auto" => None,
+                    _ => return Err(invalid("must be virtual, path or auto")),
+                };
+            }
+            "allow_http" => draft.allows_http = is_on()?,
+            "allow_invalid_certificates" if is_on()? => draft.overrides.trust = Trust::Anyone,
+            "ca_bundle" => {
+                let pem = std::fs::read(value)
+                    .map_err(|error| invalid(&format!("can't be read: {error}")))?;
+                draft.overrides.trust = Trust::Also(pem.into());
+            }
+            "allow_invalid_certificates" | "conditional_put" | "s3_allow_unsafe_rename" => {}
+            "ec2_metadata_disabled" if self.has("access_key_id") => {}
+            "timeout" | "connect_timeout" | "max_retries" | "retry_timeout" => tracing::warn!(
+                "the option {name:?} is ignored; set the queue's own request_timeout, \
+                     retry_timeout or stall_timeout"
+            ),
+            name => {
+                let known = VARIABLE_OPTIONS
+                    .iter()
+                    .find(|option| option.names.contains(&name));
+                let Some(option) = known else {
+                    return Err(invalid(&unknown_option_advice()));
+                };
+                for variable in option.variables {
+                    draft.variables.set(variable, value);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Chooses whose variables apply. MinIO's access key is enough to choose MinIO, so that a
+    /// forgotten endpoint doesn't send a MinIO user's messages to AWS.
+    fn backend(&self) -> Backend {
+        let environment = Variables::default();
+        let names_minio = environment.get("MINIO_S3_ENDPOINT").is_some()
+            || environment.get("MINIO_S3_ACCESS_KEY").is_some();
+        if names_minio && !self.has("profile") {
+            Backend::Minio
+        } else {
+            Backend::S3
+        }
+    }
+}
+
+/// What the options have set so far, on the way to a [`Config`].
+struct DraftConfig {
+    overrides: Overrides,
+    variables: Variables,
+    allows_http: bool,
 }
 
 /// The advice for an unknown option. Ignoring a misspelt option could choose the wrong store.
-fn unknown() -> String {
+fn unknown_option_advice() -> String {
     let names: Vec<_> = OPTIONS
         .into_iter()
-        .chain(AS_VARIABLES.map(|(names, _)| names[0]))
+        .chain(VARIABLE_OPTIONS.map(|option| option.names[0]))
         .collect();
     format!("is unknown; the options are {}", names.join(", "))
 }

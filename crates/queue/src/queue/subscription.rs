@@ -40,7 +40,8 @@ pub struct SubscriptionBuilder {
 
 impl SubscriptionBuilder {
     pub(super) fn new(queue: Queue, name: &str) -> Self {
-        let (reading, options) = (ConsumerBuilder::new(queue), SubscriptionOptions::default());
+        let reading = ConsumerBuilder::new(queue);
+        let options = SubscriptionOptions::default();
         Self {
             name: name.to_owned(),
             reading,
@@ -194,7 +195,54 @@ impl SubscriptionBuilder {
     /// `Exclusive` fails with [`ErrorKind::InUse`](crate::ErrorKind::InUse), `Failover` waits here
     /// until that consumer ends, and the other types join it.
     pub async fn open(self) -> Result<QueueSubscription, Error> {
-        let (name, reading) = (name_of(&self.name)?, self.reading.checked()?);
+        let name = name_of(&self.name)?;
+        let reading = self.reading.checked()?;
+        self.check_durations()?;
+
+        // Check only for reading: a subscriber's policy may allow no PUTs but those of its own
+        // objects.
+        self.reading.queue.check_store(Needs::Read).await?;
+        let lake = self.reading.queue.lake.bound();
+        let consumer = ConsumerOptions {
+            start: resolve(self.reading.start, &lake).await?,
+            ..reading
+        };
+
+        let open = |subscription_type| {
+            let options = SubscriptionOptions {
+                subscription_type,
+                consumer: consumer.clone(),
+                ..self.options.clone()
+            };
+            Subscription::open(&lake, name.clone(), options)
+        };
+        // If no type was chosen, a second attempt takes the type that the subscription has.
+        let subscription = match open(self.subscription_type.unwrap_or_default()).await {
+            Err(CoreError::OtherType { existing, .. }) if self.subscription_type.is_none() => {
+                open(existing).await?
+            }
+            opened => opened?,
+        };
+
+        let monitor = Arc::new(SubscriptionMonitor::new(&lake, name).into());
+        let control = SubscriptionControl {
+            handle: subscription.handle(),
+            monitor,
+            backlog: Arc::default(),
+        };
+        warn_if_no_table(&lake);
+        let registry = &self.reading.queue.registry;
+        let source = control.clone();
+        Ok(QueueSubscription {
+            subscription,
+            _registration: registry.register(move |page| source.add_to(page)),
+            counting: JoinSet::from_iter([control.clone().count_backlog(registry.clone())]),
+            control,
+            failure: None,
+        })
+    }
+
+    fn check_durations(&self) -> Result<(), Error> {
         let SubscriptionOptions {
             lease,
             ack_interval,
@@ -205,49 +253,15 @@ impl SubscriptionBuilder {
         let least = Duration::from_millis(1);
         check_duration("lease", lease, Lease::MIN_DURATION)?;
         check_duration("ack_interval", ack_interval, least)?;
-        check_duration("ack_timeout", ack_timeout.unwrap_or(least), least)?;
+        if let Some(timeout) = ack_timeout {
+            check_duration("ack_timeout", timeout, least)?;
+        }
         check_duration("nack_delay", nack_delay, Duration::ZERO)?;
         if let Some(longest) = self.options.max_backoff {
             check_duration("with max_backoff, nack_delay", nack_delay, least)?;
             check_duration("max_backoff", longest, nack_delay)?;
         }
-        // Check only for reading: a subscriber's policy may allow no PUTs but those of its own
-        // objects.
-        self.reading.queue.check_store(Needs::Read).await?;
-        let lake = self.reading.queue.lake.bound();
-        let consumer = ConsumerOptions {
-            start: resolve(self.reading.start, &lake).await?,
-            ..reading
-        };
-        let open = |subscription_type| {
-            let options = SubscriptionOptions {
-                subscription_type,
-                consumer: consumer.clone(),
-                ..self.options.clone()
-            };
-            Subscription::open(&lake, name.clone(), options)
-        };
-        let subscription = match open(self.subscription_type.unwrap_or_default()).await {
-            Err(CoreError::OtherType { existing, .. }) if self.subscription_type.is_none() => {
-                open(existing).await?
-            }
-            opened => opened?,
-        };
-        let monitor = Arc::new(SubscriptionMonitor::new(&lake, name).into());
-        let control = SubscriptionControl {
-            handle: subscription.handle(),
-            monitor,
-            backlog: Arc::default(),
-        };
-        warn_if_no_table(&lake);
-        let (registry, source) = (&self.reading.queue.registry, control.clone());
-        Ok(QueueSubscription {
-            subscription,
-            _registration: registry.register(move |page| source.add_to(page)),
-            counting: JoinSet::from_iter([control.clone().count_backlog(registry.clone())]),
-            control,
-            failure: None,
-        })
+        Ok(())
     }
 }
 
@@ -286,10 +300,10 @@ impl QueueSubscription {
         if let Some(message) = self.try_receive() {
             return Ok(Some(message));
         }
-        Box::pin(tokio::time::timeout(timeout, self.receive()))
-            .await
-            .ok()
-            .transpose()
+        match Box::pin(tokio::time::timeout(timeout, self.receive())).await {
+            Ok(received) => received.map(Some),
+            Err(_elapsed) => Ok(None),
+        }
     }
 
     /// Returns the next message if it was already fetched. The Python package uses this call, which
@@ -299,10 +313,8 @@ impl QueueSubscription {
         if self.failure.is_some() {
             return None;
         }
-        Some(Message::delivered(
-            self.subscription.try_receive(1)?,
-            &self.control.handle,
-        ))
+        let only = self.subscription.try_receive(1)?;
+        Some(Message::delivered(only, &self.control.handle))
     }
 
     /// Waits for the next message, and returns it with the messages that follow in its data file:
@@ -312,11 +324,8 @@ impl QueueSubscription {
             if let Some(failure) = &self.failure {
                 return Err(failure.clone());
             }
-            match self
-                .subscription
-                .receive_ahead(max.max(1), if max > 1 { max } else { AHEAD })
-                .await
-            {
+            let ahead = if max > 1 { max } else { AHEAD };
+            match self.subscription.receive_ahead(max.max(1), ahead).await {
                 Ok(Delivery::Messages(messages)) => {
                     return Ok(MessageBatch::delivered(messages, &self.control.handle));
                 }
@@ -405,25 +414,23 @@ impl SubscriptionControl {
     }
 
     fn add_to(&self, page: &mut Page) {
-        let (activity, name) = (self.handle.activity(), &self.handle.name().to_string());
-        let Activity {
-            cursor_writes,
-            waits,
-            ..
-        } = activity;
-        let more = SubscriptionFigures {
+        let activity = self.handle.activity();
+        let name = &self.handle.name().to_string();
+        let figures = SubscriptionFigures {
             name,
             backlog: *self.backlog.lock(),
-            cursor_writes,
-            waits,
+            cursor_writes: activity.cursor_writes,
+            waits: activity.waits,
         };
         page.add_subscription(
             &self.handle.lake().describe(),
             &self.metrics_with(&activity),
-            &more,
+            &figures,
         );
     }
 
+    /// Counts the backlog regularly, once the metrics page has been requested. Of several failures
+    /// in a row, only the first is logged.
     async fn count_backlog(self, registry: Arc<Registry>) {
         registry.until_watched().await;
         let mut has_failed = false;
@@ -435,7 +442,7 @@ impl SubscriptionControl {
                 .backlog()
                 .await
                 .map_err(Error::from);
-            if let (false, Err(error)) = (has_failed, &counted) {
+            if !has_failed && let Err(error) = &counted {
                 tracing::warn!(
                     "subscription {}: the backlog is not known: {error}",
                     self.handle.name()

@@ -29,32 +29,30 @@ pub enum Problem {
 #[doc(hidden)]
 impl Error {
     pub fn problem(&self) -> Problem {
-        match (self.core.as_deref(), self.kind()) {
-            (Some(CoreError::ForeignTable(_)), _) => Problem::ForeignTable,
-            (Some(CoreError::Foreign { .. }), _) => Problem::ForeignObjects,
-            (Some(CoreError::Stalled { .. }), _) => Problem::Stalled,
-            (Some(CoreError::CleanedAway { .. }), _) => Problem::CleanedAway,
-            (Some(CoreError::RowsRemoved { .. }), _) => Problem::RowsRemoved,
+        match self.core.as_deref() {
+            Some(CoreError::ForeignTable(_)) => Problem::ForeignTable,
+            Some(CoreError::Foreign { .. }) => Problem::ForeignObjects,
+            Some(CoreError::Stalled { .. }) => Problem::Stalled,
+            Some(CoreError::CleanedAway { .. }) => Problem::CleanedAway,
+            Some(CoreError::RowsRemoved { .. }) => Problem::RowsRemoved,
             // These errors were released as plain failures, unlike the others of their kinds.
-            (
-                Some(
-                    CoreError::NoTable(_)
-                    | CoreError::OutsideLog { .. }
-                    | CoreError::Vanished { .. },
-                ),
-                _,
+            Some(
+                CoreError::NoTable(_) | CoreError::OutsideLog { .. } | CoreError::Vanished { .. },
             ) => Problem::Other,
-            (_, ErrorKind::Invalid | ErrorKind::NotFound) => Problem::Options,
-            (_, ErrorKind::Broken) => Problem::BrokenLog,
-            _ => Problem::Other,
+            _ => match self.kind() {
+                ErrorKind::Invalid | ErrorKind::NotFound => Problem::Options,
+                ErrorKind::Broken => Problem::BrokenLog,
+                _ => Problem::Other,
+            },
         }
     }
 
     /// The error's text without the advice that names the library's options.
     pub fn without_advice(&self) -> String {
-        self.core
-            .as_ref()
-            .map_or_else(|| self.to_string(), ToString::to_string)
+        match &self.core {
+            Some(core) => core.to_string(),
+            None => self.to_string(),
+        }
     }
 
     /// The error for objects that s3mq didn't make, in a place that had to be empty.

@@ -10,7 +10,7 @@ use crate::queue::Error;
 use crate::storage::remedy::Wording;
 use crate::storage::{self, Config, Needs, Prefix, RoundTrip, Settings, Store, StoreError, Trip};
 
-fn failed(error: StoreError) -> Error {
+fn store_error(error: StoreError) -> Error {
     CoreError::from(error).into()
 }
 
@@ -18,12 +18,12 @@ fn failed(error: StoreError) -> Error {
 pub async fn connect(config: Config, wording: Wording) -> Result<Store, Error> {
     Store::connect_with(Settings { config, wording }, Arc::default(), None)
         .await
-        .map_err(failed)
+        .map_err(store_error)
 }
 
 /// Creates the bucket, unless it exists and is ours.
 pub async fn ensure_bucket(store: &Store) -> Result<(), Error> {
-    store.admin().ensure_bucket().await.map_err(failed)
+    store.admin().ensure_bucket().await.map_err(store_error)
 }
 
 /// Runs the preflight, and reports each check that passes. Returns whether the bucket is versioned.
@@ -35,7 +35,7 @@ pub async fn check_store(
 ) -> Result<bool, Error> {
     check_reporting(needs, store, prefix, report)
         .await
-        .map_err(failed)
+        .map_err(store_error)
 }
 
 pub(crate) async fn check_reporting(
@@ -44,7 +44,7 @@ pub(crate) async fn check_reporting(
     prefix: &Prefix,
     mut report: impl FnMut(&'static str),
 ) -> Result<bool, StoreError> {
-    // Through a channel, since `report` need not be `Send`.
+    // The passed checks reach `report` through a channel, since `report` need not be `Send`.
     let (sender, mut passed) = mpsc::unbounded_channel();
     let checks = storage::check_store(
         needs,
@@ -57,7 +57,8 @@ pub(crate) async fn check_reporting(
             report(check);
         }
     };
-    futures::future::join(checks, reports).await.0
+    let (is_versioned, ()) = futures::future::join(checks, reports).await;
+    is_versioned
 }
 
 /// Tests conditional PUTs with many races; `None` if `stop` completes first.
@@ -68,12 +69,14 @@ pub async fn check_conditions(
 ) -> Result<Option<storage::Conditions>, Error> {
     storage::check_conditions(store, prefix, Box::pin(stop))
         .await
-        .map_err(failed)
+        .map_err(store_error)
 }
 
 /// Checks whether a PUT with `If-Match` creates an object that isn't there.
 pub async fn check_if_match(store: &Store, prefix: &Prefix) -> Result<bool, Error> {
-    storage::check_if_match(store, prefix).await.map_err(failed)
+    storage::check_if_match(store, prefix)
+        .await
+        .map_err(store_error)
 }
 
 /// Measures each of `trips` `count` times; `None` if `stop` completes first.
@@ -87,5 +90,5 @@ pub async fn measure_round_trips(
 ) -> Result<Option<Vec<RoundTrip>>, Error> {
     storage::measure_round_trips(trips, store, prefix, count, body_bytes, stop)
         .await
-        .map_err(failed)
+        .map_err(store_error)
 }

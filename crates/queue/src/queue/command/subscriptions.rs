@@ -19,17 +19,14 @@ impl Queue {
         name: SubscriptionName,
         settings: SubscriptionSettings,
     ) -> Result<OpenSubscription, Error> {
-        Ok(OpenSubscription(
-            Subscription::open(&self.lake, name, settings).await?,
-        ))
+        let subscription = Subscription::open(&self.lake, name, settings).await?;
+        Ok(OpenSubscription(subscription))
     }
 
     /// Creates a monitor of a subscription. Sends no request.
     pub fn monitor(&self, subscription: &str) -> Result<Monitor, Error> {
-        Ok(Monitor(SubscriptionMonitor::new(
-            &self.lake,
-            name_of(subscription)?,
-        )))
+        let name = name_of(subscription)?;
+        Ok(Monitor(SubscriptionMonitor::new(&self.lake, name)))
     }
 }
 
@@ -47,10 +44,8 @@ impl OpenSubscription {
     pub fn dispatch(self, handlers: usize, inbox_size: usize) -> (Dispatch, Vec<Inbox>) {
         let handle = self.handle();
         let (dispatcher, receivers) = self.0.dispatch(handlers, inbox_size);
-        (
-            Dispatch { dispatcher, handle },
-            receivers.into_iter().map(Inbox).collect(),
-        )
+        let inboxes = receivers.into_iter().map(Inbox).collect();
+        (Dispatch { dispatcher, handle }, inboxes)
     }
 
     /// Saves all acknowledgements, and gives the subscription back.

@@ -99,13 +99,11 @@ impl Queue {
         nested: bool,
     ) -> Result<(Vec<(Self, u64)>, Option<Foreign>), Error> {
         let (tables, foreign) = ownership::find_owned(&self.lake, nested).await?;
-        Ok((
-            tables
-                .into_iter()
-                .map(|(lake, objects)| (Self::from_checked(lake), objects))
-                .collect(),
-            foreign,
-        ))
+        let queues = tables
+            .into_iter()
+            .map(|(lake, objects)| (Self::from_checked(lake), objects))
+            .collect();
+        Ok((queues, foreign))
     }
 
     pub async fn what_is_left(&self) -> String {

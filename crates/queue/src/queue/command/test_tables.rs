@@ -30,28 +30,31 @@ impl Queue {
     ) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(async move {
             let lake = &self.lake.keeping_log();
-            Ok(match open_if_there(lake).await {
-                Ok(None) => true,
-                // The kernel can't read the table's `txn`s or files, so only the mark can tell.
-                Ok(Some(table)) if table.snapshot.is_none() => is_marked(&table.metadata),
-                Ok(Some(table)) => {
-                    !has_producer(lake, Some(table.version), DEFAULT_PRODUCER_ID).await?
-                        && (is_marked(&table.metadata)
-                            || has_only_due_times(&self.lake, &table, read_stamp).await?)
-                }
+            let table = match open_if_there(lake).await {
+                Ok(Some(table)) => table,
+                Ok(None) => return Ok(true),
                 // A preload that is killed leaves gaps in the log.
                 Err(error)
                     if error.is_broken_table()
                         || matches!(error, CoreError::Unsupported { .. }) =>
                 {
-                    metadata_of_broken_log(lake)
-                        .await?
-                        .as_ref()
-                        .is_some_and(is_marked)
-                        || is_deleted(lake).await?
+                    let metadata = metadata_of_broken_log(lake).await?;
+                    return Ok(metadata.as_ref().is_some_and(is_marked) || is_deleted(lake).await?);
                 }
                 Err(error) => return Err(error.into()),
-            })
+            };
+
+            if table.snapshot.is_none() {
+                // The kernel can't read the table's `txn`s or files, so only the mark can tell.
+                return Ok(is_marked(&table.metadata));
+            }
+            if has_producer(lake, Some(table.version), DEFAULT_PRODUCER_ID).await? {
+                return Ok(false);
+            }
+            if is_marked(&table.metadata) {
+                return Ok(true);
+            }
+            Ok(has_only_due_times(&self.lake, &table, read_stamp).await?)
         })
     }
 
@@ -63,6 +66,7 @@ impl Queue {
     }
 }
 
+/// Whether the table has the property that marks it as made for test messages.
 fn is_marked(metadata: &Metadata) -> bool {
     metadata
         .configuration
@@ -90,8 +94,8 @@ async fn has_only_due_times(
         wants: Box::new(|_| true),
         wants_all: false,
     };
-    let (mut consumer, mut has_messages) =
-        (Consumer::open_for(lake, options, snapshot).await?, false);
+    let mut consumer = Consumer::open_for(lake, options, snapshot).await?;
+    let mut has_messages = false;
     loop {
         let batch = match consumer.follow().await? {
             Followed::Received(Received::Batch(batch)) => batch,

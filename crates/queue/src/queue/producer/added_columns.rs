@@ -31,6 +31,7 @@ const INTERVAL_IN_READS: u32 = 4;
 /// How long refused rows wait for a read, which then goes on without them.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 
+/// A read of the log, which several refused senders may wait for.
 type Read = Shared<BoxFuture<'static, ()>>;
 
 #[derive(Debug)]
@@ -55,15 +56,13 @@ struct Reader {
 impl AddedColumns {
     /// Creates the state for a producer that has opened its table at `tip`.
     pub(super) fn new(tip: Tip) -> Self {
+        let reader = Reader {
+            tip,
+            due: Instant::now(),
+        };
         Self {
             runtime: Handle::current(),
-            reader: Arc::new(
-                Reader {
-                    tip,
-                    due: Instant::now(),
-                }
-                .into(),
-            ),
+            reader: Arc::new(reader.into()),
             last_read: Mutex::new(ready(()).boxed().shared()),
             compared: Mutex::new(tip.version),
         }
@@ -80,12 +79,8 @@ impl AddedColumns {
             let task = self
                 .runtime
                 .spawn(async move { reader.read(&lake, committed).await });
-            *last_read = self
-                .runtime
-                .spawn(async { timeout(MAX_WAIT, task).await })
-                .map(drop)
-                .boxed()
-                .shared();
+            let limited_wait = self.runtime.spawn(async { timeout(MAX_WAIT, task).await });
+            *last_read = limited_wait.map(drop).boxed().shared();
         }
         last_read.clone()
     }
@@ -96,11 +91,9 @@ impl Reader {
     /// version `committed`.
     async fn read(&mut self, lake: &Lake, committed: u64) {
         let known_schema = || lake.known_metadata()?.metadata.schema_string.clone();
-        let (began, asked, before) = (
-            Instant::now(),
-            s3mq_clock::BootInstant::now(),
-            known_schema(),
-        );
+        let began = Instant::now();
+        let asked = s3mq_clock::BootInstant::now();
+        let schema_before = known_schema();
         let log = Committer::after(
             lake.clone(),
             self.tip.version.max(committed),
@@ -117,9 +110,12 @@ impl Reader {
             // The next commit runs into a lasting error too, and reports it.
             Err(error) => tracing::debug!("the log could not be read for added columns: {error}"),
         }
-        if known_schema() == before {
-            self.due = self.due.max(began)
-                + READ_INTERVAL.max(began.elapsed().min(MAX_WAIT) * INTERVAL_IN_READS);
+
+        // Only a read that found no new schema counts towards the limit.
+        if known_schema() == schema_before {
+            let took = began.elapsed().min(MAX_WAIT);
+            let interval = READ_INTERVAL.max(took * INTERVAL_IN_READS);
+            self.due = self.due.max(began) + interval;
         }
     }
 }
@@ -129,7 +125,7 @@ impl QueueProducer {
     /// opened. The producer adopts the columns that others have added to the table once a row
     /// doesn't fit without them.
     pub fn current_schema(&self) -> Option<Schema> {
-        self.0.state.lock().batcher.batch.schema().cloned()
+        self.shared.state.lock().batcher.batch.schema().cloned()
     }
 
     /// Returns the table's newer schema, if any, after `used` has refused a row. Callers that check
@@ -140,43 +136,44 @@ impl QueueProducer {
         used: &'a Schema,
         refusal: &'a RowError,
     ) -> BoxFuture<'a, Option<Schema>> {
-        let newer = move || {
-            self.take_known_schema();
-            self.current_schema().filter(|current| current != used)
-        };
         Box::pin(async move {
-            if newer().is_none() && refusal.is_unknown_field() {
-                let committed = self.0.state.lock().closed.progress().version;
-                self.0
+            if self.known_schema_after(used).is_none() && refusal.is_unknown_field() {
+                let committed = self.shared.state.lock().closed.progress().version;
+                self.shared
                     .added_columns
-                    .read_log(&self.0.rules.lake, committed)
+                    .read_log(&self.shared.rules.lake, committed)
                     .await;
             }
-            newer()
+            self.known_schema_after(used)
         })
+    }
+
+    /// Adopts the latest known schema, and returns it unless it is `used`. Sends no request.
+    fn known_schema_after(&self, used: &Schema) -> Option<Schema> {
+        self.adopt_known_schema();
+        self.current_schema().filter(|current| current != used)
     }
 
     /// Begins a batch with the table's schema if that has grown. After any other change, the next
     /// commit fails.
-    fn take_known_schema(&self) {
-        let shared = &self.0;
+    fn adopt_known_schema(&self) {
+        let shared = &self.shared;
         let mut compared = shared.added_columns.compared.lock();
-        let Some(known) = shared
-            .rules
-            .lake
-            .known_metadata()
-            .filter(|known| known.version > *compared)
-        else {
+        let Some(known) = shared.rules.lake.known_metadata() else {
             return;
         };
+        if known.version <= *compared {
+            return;
+        }
         *compared = known.version;
+
         let Ok(table) = schema_for_writing(&known.metadata) else {
             return;
         };
-        if self
+        let has_grown = self
             .current_schema()
-            .is_some_and(|own| own != table && table.check_files(&own).is_ok())
-        {
+            .is_some_and(|own| own != table && table.check_files(&own).is_ok());
+        if has_grown {
             let mut state = shared.state.lock();
             if !state.batcher.batch.is_empty() {
                 state.close_batch();

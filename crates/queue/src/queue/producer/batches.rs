@@ -19,8 +19,8 @@ pub(super) type Outcome = Arc<SetOnce<Result<u64, Error>>>;
 #[derive(Debug, Default)]
 pub(super) struct Batches {
     /// The batches that the current epoch was given. They come before the `waiting` ones.
-    appended: VecDeque<Closed>,
-    waiting: VecDeque<Closed>,
+    appended: VecDeque<ClosedBatch>,
+    waiting: VecDeque<ClosedBatch>,
     /// How many messages the current epoch was given.
     epoch_messages: u64,
     /// The current epoch's last known commit, or the version after which the epoch began.
@@ -34,7 +34,7 @@ pub(super) struct Batches {
 }
 
 #[derive(Debug)]
-struct Closed {
+struct ClosedBatch {
     /// `None` once the batch is appended, unless it may have to be appended again.
     batch: Option<Arc<Batch>>,
     messages: u64,
@@ -59,7 +59,7 @@ impl Batches {
 
     pub(super) fn push(&mut self, batch: Batch, outcome: Outcome, closed_at: Duration) {
         let messages = batch.len() as u64;
-        self.waiting.push_back(Closed {
+        self.waiting.push_back(ClosedBatch {
             batch: Some(Arc::new(batch)),
             messages,
             end: 0,
@@ -70,17 +70,19 @@ impl Batches {
 
     /// Whether the waiting batches are less than a full batch together.
     pub(super) fn has_room(&self, max_bytes: usize) -> bool {
-        let waiting = || {
-            self.waiting
-                .iter()
-                .filter_map(|closed| closed.batch.as_deref())
-        };
-        let key_bytes = waiting()
-            .filter_map(|batch| batch.keys.as_ref())
-            .map(|keys| keys.text.len());
-        waiting().map(Batch::bytes).sum::<usize>() < max_bytes.max(1)
-            && waiting().map(Batch::len).sum::<usize>() < Cadence::MAX_BATCH_MESSAGES
-            && key_bytes.sum::<usize>() < MAX_KEY_BYTES
+        let mut bytes = 0;
+        let mut messages = 0;
+        let mut key_bytes = 0;
+        for closed in &self.waiting {
+            if let Some(batch) = &closed.batch {
+                bytes += batch.bytes();
+                messages += batch.len();
+                key_bytes += batch.keys.as_ref().map_or(0, |keys| keys.text.len());
+            }
+        }
+        bytes < max_bytes.max(1)
+            && messages < Cadence::MAX_BATCH_MESSAGES
+            && key_bytes < MAX_KEY_BYTES
     }
 
     /// The next batch for the current epoch. With `keep`, the batch stays available for a later
@@ -93,7 +95,7 @@ impl Batches {
             closed.batch.take()
         };
         self.epoch_messages += closed.messages;
-        self.appended.push_back(Closed {
+        self.appended.push_back(ClosedBatch {
             end: self.epoch_messages,
             ..closed
         });
@@ -110,7 +112,9 @@ impl Batches {
             && let Some(closed) = self.appended.pop_front()
         {
             self.committed += closed.messages;
-            self.committed_first += if self.failed == 0 { closed.messages } else { 0 };
+            if self.failed == 0 {
+                self.committed_first += closed.messages;
+            }
             let _ = closed.outcome.set(Ok(progress.version));
         }
     }
@@ -124,13 +128,11 @@ impl Batches {
     pub(super) fn begin_epoch(&mut self, version: u64) {
         self.appended.append(&mut self.waiting);
         self.waiting = std::mem::take(&mut self.appended);
-        (self.epoch_messages, self.progress) = (
-            0,
-            Progress {
-                messages: 0,
-                version,
-            },
-        );
+        self.epoch_messages = 0;
+        self.progress = Progress {
+            messages: 0,
+            version,
+        };
     }
 
     /// Fails the batches that were closed at this time or before.
@@ -147,16 +149,20 @@ impl Batches {
     }
 
     fn fail_first(&mut self, count: usize, error: &Error) {
-        let first = std::iter::from_fn(|| {
-            self.appended
-                .pop_front()
-                .or_else(|| self.waiting.pop_front())
-        });
-        for closed in first.take(count) {
+        for _ in 0..count {
+            let Some(closed) = self.pop_oldest() else {
+                break;
+            };
             self.failed += closed.messages;
             self.last_error = Some(error.clone());
             let _ = closed.outcome.set(Err(error.clone()));
         }
+    }
+
+    fn pop_oldest(&mut self) -> Option<ClosedBatch> {
+        self.appended
+            .pop_front()
+            .or_else(|| self.waiting.pop_front())
     }
 
     /// How many messages the closed batches have.
@@ -166,14 +172,13 @@ impl Batches {
 
     /// The outcome of the last batch, or a success if there is none.
     pub(super) fn last_outcome(&self) -> Outcome {
-        let success = || Arc::new(SetOnce::from(Ok(self.progress.version)));
-        self.waiting
-            .back()
-            .or(self.appended.back())
-            .map_or_else(success, |closed| closed.outcome.clone())
+        match self.waiting.back().or(self.appended.back()) {
+            Some(last) => last.outcome.clone(),
+            None => Arc::new(SetOnce::from(Ok(self.progress.version))),
+        }
     }
 
-    fn all(&self) -> impl Iterator<Item = &Closed> {
+    fn all(&self) -> impl Iterator<Item = &ClosedBatch> {
         self.appended.iter().chain(&self.waiting)
     }
 }

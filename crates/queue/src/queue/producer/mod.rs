@@ -1,14 +1,27 @@
-//! The producer of single messages. Callers add to the open batch; a task closes it by the
-//! [`Cadence`] and appends it. While the task waits for the store, the next batch fills, and then
-//! callers wait.
+//! The producer of single messages. It commits messages in the order in which it took them, and
+//! settles each [`Confirmation`] once.
+//!
+//! Callers share one [`Batcher`] behind a lock, and add to its open batch. The producer's `task`
+//! closes that batch by the [`Cadence`] and appends it. While the task waits for the store, the
+//! next batch fills. Once that batch is full, callers wait for room and take turns. The bench's
+//! pacer has a batcher of its own, and hands over closed batches (`paced`).
+//!
+//! Bytes and rows take the same path. A producer looks for columns that others have added only
+//! after it has refused a row (`added_columns`). It then closes its batch, so each data file has
+//! one schema.
+//!
+//! A producer that continues after an outage commits the end of the failed epoch before it starts
+//! the next epoch. After that, the failed epoch can commit nothing more.
+//!
+//! Encoding, uploading and committing are left to `produce`.
 
 mod added_columns;
 mod batches;
+mod confirmation;
 mod paced;
 mod rows;
 mod task;
 
-use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -22,6 +35,7 @@ use tokio::task::{coop, yield_now};
 
 use self::added_columns::AddedColumns;
 use self::batches::{Batches, Outcome};
+pub use self::confirmation::Confirmation;
 use self::paced::EpochReport;
 pub use self::paced::PacedProducer;
 pub(super) use self::task::Epochs;
@@ -50,21 +64,10 @@ const YIELD_INTERVAL_NS: u64 = 1_000_000;
 /// the store, every call returns that error, unless it [continues after an
 /// outage](super::ProducerBuilder::continue_after_outage).
 #[derive(Debug)]
-pub struct QueueProducer(
-    Arc<Shared>,
-    #[expect(dead_code, reason = "it acts when dropped")] Registration,
-);
-
-/// The promise that a message is committed. Await it to learn that, or drop it:
-/// [`QueueProducer::flush`] and [`QueueProducer::close`] report every failure too.
-///
-/// After an error, the message may still have been committed, if the store's answer was lost: once,
-/// and not after a later message of this producer. The confirmation stays failed.
-#[derive(Clone, Debug)]
-pub struct Confirmation {
-    outcome: Outcome,
-    /// The outcomes of earlier batches that this confirmation also covers.
-    earlier: Vec<Outcome>,
+pub struct QueueProducer {
+    shared: Arc<Shared>,
+    /// Keeps the producer on the metrics page.
+    _registration: Registration,
 }
 
 /// What has become of the messages that a producer has taken.
@@ -77,6 +80,7 @@ pub(super) struct MessageCounts {
     pub failed: u64,
 }
 
+/// The settings of a producer, which are fixed once it is open.
 #[derive(Debug)]
 pub(super) struct Rules {
     pub patience: Patience,
@@ -93,6 +97,7 @@ pub(super) struct Rules {
     pub message_timeout: Option<Duration>,
 }
 
+/// What the callers and the producer's task share.
 #[derive(Debug)]
 struct Shared {
     rules: Rules,
@@ -104,7 +109,7 @@ struct Shared {
     /// Wakes the task.
     changed: Notify,
     /// Callers that wait for room take turns by this lock.
-    line: Arc<tokio::sync::Mutex<()>>,
+    turns: Arc<tokio::sync::Mutex<()>>,
     /// Wakes the caller whose turn it is.
     has_room: Notify,
     /// When a sender has to yield next; `None` if the runtime has other threads.
@@ -114,6 +119,7 @@ struct Shared {
     epoch: EpochReport,
 }
 
+/// The open batch, the closed batches, and all else that changes under the one lock.
 #[derive(Debug)]
 struct State {
     batcher: Batcher,
@@ -146,25 +152,33 @@ struct Size {
     key_bytes: usize,
 }
 
+/// Estimates the memory of a row whose values are all null.
+fn row_overhead_bytes(schema: &Schema) -> usize {
+    let columns = schema.arrow().fields().iter();
+    columns.map(|column| 8 * leaves(column.data_type())).sum()
+}
+
 #[inline]
 fn check_size(bytes: usize) -> Result<(), Error> {
     let limit = QueueProducer::MAX_SEND_BYTES;
-    match bytes > limit {
-        true => Err(Error::invalid(format!(
+    if bytes > limit {
+        return Err(Error::invalid(format!(
             "{bytes} bytes are more than can be sent at once, {limit}"
-        ))),
-        false => Ok(()),
+        )));
     }
+    Ok(())
 }
 
-/// The task's hold on the producer. However the task ends, by a panic or with its runtime too, no
-/// more messages are taken.
-struct Running(Arc<Shared>);
+/// Ends the producer when its task ends, even by a panic or with its runtime. Otherwise callers
+/// could add messages that nobody commits.
+struct TaskGuard {
+    shared: Arc<Shared>,
+}
 
-impl Drop for Running {
+impl Drop for TaskGuard {
     fn drop(&mut self) {
-        if !self.0.outcome.initialized() {
-            self.0.end(Err(Error::new(
+        if !self.shared.outcome.initialized() {
+            self.shared.end(Err(Error::new(
                 ErrorKind::Closed,
                 "the producer has panicked, or its runtime has ended",
             )));
@@ -184,63 +198,43 @@ impl QueueProducer {
         rounds: Option<Rounds>,
         registry: &Arc<Registry>,
     ) -> Self {
-        let (now_ns, interval_ns) = (monotonic_ns(), rules.interval.as_nanos() as u64);
-        let passed_ns = match rules.is_in_group {
-            true => Cadence::into_shared_interval_ns(&rules.anchor, now_ns, interval_ns),
-            false => 0,
-        };
-        let cadence = Cadence::new(now_ns.saturating_sub(passed_ns), interval_ns);
-        let state = Mutex::new(State {
-            batcher: Batcher::new(
-                Batch::new(rules.schema.as_ref()),
-                cadence,
-                rules.max_batch_bytes,
-            ),
-            outcome: Outcome::default(),
-            opened_at: Duration::ZERO,
-            waiting: Weak::new(),
-            is_urgent: false,
-            is_closed: false,
-            closed: Batches::new(epochs.tip.version),
-            reported: 0,
-            abandoned: 0,
-            freezes: Freezes::default(),
-        });
-        let (changed, has_room, outcome) = (Notify::new(), Notify::new(), SetOnce::new());
-        let columns = rules
-            .schema
-            .iter()
-            .flat_map(|schema| schema.arrow().fields());
-        let row_bytes = columns.map(|column| 8 * leaves(column.data_type())).sum();
+        let state = State::new(&rules, epochs.tip.version);
+        let row_bytes = rules.schema.as_ref().map_or(0, row_overhead_bytes);
         let has_one_thread = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
-        let (line, yield_at_ns) = (Arc::default(), has_one_thread.then(AtomicU64::default));
         let shared = Arc::new(Shared {
             rules,
             added_columns: AddedColumns::new(epochs.tip),
             row_bytes,
-            state,
-            changed,
-            line,
-            has_room,
-            yield_at_ns,
-            outcome,
+            state: Mutex::new(state),
+            changed: Notify::new(),
+            turns: Arc::default(),
+            has_room: Notify::new(),
+            yield_at_ns: has_one_thread.then(AtomicU64::default),
+            outcome: SetOnce::new(),
             epoch: EpochReport::default(),
         });
-        let running = Running(shared.clone());
+
+        let guard = TaskGuard {
+            shared: shared.clone(),
+        };
         tokio::spawn(async move {
-            let outcome = running.0.run(epochs).await;
+            let outcome = guard.shared.run(epochs).await;
             if let Some(rounds) = rounds {
-                rounds
-                    .end(outcome.is_ok().then_some(&running.0.rules.patience))
-                    .await;
+                // A producer that has failed doesn't wait for a round.
+                let patience = outcome.is_ok().then_some(&guard.shared.rules.patience);
+                rounds.end(patience).await;
             }
-            running.0.end(outcome);
+            guard.shared.end(outcome);
         });
-        let (source, table) = (shared.clone(), shared.rules.lake.describe());
-        Self(
+
+        let source = shared.clone();
+        let table = shared.rules.lake.describe();
+        let registration =
+            registry.register(move |page| page.add_producer(&table, &source.metrics()));
+        Self {
             shared,
-            registry.register(move |page| page.add_producer(&table, &source.metrics())),
-        )
+            _registration: registration,
+        }
     }
 
     /// Takes a message, and returns before it is committed. It waits only if the store is several
@@ -251,8 +245,8 @@ impl QueueProducer {
     /// [schema](Self::schema), the call fails with [`ErrorKind::Invalid`], and the producer goes
     /// on.
     pub async fn send(&self, data: impl AsRef<[u8]>) -> Result<Confirmation, Error> {
-        self.0.cooperate().await;
-        if let Some(confirmation) = self.0.try_add(None, data.as_ref()) {
+        self.shared.cooperate().await;
+        if let Some(confirmation) = self.shared.try_add(None, data.as_ref()) {
             return Ok(confirmation);
         }
         Box::pin(self.send_all([(None, data.as_ref())])).await
@@ -265,8 +259,8 @@ impl QueueProducer {
         key: &str,
         data: impl AsRef<[u8]>,
     ) -> Result<Confirmation, Error> {
-        self.0.cooperate().await;
-        if let Some(confirmation) = self.0.try_add(Some(key), data.as_ref()) {
+        self.shared.cooperate().await;
+        if let Some(confirmation) = self.shared.try_add(Some(key), data.as_ref()) {
             return Ok(confirmation);
         }
         Box::pin(self.send_all([(Some(key), data.as_ref())])).await
@@ -278,14 +272,16 @@ impl QueueProducer {
     where
         Messages: IntoIterator<Item = (Option<&'a str>, &'a [u8])> + Clone,
     {
-        let shared = &self.0;
-        let (mut count, mut bytes, mut key_bytes, mut has_keys) = (0, 0, 0, false);
+        let shared = &self.shared;
+        let mut size = Size::default();
+        let mut has_keys = false;
         for (key, data) in messages.clone() {
-            count += 1;
-            bytes += data.len() + shared.row_bytes;
-            key_bytes += key.map_or(0, str::len);
+            size.count += 1;
+            size.bytes += data.len() + shared.row_bytes;
+            size.key_bytes += key.map_or(0, str::len);
             has_keys |= key.is_some();
         }
+
         let has_rows = shared.rules.schema.is_some();
         if has_keys && has_rows {
             return Err(Error::invalid(
@@ -295,50 +291,31 @@ impl QueueProducer {
         if has_keys && !shared.rules.has_keys {
             return Err(Error::no_keys(&shared.rules.lake));
         }
+
         if has_rows {
             let push = move |rows: &mut RowBuilder| {
-                rows::push_json(
-                    rows,
-                    count,
-                    messages.clone().into_iter().map(|(_, json)| json),
-                )
+                let lines = messages.clone().into_iter().map(|(_, json)| json);
+                rows::push_json(rows, size.count, lines)
             };
-            return self
-                .admit_rows(
-                    Size {
-                        count,
-                        bytes,
-                        key_bytes,
-                    },
-                    push,
-                )
-                .await;
+            return self.admit_rows(size, push).await;
         }
         let push = |batch: &mut Batch| {
-            messages
-                .into_iter()
-                .for_each(|(key, data)| batch.push_keyed(key, data));
+            for (key, data) in messages {
+                batch.push_keyed(key, data);
+            }
             Ok(())
         };
-        self.admit(
-            Size {
-                count,
-                bytes,
-                key_bytes,
-            },
-            push,
-        )
-        .await
+        self.admit(size, push).await
     }
 
-    /// Waits for room in the open batch, and has `push` add the messages. If that fails, it must
+    /// Waits for room in the open batch, and has `push` add the messages. If `push` fails, it must
     /// have added none.
     async fn admit(
         &self,
         size: Size,
         push: impl FnOnce(&mut Batch) -> Result<(), Error>,
     ) -> Result<Confirmation, Error> {
-        let shared = &self.0;
+        let shared = &self.shared;
         check_size(size.bytes + size.key_bytes)?;
         shared.cooperate().await;
         if let Some(mut state) = shared.lock_with_room(size) {
@@ -354,28 +331,28 @@ impl QueueProducer {
         size: Size,
         push: impl FnOnce(&mut Batch) -> Result<(), Error>,
     ) -> Result<Confirmation, Error> {
-        let shared = &self.0;
+        let shared = &self.shared;
         let mut turn = None;
-        'waiting: loop {
+        loop {
             // This future gets every notification from its creation on.
             let has_room = shared.has_room.notified();
-            'taking: {
+            {
                 let mut state = shared.state.lock();
                 if state.is_closed {
-                    break 'waiting;
+                    break;
                 }
-                if turn.is_none() && state.has_line() {
-                    break 'taking;
+                let is_first = turn.is_some() || !state.has_waiting_callers();
+                if is_first {
+                    if shared.has_room_for(&mut state, size) {
+                        return state.add(size, push);
+                    }
+                    state.is_urgent = true;
+                    state.waiting = turn.as_ref().map(Arc::downgrade).unwrap_or_default();
+                    shared.changed.notify_one();
                 }
-                if shared.has_room_for(&mut state, size) {
-                    return state.add(size, push);
-                }
-                state.is_urgent = true;
-                state.waiting = turn.as_ref().map(Arc::downgrade).unwrap_or_default();
-                shared.changed.notify_one();
             }
             match turn {
-                None => turn = Some(Arc::new(shared.line.clone().lock_owned().await)),
+                None => turn = Some(Arc::new(shared.turns.clone().lock_owned().await)),
                 Some(_) => has_room.await,
             }
         }
@@ -393,15 +370,7 @@ impl QueueProducer {
     where
         Messages: Iterator<Item = (Option<&'a str>, &'a [u8])> + Clone,
     {
-        let mut bytes = 0;
-        let fit = messages
-            .clone()
-            .take(Cadence::MAX_BATCH_MESSAGES / PARTS)
-            .take_while(|(key, data)| {
-                bytes += data.len() + self.0.row_bytes + key.map_or(0, str::len);
-                bytes <= self.0.rules.max_batch_bytes / PARTS
-            });
-        let count = fit.count().max(messages.clone().take(1).count());
+        let count = self.shared.count_for_part(messages.clone());
         let first = messages.take(count);
         if self.schema().is_some() && first.clone().all(|(key, _)| key.is_none()) {
             return self.send_some_json(first).await;
@@ -417,17 +386,20 @@ impl QueueProducer {
     /// producer learn of their own failures from their confirmations.
     pub async fn flush(&self) -> Result<(), Error> {
         let (last, sent, reported) = {
-            let mut state = self.0.state.lock();
+            let mut state = self.shared.state.lock();
             state.is_urgent = !state.batcher.batch.is_empty();
             (state.last_outcome(), state.counts().sent, state.reported)
         };
-        self.0.changed.notify_one();
+        self.shared.changed.notify_one();
         last.wait().await;
-        let mut state = self.0.state.lock();
+
+        let mut state = self.shared.state.lock();
         if state.closed.committed_first >= sent {
             return Ok(());
         }
-        if let Some(ended) = self.0.outcome.get().filter(|_| state.abandoned > 0) {
+        if let Some(ended) = self.shared.outcome.get()
+            && state.abandoned > 0
+        {
             return ended.clone();
         }
         state.reported = state.closed.failed;
@@ -438,104 +410,90 @@ impl QueueProducer {
     /// Takes no more messages. Fails if any message has failed, also one that a flush has reported.
     /// It also waits up to 30 s for a checkpoint or a round of retention that is due.
     pub async fn close(&self) -> Result<(), Error> {
-        self.0.close();
-        self.0.outcome.wait().await.clone()
+        self.shared.close();
+        self.shared.outcome.wait().await.clone()
     }
 
     /// Limits how long from now `close` waits for a checkpoint or a round of retention.
     #[doc(hidden)]
     pub fn end_upkeep_within(&self, time: Duration) {
-        self.0.rules.patience.end_within(time);
+        self.shared.rules.patience.end_within(time);
     }
 
     /// Waits until the producer has failed or is closed, and returns the error that
     /// [`send`](Self::send) then returns.
     pub async fn failed(&self) -> Error {
-        let outcome = self.0.outcome.wait().await.clone();
-        outcome
-            .err()
-            .unwrap_or_else(|| Error::new(ErrorKind::Closed, "the producer is closed"))
+        match self.shared.outcome.wait().await {
+            Ok(()) => Error::new(ErrorKind::Closed, "the producer is closed"),
+            Err(error) => error.clone(),
+        }
     }
 
     /// How many messages, counted from the first, are known to be committed. The count stops at the
     /// first failed message.
     pub fn committed_messages(&self) -> u64 {
-        self.0.state.lock().closed.committed_first
+        self.shared.state.lock().closed.committed_first
     }
 
     /// How many messages were taken and aren't known to be committed. This leaves out messages that
     /// the producer gave up to continue after an outage.
     pub fn pending_messages(&self) -> u64 {
-        let state = self.0.state.lock();
+        let state = self.shared.state.lock();
         state.counts().pending + state.abandoned
     }
 
     /// This producer's metrics. Sends no request.
     pub fn metrics(&self) -> ProducerMetrics {
-        self.0.metrics()
+        self.shared.metrics()
     }
 }
 
 impl Drop for QueueProducer {
     fn drop(&mut self) {
-        if !self.0.close()
-            && let pending @ 1.. = self.pending_messages()
-        {
+        let was_closed = self.shared.close();
+        if was_closed {
+            return;
+        }
+        let pending = self.pending_messages();
+        if pending > 0 {
             tracing::warn!(
-                "a producer was dropped with {pending} messages that aren't committed; close it first"
+                "a producer was dropped with {pending} messages that aren't committed; close it \
+                 first"
             );
         }
     }
 }
 
-impl Confirmation {
-    /// Whether the message is known to be committed by now.
-    pub fn is_committed(&self) -> bool {
-        is_committed(&self.outcome) && self.earlier.iter().all(is_committed)
-    }
-
-    /// Waits like the confirmation itself, and returns the version of the table that has added the
-    /// message. That is the `version` of its [`Position`](crate::Position).
-    pub async fn version(&self) -> Result<u64, Error> {
-        let version = self.outcome.wait().await;
-        for outcome in &self.earlier {
-            outcome.wait().await.clone()?;
-        }
-        version.clone()
-    }
-
-    /// Combines this confirmation with a `later` one. The result fails if either fails, and has the
-    /// version of `later`. If a producer continues after an outage, the commit of a message says
-    /// nothing about earlier ones.
-    #[must_use]
-    pub fn and(self, later: Self) -> Self {
-        let mut earlier = self.earlier;
-        earlier.extend([self.outcome].into_iter().chain(later.earlier));
-        earlier.retain(|outcome| !is_committed(outcome) && !Arc::ptr_eq(outcome, &later.outcome));
-        Self {
-            outcome: later.outcome,
-            earlier,
-        }
-    }
-}
-
-fn is_committed(outcome: &Outcome) -> bool {
-    matches!(outcome.get(), Some(Ok(_)))
-}
-
-impl IntoFuture for Confirmation {
-    type Output = Result<(), Error>;
-    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
-
-    fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move { self.version().await.map(drop) })
-    }
-}
-
 impl State {
+    /// Creates the state of a producer that has opened its table at `version`.
+    fn new(rules: &Rules, version: u64) -> Self {
+        let now_ns = monotonic_ns();
+        let interval_ns = rules.interval.as_nanos() as u64;
+        // The producers of a group share their intervals, so the first interval has already begun.
+        let passed_ns = if rules.is_in_group {
+            Cadence::into_shared_interval_ns(&rules.anchor, now_ns, interval_ns)
+        } else {
+            0
+        };
+        let cadence = Cadence::new(now_ns.saturating_sub(passed_ns), interval_ns);
+        let batch = Batch::new(rules.schema.as_ref());
+        Self {
+            batcher: Batcher::new(batch, cadence, rules.max_batch_bytes),
+            outcome: Outcome::default(),
+            opened_at: Duration::ZERO,
+            waiting: Weak::new(),
+            is_urgent: false,
+            is_closed: false,
+            closed: Batches::new(version),
+            reported: 0,
+            abandoned: 0,
+            freezes: Freezes::default(),
+        }
+    }
+
     /// Whether callers wait for room.
     #[inline]
-    fn has_line(&self) -> bool {
+    fn has_waiting_callers(&self) -> bool {
         self.waiting.strong_count() > 0
     }
 
@@ -548,10 +506,7 @@ impl State {
     ) -> Result<Confirmation, Error> {
         push(&mut self.batcher.batch)?;
         self.batcher.key_bytes += size.key_bytes;
-        Ok(Confirmation {
-            outcome: self.last_outcome(),
-            earlier: Vec::new(),
-        })
+        Ok(Confirmation::new(self.last_outcome()))
     }
 
     /// The outcome of the last pending message, or a success if none is pending.
@@ -567,15 +522,18 @@ impl State {
     /// Whether the batch is to be closed. `is_held_up` says that an earlier batch is still too far
     /// from its commit.
     fn is_due(&mut self, is_held_up: bool) -> bool {
-        !self.batcher.batch.is_empty()
-            && (self.is_urgent || self.is_closed || self.batcher.is_due(monotonic_ns(), is_held_up))
+        if self.batcher.batch.is_empty() {
+            return false;
+        }
+        self.is_urgent || self.is_closed || self.batcher.is_due(monotonic_ns(), is_held_up)
     }
 
     fn close_batch(&mut self) {
         self.is_urgent = false;
-        let (batch, now) = (self.batcher.close(), self.running_time());
-        self.closed
-            .push(batch, std::mem::take(&mut self.outcome), now);
+        let batch = self.batcher.close();
+        let now = self.running_time();
+        let outcome = std::mem::take(&mut self.outcome);
+        self.closed.push(batch, outcome, now);
     }
 
     /// The time on a clock that stands still while the process is frozen.
@@ -603,14 +561,13 @@ impl State {
 
     /// Fails if more than `reported` messages have failed.
     fn failures_after(&self, reported: u64) -> Result<(), Error> {
-        match self.closed.failed.saturating_sub(reported) {
-            0 => Ok(()),
-            failed => self
-                .closed
-                .last_error
-                .clone()
-                .map_or(Ok(()), |error| Err(error.for_messages(failed))),
+        let unreported = self.closed.failed.saturating_sub(reported);
+        if unreported > 0
+            && let Some(error) = &self.closed.last_error
+        {
+            return Err(error.clone().for_messages(unreported));
         }
+        Ok(())
     }
 }
 
@@ -620,11 +577,29 @@ impl Shared {
         ProducerMetrics::new(&counts, self.rules.lake.store())
     }
 
+    /// How many messages from the front fit a part of a batch. The first message always counts.
+    fn count_for_part<'a>(
+        &self,
+        messages: impl Iterator<Item = (Option<&'a str>, &'a [u8])>,
+    ) -> usize {
+        let max_bytes = self.rules.max_batch_bytes / PARTS;
+        let mut count = 0;
+        let mut bytes = 0;
+        for (key, data) in messages.take(Cadence::MAX_BATCH_MESSAGES / PARTS) {
+            bytes += data.len() + self.row_bytes + key.map_or(0, str::len);
+            if bytes > max_bytes {
+                return count.max(1);
+            }
+            count += 1;
+        }
+        count
+    }
+
     /// Adds one message of bytes, unless it has to wait or is refused. This fast path avoids the
     /// futures of `send_all`.
     #[inline]
     fn try_add(&self, key: Option<&str>, data: &[u8]) -> Option<Confirmation> {
-        if self.rules.schema.is_some() || key.is_some() && !self.rules.has_keys {
+        if self.rules.schema.is_some() || (key.is_some() && !self.rules.has_keys) {
             return None;
         }
         let size = Size {
@@ -644,35 +619,30 @@ impl Shared {
     #[inline]
     fn lock_with_room(&self, size: Size) -> Option<MutexGuard<'_, State>> {
         let mut state = self.state.lock();
-        (!state.is_closed && !state.has_line() && self.has_room_for(&mut state, size))
-            .then_some(state)
+        if state.is_closed || state.has_waiting_callers() {
+            return None;
+        }
+        self.has_room_for(&mut state, size).then_some(state)
     }
 
     /// Whether the open batch takes messages of this size. An empty batch takes any size, and its
     /// interval begins.
     #[inline]
-    fn has_room_for(
-        &self,
-        state: &mut State,
-        Size {
-            count,
-            bytes,
-            key_bytes,
-        }: Size,
-    ) -> bool {
+    fn has_room_for(&self, state: &mut State, size: Size) -> bool {
         if state.batcher.batch.is_empty() {
             state.batcher.cadence.start_interval(monotonic_ns());
             state.opened_at = state.running_time();
             self.changed.notify_one();
             return true;
         }
-        state.batcher.fits(count, bytes, key_bytes)
+        state.batcher.fits(size.count, size.bytes, size.key_bytes)
     }
 
     /// Lets the producer's tasks run beside a sender that never waits.
     async fn cooperate(&self) {
         coop::consume_budget().await;
-        // The budget counts calls, however long the sender computes between them.
+        // Tokio's budget counts calls, however long the sender computes between them. On a single
+        // thread, the sender therefore also yields by the clock.
         if let Some(yield_at_ns) = &self.yield_at_ns
             && monotonic_ns() >= yield_at_ns.load(Relaxed)
         {

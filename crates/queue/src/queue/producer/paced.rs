@@ -74,14 +74,15 @@ impl PacedProducer {
             options,
             tip: Tip::from(&opened),
         };
+
         let producer = QueueProducer::start(epochs, rules, None, &queue.registry);
-        let started = unless_failed(&producer, producer.0.epoch.started.wait()).await?;
+        let started = unless_failed(&producer, producer.shared.epoch.started.wait()).await?;
         let StartedEpoch {
             epoch,
             far_enough,
             totals,
         } = started.clone();
-        let has_collided = producer.0.state.lock().batcher.has_collided.clone();
+        let has_collided = producer.shared.state.lock().batcher.has_collided.clone();
         Ok(Self {
             producer,
             epoch,
@@ -94,7 +95,7 @@ impl PacedProducer {
 
     /// Returns once there was room for the batch, and before it is committed. Not cancel safe.
     pub async fn append(&mut self, batch: Batch) -> Result<(), Error> {
-        let shared = &self.producer.0;
+        let shared = &self.producer.shared;
         // Without a message timeout, the time of closing doesn't matter.
         shared
             .state
@@ -111,6 +112,7 @@ impl PacedProducer {
     }
 }
 
+/// Waits for `work`, or returns the producer's error if the producer ends first.
 async fn unless_failed<T>(
     producer: &QueueProducer,
     work: impl Future<Output = T>,

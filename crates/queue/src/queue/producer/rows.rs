@@ -12,40 +12,37 @@ impl QueueProducer {
     /// The columns of the table, as they were when the producer was opened; `None` if the messages
     /// are bytes.
     pub fn schema(&self) -> Option<&Schema> {
-        self.0.rules.schema.as_ref()
+        self.shared.rules.schema.as_ref()
     }
 
     /// Like [`send`](Self::send) for a row: a [`Value::Struct`], or a [`Value::Map`] with the names
     /// of columns as keys. A row that doesn't fit the [schema](Self::schema) fails with
     /// [`ErrorKind::Invalid`](crate::ErrorKind::Invalid), and the producer goes on.
     pub async fn send_row(&self, row: &Value<'_>) -> Result<Confirmation, Error> {
-        self.schema().ok_or_else(|| self.has_no_rows())?;
+        if self.schema().is_none() {
+            return Err(self.no_rows_error());
+        }
+        let size = Size {
+            count: 1,
+            ..Size::default()
+        };
         let push = |rows: &mut RowBuilder| rows.push(row).map_err(Error::from);
-        self.admit_rows(
-            Size {
-                count: 1,
-                ..Size::default()
-            },
-            push,
-        )
-        .await
+        self.admit_rows(size, push).await
     }
 
     /// Like [`send_row`](Self::send_row) for a copy of these rows, which are committed together or
     /// not at all. Columns are matched by name, and converted if every value fits.
     pub async fn send_rows(&self, rows: &RecordBatch) -> Result<Confirmation, Error> {
-        self.send_conformed(
-            &self
-                .conform(|schema| schema.conform_frame_within(rows, Self::MAX_SEND_BYTES))
-                .await?,
-        )
-        .await
+        let conformed = self
+            .conform(|schema| schema.conform_frame_within(rows, Self::MAX_SEND_BYTES))
+            .await?;
+        self.send_conformed(&conformed).await
     }
 
     /// Like [`send_some`](Self::send_some) for rows: sends some rows from the front, and returns
     /// how many.
     pub async fn send_some_rows(&self, rows: &RecordBatch) -> Result<(usize, Confirmation), Error> {
-        let max_bytes = self.0.rules.max_batch_bytes / PARTS;
+        let max_bytes = self.shared.rules.max_batch_bytes / PARTS;
         let most = rows.num_rows().min(Cadence::MAX_BATCH_MESSAGES / PARTS);
         let rows = rows.slice(0, most);
         let first = self
@@ -54,7 +51,8 @@ impl QueueProducer {
         let count = count_within(first.num_rows(), max_bytes, |count| {
             s3mq_rows::bytes(&first, 0..count)
         });
-        Ok((count, self.send_conformed(&first.slice(0, count)).await?))
+        let confirmation = self.send_conformed(&first.slice(0, count)).await?;
+        Ok((count, confirmation))
     }
 
     /// Sends the first of these rows until they fill a part of a batch, and returns how many. With
@@ -63,34 +61,33 @@ impl QueueProducer {
         &self,
         messages: impl Iterator<Item = (Option<&'a str>, &'a [u8])> + Clone,
     ) -> Result<(usize, Confirmation), Error> {
-        let (count, mut sent) = (messages.clone().count(), 0);
+        let count = messages.clone().count();
         let bytes = messages
             .clone()
-            .map(|(_, json)| json.len() + self.0.row_bytes)
+            .map(|(_, json)| json.len() + self.shared.row_bytes)
             .sum();
-        let part_bytes = self.0.rules.max_batch_bytes / PARTS;
+        let part_bytes = self.shared.rules.max_batch_bytes / PARTS;
+
+        let mut sent = 0;
         let pushed = &mut sent;
         let push = move |rows: &mut RowBuilder| {
             for (index, (_, json)) in messages.clone().enumerate() {
                 rows.push_json(json)
                     .map_err(|error| Error::from(error).at_row(index, count))?;
                 *pushed = index + 1;
-                if Self::MAX_SEND_BYTES - rows.room() > part_bytes {
+                let pushed_bytes = Self::MAX_SEND_BYTES - rows.room();
+                if pushed_bytes > part_bytes {
                     break;
                 }
             }
             Ok(())
         };
-        let confirmation = self
-            .admit_rows(
-                Size {
-                    count,
-                    bytes,
-                    key_bytes: 0,
-                },
-                push,
-            )
-            .await?;
+        let size = Size {
+            count,
+            bytes,
+            key_bytes: 0,
+        };
+        let confirmation = self.admit_rows(size, push).await?;
         Ok((sent, confirmation))
     }
 
@@ -111,7 +108,7 @@ impl QueueProducer {
         &self,
         convert: impl Fn(&Schema) -> Result<RecordBatch, RowError>,
     ) -> Result<RecordBatch, Error> {
-        let mut schema = self.current_schema().ok_or_else(|| self.has_no_rows())?;
+        let mut schema = self.current_schema().ok_or_else(|| self.no_rows_error())?;
         loop {
             match convert(&schema) {
                 Ok(conformed) => return Ok(conformed),
@@ -132,21 +129,24 @@ impl QueueProducer {
         loop {
             let mut refused_by = None;
             let push_whole = |batch: &mut Batch| {
-                let rows = batch.rows_mut().ok_or_else(|| self.has_no_rows())?;
+                let rows = batch.rows_mut().ok_or_else(|| self.no_rows_error())?;
                 let count = rows.len();
                 rows.set_room(Self::MAX_SEND_BYTES);
-                push(rows).inspect_err(|_| {
+                let pushed = push(rows);
+                if pushed.is_err() {
                     rows.truncate(count);
                     refused_by = Some(rows.schema().clone());
-                })
+                }
+                pushed
             };
             let error = match self.admit(size, push_whole).await {
                 Ok(confirmation) => return Ok(confirmation),
                 Err(error) => error,
             };
+
             let refusal = std::error::Error::source(&error)
                 .and_then(|source| source.downcast_ref::<RowError>());
-            let Some((used, refusal)) = refused_by.as_ref().zip(refusal) else {
+            let (Some(used), Some(refusal)) = (&refused_by, refusal) else {
                 return Err(error);
             };
             if self.newer_schema(used, refusal).await.is_none() {
@@ -155,8 +155,8 @@ impl QueueProducer {
         }
     }
 
-    fn has_no_rows(&self) -> Error {
-        let place = self.0.rules.lake.describe();
+    fn no_rows_error(&self) -> Error {
+        let place = self.shared.rules.lake.describe();
         Error::invalid(format!(
             "the messages of {place} are bytes; rows need a table that was created with a schema"
         ))
@@ -169,9 +169,9 @@ pub(super) fn push_json<'a>(
     count: usize,
     lines: impl Iterator<Item = &'a [u8]>,
 ) -> Result<(), Error> {
-    let push = |(index, line)| {
+    for (index, line) in lines.enumerate() {
         rows.push_json(line)
-            .map_err(|error| Error::from(error).at_row(index, count))
-    };
-    lines.enumerate().try_for_each(push)
+            .map_err(|error| Error::from(error).at_row(index, count))?;
+    }
+    Ok(())
 }

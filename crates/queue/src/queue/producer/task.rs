@@ -10,10 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use s3mq_clock::Timer;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::paced::StartedEpoch;
 use super::{Error, Shared};
+use crate::data::batch::Batch;
 use crate::error::{CoreError, ErrorKind};
 use crate::produce::cadence::Cadence;
 use crate::produce::fence::{Fence, Fenced};
@@ -33,22 +35,31 @@ pub(in crate::queue) struct Epochs {
     pub tip: Tip,
 }
 
+/// What the task does next within an epoch.
+enum Step {
+    Append(Arc<Batch>),
+    /// Wait for a caller, or for the end of the interval if the open batch has messages.
+    Wait {
+        boundary_ns: Option<u64>,
+    },
+    /// End the epoch, since the producer is closed and has appended everything.
+    Finish,
+}
+
 impl Shared {
     /// Appends batches until the producer is closed or fails.
     pub(super) async fn run(self: &Arc<Self>, epochs: Epochs) -> Result<(), Error> {
         let Some(timeout) = self.rules.message_timeout else {
-            return self
-                .append_all(self.start_epoch(&epochs))
-                .await
-                .map_err(epoch_error);
+            let producer = self.start_epoch(&epochs);
+            return self.append_all(producer).await.map_err(epoch_error);
         };
         let ended = tokio::select! {
             biased;
             ended = self.run_epochs(epochs, timeout) => ended,
             never = self.close_overdue_batches(timeout / PARTS_OF_THE_TIMEOUT) => match never {},
         };
-        let state = self.state.lock();
-        ended.and_then(|()| state.failures_after(0))
+        ended?;
+        self.state.lock().failures_after(0)
     }
 
     fn start_epoch(self: &Arc<Self>, Epochs { options, tip }: &Epochs) -> Producer {
@@ -57,6 +68,8 @@ impl Shared {
         Producer::start(&self.rules.lake, options.clone(), *tip, confirm)
     }
 
+    /// Runs one epoch after another. An epoch that an outage has ended is fenced first, so that its
+    /// batches can be appended again without being committed twice.
     async fn run_epochs(
         self: &Arc<Self>,
         mut epochs: Epochs,
@@ -64,28 +77,29 @@ impl Shared {
     ) -> Result<(), Error> {
         loop {
             let producer = self.start_epoch(&epochs);
-            let by = producer.epoch();
+            let epoch = producer.epoch();
             let Err(error) = self.append_all(producer).await else {
                 return Ok(());
             };
-            // After an outage, the log may not show what became of a commit. If the store refuses
-            // commits, the fence fails too.
+
+            // A failed commit may come from an outage too, after which the log may not show what
+            // became of it. If the store really refuses commits, the fence fails and reports that.
             let is_of_a_commit = error.is_of_a_commit();
             let error = epoch_error(error);
-            if !is_of_a_commit && error.kind() != ErrorKind::Unavailable
-                || self.state.lock().is_done()
-            {
+            let may_be_outage = is_of_a_commit || error.kind() == ErrorKind::Unavailable;
+            if !may_be_outage || self.state.lock().is_done() {
                 return Err(error);
             }
             let place = self.rules.lake.describe();
             tracing::warn!(
                 "{error}; the producer of {place} goes on once the store takes commits again"
             );
+
             let known = self.state.lock().closed.progress();
             let fence = Fence::new(
                 &self.rules.lake,
                 self.rules.anchor.clone(),
-                by,
+                epoch,
                 known,
                 epochs.tip.asked,
             )
@@ -97,15 +111,15 @@ impl Shared {
             };
             let fenced = tokio::select! {
                 biased;
-                // What was sent has failed, and `run` says so.
+                // All pending messages have run out of time. `run` reports their failure.
                 () = self.expire_until_done(timeout, &error) => return Ok(()),
                 fenced = fenced => fenced?,
             };
+
             let closed = &mut self.state.lock().closed;
-            fenced
-                .found
-                .into_iter()
-                .for_each(|progress| closed.confirm(progress));
+            for progress in fenced.found {
+                closed.confirm(progress);
+            }
             if fenced.has_unread_versions {
                 closed.fail_appended(&error);
             }
@@ -126,37 +140,27 @@ impl Shared {
             far_enough: far_enough.clone(),
             totals: producer.totals(),
         });
-        let (mut timer, mut committed, mut appended) = (Timer::new(), producer.committed(), 0);
+
+        let mut timer = Timer::new();
+        let mut committed = producer.committed();
+        let mut appended = 0;
+        // The channel of commits closes when the epoch's pipeline has ended.
         let mut has_failed = pin!(async move { while committed.changed().await.is_ok() {} });
-        let keep = self.rules.message_timeout.is_some();
         loop {
-            let (next, boundary_ns, is_closed) = {
-                let mut state = self.state.lock();
-                let mut next = state.closed.next_to_append(keep);
-                if next.is_none() && state.is_due(*far_enough.borrow() < appended) {
-                    state.close_batch();
-                    self.has_room.notify_waiters();
-                    next = state.closed.next_to_append(keep);
-                }
-                (
-                    next,
-                    (!state.batcher.batch.is_empty()).then(|| state.batcher.cadence.boundary_ns()),
-                    state.is_closed,
-                )
-            };
-            match next {
-                Some(batch) => {
+            match self.next_step(&far_enough, appended) {
+                Step::Append(batch) => {
                     appended += 1;
                     producer.set_schema(batch.schema());
                     producer.append(Arc::unwrap_or_clone(batch)).await?;
                     self.epoch.has_appended.notify_one();
                 }
-                None if is_closed => break,
-                None => tokio::select! {
+                Step::Finish => break,
+                Step::Wait { boundary_ns } => tokio::select! {
                     biased;
                     () = &mut has_failed => break,
                     () = self.changed.notified() => {}
-                    () = timer.until_ns(boundary_ns.unwrap_or_default()), if boundary_ns.is_some() => {}
+                    () = timer.until_ns(boundary_ns.unwrap_or_default()),
+                        if boundary_ns.is_some() => {}
                 },
             }
         }
@@ -164,8 +168,32 @@ impl Shared {
         Ok(())
     }
 
-    /// Closes each batch that is still open `delay` after its interval. It also keeps the running
-    /// time going.
+    /// Chooses the next step, and closes the open batch if it is due. The epoch has `appended`
+    /// batches so far, of which `far_enough` counts those that are near their commit.
+    fn next_step(&self, far_enough: &watch::Receiver<u64>, appended: u64) -> Step {
+        let keep = self.rules.message_timeout.is_some();
+        let mut state = self.state.lock();
+        let mut next = state.closed.next_to_append(keep);
+        if next.is_none() && state.is_due(*far_enough.borrow() < appended) {
+            state.close_batch();
+            self.has_room.notify_waiters();
+            next = state.closed.next_to_append(keep);
+        }
+
+        if let Some(batch) = next {
+            return Step::Append(batch);
+        }
+        if state.is_closed {
+            return Step::Finish;
+        }
+        let has_messages = !state.batcher.batch.is_empty();
+        Step::Wait {
+            boundary_ns: has_messages.then(|| state.batcher.cadence.boundary_ns()),
+        }
+    }
+
+    /// Closes each batch that is still open `delay` after its interval. This loop also reads the
+    /// running time regularly, since a long gap between two readings counts as a freeze.
     async fn close_overdue_batches(&self, delay: Duration) -> Infallible {
         loop {
             sleep(LOOK_INTERVAL).await;
@@ -214,6 +242,7 @@ fn epoch_error(error: CoreError) -> Error {
     }
 }
 
+/// Commits the fence, and tries again for as long as the store is unavailable.
 async fn commit_when_possible(mut fence: Fence) -> Result<Fenced, Error> {
     loop {
         match Box::pin(fence.commit()).await.map_err(Error::from) {

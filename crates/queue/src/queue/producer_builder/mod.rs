@@ -219,10 +219,9 @@ impl ProducerBuilder {
     pub async fn open(self) -> Result<QueueProducer, Error> {
         self.check()?;
         self.queue.check_store(Needs::Write).await?;
-        let (lake, interval) = (
-            self.queue.lake.bound(),
-            self.commit_interval.max(Cadence::MIN_INTERVAL),
-        );
+
+        let lake = self.queue.lake.bound();
+        let interval = self.commit_interval.max(Cadence::MIN_INTERVAL);
         let (opened, schema) = self.open_table(&lake).await?;
         let has_keys = schema.is_none()
             && self.keys != Some(false)
@@ -230,23 +229,22 @@ impl ProducerBuilder {
         if self.keys == Some(true) && !has_keys {
             return Err(Error::no_keys(&lake));
         }
+
         let patience = Patience::new(CLOSING_PATIENCE);
         let options = ProducerOptions {
-            columns: Vec::from_iter(has_keys.then_some(OptionalColumn::Key)),
+            columns: if has_keys {
+                vec![OptionalColumn::Key]
+            } else {
+                Vec::new()
+            },
             schema: schema.clone(),
             group_commit: self.group_commit.then_some(interval),
             patience: Some(patience.clone()),
             ..self.options.clone()
         };
-        let retention = self.retention.map(|retention| RetentionOptions {
-            retention,
-            deleted_file_retention: RetentionOptions::DELETED_FILE_RETENTION,
-            compact: self.compact,
-            files_a_commit: RetentionOptions::FILES_A_COMMIT,
-            keep_unacknowledged: self.keep_unacknowledged,
-            clear_append_only: false,
-        });
+        let retention = self.retention_options();
         let rounds = retention.map(|options| Rounds::start(&lake, &opened, options, interval));
+
         let rules = Rules {
             patience,
             interval,
@@ -272,6 +270,18 @@ impl ProducerBuilder {
         ))
     }
 
+    fn retention_options(&self) -> Option<RetentionOptions> {
+        self.retention.map(|retention| RetentionOptions {
+            retention,
+            deleted_file_retention: RetentionOptions::DELETED_FILE_RETENTION,
+            compact: self.compact,
+            files_a_commit: RetentionOptions::FILES_A_COMMIT,
+            keep_unacknowledged: self.keep_unacknowledged,
+            clear_append_only: false,
+        })
+    }
+
+    /// Refuses options that are out of range or don't go together.
     fn check(&self) -> Result<(), Error> {
         check_duration("commit_interval", self.commit_interval, Duration::ZERO)?;
         if let Some(retention) = self.retention {

@@ -28,26 +28,8 @@ impl ProducerBuilder {
     }
 
     async fn open_table_unboxed(&self, lake: &Lake) -> Result<(Opened, Option<Schema>), Error> {
-        let key = [OptionalColumn::Key.described()];
-        let new = match (&self.schema, self.key.as_deref()) {
-            (None, None) => Ok(NewTable::Bytes(if self.keys == Some(false) {
-                &[]
-            } else {
-                &key
-            })),
-            (None, Some(_)) => Err("a key column needs a schema".to_owned()),
-            (Some(schema), key) => NewTable::rows(schema, key).map_err(|error| error.to_string()),
-        };
-        match new {
-            Ok(new) => create_if_absent(lake, new, self.options.append_to_existing).await?,
-            Err(problem) if lake.oldest_version().await?.is_none() => {
-                return Err(Error::invalid(format!(
-                    "cannot create the table at {}: {problem}",
-                    lake.describe()
-                )));
-            }
-            Err(_) => {}
-        }
+        self.create_table_if_absent(lake).await?;
+
         // The loop repeats only after this producer or another writer has changed the table.
         loop {
             let opened = open(lake).await?;
@@ -69,6 +51,29 @@ impl ProducerBuilder {
         }
     }
 
+    /// Creates the table if there is none. Options that describe no valid new table are an error
+    /// only then, because they may still fit an existing table.
+    async fn create_table_if_absent(&self, lake: &Lake) -> Result<(), Error> {
+        let key = [OptionalColumn::Key.described()];
+        let new = match (&self.schema, self.key.as_deref()) {
+            (None, None) if self.keys == Some(false) => Ok(NewTable::Bytes(&[])),
+            (None, None) => Ok(NewTable::Bytes(&key)),
+            (None, Some(_)) => Err("a key column needs a schema".to_owned()),
+            (Some(schema), key) => NewTable::rows(schema, key).map_err(|error| error.to_string()),
+        };
+        match new {
+            Ok(new) => create_if_absent(lake, new, self.options.append_to_existing).await?,
+            Err(problem) if lake.oldest_version().await?.is_none() => {
+                return Err(Error::invalid(format!(
+                    "cannot create the table at {}: {problem}",
+                    lake.describe()
+                )));
+            }
+            Err(_) => {}
+        }
+        Ok(())
+    }
+
     /// Checks the given schema against the table's. Returns the table's new `schemaString` if
     /// columns are to be added.
     fn schema_to_commit(
@@ -77,47 +82,55 @@ impl ProducerBuilder {
         opened: &Opened,
         table: Option<&Schema>,
     ) -> Result<Option<String>, Error> {
-        let Some((table, given)) = table.zip(self.schema.as_ref()) else {
+        let (Some(table), Some(given)) = (table, &self.schema) else {
             return Ok(None);
         };
         let refused = |reason| Error::from(Access::Write.refused(lake, reason));
-        let deferring = self
-            .add_columns
-            .then(|| given.deferring_to(table))
-            .transpose()
-            .map_err(|error| refused(error.to_string()))?;
-        let given = deferring.as_ref().unwrap_or(given);
-        table
-            .check_settings(given)
-            .map_err(|error| refused(error.to_string()))?;
+
         if self.add_columns {
-            let grown = with_columns(opened, given).map_err(refused)?;
-            for warning in grown.iter().flat_map(|_| given.warnings_for(table)) {
-                tracing::warn!("in the table {}, {warning}", lake.describe());
+            let given = given
+                .deferring_to(table)
+                .map_err(|error| refused(error.to_string()))?;
+            table
+                .check_settings(&given)
+                .map_err(|error| refused(error.to_string()))?;
+            let grown = with_columns(opened, &given).map_err(refused)?;
+            if grown.is_some() {
+                for warning in given.warnings_for(table) {
+                    tracing::warn!("in the table {}, {warning}", lake.describe());
+                }
             }
             return Ok(grown);
         }
+
+        table
+            .check_settings(given)
+            .map_err(|error| refused(error.to_string()))?;
         let Err(problem) = table.check_columns(given) else {
             return Ok(None);
         };
-        // The option is named only if it would help.
+        // The error suggests `add_columns` only if adding the columns would succeed.
         with_columns(opened, given).map_err(refused)?;
         let remedy = Remedy::AddColumns;
-        Err(refused(format!("{problem}; {}", lake.store().words(remedy))).with_remedy(remedy))
+        let reason = format!("{problem}; {}", lake.store().words(remedy));
+        Err(refused(reason).with_remedy(remedy))
     }
 
+    /// Checks that the options fit the table's kind of messages. Returns the schema of its rows.
     fn check_table(&self, metadata: &Metadata) -> Result<Option<Schema>, String> {
         if !has_rows(metadata) {
-            return match self.schema.is_some() || self.key.is_some() {
-                true => Err("its messages are the bytes in `data`; leave the schema and the key column out, or send rows to a new path"
-                    .to_owned()),
-                false => Ok(None),
-            };
+            if self.schema.is_some() || self.key.is_some() {
+                let reason = "its messages are the bytes in `data`; leave the schema and the key \
+                              column out, or send rows to a new path";
+                return Err(reason.to_owned());
+            }
+            return Ok(None);
         }
         let schema = schema_for_writing(metadata)?;
         if self.keys == Some(true) {
             return Err("its messages are rows, which have their key in a column".to_owned());
         }
-        check_key(metadata, self.key.as_deref()).map(|()| Some(schema))
+        check_key(metadata, self.key.as_deref())?;
+        Ok(Some(schema))
     }
 }

@@ -23,7 +23,8 @@ use crate::log::lake::Lake;
 /// This call sends no request and doesn't wait. From the first call on, each subscription also
 /// counts its backlog in the background, every 5 s, for the later pages.
 pub fn prometheus_text<'a>(queues: impl IntoIterator<Item = &'a Queue>) -> String {
-    let (mut page, mut seen) = (Page::default(), Vec::new());
+    let mut page = Page::default();
+    let mut seen = Vec::new();
     for Queue { registry, .. } in queues {
         if !seen.contains(&Arc::as_ptr(registry)) {
             seen.push(Arc::as_ptr(registry));
@@ -37,11 +38,9 @@ impl Queue {
     /// Adds to the page's count of the lines that `s3mq send` has rejected.
     #[doc(hidden)]
     pub fn count_rejected(&self, lines: u64) {
-        self.registry.sources.lock().ended.add(
-            catalog::REJECTED,
-            &with_label("", "table", &self.url()),
-            lines as f64,
-        );
+        let labels = table_label(&self.url());
+        let mut sources = self.registry.sources.lock();
+        sources.ended.add(catalog::REJECTED, &labels, lines as f64);
     }
 }
 
@@ -52,6 +51,7 @@ pub(super) struct Registry {
     is_watched: watch::Sender<bool>,
 }
 
+/// Adds the current metrics of one producer or consumer to a page.
 type Source = Box<dyn Fn(&mut Page) + Send + Sync>;
 
 #[derive(Default)]
@@ -64,7 +64,10 @@ struct Sources {
 
 /// Keeps a producer or consumer on the page.
 #[derive(Debug)]
-pub(super) struct Registration(Arc<Registry>, u64);
+pub(super) struct Registration {
+    registry: Arc<Registry>,
+    serial: u64,
+}
 
 impl Registry {
     pub(super) fn new(lake: &Lake) -> Arc<Self> {
@@ -83,7 +86,10 @@ impl Registry {
         sources.serial += 1;
         let serial = sources.serial;
         sources.open.insert(serial, Box::new(source));
-        Registration(self.clone(), serial)
+        Registration {
+            registry: self.clone(),
+            serial,
+        }
     }
 
     /// Waits until the metrics page is first requested.
@@ -99,7 +105,9 @@ impl Registry {
         self.is_watched.send_replace(true);
         page.add_store(&self.lake.describe(), &StoreMetrics::new(self.lake.store()));
         let sources = self.sources.lock();
-        sources.open.values().for_each(|source| source(page));
+        for source in sources.open.values() {
+            source(page);
+        }
         page.add_totals(&sources.ended);
     }
 }
@@ -112,8 +120,9 @@ impl fmt::Debug for Registry {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        let (mut sources, mut last) = (self.0.sources.lock(), Page::default());
-        if let Some(source) = sources.open.remove(&self.1) {
+        let mut sources = self.registry.sources.lock();
+        let mut last = Page::default();
+        if let Some(source) = sources.open.remove(&self.serial) {
             source(&mut last);
             sources.ended.add_totals(&last);
         }
@@ -128,9 +137,14 @@ pub(super) struct SubscriptionFigures<'a> {
     pub waits: u64,
 }
 
+/// The label that every series of a queue begins with.
+fn table_label(table: &str) -> String {
+    with_label("", "table", table)
+}
+
 impl Page {
     fn add_store(&mut self, table: &str, store: &StoreMetrics) {
-        let labels = with_label("", "table", table);
+        let labels = table_label(table);
         self.add(catalog::IS_ANSWERING, &labels, store.is_answering.into());
         self.add(catalog::UNANSWERED, &labels, store.unanswered.as_secs_f64());
         for row in &store.requests.rows {
@@ -141,7 +155,7 @@ impl Page {
     }
 
     pub(super) fn add_producer(&mut self, table: &str, producer: &ProducerMetrics) {
-        let labels = with_label("", "table", table);
+        let labels = table_label(table);
         self.add(
             catalog::MESSAGES,
             &with_label(&labels, "role", "producer"),
@@ -153,9 +167,10 @@ impl Page {
 
     pub(super) fn add_consumer(&mut self, table: &str, consumer: &ConsumerMetrics) {
         self.add_deliveries(
-            &with_label("", "table", table),
+            &table_label(table),
             consumer,
-            [catalog::CONSUMER_PERMITS, catalog::CONSUMER_WAITED],
+            catalog::CONSUMER_PERMITS,
+            catalog::CONSUMER_WAITED,
         );
     }
 
@@ -163,18 +178,13 @@ impl Page {
         &mut self,
         table: &str,
         consumer: &ConsumerMetrics,
-        more: &SubscriptionFigures<'_>,
+        figures: &SubscriptionFigures<'_>,
     ) {
-        let labels = with_label(&with_label("", "table", table), "subscription", more.name);
-        self.add_deliveries(&labels, consumer, [catalog::PERMITS, catalog::WAITED]);
-        self.add(
-            catalog::OLDEST,
-            &labels,
-            consumer
-                .oldest_unacknowledged
-                .unwrap_or_default()
-                .as_secs_f64(),
-        );
+        let labels = with_label(&table_label(table), "subscription", figures.name);
+        self.add_deliveries(&labels, consumer, catalog::PERMITS, catalog::WAITED);
+        let oldest = consumer.oldest_unacknowledged.unwrap_or_default();
+        self.add(catalog::OLDEST, &labels, oldest.as_secs_f64());
+
         let counts = [
             (catalog::ACKNOWLEDGED, consumer.acknowledged),
             (catalog::REFUSED, consumer.refused),
@@ -182,22 +192,25 @@ impl Page {
             (catalog::BURIED, consumer.buried),
             (catalog::UNACKNOWLEDGED, consumer.unacknowledged),
             (catalog::AWAITING, consumer.awaiting_redelivery),
-            (catalog::CURSOR_WRITES, more.cursor_writes),
-            (catalog::WAITS, more.waits),
+            (catalog::CURSOR_WRITES, figures.cursor_writes),
+            (catalog::WAITS, figures.waits),
         ];
-        for (metric, count) in counts
-            .into_iter()
-            .chain(more.backlog.map(|count| (catalog::BACKLOG, count)))
-        {
+        for (metric, count) in counts {
             self.add(metric, &labels, count as f64);
+        }
+        if let Some(backlog) = figures.backlog {
+            self.add(catalog::BACKLOG, &labels, backlog as f64);
         }
     }
 
+    /// Adds what all consumers have. The metrics `permits` and `waited` have other names with a
+    /// subscription than without.
     fn add_deliveries(
         &mut self,
         labels: &str,
         consumer: &ConsumerMetrics,
-        [permits, waited]: [Metric; 2],
+        permits: Metric,
+        waited: Metric,
     ) {
         self.add(
             catalog::MESSAGES,

@@ -1,0 +1,77 @@
+//! How a sender learns that its messages are committed.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use super::batches::Outcome;
+use crate::queue::Error;
+
+/// The promise that a message is committed. Await it to learn that, or drop it:
+/// [`QueueProducer::flush`] and [`QueueProducer::close`] report every failure too.
+///
+/// After an error, the message may still have been committed, if the store's answer was lost: once,
+/// and not after a later message of this producer. The confirmation stays failed.
+///
+/// [`QueueProducer::flush`]: crate::QueueProducer::flush
+/// [`QueueProducer::close`]: crate::QueueProducer::close
+#[derive(Clone, Debug)]
+pub struct Confirmation {
+    outcome: Outcome,
+    /// The outcomes of earlier batches that this confirmation also covers.
+    earlier: Vec<Outcome>,
+}
+
+impl Confirmation {
+    /// Creates the confirmation of messages that are all in one batch.
+    #[inline]
+    pub(super) fn new(outcome: Outcome) -> Self {
+        Self {
+            outcome,
+            earlier: Vec::new(),
+        }
+    }
+
+    /// Whether the message is known to be committed by now.
+    pub fn is_committed(&self) -> bool {
+        is_committed(&self.outcome) && self.earlier.iter().all(is_committed)
+    }
+
+    /// Waits like the confirmation itself, and returns the version of the table that has added the
+    /// message. That is the `version` of its [`Position`](crate::Position).
+    pub async fn version(&self) -> Result<u64, Error> {
+        let version = self.outcome.wait().await;
+        for outcome in &self.earlier {
+            outcome.wait().await.clone()?;
+        }
+        version.clone()
+    }
+
+    /// Combines this confirmation with a `later` one. The result fails if either fails, and has the
+    /// version of `later`. If a producer continues after an outage, the commit of a message says
+    /// nothing about earlier ones.
+    #[must_use]
+    pub fn and(self, later: Self) -> Self {
+        let mut earlier = self.earlier;
+        earlier.push(self.outcome);
+        earlier.extend(later.earlier);
+        // Outcomes that add nothing are dropped, so that a long chain of calls stays small.
+        earlier.retain(|outcome| !is_committed(outcome) && !Arc::ptr_eq(outcome, &later.outcome));
+        Self {
+            outcome: later.outcome,
+            earlier,
+        }
+    }
+}
+
+fn is_committed(outcome: &Outcome) -> bool {
+    matches!(outcome.get(), Some(Ok(_)))
+}
+
+impl IntoFuture for Confirmation {
+    type Output = Result<(), Error>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move { self.version().await.map(drop) })
+    }
+}
