@@ -12,6 +12,19 @@ use crate::storage::{CHECK, Cause, StoreError};
 use crate::subscription_spec::{SubscriptionName, SubscriptionType};
 
 /// What went wrong. The kinds differ in what the caller can do about them.
+///
+/// ```no_run
+/// # async fn f(mut consumer: s3mq_queue::QueueConsumer) -> Result<(), s3mq_queue::Error> {
+/// use s3mq_queue::ErrorKind;
+///
+/// match consumer.receive().await {
+///     Ok(message) => println!("{} bytes", message.data().len()),
+///     // The next call delivers the messages after the lost ones.
+///     Err(error) if error.kind() == ErrorKind::Lost => eprintln!("{error}"),
+///     Err(error) => return Err(error),
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ErrorKind {

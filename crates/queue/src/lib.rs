@@ -18,6 +18,19 @@
 //! }
 //! ```
 //!
+//! # Where to look
+//!
+//! | to | call | which leads to |
+//! |---|---|---|
+//! | connect | [`Queue::open`], [`Queue::builder`] | [`Queue`] |
+//! | send | [`Queue::producer`] | [`QueueProducer`], [`Confirmation`] |
+//! | read all messages | [`Queue::consumer`] | [`QueueConsumer`], [`Message`], [`MessageBatch`] |
+//! | acknowledge, resume and share work | [`Queue::subscription`] | [`QueueSubscription`] |
+//! | watch a backlog | [`Queue::statistics`] | [`Statistics`] |
+//! | handle a failure | [`Error::kind`] | [`ErrorKind`] |
+//!
+//! # How it works
+//!
 //! A producer collects messages in batches: each batch becomes one small Parquet file, and its
 //! commit one conditional PUT of a log entry. Consumers follow the table's versions. Any number of
 //! producers and consumers may use one table; the store's conditional PUT is the only thing that
@@ -31,8 +44,10 @@
 //! each message is a row: JSON where bytes are wanted, and Arrow batches of the version that is
 //! re-exported here ([`MessageBatch::rows`]).
 //!
-//! [`low_level`] has the parts that `Queue` is built from, and the calls for transactions,
-//! checkpoints and deleting tables.
+//! # The low-level API
+//!
+//! [`low_level`] is a frozen API, and [`storage`] has its connection to the store. A new program
+//! needs them only for transactions, for making checkpoints itself, and for deleting tables.
 
 mod blocking;
 mod compat;
@@ -79,8 +94,10 @@ pub use subscription::CloseReason;
 pub use subscription_spec::SubscriptionType;
 pub use {arrow_array, arrow_schema};
 
-/// The parts that [`Queue`] is built from: whole batches without a copy, transactions, checkpoints,
-/// retention and deleting. All of these names also work at the root of the crate.
+/// The frozen low-level API. New programs begin with [`Queue`] instead.
+///
+/// It has whole batches without a copy, transactions, checkpoints, retention and deleting. All of
+/// these names also work at the root of the crate.
 pub mod low_level {
     pub use crate::compat::{
         CheckpointAnswer, CheckpointBy, Consumer, ConsumerOptions, Dispatcher, Lake, LeaseError,

@@ -23,6 +23,14 @@ use crate::subscription::{Deliveries, Progress, TimedWait, WaitReason};
 use crate::table::reading::Reading;
 
 /// The options of a [`QueueConsumer`].
+///
+/// ```no_run
+/// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+/// use s3mq_queue::StartAt;
+///
+/// let consumer = queue.consumer().start(StartAt::Latest).open().await?;
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct ConsumerBuilder {
@@ -179,6 +187,16 @@ impl Queue {
 ///
 /// After an error of the kind [`ErrorKind::Lost`] the consumer goes on. Any other error is returned
 /// by all later calls.
+///
+/// ```no_run
+/// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+/// let mut consumer = queue.consumer().open().await?;
+/// for _ in 0..10 {
+///     let message = consumer.receive().await?;
+///     println!("{}", String::from_utf8_lossy(message.data()));
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Debug)]
 pub struct QueueConsumer {
     pub(super) consumer: Consumer,
@@ -204,6 +222,12 @@ struct CurrentBatch {
 
 impl QueueConsumer {
     /// Waits for the next message.
+    ///
+    /// ```no_run
+    /// # async fn f(mut consumer: s3mq_queue::QueueConsumer) -> Result<(), s3mq_queue::Error> {
+    /// let message = consumer.receive().await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn receive(&mut self) -> Result<Message, Error> {
         if let Some(message) = self.try_receive() {
             return Ok(message);
@@ -215,6 +239,16 @@ impl QueueConsumer {
     }
 
     /// Like [`receive`](Self::receive), but returns `None` if no message came in this time.
+    ///
+    /// ```no_run
+    /// # async fn f(mut consumer: s3mq_queue::QueueConsumer) -> Result<(), s3mq_queue::Error> {
+    /// use std::time::Duration;
+    ///
+    /// while let Some(message) = consumer.receive_timeout(Duration::from_secs(5)).await? {
+    ///     println!("{} bytes", message.data().len());
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn receive_timeout(&mut self, timeout: Duration) -> Result<Option<Message>, Error> {
         if let Some(message) = self.try_receive() {
             return Ok(Some(message));
@@ -241,6 +275,15 @@ impl QueueConsumer {
 
     /// Waits for the next message, and returns it with the messages that follow in its data file,
     /// `max` at most.
+    ///
+    /// ```no_run
+    /// # async fn f(mut consumer: s3mq_queue::QueueConsumer) -> Result<(), s3mq_queue::Error> {
+    /// let batch = consumer.receive_batch(1000).await?;
+    /// for data in batch.data() {
+    ///     println!("{} bytes", data.len());
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn receive_batch(&mut self, max: usize) -> Result<MessageBatch, Error> {
         loop {
             if let Some(failure) = &self.failure {
@@ -330,6 +373,14 @@ impl QueueConsumer {
 }
 
 /// The calls of a [`QueueConsumer`] that may run while it is receiving. Cheap to clone.
+///
+/// ```no_run
+/// # async fn f(mut consumer: s3mq_queue::QueueConsumer) -> Result<(), s3mq_queue::Error> {
+/// let control = consumer.control();
+/// tokio::spawn(async move { println!("lag: {:?}", control.metrics().lag) });
+/// let message = consumer.receive().await?;
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct ConsumerControl(Arc<Counters>);
 

@@ -15,6 +15,17 @@ use crate::storage::{Cause, ConfigError, StoreError};
 
 /// A failure of the queue. It displays as one line for people, which may change; programs go by
 /// [`Error::kind`] and [`Error::remedy`].
+///
+/// ```no_run
+/// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
+/// if let Err(error) = producer.flush().await {
+///     eprintln!("{:?}: {error}", error.kind());
+///     if let Some(remedy) = error.remedy() {
+///         eprintln!("to avoid this, {remedy}");
+///     }
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Error {
     kind: ErrorKind,

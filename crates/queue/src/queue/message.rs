@@ -21,6 +21,15 @@ use crate::subscription::{Messages, SubscriptionHandle};
 ///
 /// Dropping a subscription's message before [`ack`](Message::ack) is a [`nack`](Message::nack), so
 /// an early return or a panic doesn't hold up the subscription.
+///
+/// ```no_run
+/// # async fn f(mut subscription: s3mq_queue::QueueSubscription)
+/// # -> Result<(), s3mq_queue::Error> {
+/// let message = subscription.receive().await?;
+/// println!("{:?}: {}", message.key(), String::from_utf8_lossy(message.data()));
+/// message.ack();
+/// # Ok(()) }
+/// ```
 pub struct Message {
     /// The message's bytes and then its key, in one allocation.
     buffer: Vec<u8>,
@@ -135,6 +144,18 @@ impl Message {
     }
 
     /// The row's columns as a [`Value::Struct`]; `None` if the table's messages are bytes.
+    ///
+    /// ```no_run
+    /// # async fn f(message: s3mq_queue::Message) -> Result<(), s3mq_queue::Error> {
+    /// use s3mq_queue::rows::Value;
+    ///
+    /// if let Some(Value::Struct(columns)) = message.row() {
+    ///     for (name, value) in columns {
+    ///         println!("{name}: {value:?}");
+    ///     }
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn row(&self) -> Option<Value<'_>> {
         self.row.as_ref().map(|row| row.value())
     }
@@ -177,12 +198,29 @@ impl Message {
     /// `ack_interval`, `flush` or `close`; after a crash before that, the message is delivered
     /// again. Only the first `ack`, `nack` or `bury` counts. Without a subscription, these calls do
     /// nothing.
+    ///
+    /// ```no_run
+    /// # async fn f(message: s3mq_queue::Message) -> Result<(), s3mq_queue::Error> {
+    /// // Acknowledge after the work, so that a crash in between loses nothing.
+    /// println!("{}", String::from_utf8_lossy(message.data()));
+    /// message.ack();
+    /// # Ok(()) }
+    /// ```
     pub fn ack(&self) {
         self.receipt.ack();
     }
 
     /// Refuses the message. It is delivered again after the subscription's `nack_delay`, or to the
     /// next consumer.
+    ///
+    /// ```no_run
+    /// # async fn f(message: s3mq_queue::Message) -> Result<(), s3mq_queue::Error> {
+    /// match std::fs::write("last-order", message.data()) {
+    ///     Ok(()) => message.ack(),
+    ///     Err(_) => message.nack(),
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn nack(&self) {
         self.receipt.nack();
     }
@@ -190,6 +228,14 @@ impl Message {
     /// Refuses the message, so that it is delivered again after `delay`. The delay outlasts a
     /// `close` but not a crash. Later messages of its key wait, as with
     /// [`max_backoff`](super::SubscriptionBuilder::max_backoff).
+    ///
+    /// ```no_run
+    /// # async fn f(message: s3mq_queue::Message) -> Result<(), s3mq_queue::Error> {
+    /// use std::time::Duration;
+    ///
+    /// message.nack_after(Duration::from_secs(30));
+    /// # Ok(()) }
+    /// ```
     pub fn nack_after(&self, delay: Duration) {
         self.receipt.nack_after(delay);
     }
@@ -197,6 +243,14 @@ impl Message {
     /// Moves the message to [`Queue::dead_letters`](super::Queue::dead_letters) with the first
     /// 16 KiB of `reason`, and then acknowledges it. That is done in the background, and durable
     /// after the subscription's next `flush` or `close`.
+    ///
+    /// ```no_run
+    /// # async fn f(message: s3mq_queue::Message) -> Result<(), s3mq_queue::Error> {
+    /// if let Err(error) = std::str::from_utf8(message.data()) {
+    ///     message.bury(&error.to_string()); // Another attempt wouldn't help.
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn bury(&self, reason: &str) {
         self.receipt.bury(reason);
     }
@@ -213,6 +267,17 @@ impl Message {
 ///
 /// The whole file counts towards `max_inflight_bytes` while the batch lives, so don't collect
 /// batches.
+///
+/// ```no_run
+/// # async fn f(mut subscription: s3mq_queue::QueueSubscription)
+/// # -> Result<(), s3mq_queue::Error> {
+/// let batch = subscription.receive_batch(100).await?;
+/// for (key, data) in batch.keys().zip(batch.data()) {
+///     println!("{key:?}: {} bytes", data.len());
+/// }
+/// batch.ack();
+/// # Ok(()) }
+/// ```
 pub struct MessageBatch {
     source: Source,
     receipt: Receipt,
@@ -291,6 +356,14 @@ impl MessageBatch {
 
     /// The messages with the table's columns, without a copy; `None` if they are bytes. A later
     /// batch may have other columns.
+    ///
+    /// ```no_run
+    /// # async fn f(batch: s3mq_queue::MessageBatch) -> Result<(), s3mq_queue::Error> {
+    /// if let Some(rows) = batch.rows() {
+    ///     println!("{:?}", rows.column_by_name("cents"));
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn rows(&self) -> Option<RecordBatch> {
         self.part().record_batch()
     }
@@ -356,6 +429,13 @@ impl MessageBatch {
     /// Refuses the messages with these indexes, each by itself. A later [`ack`](Self::ack) or
     /// [`nack`](Self::nack) applies to the other messages. Fails, and refuses none, if the batch is
     /// still to be acknowledged and an index is out of range.
+    ///
+    /// ```no_run
+    /// # async fn f(batch: s3mq_queue::MessageBatch) -> Result<(), s3mq_queue::Error> {
+    /// batch.nack_rows([2, 5])?;
+    /// batch.ack(); // Acknowledges all other messages.
+    /// # Ok(()) }
+    /// ```
     pub fn nack_rows(&self, rows: impl IntoIterator<Item = usize>) -> Result<(), Error> {
         self.receipt.nack_rows(rows)
     }
@@ -399,6 +479,17 @@ impl MessageBatch {
     }
 
     /// Drops the messages' contents, and keeps only the receipt that acknowledges them.
+    ///
+    /// ```no_run
+    /// # async fn f(batch: s3mq_queue::MessageBatch) -> Result<(), s3mq_queue::Error> {
+    /// let lines: Vec<&[u8]> = batch.data().collect();
+    /// let text = lines.join(&b'\n');
+    /// let receipt = batch.into_receipt();
+    /// if std::fs::write("orders.txt", text).is_ok() {
+    ///     receipt.ack();
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn into_receipt(self) -> Receipt {
         self.receipt
     }

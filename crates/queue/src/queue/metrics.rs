@@ -10,6 +10,13 @@ use crate::storage::{Requests, Store};
 use crate::subscription::{Activity, Deliveries, Progress, WaitReason};
 
 /// The metrics of a producer.
+///
+/// ```no_run
+/// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
+/// let metrics = producer.metrics();
+/// println!("{} of {} messages wait for their commit", metrics.pending, metrics.sent);
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ProducerMetrics {
@@ -25,6 +32,13 @@ pub struct ProducerMetrics {
 
 /// The metrics of a consumer. Without a subscription, the counts of acknowledgements and
 /// redeliveries stay 0.
+///
+/// ```no_run
+/// # async fn f(consumer: s3mq_queue::QueueConsumer) -> Result<(), s3mq_queue::Error> {
+/// let metrics = consumer.metrics();
+/// println!("{} messages delivered, {:?} behind", metrics.delivered, metrics.lag);
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConsumerMetrics {
@@ -65,6 +79,15 @@ pub struct ConsumerMetrics {
 
 /// The metrics of a [`Queue`](super::Queue)'s connection. Everything that the queue opens shares
 /// this connection.
+///
+/// ```no_run
+/// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
+/// let store = producer.metrics().store;
+/// if !store.is_answering {
+///     eprintln!("the store is away; its outages add up to {:?}", store.unanswered);
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StoreMetrics {

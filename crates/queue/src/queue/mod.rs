@@ -61,6 +61,21 @@ use crate::table::reading::Reading;
 
 /// A queue: the place of one table. Cheap to clone; clones share their connections. It needs a
 /// tokio runtime.
+///
+/// ```no_run
+/// # async fn f() -> Result<(), s3mq_queue::Error> {
+/// use s3mq_queue::Queue;
+///
+/// let queue = Queue::open("s3://my-bucket/orders").await?;
+/// let producer = queue.producer().open().await?;
+/// producer.send("paid").await?;
+/// producer.close().await?;
+///
+/// let mut consumer = queue.consumer().open().await?;
+/// let message = consumer.receive().await?;
+/// println!("{}", String::from_utf8_lossy(message.data()));
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Queue {
     lake: Lake,
@@ -82,11 +97,28 @@ impl Queue {
     ///
     /// If `MINIO_S3_ENDPOINT` is set, that is the store, with the keys in `MINIO_S3_ACCESS_KEY` and
     /// `MINIO_S3_SECRET_ACCESS_KEY`. Otherwise the standard `AWS_*` variables and profiles apply.
+    ///
+    /// ```no_run
+    /// # async fn f() -> Result<(), s3mq_queue::Error> {
+    /// use s3mq_queue::Queue;
+    ///
+    /// let orders = Queue::open("s3://my-bucket/orders").await?;
+    /// let refunds = Queue::open("refunds").await?; // The environment names the bucket.
+    /// # Ok(()) }
+    /// ```
     pub async fn open(url: &str) -> Result<Self, Error> {
         Self::builder(url).open().await
     }
 
     /// Like [`Queue::open`], with options that take precedence over the variables.
+    ///
+    /// ```no_run
+    /// # async fn f() -> Result<(), s3mq_queue::Error> {
+    /// use s3mq_queue::Queue;
+    ///
+    /// let queue = Queue::builder("orders").option("bucket", "my-bucket").open().await?;
+    /// # Ok(()) }
+    /// ```
     pub fn builder(url: &str) -> QueueBuilder {
         QueueBuilder::new(url)
     }
@@ -110,23 +142,51 @@ impl Queue {
     }
 
     /// Prepares a producer.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// let producer = queue.producer().open().await?;
+    /// # Ok(()) }
+    /// ```
     pub fn producer(&self) -> ProducerBuilder {
         ProducerBuilder::new(self.clone())
     }
 
     /// Prepares a consumer, which gets all messages and writes nothing to the store.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// let consumer = queue.consumer().open().await?;
+    /// # Ok(()) }
+    /// ```
     pub fn consumer(&self) -> ConsumerBuilder {
         ConsumerBuilder::new(self.clone())
     }
 
     /// Prepares a consumer of a subscription, which stores what was acknowledged. A name has up to
     /// 100 letters, digits, `-`, `_` and `.`.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// let billing = queue.subscription("billing").open().await?;
+    /// # Ok(()) }
+    /// ```
     pub fn subscription(&self, name: &str) -> SubscriptionBuilder {
         SubscriptionBuilder::new(self.clone(), name)
     }
 
     /// The queue of the messages that were [buried](Message::bury) or exceeded
     /// [`SubscriptionBuilder::max_redeliveries`], at `PATH-dead-letter`.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// let mut consumer = queue.dead_letters()?.consumer().open().await?;
+    /// let message = consumer.receive().await?;
+    /// if let Some(letter) = message.dead_letter() {
+    ///     println!("{} gave up: {}", letter.subscription, letter.reason);
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub fn dead_letters(&self) -> Result<Self, Error> {
         let prefix = self.lake.dead_letter_prefix().map_err(Error::invalid)?;
         let lake = Lake::new(self.lake.store(), prefix)?;
@@ -138,6 +198,14 @@ impl Queue {
 
     /// The columns of the queue's table if the messages are rows; `None` if they are bytes, or
     /// there is no table.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// if let Some(schema) = queue.schema().await? {
+    ///     println!("{}", schema.to_json());
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn schema(&self) -> Result<Option<Schema>, Error> {
         let lake = self.lake.bound();
         let Some(table) = open_if_there(&lake).await? else {
@@ -149,6 +217,14 @@ impl Queue {
     }
 
     /// The names of the queue's subscriptions.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// for name in queue.subscriptions().await? {
+    ///     println!("{name}");
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn subscriptions(&self) -> Result<Vec<String>, Error> {
         let names = list_subscriptions(&self.lake).await?;
         Ok(names.iter().map(ToString::to_string).collect())
@@ -157,6 +233,12 @@ impl Queue {
     /// The state of a subscription, as its consumers last saved it. Each call reads everything
     /// anew; for repeated calls there are [`QueueSubscription::statistics`] and
     /// [`SubscriptionMonitor`](crate::SubscriptionMonitor).
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// let backlog = queue.statistics("billing").await?.backlog;
+    /// # Ok(()) }
+    /// ```
     pub async fn statistics(&self, subscription: &str) -> Result<Statistics, Error> {
         let name = name_of(subscription)?;
         let stats = subscription_stats(&self.lake, &name).await?;
@@ -165,6 +247,16 @@ impl Queue {
 
     /// Moves a subscription that has no consumer. All messages before the returned position count
     /// as acknowledged, and none from there on.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// use std::time::Duration;
+    /// use s3mq_queue::StartAt;
+    ///
+    /// // Deliver the last hour again.
+    /// queue.seek("billing", StartAt::Age(Duration::from_secs(3600))).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn seek(&self, subscription: &str, to: StartAt) -> Result<Position, Error> {
         let name = name_of(subscription)?;
         let lake = self.lake.bound();
@@ -176,11 +268,24 @@ impl Queue {
     }
 
     /// Like [`seek`](Self::seek), to a [`Message::position`]: that message comes next.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue, message: s3mq_queue::Message)
+    /// # -> Result<(), s3mq_queue::Error> {
+    /// queue.seek_position("billing", message.position()).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn seek_position(&self, subscription: &str, to: Position) -> Result<Position, Error> {
         Ok(seek_position(&self.lake, &name_of(subscription)?, to).await?)
     }
 
     /// Deletes a subscription that has no consumer.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// queue.delete_subscription("billing").await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn delete_subscription(&self, subscription: &str) -> Result<(), Error> {
         Ok(delete_subscription(&self.lake, &name_of(subscription)?).await?)
     }

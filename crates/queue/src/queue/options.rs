@@ -71,6 +71,19 @@ const OPTIONS: [&str; 8] = [
 ];
 
 /// How a [`Queue`] reaches its store.
+///
+/// ```no_run
+/// # async fn f() -> Result<(), s3mq_queue::Error> {
+/// use std::time::Duration;
+/// use s3mq_queue::Queue;
+///
+/// let queue = Queue::builder("s3://my-bucket/orders")
+///     .option("region", "eu-west-1")
+///     .stall_timeout(Duration::from_secs(600))
+///     .open()
+///     .await?;
+/// # Ok(()) }
+/// ```
 #[derive(Clone)]
 #[must_use]
 pub struct QueueBuilder {
@@ -120,6 +133,15 @@ impl QueueBuilder {
     }
 
     /// Sets several [options](QueueBuilder::option).
+    ///
+    /// ```no_run
+    /// # async fn f() -> Result<(), s3mq_queue::Error> {
+    /// use s3mq_queue::Queue;
+    ///
+    /// let options = [("profile", "shop"), ("region", "eu-west-1")];
+    /// let queue = Queue::builder("s3://my-bucket/orders").options(options).open().await?;
+    /// # Ok(()) }
+    /// ```
     pub fn options(
         mut self,
         options: impl IntoIterator<Item = (impl AsRef<str>, impl Into<String>)>,

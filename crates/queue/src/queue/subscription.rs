@@ -29,6 +29,21 @@ const AHEAD: usize = 64;
 const BACKLOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The options of a [`QueueSubscription`].
+///
+/// ```no_run
+/// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+/// use std::time::Duration;
+/// use s3mq_queue::SubscriptionType;
+///
+/// let billing = queue
+///     .subscription("billing")
+///     .subscription_type(SubscriptionType::KeyShared)
+///     .max_backoff(Duration::from_secs(60))
+///     .max_redeliveries(10)
+///     .open()
+///     .await?;
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct SubscriptionBuilder {
@@ -273,6 +288,18 @@ impl SubscriptionBuilder {
 ///
 /// After an error of the kind [`ErrorKind::Lost`](crate::ErrorKind::Lost) the consumer goes on.
 /// After any other error, it delivers nothing more.
+///
+/// ```no_run
+/// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+/// let mut billing = queue.subscription("billing").open().await?;
+/// for _ in 0..10 {
+///     let message = billing.receive().await?;
+///     println!("{}", String::from_utf8_lossy(message.data()));
+///     message.ack();
+/// }
+/// billing.close().await?;
+/// # Ok(()) }
+/// ```
 #[derive(Debug)]
 pub struct QueueSubscription {
     subscription: Subscription,
@@ -285,6 +312,15 @@ pub struct QueueSubscription {
 
 impl QueueSubscription {
     /// Waits for the next message. Redeliveries come before new messages.
+    ///
+    /// ```no_run
+    /// # async fn f(mut subscription: s3mq_queue::QueueSubscription)
+    /// # -> Result<(), s3mq_queue::Error> {
+    /// let message = subscription.receive().await?;
+    /// println!("{} bytes", message.data().len());
+    /// message.ack();
+    /// # Ok(()) }
+    /// ```
     pub async fn receive(&mut self) -> Result<Message, Error> {
         if let Some(message) = self.try_receive() {
             return Ok(message);
@@ -296,6 +332,18 @@ impl QueueSubscription {
     }
 
     /// Like [`receive`](Self::receive), but returns `None` if no message came in this time.
+    ///
+    /// ```no_run
+    /// # async fn f(mut subscription: s3mq_queue::QueueSubscription)
+    /// # -> Result<(), s3mq_queue::Error> {
+    /// use std::time::Duration;
+    ///
+    /// while let Some(message) = subscription.receive_timeout(Duration::from_secs(5)).await? {
+    ///     println!("{} bytes", message.data().len());
+    ///     message.ack();
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn receive_timeout(&mut self, timeout: Duration) -> Result<Option<Message>, Error> {
         if let Some(message) = self.try_receive() {
             return Ok(Some(message));
@@ -319,6 +367,15 @@ impl QueueSubscription {
 
     /// Waits for the next message, and returns it with the messages that follow in its data file:
     /// `max` at most, and no more than 1,000 or 5 MiB.
+    ///
+    /// ```no_run
+    /// # async fn f(mut subscription: s3mq_queue::QueueSubscription)
+    /// # -> Result<(), s3mq_queue::Error> {
+    /// let batch = subscription.receive_batch(100).await?;
+    /// println!("{} messages", batch.len());
+    /// batch.ack();
+    /// # Ok(()) }
+    /// ```
     pub async fn receive_batch(&mut self, max: usize) -> Result<MessageBatch, Error> {
         loop {
             if let Some(failure) = &self.failure {
@@ -338,6 +395,14 @@ impl QueueSubscription {
     }
 
     /// Saves all acknowledgements and burials. They are durable when this returns.
+    ///
+    /// ```no_run
+    /// # async fn f(subscription: s3mq_queue::QueueSubscription, message: s3mq_queue::Message)
+    /// # -> Result<(), s3mq_queue::Error> {
+    /// message.ack();
+    /// subscription.flush().await?; // The acknowledgement now outlasts a crash.
+    /// # Ok(()) }
+    /// ```
     pub async fn flush(&self) -> Result<(), Error> {
         self.control.flush().await
     }
@@ -367,11 +432,27 @@ impl QueueSubscription {
 
     /// Saves all acknowledgements and gives the subscription back. Other consumers get what isn't
     /// acknowledged.
+    ///
+    /// ```no_run
+    /// # async fn f(subscription: s3mq_queue::QueueSubscription, message: s3mq_queue::Message)
+    /// # -> Result<(), s3mq_queue::Error> {
+    /// message.ack();
+    /// subscription.close().await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn close(self) -> Result<(), Error> {
         self.close_with(CloseReason::Finished).await
     }
 
     /// Like [`close`](Self::close), for a program that was interrupted or has failed.
+    ///
+    /// ```no_run
+    /// # async fn f(subscription: s3mq_queue::QueueSubscription) -> Result<(), s3mq_queue::Error> {
+    /// use s3mq_queue::CloseReason;
+    ///
+    /// subscription.close_with(CloseReason::Interrupted).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn close_with(mut self, reason: CloseReason) -> Result<(), Error> {
         self.counting.abort_all();
         Ok(self.subscription.close_with(reason).await?)
@@ -379,6 +460,18 @@ impl QueueSubscription {
 }
 
 /// The calls of a [`QueueSubscription`] that may run while it is receiving. Cheap to clone.
+///
+/// ```no_run
+/// # async fn f(mut subscription: s3mq_queue::QueueSubscription)
+/// # -> Result<(), s3mq_queue::Error> {
+/// let control = subscription.control();
+/// let message = subscription.receive().await?;
+/// let handler = tokio::spawn(async move {
+///     message.ack();
+///     control.flush().await
+/// });
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct SubscriptionControl {
     handle: Arc<SubscriptionHandle>,
@@ -456,6 +549,15 @@ impl SubscriptionControl {
 }
 
 /// The state of a subscription.
+///
+/// ```no_run
+/// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+/// let statistics = queue.statistics("billing").await?;
+/// if statistics.consumers == 0 {
+///     println!("{} messages wait for a consumer", statistics.backlog);
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Statistics {

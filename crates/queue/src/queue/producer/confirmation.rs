@@ -14,6 +14,15 @@ use crate::queue::Error;
 ///
 /// [`QueueProducer::flush`]: crate::QueueProducer::flush
 /// [`QueueProducer::close`]: crate::QueueProducer::close
+///
+/// ```no_run
+/// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
+/// // Send first and wait afterwards, so that the messages can share a commit.
+/// let ordered = producer.send("ordered").await?;
+/// let paid = producer.send("paid").await?;
+/// ordered.and(paid).await?;
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Confirmation {
     outcome: Outcome,
@@ -38,6 +47,13 @@ impl Confirmation {
 
     /// Waits like the confirmation itself, and returns the version of the table that has added the
     /// message. That is the `version` of its [`Position`](crate::Position).
+    ///
+    /// ```no_run
+    /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
+    /// let confirmation = producer.send("paid").await?;
+    /// println!("committed in version {}", confirmation.version().await?);
+    /// # Ok(()) }
+    /// ```
     pub async fn version(&self) -> Result<u64, Error> {
         let version = self.outcome.wait().await;
         for outcome in &self.earlier {

@@ -63,6 +63,16 @@ const YIELD_INTERVAL_NS: u64 = 1_000_000;
 /// the background: errors go unnoticed, and the end of the runtime cuts it off. After a failure of
 /// the store, every call returns that error, unless it [continues after an
 /// outage](super::ProducerBuilder::continue_after_outage).
+///
+/// ```no_run
+/// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+/// let producer = queue.producer().open().await?;
+/// for number in 0..1000 {
+///     producer.send(format!("order {number}")).await?;
+/// }
+/// producer.close().await?;
+/// # Ok(()) }
+/// ```
 #[derive(Debug)]
 pub struct QueueProducer {
     shared: Arc<Shared>,
@@ -244,6 +254,13 @@ impl QueueProducer {
     /// For a table of rows, the message is a row as a JSON object. If it doesn't fit the
     /// [schema](Self::schema), the call fails with [`ErrorKind::Invalid`], and the producer goes
     /// on.
+    ///
+    /// ```no_run
+    /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
+    /// let confirmation = producer.send("paid").await?; // The producer has taken the message.
+    /// confirmation.await?; // The message is committed.
+    /// # Ok(()) }
+    /// ```
     pub async fn send(&self, data: impl AsRef<[u8]>) -> Result<Confirmation, Error> {
         self.shared.cooperate().await;
         if let Some(confirmation) = self.shared.try_add(None, data.as_ref()) {
@@ -254,6 +271,13 @@ impl QueueProducer {
 
     /// Like [`send`](Self::send), with a key. A `key_shared` subscription delivers the messages of
     /// a key in order.
+    ///
+    /// ```no_run
+    /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
+    /// producer.send_keyed("ann", "ordered").await?;
+    /// producer.send_keyed("ann", "paid").await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn send_keyed(
         &self,
         key: &str,
@@ -268,6 +292,13 @@ impl QueueProducer {
 
     /// Like [`send`](Self::send) for several messages, each a pair of key and content. They are
     /// committed together or not at all.
+    ///
+    /// ```no_run
+    /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
+    /// let transfer = [(Some("ann"), "-5".as_bytes()), (Some("bob"), "+5".as_bytes())];
+    /// producer.send_all(transfer).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn send_all<'a, Messages>(&self, messages: Messages) -> Result<Confirmation, Error>
     where
         Messages: IntoIterator<Item = (Option<&'a str>, &'a [u8])> + Clone,
@@ -363,6 +394,18 @@ impl QueueProducer {
     /// Like [`send_all`](Self::send_all), but takes only as many messages from the front as fit a
     /// part of a batch. Returns how many it took: at least one, if there is any. Calling it until
     /// none is left keeps batches within their size limit, and so bounds the memory.
+    ///
+    /// ```no_run
+    /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
+    /// let lines = vec!["paid"; 1_000_000];
+    /// let mut rest = lines.as_slice();
+    /// while !rest.is_empty() {
+    ///     let messages = rest.iter().map(|line| (None, line.as_bytes()));
+    ///     let (count, _confirmation) = producer.send_some(messages).await?;
+    ///     rest = &rest[count..];
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn send_some<'a, Messages>(
         &self,
         messages: Messages,
@@ -384,6 +427,14 @@ impl QueueProducer {
     /// A producer that [continues after an outage](super::ProducerBuilder::continue_after_outage)
     /// reports here the messages that have failed since a flush last did so. Tasks that share the
     /// producer learn of their own failures from their confirmations.
+    ///
+    /// ```no_run
+    /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
+    /// producer.send("ordered").await?;
+    /// producer.send("paid").await?;
+    /// producer.flush().await?; // Both messages are committed.
+    /// # Ok(()) }
+    /// ```
     pub async fn flush(&self) -> Result<(), Error> {
         let (last, sent, reported) = {
             let mut state = self.shared.state.lock();
@@ -409,6 +460,14 @@ impl QueueProducer {
     /// Commits what was sent and the end of the stream, and checks that the log still has them.
     /// Takes no more messages. Fails if any message has failed, also one that a flush has reported.
     /// It also waits up to 30 s for a checkpoint or a round of retention that is due.
+    ///
+    /// ```no_run
+    /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
+    /// if let Err(error) = producer.close().await {
+    ///     eprintln!("stopped after {} messages: {error}", producer.committed_messages());
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn close(&self) -> Result<(), Error> {
         self.shared.close();
         self.shared.outcome.wait().await.clone()

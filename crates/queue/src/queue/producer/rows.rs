@@ -18,6 +18,18 @@ impl QueueProducer {
     /// Like [`send`](Self::send) for a row: a [`Value::Struct`], or a [`Value::Map`] with the names
     /// of columns as keys. A row that doesn't fit the [schema](Self::schema) fails with
     /// [`ErrorKind::Invalid`](crate::ErrorKind::Invalid), and the producer goes on.
+    ///
+    /// ```no_run
+    /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
+    /// use s3mq_queue::rows::Value;
+    ///
+    /// let row = Value::Struct(vec![
+    ///     ("customer".into(), Value::Text("ann".into())),
+    ///     ("cents".into(), Value::Integer(1250)),
+    /// ]);
+    /// producer.send_row(&row).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn send_row(&self, row: &Value<'_>) -> Result<Confirmation, Error> {
         if self.schema().is_none() {
             return Err(self.no_rows_error());
@@ -32,6 +44,18 @@ impl QueueProducer {
 
     /// Like [`send_row`](Self::send_row) for a copy of these rows, which are committed together or
     /// not at all. Columns are matched by name, and converted if every value fits.
+    ///
+    /// ```no_run
+    /// # async fn f(producer: s3mq_queue::QueueProducer)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::sync::Arc;
+    /// use s3mq_queue::arrow_array::{ArrayRef, RecordBatch, StringArray};
+    ///
+    /// let customers: ArrayRef = Arc::new(StringArray::from(vec!["ann", "bob"]));
+    /// let rows = RecordBatch::try_from_iter([("customer", customers)])?;
+    /// producer.send_rows(&rows).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn send_rows(&self, rows: &RecordBatch) -> Result<Confirmation, Error> {
         let conformed = self
             .conform(|schema| schema.conform_frame_within(rows, Self::MAX_SEND_BYTES))

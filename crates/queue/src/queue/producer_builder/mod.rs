@@ -29,6 +29,20 @@ pub(super) const DEFAULT_PRODUCER_ID: i32 = -1;
 const CLOSING_PATIENCE: Duration = Duration::from_secs(30);
 
 /// The options of a [`QueueProducer`]. Their defaults are those of `s3mq bench` with one producer.
+///
+/// ```no_run
+/// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+/// use std::time::Duration;
+/// use s3mq_queue::DataCompression;
+///
+/// let producer = queue
+///     .producer()
+///     .commit_interval(Duration::from_millis(100))
+///     .compression(DataCompression::Zstd)
+///     .open()
+///     .await?;
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct ProducerBuilder {
@@ -110,6 +124,15 @@ impl ProducerBuilder {
     ///
     /// Only one producer of a table needs this option. Opening fails if the table is append-only,
     /// or s3mq didn't create it.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+    /// use std::time::Duration;
+    ///
+    /// let week = Duration::from_secs(7 * 86_400);
+    /// let producer = queue.producer().retention(week).keep_unacknowledged(true).open().await?;
+    /// # Ok(()) }
+    /// ```
     pub fn retention(self, retention: Duration) -> Self {
         Self {
             retention: Some(retention),
@@ -147,6 +170,22 @@ impl ProducerBuilder {
     /// Creates a table whose messages are rows with these columns. An existing table keeps its own
     /// schema and doesn't need this option. If the option is given, opening fails unless the table
     /// has these columns with the same types, and its other columns are nullable.
+    ///
+    /// ```no_run
+    /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), Box<dyn std::error::Error>> {
+    /// use s3mq_queue::Schema;
+    ///
+    /// let schema = Schema::from_json(
+    ///     r#"{"type": "struct", "fields": [
+    ///         {"name": "customer", "type": "string", "nullable": false, "metadata": {}},
+    ///         {"name": "cents", "type": "long", "nullable": true, "metadata": {}}
+    ///     ]}"#,
+    /// )?;
+    /// let producer = queue.producer().schema(schema).key("customer").open().await?;
+    /// producer.send(r#"{"customer": "ann", "cents": 1250}"#).await?;
+    /// producer.close().await?;
+    /// # Ok(()) }
+    /// ```
     pub fn schema(self, schema: Schema) -> Self {
         Self {
             schema: Some(schema),

@@ -22,6 +22,13 @@ use crate::log::lake::Lake;
 ///
 /// This call sends no request and doesn't wait. From the first call on, each subscription also
 /// counts its backlog in the background, every 5 s, for the later pages.
+///
+/// ```no_run
+/// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+/// let page = s3mq_queue::prometheus_text([&queue]);
+/// print!("{page}");
+/// # Ok(()) }
+/// ```
 pub fn prometheus_text<'a>(queues: impl IntoIterator<Item = &'a Queue>) -> String {
     let mut page = Page::default();
     let mut seen = Vec::new();
