@@ -101,6 +101,7 @@ impl Reader {
         );
         match log.with_access(Access::Maintain).find_tip().await {
             Ok(version) => {
+                tracing::debug!(version, took = ?began.elapsed(), "read the log for added columns");
                 self.tip = Tip {
                     version,
                     asked,

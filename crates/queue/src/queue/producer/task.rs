@@ -116,6 +116,13 @@ impl Shared {
                 fenced = fenced => fenced?,
             };
 
+            tracing::debug!(
+                table = %place,
+                version = fenced.tip.version,
+                commits_found = fenced.found.len(),
+                has_unread_versions = fenced.has_unread_versions,
+                "the failed epoch is fenced; the producer begins the next one"
+            );
             let closed = &mut self.state.lock().closed;
             for progress in fenced.found {
                 closed.confirm(progress);
@@ -211,6 +218,11 @@ impl Shared {
                 state.close_batch();
                 self.has_room.notify_waiters();
                 self.changed.notify_one();
+                drop(state);
+                tracing::debug!(
+                    ?open_for,
+                    "closed an overdue batch; earlier batches hold it up"
+                );
             }
         }
     }
@@ -246,7 +258,10 @@ fn epoch_error(error: CoreError) -> Error {
 async fn commit_when_possible(mut fence: Fence) -> Result<Fenced, Error> {
     loop {
         match Box::pin(fence.commit()).await.map_err(Error::from) {
-            Err(error) if error.kind() == ErrorKind::Unavailable => sleep(MAX_BACKOFF).await,
+            Err(error) if error.kind() == ErrorKind::Unavailable => {
+                tracing::debug!(pause = ?MAX_BACKOFF, "the store is away; retrying the fence");
+                sleep(MAX_BACKOFF).await;
+            }
             fenced => return fenced,
         }
     }
