@@ -107,7 +107,10 @@ impl Event {
 
     /// The report of a role's `limits`, if it met any.
     pub(crate) fn limited(limits: KafkaLimits) -> Option<Self> {
-        (!limits.is_empty()).then_some(Self::Limited(limits))
+        if limits.is_empty() {
+            return None;
+        }
+        Some(Self::Limited(limits))
     }
 }
 
@@ -443,22 +446,23 @@ pub struct SubscriptionSummary {
 impl SubscriptionSummary {
     /// Adds up the summaries of two consumers.
     pub fn and(self, other: Self) -> Self {
-        let (mut a, b) = (self.activity, other.activity);
-        for (reason, seconds) in b.waited_seconds {
-            *a.waited_seconds.entry(reason).or_default() += seconds;
+        let mut ours = self.activity;
+        let theirs = other.activity;
+        for (reason, seconds) in theirs.waited_seconds {
+            *ours.waited_seconds.entry(reason).or_default() += seconds;
         }
         let activity = Activity {
-            acknowledged: a.acknowledged + b.acknowledged,
-            redelivered: a.redelivered + b.redelivered,
-            dead_lettered: a.dead_lettered + b.dead_lettered,
-            unacknowledged: a.unacknowledged + b.unacknowledged,
-            awaiting_redelivery: a.awaiting_redelivery + b.awaiting_redelivery,
-            // The consumers mostly count the same versions, since each may have had messages in
-            // them.
-            removed_versions: a.removed_versions.max(b.removed_versions),
-            cursor_writes: a.cursor_writes + b.cursor_writes,
-            waits: a.waits + b.waits,
-            waited_seconds: a.waited_seconds,
+            acknowledged: ours.acknowledged + theirs.acknowledged,
+            redelivered: ours.redelivered + theirs.redelivered,
+            dead_lettered: ours.dead_lettered + theirs.dead_lettered,
+            unacknowledged: ours.unacknowledged + theirs.unacknowledged,
+            awaiting_redelivery: ours.awaiting_redelivery + theirs.awaiting_redelivery,
+            // Removed versions aren't added up. The consumers mostly count the same versions, since
+            // each may have had messages in them.
+            removed_versions: ours.removed_versions.max(theirs.removed_versions),
+            cursor_writes: ours.cursor_writes + theirs.cursor_writes,
+            waits: ours.waits + theirs.waits,
+            waited_seconds: ours.waited_seconds,
         };
         Self {
             activity,
@@ -477,13 +481,11 @@ impl SubscriptionSummary {
         ))
     }
 
+    /// What consumers waited for most; `None` if they didn't wait.
     pub(crate) fn longest_wait(&self) -> Option<WaitReason> {
-        let (reason, seconds) = self
-            .activity
-            .waited_seconds
-            .iter()
-            .max_by(|a, b| a.1.total_cmp(b.1))?;
-        (*seconds > 0.0).then_some(*reason)
+        let waited = &self.activity.waited_seconds;
+        let (&reason, &seconds) = waited.iter().max_by(|(_, a), (_, b)| a.total_cmp(b))?;
+        if seconds > 0.0 { Some(reason) } else { None }
     }
 }
 
@@ -493,14 +495,16 @@ fn explanation(reason: WaitReason) -> &'static str {
         WaitReason::Data => "there were no messages: producers set the pace",
         WaitReason::Reads => "messages were being fetched: the store sets the pace",
         WaitReason::Permits => {
-            "no handler had room: processing takes longer than producing; use more --consumers, with --subscription-type shared or key_shared"
+            "no handler had room: processing takes longer than producing; use more --consumers, \
+             with --subscription-type shared or key_shared"
         }
         WaitReason::Keys => {
-            "the handler for the next key had no room while others had: a few keys have most of the messages"
+            "the handler for the next key had no room while others had: a few keys have most of \
+             the messages"
         }
         WaitReason::Acknowledgements => {
-            "too much was not acknowledged: it left too many gaps (--max-ack-holes), or filled the read-ahead buffer \
-             (--max-inflight-bytes)"
+            "too much was not acknowledged: it left too many gaps (--max-ack-holes), or filled \
+             the read-ahead buffer (--max-inflight-bytes)"
         }
         WaitReason::Lease => {
             "the lease was not renewed in time: the store is slow, or the process was frozen"
@@ -543,12 +547,13 @@ impl ConsumerSummary {
 
     /// Whether every committed message came once, in order and readable.
     pub fn is_whole(&self) -> bool {
+        let removed_versions = match &self.subscription {
+            Some(subscription) => subscription.activity.removed_versions,
+            None => 0,
+        };
         self.lost() == 0
             && self.lost_files == 0
-            && self
-                .subscription
-                .as_ref()
-                .is_none_or(|subscription| subscription.activity.removed_versions == 0)
+            && removed_versions == 0
             && self.unreadable == 0
             && self.integrity.duplicated() == 0
             && self.integrity.out_of_order() == 0

@@ -22,17 +22,18 @@ pub(crate) struct Assignment {
 /// The number of messages that every group has received, given the assignment and the message count
 /// of each consumer.
 pub(crate) fn received_by_all(consumers: impl Iterator<Item = (Assignment, u64)>) -> u64 {
-    let (mut had, mut fewest) = (BTreeMap::<_, u64>::new(), BTreeMap::new());
+    let mut received_by_assignment: BTreeMap<Assignment, u64> = BTreeMap::new();
     for (assignment, messages) in consumers {
-        *had.entry(assignment).or_default() += messages;
+        *received_by_assignment.entry(assignment).or_default() += messages;
     }
-    for (Assignment { table, .. }, messages) in had {
-        fewest
-            .entry(table)
-            .and_modify(|least: &mut u64| *least = messages.min(*least))
-            .or_insert(messages);
+
+    // On each table, the group that has received the fewest messages counts.
+    let mut fewest_by_table = BTreeMap::new();
+    for (assignment, messages) in received_by_assignment {
+        let fewest = fewest_by_table.entry(assignment.table).or_insert(messages);
+        *fewest = messages.min(*fewest);
     }
-    fewest.values().sum()
+    fewest_by_table.values().sum()
 }
 
 /// What the consumers of one subscription received together, on all tables.
@@ -48,8 +49,11 @@ pub(crate) struct SubscriptionReport {
 
 /// Says that a rate is lossy, and for which of its `subscriptions`.
 pub(crate) fn loss_reason(subscriptions: &[SubscriptionReport]) -> String {
-    let lossy = subscriptions.iter().filter(|one| !one.summary.is_whole());
-    let names: Vec<_> = lossy.map(|one| format!("`{}`", one.name)).collect();
+    let names: Vec<_> = subscriptions
+        .iter()
+        .filter(|subscription| !subscription.summary.is_whole())
+        .map(|subscription| format!("`{}`", subscription.name))
+        .collect();
     let to = match names.len() {
         0 => "",
         1 => " to the subscription ",

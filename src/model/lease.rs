@@ -50,32 +50,34 @@ impl LeaseLoss {
     ) -> Self {
         // Losing a lease takes one lease length, and noticing the loss takes up to another.
         let stood_still = paused_within(2 * lease);
+        let cause = if stood_still >= lease / 2 {
+            LeaseLossCause::NotScheduled
+        } else {
+            LeaseLossCause::Unknown
+        };
         Self {
             at_us,
             lease_seconds: lease.as_secs_f64(),
             stood_still_seconds: stood_still.as_secs_f64(),
-            cause: if stood_still >= lease / 2 {
-                LeaseLossCause::NotScheduled
-            } else {
-                LeaseLossCause::Unknown
-            },
+            cause,
         }
     }
 }
 
-/// The end of a sentence about the consumer.
+/// The text completes a sentence that begins with the consumer's name.
 impl fmt::Display for LeaseLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "lost its lease of {} s ", self.lease_seconds)?;
         match self.cause {
             LeaseLossCause::NotScheduled => write!(
                 f,
-                "because its host did not run it for {:.1} s, so others got its messages again; give it more processor time, \
-                 or raise --lease-seconds",
+                "because its host did not run it for {:.1} s, so others got its messages again; \
+                 give it more processor time, or raise --lease-seconds",
                 self.stood_still_seconds
             ),
             LeaseLossCause::Unknown => f.write_str(
-                "while it was running, so others got its messages again; if the store is slow, raise --lease-seconds",
+                "while it was running, so others got its messages again; if the store is slow, \
+                 raise --lease-seconds",
             ),
         }
     }

@@ -43,7 +43,8 @@ pub(crate) fn readable_format(version: &serde_json::Value) -> Result<u64, String
             "its {FORMAT_FIELD}, {version}, is not a version number; run the bench again"
         )),
         Some(_) => Err(format!(
-            "it has {FORMAT_FIELD} {version}, and this s3mq reads up to {FORMAT_VERSION}; upgrade s3mq"
+            "it has {FORMAT_FIELD} {version}, and this s3mq reads up to {FORMAT_VERSION}; \
+             upgrade s3mq"
         )),
     }
 }
@@ -300,21 +301,22 @@ impl RunInfo {
 
     /// The time between two polls of a consumer to which nothing is sent.
     pub(crate) fn idle_pause(&self) -> Duration {
-        let poll = self.poll_options().policy(&self.run.commit);
-        poll.map_or(self.run.commit.interval(), |poll| poll.longest_pause())
+        match self.poll_options().policy(&self.run.commit) {
+            Ok(poll) => poll.longest_pause(),
+            Err(_) => self.run.commit.interval(),
+        }
     }
 
     /// Why the figures don't describe the real store: a latency model, or injected faults.
     pub(crate) fn injected(&self) -> Vec<String> {
-        let model = self
-            .store_model
-            .as_ref()
-            .map(|model| format!("modelled: {}", model.name));
-        let faults = self
-            .faults
-            .as_ref()
-            .map(|faults| format!("faults injected: {}", faults.file));
-        model.into_iter().chain(faults).collect()
+        let mut reasons = Vec::new();
+        if let Some(model) = &self.store_model {
+            reasons.push(format!("modelled: {}", model.name));
+        }
+        if let Some(faults) = &self.faults {
+            reasons.push(format!("faults injected: {}", faults.file));
+        }
+        reasons
     }
 
     /// Megabytes of messages (10^6 bytes, without Parquet's overhead) that were handed over per
@@ -332,9 +334,9 @@ impl RunInfo {
         let CommitInterval::Ms(interval_ms) = self.run.commit.autocommit_duration_ms else {
             return None;
         };
-        let bytes_a_second = rate.per_second() * self.mean_bytes_in_batch()
+        let bytes_per_second = rate.per_second() * self.mean_bytes_in_batch()
             / f64::from(self.run.processes.producers);
-        let ms = MAX_BATCH_BYTES as f64 / bytes_a_second * 1e3;
+        let ms = MAX_BATCH_BYTES as f64 / bytes_per_second * 1e3;
         (ms < interval_ms as f64).then_some(ms)
     }
 
@@ -350,16 +352,18 @@ impl RunInfo {
 
     /// How many bytes an average message counts towards a full data file.
     pub(crate) fn mean_bytes_in_batch(&self) -> f64 {
-        self.rows
-            .as_ref()
-            .map_or(self.mean_message_bytes(), |rows| rows.mean_bytes)
+        match &self.rows {
+            Some(rows) => rows.mean_bytes,
+            None => self.mean_message_bytes(),
+        }
     }
 
     /// Mean size of a message without its key, in bytes. For a row, this is the size of its JSON.
     pub(crate) fn mean_message_bytes(&self) -> f64 {
-        self.payload_file
-            .as_ref()
-            .map_or(self.message.bytes() as f64, |file| file.mean_bytes)
+        match &self.payload_file {
+            Some(file) => file.mean_bytes,
+            None => self.message.bytes() as f64,
+        }
     }
 }
 
@@ -477,21 +481,22 @@ impl StepReport {
 
     /// Whether the cost leaves out the requests of every role's start and end.
     pub(crate) fn has_steady_state(&self) -> bool {
-        // A standby that got no messages has little to leave out.
-        let consumers = self
-            .consumers
-            .iter()
-            .map(|consumer| &consumer.account.summary);
-        self.producer.steady_load.is_some()
-            && consumers
-                .filter(|one| one.received > 0)
-                .all(|one| one.steady_load.is_some())
+        if self.producer.steady_load.is_none() {
+            return false;
+        }
+        self.consumers.iter().all(|consumer| {
+            let summary = &consumer.account.summary;
+            // A standby that got no messages needs no steady state, as it has little to leave out.
+            summary.received == 0 || summary.steady_load.is_some()
+        })
     }
 
     /// The whole cost of a month, as far as the result has it.
     pub(crate) fn total_usd(&self) -> f64 {
-        self.bill
-            .map_or(self.cost.usd_per_month(), |bill| bill.usd_per_month)
+        match &self.bill {
+            Some(bill) => bill.usd_per_month,
+            None => self.cost.usd_per_month(),
+        }
     }
 
     /// What polling would add to the cost of a month at most.
@@ -504,14 +509,19 @@ impl StepReport {
         self.total_usd() + self.polling_usd()
     }
 
-    /// Whether it depends on the polls if the cost of a month is above or below `usd`.
+    /// Whether a month costs at most `usd` without polling, but more with it.
     pub(crate) fn polling_decides_against(&self, usd: f64) -> bool {
         (self.total_usd()..self.usd_with_polling()).contains(&usd)
     }
 
     /// Like `total_usd`, but `None` for a broker whose price wasn't given.
     pub(crate) fn usd_per_month(&self) -> Option<f64> {
-        Some(self.total_usd()).filter(|usd| self.has_store() || *usd > 0.0)
+        let usd = self.total_usd();
+        if self.has_store() || usd > 0.0 {
+            Some(usd)
+        } else {
+            None
+        }
     }
 
     /// The processor time of the roles, in seconds. A checkpoint counts as if it never waited.
@@ -519,15 +529,13 @@ impl StepReport {
         let producers = self
             .producers
             .iter()
-            .map(|one| one.account.summary.resources.cpu_seconds);
+            .map(|producer| producer.account.summary.resources.cpu_seconds);
         let consumers = self
             .consumers
             .iter()
-            .map(|one| one.account.summary.resources.cpu_seconds);
-        producers
-            .chain(consumers)
-            .chain(self.marks.iter().map(|mark| mark.seconds))
-            .sum()
+            .map(|consumer| consumer.account.summary.resources.cpu_seconds);
+        let checkpoints = self.marks.iter().map(|mark| mark.seconds);
+        producers.chain(consumers).chain(checkpoints).sum()
     }
 
     /// By how much the hosts' clocks can make a latency too high or too low; `None` on one host.
@@ -540,16 +548,6 @@ impl StepReport {
     /// The number of messages that all consumers together should receive: each consumer all
     /// messages of its table or, with a subscription, its share of them.
     pub(crate) fn to_receive(&self) -> u64 {
-        let of_table = |table| {
-            self.producers
-                .iter()
-                .filter(move |producer| producer.table == table)
-        };
-        let planned = |table| {
-            of_table(table)
-                .map(|producer| producer.account.summary.planned)
-                .sum::<u64>()
-        };
         // Consumers of a subscription share the messages. Older results have one subscription, and
         // don't list it.
         if self.consumer.subscription.is_some() {
@@ -557,9 +555,18 @@ impl StepReport {
         }
         self.consumers
             .iter()
-            .map(|consumer| planned(consumer.table))
+            .map(|consumer| planned_for_table(&self.producers, consumer.table))
             .sum()
     }
+}
+
+/// The number of messages that the producers of `table` were asked to send.
+pub(crate) fn planned_for_table(producers: &[Process<Produced>], table: u16) -> u64 {
+    producers
+        .iter()
+        .filter(|producer| producer.table == table)
+        .map(|producer| producer.account.summary.planned)
+        .sum()
 }
 
 /// A change of the latency from one level to another, as when the store gets slower and stays so.
@@ -606,14 +613,21 @@ pub struct FaultCount {
 impl FaultCount {
     /// The difference between `counts` and the `earlier` counts of the same rules.
     pub fn since(counts: Vec<Self>, earlier: &[Self]) -> Vec<Self> {
-        let since = |(count, earlier): (Self, &Self)| Self {
-            matched: count.matched - earlier.matched,
+        counts
+            .into_iter()
+            .zip(earlier)
+            .map(|(count, earlier)| count.minus(earlier))
+            .collect()
+    }
+
+    fn minus(self, earlier: &Self) -> Self {
+        Self {
+            matched: self.matched - earlier.matched,
             // A fault that `earlier` has may have been withdrawn since, because it had no effect on
             // its request.
-            fired: count.fired.saturating_sub(earlier.fired),
-            ..count
-        };
-        counts.into_iter().zip(earlier).map(since).collect()
+            fired: self.fired.saturating_sub(earlier.fired),
+            ..self
+        }
     }
 }
 

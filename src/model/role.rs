@@ -1,5 +1,5 @@
-//! What a bench tells each of its processes. A role holds the very description of the run that the
-//! results record, and its settings are derived from that alone.
+//! What a bench tells each of its processes. A role holds the same description of the run that the
+//! results record, and its settings are derived from that description alone.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -31,34 +31,31 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// The name of process `number` of `of`.
-    pub(crate) fn name(self, number: u16, of: usize) -> String {
-        if of == 1 {
+    /// The name of process `number` among `count` processes of this kind.
+    pub(crate) fn name(self, number: u16, count: usize) -> String {
+        if count == 1 {
             self.to_string()
         } else {
-            format!("{self} {number} of {of}")
+            format!("{self} {number} of {count}")
         }
     }
 
     /// The display name of process `number`, such as `producer 2 of 6` or, among several
     /// subscriptions, `consumer 3 of 4 (search)`.
     pub(crate) fn name_in(self, run: &RunArgs, number: u16) -> String {
-        let of = match self {
+        let count = match self {
             Self::Preload => 1,
             Self::Producer => run.processes.producers,
             Self::Consumer => run.all_consumers(),
         };
-        let name = self.name(number, of.into());
-        let is_among_groups = self == Self::Consumer && run.consumer_groups() > 1;
-        match is_among_groups
-            .then(|| {
-                run.subscription
-                    .names()
-                    .nth(run.assignment_of(number).group)
-            })
-            .flatten()
-        {
-            Some(own) => format!("{name} ({own})"),
+        let name = self.name(number, count.into());
+        if self != Self::Consumer || run.consumer_groups() <= 1 {
+            return name;
+        }
+
+        let group = run.assignment_of(number).group;
+        match run.subscription.names().nth(group) {
+            Some(subscription) => format!("{name} ({subscription})"),
             None => name,
         }
     }
@@ -75,7 +72,7 @@ pub(crate) struct Role {
     pub(crate) info: RunInfo,
     /// The table or topic, as the transport names it.
     pub(crate) topic: String,
-    /// The version after a preload.
+    /// The version at which a consumer starts, if the table was preloaded.
     pub(crate) first_version: Option<u64>,
     /// The clock of the stamps, and the origin of the timeline.
     #[serde(with = "text")]
@@ -102,18 +99,18 @@ pub(crate) struct Paths {
     pub(crate) results: ConsumerFiles,
 }
 
-/// How long a child may take until it is ready, and how much more for each version that its table
-/// was preloaded with. Without a checkpoint it reads all of these versions, which was measured to
-/// take less than half of this.
+/// How long a child may take until it is ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
-const READY_TIMEOUT_A_VERSION: Duration = Duration::from_millis(1);
+/// The extra time for each preloaded version. Without a checkpoint, a child reads all of these
+/// versions, which was measured to take less than half of this time.
+const READY_TIMEOUT_PER_VERSION: Duration = Duration::from_millis(1);
 
 /// How long a role may take until it is ready. This includes the stall timeout, so that the role
 /// itself reports a store that doesn't answer.
 pub(crate) fn ready_timeout(info: &RunInfo) -> Duration {
     let preloaded = u32::try_from(info.run.preload_versions).unwrap_or(u32::MAX);
     READY_TIMEOUT
-        + READY_TIMEOUT_A_VERSION * preloaded
+        + READY_TIMEOUT_PER_VERSION * preloaded
         + info.deadlines.requests.stall_timeout_seconds.as_duration()
 }
 
@@ -125,8 +122,12 @@ impl Role {
             ..self.clone()
         };
         let info = &mut role.info;
-        (info.store, info.store_model, info.faults, info.tags) = Default::default();
-        (info.prices.name, info.prices.source) = Default::default();
+        info.store.clear();
+        info.store_model = None;
+        info.faults = None;
+        info.tags.clear();
+        info.prices.name.clear();
+        info.prices.source.clear();
         if let Some(payload) = &mut info.payload_file {
             payload.file.clear();
         }
@@ -141,10 +142,8 @@ impl Role {
     fn subscription(&self) -> Option<Subscribed> {
         let run = &self.info.run;
         let group = run.assignment_of(self.number).group;
-        run.subscription
-            .each()
-            .nth(group)?
-            .settings(Default::default())
+        let options = run.subscription.each().nth(group)?;
+        options.settings(Default::default())
     }
 
     /// The number of this role's table or topic, from 1.

@@ -1,4 +1,5 @@
-//! What is written is read back, and is what the published schema says.
+//! Checks that a run's description survives serialization, and that the published schema matches
+//! the types. The fixtures here also serve the tests of other modules.
 
 use clap::Parser;
 
@@ -92,9 +93,11 @@ pub(crate) fn rows_of(column: &str, has_keys: bool) -> RowsInfo {
 fn a_run_is_read_back_as_it_was_given() {
     for flags in [
         "--autocommit-duration-ms auto --seed 18446744073709551615 --consumer-pause 3",
-        "--poll fixed --poll-interval-ms 7 --keys 9 --partition-by key --retention 1h --data-compression zstd",
+        "--poll fixed --poll-interval-ms 7 --keys 9 --partition-by key --retention 1h \
+         --data-compression zstd",
         "--poll fixed --autocommit-duration-ms 15 --percentiles 50,99.9 --producers 4",
-        "--poll adaptive --subscription a --subscription-type key_shared --work-time-us exponential:5",
+        "--poll adaptive --subscription a --subscription-type key_shared --work-time-us \
+         exponential:5",
     ] {
         let given = info_of(&format!("--message-size 100 {flags}"));
         let read: RunInfo = serde_json::from_str(&serde_json::to_string(&given).unwrap()).unwrap();

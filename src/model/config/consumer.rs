@@ -33,8 +33,13 @@ pub(crate) struct ConsumerFiles {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct FlowArgs {
     /// Most messages that a consumer fetches ahead of delivering them
-    #[arg(long, value_name = "COUNT", default_value_t = ConsumerSettings::default().max_inflight_messages as u64,
-          value_parser = count::<u64>(1..), help_heading = "Flow")]
+    #[arg(
+        long,
+        value_name = "COUNT",
+        default_value_t = ConsumerSettings::default().max_inflight_messages as u64,
+        value_parser = count::<u64>(1..),
+        help_heading = "Flow"
+    )]
     pub(crate) max_inflight_messages: u64,
 
     /// Most bytes of data files that a consumer fetches ahead of delivering them. The same limit

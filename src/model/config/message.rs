@@ -20,7 +20,7 @@ use s3mq_queue::{DataCompression, DataEncoding, DataFormat, OptionalColumn};
 #[command(next_help_heading = "Messages")]
 pub struct MessageArgs {
     /// Size of a message, at least 17 [default: 17, the timestamp alone]
-    #[arg(long, value_name = "BYTES", value_parser = |text: &str| parse_bytes(text).map(|bytes| bytes as usize))]
+    #[arg(long, value_name = "BYTES", value_parser = parse_message_size)]
     #[serde(rename = "message_bytes", serialize_with = "message_bytes")]
     #[schemars(with = "usize")]
     pub message_size: Option<usize>,
@@ -60,39 +60,39 @@ impl MessageArgs {
 
     /// Like `repetition_warning`, but takes the number of the records and their mean size.
     pub(crate) fn data_file_warning(&self, records: Option<(usize, f64)>) -> Option<String> {
-        // Prefixes are shared only with the previous message.
-        let is_repeated = records.is_some_and(|(count, _)| count == 1)
-            && self.data_encoding != DataEncoding::Plain;
-        match self.data_compression {
-            DataCompression::None if is_repeated => {
-                self.compression_warning("--data-encoding", records.map(|_| (1, 0.0)))
-            }
-            DataCompression::None => None,
-            _ => self.compression_warning("--data-compression", records),
+        if !matches!(self.data_compression, DataCompression::None) {
+            return self.compression_warning("--data-compression", records);
         }
+
+        // An encoding shares a prefix only with the previous message. So it shrinks the data too
+        // much only if one record is repeated, and then it does so whatever the record's size.
+        let (count, _) = records?;
+        if count == 1 && self.data_encoding != DataEncoding::Plain {
+            return Some(repeated_records_warning(count, "--data-encoding"));
+        }
+        None
     }
 
-    /// A warning if compression shrinks these messages more than real ones. `by` names the setting
-    /// that turns it on. `records` are the number and mean size of the records in the payload file.
+    /// A warning if the compression that `setting` turns on shrinks these messages more than real
+    /// ones. `records` are the number and mean size of the records in the payload file.
     pub(crate) fn compression_warning(
         &self,
-        by: &str,
+        setting: &str,
         records: Option<(usize, f64)>,
     ) -> Option<String> {
         // No compressor here finds repetitions that are further apart.
         const WINDOW_BYTES: f64 = (1 << 20) as f64;
-        let (what, advice) = match records {
-            Some((count, mean_bytes)) if mean_bytes * (count as f64) < WINDOW_BYTES => (
-                format!("--payload-file repeats after record {count}"),
-                "at least 1 MiB of different records",
-            ),
-            None if self.payload == Padding::Text && self.bytes() > 2 * STAMP_BYTES => (
-                "all messages have the same padding".to_owned(),
-                "--compression-ratio or a --payload-file",
-            ),
-            _ => return None,
-        };
-        Some(compresses_too_well(&what, by, advice))
+        match records {
+            Some((count, mean_bytes)) if mean_bytes * (count as f64) < WINDOW_BYTES => {
+                Some(repeated_records_warning(count, setting))
+            }
+            None if self.payload == Padding::Text && self.bytes() > 2 * STAMP_BYTES => {
+                let reason = "all messages have the same padding";
+                let advice = "--compression-ratio or a --payload-file";
+                Some(compresses_too_well(reason, setting, advice))
+            }
+            _ => None,
+        }
     }
 
     /// The size of a message in bytes; `None` if it consists of the stamp alone. Returns an error
@@ -100,7 +100,8 @@ impl MessageArgs {
     pub fn size(&self) -> Result<Option<usize>, String> {
         match self.message_size {
             Some(size) if !(STAMP_BYTES..=MAX_MESSAGE_BYTES).contains(&size) => Err(format!(
-                "--message-size must be between {STAMP_BYTES} (the timestamp) and {MAX_MESSAGE_BYTES} bytes"
+                "--message-size must be between {STAMP_BYTES} (the timestamp) and \
+                 {MAX_MESSAGE_BYTES} bytes"
             )),
             size => Ok(size),
         }
@@ -112,14 +113,25 @@ impl MessageArgs {
     }
 }
 
-/// The warning that the setting `by` compresses messages unrealistically well, for the reason
-/// `what`.
-pub(crate) fn compresses_too_well(what: &str, by: &str, advice: &str) -> String {
+/// The warning that a payload file of `count` records is too short for `setting`.
+fn repeated_records_warning(count: usize, setting: &str) -> String {
+    let reason = format!("--payload-file repeats after record {count}");
+    compresses_too_well(&reason, setting, "at least 1 MiB of different records")
+}
+
+/// The warning that `setting` compresses messages unrealistically well.
+pub(crate) fn compresses_too_well(reason: &str, setting: &str, advice: &str) -> String {
     format!(
-        "{what}: with {by}, that compresses better than real traffic, so bytes and cost come out too low; give {advice}"
+        "{reason}: with {setting}, that compresses better than real traffic, so bytes and cost \
+         come out too low; give {advice}"
     )
 }
 
+fn parse_message_size(text: &str) -> Result<usize, String> {
+    Ok(parse_bytes(text)? as usize)
+}
+
+/// Serializes a message size with its default filled in.
 fn message_bytes<S: Serializer>(size: &Option<usize>, serializer: S) -> Result<S::Ok, S::Error> {
     size.unwrap_or(STAMP_BYTES).serialize(serializer)
 }
@@ -131,7 +143,12 @@ pub(crate) struct CompressibilityArgs {
     /// Pad messages so that compression shrinks them by this factor, such as 4. `s3mq profile`
     /// measures the factor of a Kafka topic. To turn compression on, also give --data-compression
     /// or Kafka's compression.type
-    #[arg(long, value_name = "RATIO", value_parser = parse_ratio, conflicts_with_all = ["payload", "payload_file"])]
+    #[arg(
+        long,
+        value_name = "RATIO",
+        value_parser = parse_ratio,
+        conflicts_with_all = ["payload", "payload_file"]
+    )]
     pub(crate) compression_ratio: Option<f64>,
 }
 
@@ -139,7 +156,8 @@ fn parse_ratio(text: &str) -> Result<f64, String> {
     match text.parse() {
         Ok(ratio) if (1.0..=MAX_COMPRESSION_RATIO).contains(&ratio) => Ok(ratio),
         _ => Err(format!(
-            "must be a number from 1 to {MAX_COMPRESSION_RATIO}: the original size divided by the compressed one"
+            "must be a number from 1 to {MAX_COMPRESSION_RATIO}: the original size divided by \
+             the compressed one"
         )),
     }
 }

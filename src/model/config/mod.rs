@@ -5,9 +5,9 @@ mod consumer;
 mod message;
 mod poll;
 mod subscription;
+mod validation;
 
 use std::fmt;
-use std::ops::Range;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -18,7 +18,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::measure::Percentiles;
 use crate::model::groups::Assignment;
-use crate::model::result::TransportKind;
 use crate::model::units::{Seconds, count, parse_ms, parse_seconds_or_none};
 use crate::model::workload::{Arrival, KeyDistribution, Keys, PartitionBy, Share};
 use s3mq_queue::command::ProducerSettings;
@@ -158,8 +157,9 @@ impl RunArgs {
     /// most 3 s, as in a short run.
     pub(crate) fn limit_duration(&mut self, max: Seconds) {
         self.seconds_to_stream = max;
-        self.warmup_seconds
-            .get_or_insert((max.as_f64() / 10.0).min(3.0));
+        if self.warmup_seconds.is_none() {
+            self.warmup_seconds = Some((max.as_f64() / 10.0).min(3.0));
+        }
     }
 
     /// How many times each message is delivered: once to each subscription or, without any, to each
@@ -199,128 +199,6 @@ impl RunArgs {
             group: group.into(),
         }
     }
-
-    /// Checks that the producers can be divided among the tables, and that there aren't too many
-    /// processes.
-    pub(crate) fn check_processes(&self, max_processes: u32) -> Result<(), String> {
-        let ProcessArgs {
-            producers,
-            consumers,
-            tables,
-        } = self.processes;
-        if producers % tables != 0 {
-            return Err(format!(
-                "--producers {producers} is not a multiple of --tables {tables}: each table needs the same number of producers"
-            ));
-        }
-        let groups = self.consumer_groups();
-        let processes = u64::from(producers)
-            + [groups, self.members(), tables]
-                .map(u64::from)
-                .iter()
-                .product::<u64>();
-        if processes > max_processes.into() {
-            let subscriptions = match self.subscription.names().count() {
-                0 | 1 => String::new(),
-                several => format!(" for each of {several} subscriptions"),
-            };
-            return Err(format!(
-                "--producers {producers} and --consumers {consumers}{subscriptions} on each of --tables {tables} are \
-                 {processes} processes, and a bench takes {MAX_LOCAL_PROCESSES} at most, or {MAX_PROCESSES} with --workers"
-            ));
-        }
-        Ok(())
-    }
-
-    /// Fills in the defaults that depend on other flags, and resets the options that `transport`
-    /// doesn't have. Returns an error if flags can't be combined.
-    pub(crate) fn validated(mut self, transport: TransportKind) -> Result<Self, String> {
-        let has_tables = transport == TransportKind::Delta;
-        if !has_tables {
-            // The client alone makes the batches.
-            self.commit = CommitArgs::AUTO;
-            self.group_commit = GroupCommitArgs::OFF;
-            (
-                self.checkpoint.checkpoint_interval,
-                self.preload_versions,
-                self.retention,
-            ) = (0, 0, defaults());
-            self.subscription = self.subscription.as_group();
-        }
-        let streamed = self.seconds_to_stream.as_f64();
-        let warmup = self.warmup_seconds.unwrap_or((streamed / 10.0).min(30.0));
-        let window = measured_window(warmup, streamed, self.commit.interval());
-        self.check_processes(MAX_PROCESSES)?;
-        self.subscription.check(self.processes.consumers)?;
-        if self.has_subscription() && self.consumer_pause.is_some() {
-            return Err("--consumer-pause is for consumers without --subscription".to_owned());
-        }
-        let shares_a_table = self.processes.producers > self.processes.tables;
-        if has_tables && shares_a_table && self.commit.is_auto() {
-            return Err("--commit-interval auto is for one producer on a table: with several, the quickest \
-                        would keep the others from committing; give an interval such as 100ms"
-                .to_owned());
-        }
-        self.group_commit
-            .group_commit
-            .get_or_insert(group_commit_pays(
-                self.processes.producers / self.processes.tables,
-                self.commit.interval(),
-            ));
-        self.group_commit.check(&self.commit)?;
-        (self.warmup_seconds, self.measured_seconds) =
-            (Some(window.start), window.end - window.start);
-        if warmup >= streamed {
-            return Err(format!(
-                "--warmup-seconds {warmup} leaves nothing to measure of --duration {streamed}; shorten the warm-up"
-            ));
-        }
-        let max_pause = self.measured_seconds / 3.0;
-        match self.consumer_pause {
-            Some(pause) if pause.as_f64() > max_pause => Err(format!(
-                "--consumer-pause {pause} leaves too little time to catch up: the limit is a third of the measured time, which is {max_pause:.1} s \
-                 of --duration {streamed}"
-            )),
-            Some(pause)
-                if self
-                    .retention()
-                    .is_some_and(|kept| kept.as_f64() <= pause.as_f64()) =>
-            {
-                Err(format!(
-                    "--consumer-pause {pause} is longer than --retention keeps messages: the consumer would lose some"
-                ))
-            }
-            _ => Ok(self),
-        }
-    }
-}
-
-/// Whether this many producers of a table gain by committing together. An interval then costs P + 2
-/// PUTs and LISTs instead of 2 P, a quarter less with four producers, but each waits for the
-/// slowest one. Fewer producers gain only if their separate commits would come closer together than
-/// a slow conditional PUT takes on S3.
-fn group_commit_pays(producers: u16, commit_interval: Duration) -> bool {
-    producers >= 4
-        || (producers > 1 && commit_interval / u32::from(producers) < Duration::from_millis(100))
-}
-
-/// The part of a run that is measured, in seconds after its first message. It consists of whole
-/// commit intervals, because a message's latency depends on its place in the interval: the first
-/// message waits longest for the commit, the last one not at all. If there is no whole interval
-/// after the warm-up, all the time after the warm-up is measured.
-fn measured_window(warmup: f64, streamed: f64, commit_interval: Duration) -> Range<f64> {
-    let interval = commit_interval.as_secs_f64();
-    // Rounding errors may put the quotient slightly above or below a whole number.
-    const TOLERANCE: f64 = 1e-9;
-    let (first, last) = (
-        (warmup / interval - TOLERANCE).ceil(),
-        (streamed / interval + TOLERANCE).floor(),
-    );
-    if first < last {
-        first * interval..last * interval
-    } else {
-        warmup..streamed
-    }
 }
 
 /// How many producers, consumers and tables each rate has.
@@ -341,8 +219,9 @@ pub struct ProcessArgs {
     pub tables: u16,
 }
 
-/// The most processes that a bench may have in total, and on one machine.
+/// The most processes that a bench may have in total.
 const MAX_PROCESSES: u32 = 10_000;
+/// The most processes that a bench may have without workers.
 pub(crate) const MAX_LOCAL_PROCESSES: u32 = 64;
 
 impl ProcessArgs {
@@ -534,7 +413,13 @@ pub struct GroupCommitArgs {
     /// Share commits with the table's other producers that use this option: once an interval, one
     /// of them commits everyone's data files [default: in a bench, true with 4 or more producers on
     /// a table, or with 2 or 3 whose commits would be less than 100 ms apart]
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
     group_commit: Option<bool>,
 }
 
@@ -583,8 +468,12 @@ pub struct WriteArgs {
 pub struct CheckpointArgs {
     /// Write a checkpoint after this many versions, or after 5 % of the table's versions if that is
     /// more. 0 disables checkpoints. They are written in the background
-    #[arg(long, value_name = "VERSIONS", default_value_t = ProducerSettings::default().checkpoint_interval,
-          value_parser = count::<u64>(0..))]
+    #[arg(
+        long,
+        value_name = "VERSIONS",
+        default_value_t = ProducerSettings::default().checkpoint_interval,
+        value_parser = count::<u64>(0..)
+    )]
     pub checkpoint_interval: u64,
 }
 
@@ -603,23 +492,23 @@ pub const DELETED_FILE_RETENTION: Seconds = Seconds::whole(86_400);
 
 /// Parses how long messages are kept in the table.
 pub fn parse_retention(text: &str) -> Result<Seconds, String> {
-    at_least(RetentionOptions::MIN_RETENTION, text)
+    parse_at_least(RetentionOptions::MIN_RETENTION, text)
 }
 
 /// Parses how long a data file is kept after it was removed from the table.
 pub fn parse_deleted_file_retention(text: &str) -> Result<Seconds, String> {
-    at_least(RetentionOptions::MIN_DELETED_FILE_RETENTION, text)
+    parse_at_least(RetentionOptions::MIN_DELETED_FILE_RETENTION, text)
 }
 
-fn at_least(least: Duration, text: &str) -> Result<Seconds, String> {
+fn parse_at_least(min: Duration, text: &str) -> Result<Seconds, String> {
     let given = text.parse::<Seconds>()?;
-    if given.as_f64() < least.as_secs_f64() {
-        return Err(format!("must be at least {} s", least.as_secs_f64()));
+    if given.as_f64() < min.as_secs_f64() {
+        return Err(format!("must be at least {} s", min.as_secs_f64()));
     }
     Ok(given)
 }
 
-/// Parses the length of the timeline's intervals. Shorter ones than 10 ms would fill the disk.
+/// Parses the length of the timeline's intervals. Intervals under 10 ms would fill the disk.
 fn parse_interval(text: &str) -> Result<Seconds, String> {
     let interval = text.parse::<Seconds>()?;
     if interval.as_f64() < 0.01 {
@@ -663,25 +552,4 @@ pub fn value_name(value: &impl ValueEnum) -> String {
         .to_possible_value()
         .map(|value| value.get_name().to_owned())
         .unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn whole_commit_intervals_are_measured_where_there_are_any() {
-        let window = |warmup, streamed, interval_ms| {
-            let window = measured_window(warmup, streamed, Duration::from_millis(interval_ms));
-            let ms = |seconds: f64| (seconds * 1e3).round() as u64;
-            (ms(window.start), ms(window.end))
-        };
-        assert_eq!(window(0.8, 8.0, 1000), (1000, 8000));
-        assert_eq!(window(0.0, 8.5, 1000), (0, 8000));
-        assert_eq!(window(0.3, 3.0, 100), (300, 3000));
-        assert_eq!(window(30.0, 300.0, 7), (30_002, 299_999));
-        // No whole interval fits after the warm-up.
-        assert_eq!(window(2.9, 3.0, 1000), (2900, 3000));
-        assert_eq!(window(0.1, 1.0, 60_000), (100, 1000));
-    }
 }

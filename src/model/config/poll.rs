@@ -57,24 +57,22 @@ impl PollArgs {
     /// The polling policy for producers with these commit options. Returns an error if the flags
     /// can't be combined.
     pub(crate) fn policy(&self, commit: &CommitArgs) -> Result<Poll, String> {
-        match (self.poll, self.poll_interval_ms) {
-            (PollPolicy::Auto | PollPolicy::Adaptive, None) => {
-                let expected = if commit.is_auto() {
-                    AUTO_EXPECTED
-                } else {
-                    commit.interval()
-                };
-                Ok(Poll::Adaptive { expected })
-            }
-            (PollPolicy::Auto | PollPolicy::Adaptive, Some(_)) => {
-                Err("--poll-interval-ms goes with --poll fixed".to_owned())
-            }
-            (PollPolicy::Fixed, interval_ms) => {
-                let interval = interval_ms.map(Duration::from_millis);
-                let interval = interval
-                    .unwrap_or_else(|| (commit.interval() / 10).max(Duration::from_millis(1)));
-                Ok(Poll::Fixed { interval })
-            }
+        if self.is_fixed() {
+            let interval = match self.poll_interval_ms {
+                Some(ms) => Duration::from_millis(ms),
+                None => (commit.interval() / 10).max(Duration::from_millis(1)),
+            };
+            return Ok(Poll::Fixed { interval });
         }
+
+        if self.poll_interval_ms.is_some() {
+            return Err("--poll-interval-ms goes with --poll fixed".to_owned());
+        }
+        let expected = if commit.is_auto() {
+            AUTO_EXPECTED
+        } else {
+            commit.interval()
+        };
+        Ok(Poll::Adaptive { expected })
     }
 }

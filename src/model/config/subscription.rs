@@ -77,13 +77,24 @@ struct DeliveryArgs {
     max_entries: u32,
 
     /// Most bytes in one delivery to a handler. A larger message is delivered alone
-    #[arg(long, value_name = "BYTES", default_value_t = SubscriptionSettings::default().max_read_bytes as u64,
-          value_parser = parse_bytes, requires = "subscription")]
+    #[arg(
+        long,
+        value_name = "BYTES",
+        default_value_t = SubscriptionSettings::default().max_read_bytes as u64,
+        value_parser = parse_bytes,
+        requires = "subscription"
+    )]
     max_read_bytes: u64,
 
     /// Longest time between two saves of acknowledgements; never more than a third of
     /// --lease-seconds
-    #[arg(long, value_name = "MS", default_value_t = 1000, value_parser = parse_ms, requires = "subscription")]
+    #[arg(
+        long,
+        value_name = "MS",
+        default_value_t = 1000,
+        value_parser = parse_ms,
+        requires = "subscription"
+    )]
     ack_interval_ms: u64,
 
     /// Deliver a message again if its handler has not acknowledged it within this time. With 0, it
@@ -93,11 +104,23 @@ struct DeliveryArgs {
     ack_timeout_seconds: f64,
 
     /// Fraction of messages that handlers reject (nack): 0.01 is one in a hundred
-    #[arg(long, value_name = "SHARE", default_value_t = 0.0, value_parser = parse_share, requires = "subscription")]
+    #[arg(
+        long,
+        value_name = "SHARE",
+        default_value_t = 0.0,
+        value_parser = parse_share,
+        requires = "subscription"
+    )]
     nack_rate: f64,
 
     /// Delay before a rejected message is redelivered
-    #[arg(long, value_name = "MS", default_value_t = 1000, value_parser = parse_ms, requires = "subscription")]
+    #[arg(
+        long,
+        value_name = "MS",
+        default_value_t = 1000,
+        value_parser = parse_ms,
+        requires = "subscription"
+    )]
     nack_delay_ms: u64,
 
     /// Redeliveries before a message moves to the table LAKE_PATH-dead-letter [default: unlimited]
@@ -106,8 +129,13 @@ struct DeliveryArgs {
 
     /// Deliver no new messages while the acknowledged messages have more than this many
     /// unacknowledged gaps between them
-    #[arg(long, value_name = "COUNT", default_value_t = SubscriptionSettings::default().max_ack_holes as u32,
-          value_parser = count::<u32>(0..), requires = "subscription")]
+    #[arg(
+        long,
+        value_name = "COUNT",
+        default_value_t = SubscriptionSettings::default().max_ack_holes as u32,
+        value_parser = count::<u32>(0..),
+        requires = "subscription"
+    )]
     max_ack_holes: u32,
 
     /// How long the messages of a crashed or frozen consumer stay reserved for it
@@ -195,12 +223,16 @@ pub(super) fn repeatable(option: Arg) -> Arg {
     if option.get_id() != NAMES {
         return option;
     }
-    // `-1` is a name, as it is for options with one value.
-    option.action(ArgAction::Append).value_delimiter(',').allow_negative_numbers(true).help(
-        "Have --consumers share the messages of this subscription (on Kafka, a consumer group) and acknowledge them. May \
-         be repeated, or a list with commas: each subscription has that many consumers and gets all messages \
-         [default: none; each consumer gets all messages and saves nothing]",
-    )
+    let help = "Have --consumers share the messages of this subscription (on Kafka, a consumer \
+                group) and acknowledge them. May be repeated, or a list with commas: each \
+                subscription has that many consumers and gets all messages [default: none; each \
+                consumer gets all messages and saves nothing]";
+    // Negative numbers are allowed so that `-1` is a name, as it is for options with one value.
+    option
+        .action(ArgAction::Append)
+        .value_delimiter(',')
+        .allow_negative_numbers(true)
+        .help(help)
 }
 
 fn parse_share(text: &str) -> Result<f64, String> {
@@ -213,7 +245,6 @@ fn parse_share(text: &str) -> Result<f64, String> {
 /// What a consumer of a subscription needs.
 #[derive(Clone, Debug)]
 pub(crate) struct Subscribed {
-    /// The subscription.
     pub name: SubscriptionName,
     /// How the subscription is consumed.
     pub options: SubscriptionSettings,
@@ -230,14 +261,18 @@ pub(crate) struct Subscribed {
 impl SubscriptionArgs {
     /// The settings for a consumer of the subscription; `None` without a subscription.
     pub(crate) fn settings(&self, consumer: ConsumerSettings) -> Option<Subscribed> {
+        let ack_timeout = if self.delivery.ack_timeout_seconds > 0.0 {
+            Some(Duration::from_secs_f64(self.delivery.ack_timeout_seconds))
+        } else {
+            None
+        };
         let options = SubscriptionSettings {
             subscription_type: self.delivery.subscription_type,
             consumer,
             lease: self.delivery.lease_seconds.as_duration(),
             ack_interval: Duration::from_millis(self.delivery.ack_interval_ms),
             nack_delay: Duration::from_millis(self.delivery.nack_delay_ms),
-            ack_timeout: (self.delivery.ack_timeout_seconds > 0.0)
-                .then(|| Duration::from_secs_f64(self.delivery.ack_timeout_seconds)),
+            ack_timeout,
             max_redeliveries: self.delivery.max_redeliveries,
             max_ack_holes: self.delivery.max_ack_holes as usize,
             max_entries: self.delivery.max_entries as usize,
@@ -291,38 +326,51 @@ impl SubscriptionArgs {
     /// Checks that the names differ, and that the type allows this number of receivers and
     /// consumers.
     pub(crate) fn check(&self, consumers: u16) -> Result<(), String> {
-        let mut names = BTreeSet::new();
-        if let Some(name) = self.names().find(|name| !names.insert(*name)) {
-            return Err(format!(
-                "--subscription {name} is given twice; name each once, and give --consumers for more members"
-            ));
-        }
-        let of_type = |flag: &str, count: u16| {
-            format!(
-                "{flag} {count} is for the types shared and key_shared: a subscription of the type {} has one \
-                 handler at a time; give --subscription-type shared or key_shared",
-                self.delivery.subscription_type
-            )
-        };
-        if self.subscription.is_none() || self.delivery.subscription_type.has_members() {
+        self.check_names_differ()?;
+
+        let subscription_type = self.delivery.subscription_type;
+        if self.subscription.is_none() || subscription_type.has_members() {
             return Ok(());
         }
         if self.delivery.receivers > 1 {
-            return Err(of_type("--receivers", self.delivery.receivers));
+            return Err(self.too_many_handlers("--receivers", self.delivery.receivers));
         }
-        match self.delivery.subscription_type {
-            SubscriptionType::Exclusive if consumers > 1 => Err(of_type("--consumers", consumers)),
-            _ => Ok(()),
+        if subscription_type == SubscriptionType::Exclusive && consumers > 1 {
+            return Err(self.too_many_handlers("--consumers", consumers));
         }
+        Ok(())
+    }
+
+    fn check_names_differ(&self) -> Result<(), String> {
+        let mut seen = BTreeSet::new();
+        for name in self.names() {
+            let is_new = seen.insert(name);
+            if !is_new {
+                return Err(format!(
+                    "--subscription {name} is given twice; name each once, and give --consumers \
+                     for more members"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// The error for a `flag` that asks for more handlers than the subscription's type allows.
+    fn too_many_handlers(&self, flag: &str, count: u16) -> String {
+        format!(
+            "{flag} {count} is for the types shared and key_shared: a subscription of the type \
+             {} has one handler at a time; give --subscription-type shared or key_shared",
+            self.delivery.subscription_type
+        )
     }
 
     /// PUTs, GETs and LISTs a second that this many consumers of a table send for the state of one
     /// subscription.
     pub(crate) fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
-        let subscribed = self.settings(ConsumerSettings::default());
-        subscribed.map_or([0.0; 3], |subscribed| {
-            subscribed.options.requests_a_second(consumers)
-        })
+        match self.settings(ConsumerSettings::default()) {
+            Some(subscribed) => subscribed.options.requests_a_second(consumers),
+            None => [0.0; 3],
+        }
     }
 
     /// Whether there may be dead letters.
@@ -330,6 +378,7 @@ impl SubscriptionArgs {
         self.subscription.is_some() && self.delivery.max_redeliveries.is_some()
     }
 
+    /// Deserializes the options of a result, in which null stands for the defaults.
     pub(super) fn deserialized<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Self, D::Error> {
@@ -338,10 +387,11 @@ impl SubscriptionArgs {
 
     /// Serializes the options for a result, as null if there is no subscription.
     pub(super) fn serialized<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.subscription
-            .as_ref()
-            .map(|_| self)
-            .serialize(serializer)
+        if self.subscription.is_some() {
+            serializer.serialize_some(self)
+        } else {
+            serializer.serialize_none()
+        }
     }
 }
 
@@ -371,16 +421,10 @@ impl FromStr for WorkTime {
 
 impl fmt::Display for WorkTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{}{}",
-            if self.is_exponential {
-                "exponential:"
-            } else {
-                ""
-            },
-            self.mean_us
-        )
+        if self.is_exponential {
+            f.write_str("exponential:")?;
+        }
+        write!(f, "{}", self.mean_us)
     }
 }
 
