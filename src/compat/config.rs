@@ -24,7 +24,8 @@ pub struct SubscriptionConfig {
 }
 
 impl SubscriptionConfig {
-    pub(super) fn on(self, lake: &Lake) -> Subscribed {
+    /// Converts this released form to the settings that a consumer of `lake` runs with.
+    pub(super) fn into_settings(self, lake: &Lake) -> Subscribed {
         let Self {
             name,
             options,

@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::config::SubscriptionConfig;
 use super::errors::consumer_error;
-use super::events::{Consumed, Event, pass_on};
+use super::events::{Consumed, Event, report_if_released};
 use crate::measure::{PercentileRow, Percentiles, Sample};
 use crate::model::events;
 use crate::model::settings::{ConsumerSettings, OutputSettings, ReceiverSettings};
@@ -86,7 +86,7 @@ impl<S: Sink> consumer::Sink for S {
     type Batch = Rows;
 
     fn report(&mut self, event: events::Event) {
-        pass_on(event, |event| Sink::report(self, event));
+        report_if_released(event, |event| Sink::report(self, event));
     }
 
     fn first_message(&mut self, bytes: usize, store_server: Option<String>) -> io::Result<()> {
@@ -126,7 +126,7 @@ pub async fn run(
     let started_ns = s3mq_clock::monotonic_ns();
     let subscription = config
         .subscription
-        .map(|subscription| subscription.on(lake));
+        .map(|subscription| subscription.into_settings(lake));
     let pause = if subscription.is_none() {
         config.pause
     } else {
@@ -153,7 +153,7 @@ pub async fn run(
         output: OutputSettings::no_files(),
     };
 
-    let report = |event| pass_on(event, |event| sink.report(event));
+    let report = |event| report_if_released(event, |event| sink.report(event));
     let queue = Queue::of_checked(lake.clone());
     let options = (config.queue, lake).into();
     let receiver = delta::receiver(

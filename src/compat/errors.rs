@@ -31,6 +31,7 @@ impl From<SubscriptionError> for ConsumerError {
     }
 }
 
+/// The released form of a consumer's error.
 pub(super) fn consumer_error(error: ReceiveError) -> ConsumerError {
     match error {
         ReceiveError::Queue(error) => error.into_released().into(),
@@ -38,6 +39,7 @@ pub(super) fn consumer_error(error: ReceiveError) -> ConsumerError {
     }
 }
 
+/// The released form of a producer's error.
 pub(super) fn producer_error(error: Error) -> QueueError {
     match error.into_released() {
         SubscriptionError::Queue(error) => error,
@@ -45,6 +47,7 @@ pub(super) fn producer_error(error: Error) -> QueueError {
     }
 }
 
+/// Classifies a released error, so that it gets the same exit code and advice as the present one.
 fn problem(error: &QueueError) -> Problem {
     match error {
         QueueError::Stalled { .. } => Problem::Stalled,
@@ -99,14 +102,14 @@ mod tests {
 
     use super::*;
 
-    /// The exit codes of a command and of the consumer role, and the same for programs that convert
-    /// the released errors.
+    /// The exit codes of the named errors: in a command, in the consumer role, and then the same
+    /// two for programs that convert the released errors.
     const EXIT_CODES: [([u8; 4], &str); 5] = [
         (
             [1, 1, 1, 1],
-            "Storage Request Stalled Commit CommitUnknown Table OutsideLog NoTable Unsupported Obstructed TxnConflict \
-             Vanished Checkpoint Batch RowsRemoved TaskEnded LeaseHeld Superseded LeaseForeign LeaseEnded NoConditions \
-             LeaseStore Held",
+            "Storage Request Stalled Commit CommitUnknown Table OutsideLog NoTable Unsupported \
+             Obstructed TxnConflict Vanished Checkpoint Batch RowsRemoved TaskEnded LeaseHeld \
+             Superseded LeaseForeign LeaseEnded NoConditions LeaseStore Held",
         ),
         ([1, 3, 1, 3], "Gap CleanedAway Unreadable MadeAnew BadEntry"),
         ([2, 1, 2, 1], "ForeignTable Foreign"),

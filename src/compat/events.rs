@@ -66,8 +66,8 @@ pub enum Event {
 }
 
 /// Passes an event on to `report`, if it is of a kind that was released.
-pub(super) fn pass_on(event: Present, mut report: impl FnMut(Event)) {
-    report(match event {
+pub(super) fn report_if_released(event: Present, mut report: impl FnMut(Event)) {
+    let released = match event {
         Present::Ready => Event::Ready,
         Present::Progress {
             messages,
@@ -93,13 +93,6 @@ pub(super) fn pass_on(event: Present, mut report: impl FnMut(Event)) {
         Present::Subscription(summary) => Event::Subscription(summary),
         Present::Produced(produced) => Event::Produced(produced),
         Present::Consumed(consumed) => Event::Consumed(consumed),
-        Present::LostLease { .. }
-        | Present::Limited(_)
-        | Present::Loads(_)
-        | Present::Transfers(_)
-        | Present::Lateness { .. } => {
-            return;
-        }
         Present::Failed {
             error,
             exit_code,
@@ -109,5 +102,11 @@ pub(super) fn pass_on(event: Present, mut report: impl FnMut(Event)) {
             exit_code,
             requests,
         },
-    });
+        Present::LostLease { .. }
+        | Present::Limited(_)
+        | Present::Loads(_)
+        | Present::Transfers(_)
+        | Present::Lateness { .. } => return,
+    };
+    report(released);
 }

@@ -15,32 +15,36 @@ pub(crate) fn upgrade(file: &mut Value) -> Result<MissingFields, String> {
         None if file.pointer("/result/producers").is_some() => 2,
         None => 1,
     };
-    let is_first = format == 1;
-    if is_first {
-        file.get_mut("run").into_iter().for_each(upgrade_first_run);
-        file.get_mut("result")
-            .into_iter()
-            .for_each(upgrade_first_result);
+    let is_format_1 = format == 1;
+    if is_format_1 {
+        if let Some(run) = file.get_mut("run") {
+            upgrade_format_1_run(run);
+        }
+        if let Some(result) = file.get_mut("result") {
+            upgrade_format_1_result(result);
+        }
     }
+
     let header = file["result"]["producer"]["store_server"]
         .as_str()
         .map(str::to_owned);
     let Some(run) = file.get_mut("run") else {
         return Ok(MissingFields::default());
     };
-    fill(run, "", json!({ "tags": {}, "subscription": null }));
+    add_missing(run, json!({ "tags": {}, "subscription": null }));
     let facts = store_facts(run, header.as_deref());
-    fill(run, "", facts);
+    add_missing(run, facts);
+
     let mut settings = fill_unrecorded(run);
     // Format 1 names the embedded store by its random port, and doesn't say whether it kept objects
     // in memory.
-    if is_first && is_embedded(run) {
+    if is_format_1 && is_embedded(run) {
         settings.push("store");
     }
     Ok(MissingFields {
         settings,
-        throttled: is_first,
-        rounded_warmup: is_first,
+        throttled: is_format_1,
+        rounded_warmup: is_format_1,
     })
 }
 
@@ -58,16 +62,21 @@ fn fill_unrecorded(run: &mut Value) -> Vec<&'static str> {
         ("store_model.key_lock_ms", json!(0)),
         ("store_model.notifications", json!(false)),
     ];
-    let missing = placeholders.into_iter().filter_map(|(path, placeholder)| {
-        let (object, name) = match path.split_once('.') {
-            Some((parent, name)) => (run.get_mut(parent)?.as_object_mut()?, name),
-            None => (run.as_object_mut()?, path),
+
+    let mut missing = Vec::new();
+    for (path, placeholder) in placeholders {
+        let (parent, name) = match path.split_once('.') {
+            Some((parent, name)) => (run.get_mut(parent), name),
+            None => (Some(&mut *run), path),
         };
-        (!object.contains_key(name))
-            .then(|| object.insert(name.to_owned(), placeholder))
-            .map(|_| path)
-    });
-    missing.collect()
+        if let Some(Value::Object(parent)) = parent
+            && !parent.contains_key(name)
+        {
+            parent.insert(name.to_owned(), placeholder);
+            missing.push(path);
+        }
+    }
+    missing
 }
 
 fn is_embedded(run: &Value) -> bool {
@@ -76,7 +85,8 @@ fn is_embedded(run: &Value) -> bool {
         .is_some_and(|store| store.starts_with("embedded"))
 }
 
-/// `store_traits`, `region` and `priced_store`, which results up to 1f31d85 have only in words.
+/// Infers `store_traits`, `region` and `priced_store`. Results up to commit 1f31d85 have these
+/// facts only in the descriptions of the store and the prices.
 fn store_facts(run: &Value, header: Option<&str>) -> Value {
     let store = run["store"].as_str().unwrap_or_default();
     let host = store
@@ -85,97 +95,95 @@ fn store_facts(run: &Value, header: Option<&str>) -> Value {
     let region = store
         .split_once(" on AWS S3 in ")
         .and_then(|(_, rest)| rest.split(',').next());
-    let placed = match region {
-        _ if is_embedded(run) => StoreTraits {
+    let is_directory_bucket = store.contains("--x-s3`");
+
+    let mut traits = if is_embedded(run) {
+        StoreTraits {
             kind: StoreKind::Embedded,
             ..StoreTraits::default()
-        },
-        Some(_) => StoreTraits::at(None, store.contains("--x-s3`")),
-        None => StoreTraits::at(host.or(Some("")), store.contains("--x-s3`")),
+        }
+    } else if region.is_some() {
+        StoreTraits::at(None, is_directory_bucket)
+    } else {
+        // An unknown host is passed as empty, because `None` stands for AWS.
+        StoreTraits::at(Some(host.unwrap_or_default()), is_directory_bucket)
     };
-    let (is_modelled, has_faults) = (
-        store.contains("modelled: "),
-        store.contains("faults injected"),
-    );
+    traits.is_modelled = store.contains("modelled: ");
+    traits.has_faults = store.contains("faults injected");
+    let traits = traits.with_header(header);
+
     let priced_store = match run["prices"]["name"].as_str().unwrap_or_default() {
         "S3 Standard, us-east-1" => Some(StoreKind::Aws),
         "S3 Express One Zone, us-east-1" => Some(StoreKind::Express),
         "Cloudflare R2" => Some(StoreKind::R2),
         _ => None,
     };
-    let traits = StoreTraits {
-        is_modelled,
-        has_faults,
-        ..placed
-    }
-    .with_header(header);
     json!({ "store_traits": traits, "region": region, "priced_store": priced_store })
 }
 
 /// Adds the settings that had only one possible value in format 1.
-fn upgrade_first_run(run: &mut Value) {
-    fill(
-        run,
-        "",
-        json!({ "producers": 1, "consumers": 1, "tables": 1, "group_commit": false }),
-    );
-    fill(
-        run,
-        "",
-        json!({ "key_distribution": "uniform", "partition_by": "round_robin" }),
-    );
-    fill(
-        run,
-        "",
-        json!({ "data_compression": "none", "objective": [] }),
-    );
-    fill(
-        run,
-        "/prices",
-        json!({ "upload_gb": 0.0, "retrieval_gb": 0.0, "machines_hour": 0.0 }),
-    );
+fn upgrade_format_1_run(run: &mut Value) {
+    let settings = json!({
+        "producers": 1,
+        "consumers": 1,
+        "tables": 1,
+        "group_commit": false,
+        "key_distribution": "uniform",
+        "partition_by": "round_robin",
+        "data_compression": "none",
+        "objective": [],
+    });
+    add_missing(run, settings);
+    let prices = json!({ "upload_gb": 0.0, "retrieval_gb": 0.0, "machines_hour": 0.0 });
+    add_missing_at(run, "/prices", prices);
     reword_faults(run, "/store");
 }
 
-fn upgrade_first_result(result: &mut Value) {
-    fill(result, "", json!({ "retention": [] }));
-    fill(
+/// Adds the figures that format 1 lacks, and lists its one producer and one consumer as processes.
+fn upgrade_format_1_result(result: &mut Value) {
+    add_missing(result, json!({ "retention": [] }));
+    add_missing_at(
         result,
         "/consumer",
         json!({ "beyond_window": 0, "open_streams": [] }),
     );
     reword_faults(result, "/producer/store_server");
-    // The zeros from here on are placeholders for what wasn't counted. Only `throttled` is ever
-    // shown, and as unknown.
-    fill(result, "/cost", json!({ "consumer_usd_per_month": 0.0 }));
-    fill(result, "/producer", json!({ "data_bytes": 0 }));
-    fill(result, "/consumer", json!({ "unstamped": 0 }));
+
+    // These zeros are placeholders for what wasn't counted. They are never shown.
+    add_missing_at(result, "/cost", json!({ "consumer_usd_per_month": 0.0 }));
+    add_missing_at(result, "/producer", json!({ "data_bytes": 0 }));
+    add_missing_at(result, "/consumer", json!({ "unstamped": 0 }));
+
     for (role, processes) in [("producer", "producers"), ("consumer", "consumers")] {
         let Some(summary) = result.get_mut(role) else {
             continue;
         };
-        for requests in ["requests", "running_requests", "checkpoint_requests"] {
-            for row in summary
-                .get_mut(requests)
-                .and_then(Value::as_array_mut)
-                .into_iter()
-                .flatten()
-            {
-                fill(row, "", json!({ "throttled": 0 }));
-            }
-        }
-        let resources = json!({ "resources": summary.get("effort") });
-        fill(summary, "", resources);
+        upgrade_format_1_summary(summary);
         let mut process = summary.clone();
-        fill(&mut process, "", json!({ "number": 1, "table": 1 }));
-        fill(result, "", json!({ processes: [process] }));
+        add_missing(&mut process, json!({ "number": 1, "table": 1 }));
+        add_missing(result, json!({ processes: [process] }));
     }
 }
 
-/// Adds the `fields` that the object at `pointer` lacks.
-fn fill(json: &mut Value, pointer: &str, fields: Value) {
-    if let (Some(Value::Object(object)), Value::Object(fields)) =
-        (json.pointer_mut(pointer), fields)
+/// Upgrades the summary of the producer or the consumer.
+fn upgrade_format_1_summary(summary: &mut Value) {
+    for requests in ["requests", "running_requests", "checkpoint_requests"] {
+        let Some(Value::Array(rows)) = summary.get_mut(requests) else {
+            continue;
+        };
+        for row in rows {
+            // Throttled requests weren't counted, so this placeholder is shown as unknown.
+            add_missing(row, json!({ "throttled": 0 }));
+        }
+    }
+    let resources = json!({ "resources": summary.get("effort") });
+    add_missing(summary, resources);
+}
+
+/// Adds the `fields` that `json` lacks, if it is an object.
+fn add_missing(json: &mut Value, fields: Value) {
+    if let Value::Object(object) = json
+        && let Value::Object(fields) = fields
     {
         for (name, value) in fields {
             object.entry(name).or_insert(value);
@@ -183,7 +191,14 @@ fn fill(json: &mut Value, pointer: &str, fields: Value) {
     }
 }
 
-/// Later formats name a store with faults in these words.
+/// Adds the `fields` that the object at `pointer` lacks.
+fn add_missing_at(json: &mut Value, pointer: &str, fields: Value) {
+    if let Some(object) = json.pointer_mut(pointer) {
+        add_missing(object, fields);
+    }
+}
+
+/// Replaces format 1's words for a store with faults by the words of later formats.
 fn reword_faults(json: &mut Value, pointer: &str) {
     if let Some(Value::String(text)) = json.pointer_mut(pointer) {
         for earlier in ["faults on purpose", "delayed on purpose"] {
@@ -226,7 +241,8 @@ mod tests {
             ),
         ] {
             let run = json!({ "store": store, "prices": { "name": "Cloudflare R2" } });
-            let mut file = json!({ "format_version": 3, "run": run, "result": { "producer": { "store_server": header } } });
+            let result = json!({ "producer": { "store_server": header } });
+            let mut file = json!({ "format_version": 3, "run": run, "result": result });
             upgrade(&mut file).unwrap();
             let read = ["kind", "is_modelled", "has_faults"]
                 .map(|name| &file["run"]["store_traits"][name]);

@@ -20,11 +20,30 @@ impl ProcessArgs {
     }
 }
 
-/// Options of `s3mq consumer`: the present flag, the earlier flag, and its variable.
-const CONSUMER_OPTIONS: [(&str, &str, &str); 3] = [
-    ("raw-output-path", "raw-output", "S3MQ_RAW_OUTPUT"),
-    ("hlog-output-path", "hlog-output", "S3MQ_HLOG_OUTPUT"),
-    ("max-inflight-messages", "permits", "S3MQ_PERMITS"),
+/// An option that has had another name.
+struct RenamedOption {
+    flag: &'static str,
+    earlier_flag: &'static str,
+    earlier_variable: &'static str,
+}
+
+/// The renamed options of `s3mq consumer`.
+const CONSUMER_OPTIONS: [RenamedOption; 3] = [
+    RenamedOption {
+        flag: "raw-output-path",
+        earlier_flag: "raw-output",
+        earlier_variable: "S3MQ_RAW_OUTPUT",
+    },
+    RenamedOption {
+        flag: "hlog-output-path",
+        earlier_flag: "hlog-output",
+        earlier_variable: "S3MQ_HLOG_OUTPUT",
+    },
+    RenamedOption {
+        flag: "max-inflight-messages",
+        earlier_flag: "permits",
+        earlier_variable: "S3MQ_PERMITS",
+    },
 ];
 
 /// Adds the earlier flags and variables to a command whose options have their present variables.
@@ -36,36 +55,66 @@ pub(crate) fn with_earlier_options(command: Command) -> Command {
     }
 }
 
+/// Gives a renamed option its earlier flag as an alias. An option can have only one variable, so
+/// it gets the earlier variable only if that is set and the present one isn't.
 fn with_earlier_name(option: Arg) -> Arg {
     const SWITCHES: [&str; 12] = [
         "1", "0", "true", "false", "t", "f", "yes", "no", "y", "n", "on", "off",
     ];
     let found = CONSUMER_OPTIONS
         .into_iter()
-        .find(|(present, ..)| option.get_long() == Some(present));
-    let Some((_, flag, variable)) = found else {
+        .find(|renamed| option.get_long() == Some(renamed.flag));
+    let Some(renamed) = found else {
         return option;
     };
-    let value = std::env::var_os(variable).unwrap_or_default();
+
+    let value = std::env::var_os(renamed.earlier_variable).unwrap_or_default();
     // `S3MQ_RAW_OUTPUT=1` is the switch of `s3mq bench`, and names no file.
-    let is_switch =
-        flag == "raw-output" && SWITCHES.iter().any(|word| value.eq_ignore_ascii_case(word));
-    let has_present = option.get_env().and_then(std::env::var_os).is_some();
-    let option = option.alias(flag);
-    if value.is_empty() || is_switch || has_present {
+    let is_switch = renamed.earlier_flag == "raw-output"
+        && SWITCHES.iter().any(|word| value.eq_ignore_ascii_case(word));
+    let has_present_variable = option.get_env().and_then(std::env::var_os).is_some();
+    let option = option.alias(renamed.earlier_flag);
+    if value.is_empty() || is_switch || has_present_variable {
         option
     } else {
-        option.env(variable)
+        option.env(renamed.earlier_variable)
     }
 }
 
-/// The kinds of `--delay`, with the method and the keys of their fault rules.
-const DELAY_KINDS: [(&str, &str, &[&str]); 5] = [
-    ("data-put", "PUT", DATA_FILES),
-    ("commit-put", "PUT", LOG_ENTRIES),
-    ("commit-get", "GET", LOG_ENTRIES),
-    ("data-get", "GET", DATA_FILES),
-    ("list", "LIST", &["*"]),
+/// A kind of `--delay`, with the method and the keys of its fault rules.
+#[derive(Clone, Copy, Debug)]
+struct DelayKind {
+    name: &'static str,
+    method: &'static str,
+    keys: &'static [&'static str],
+}
+
+const DELAY_KINDS: [DelayKind; 5] = [
+    DelayKind {
+        name: "data-put",
+        method: "PUT",
+        keys: DATA_FILES,
+    },
+    DelayKind {
+        name: "commit-put",
+        method: "PUT",
+        keys: LOG_ENTRIES,
+    },
+    DelayKind {
+        name: "commit-get",
+        method: "GET",
+        keys: LOG_ENTRIES,
+    },
+    DelayKind {
+        name: "data-get",
+        method: "GET",
+        keys: DATA_FILES,
+    },
+    DelayKind {
+        name: "list",
+        method: "LIST",
+        keys: &["*"],
+    },
 ];
 const DATA_FILES: &[&str] = &["*/part-*.parquet", "*/batches/*.parquet"];
 const LOG_ENTRIES: &[&str] = &["*/_delta_log/*.json"];
@@ -75,9 +124,7 @@ const DELAY_FLAG: &str = "--delay ";
 /// a fault rule.
 #[derive(Clone, Copy, Debug)]
 struct Delay {
-    kind: &'static str,
-    method: &'static str,
-    keys: &'static [&'static str],
+    kind: DelayKind,
     ms: u32,
 }
 
@@ -88,28 +135,35 @@ impl FromStr for Delay {
         let (name, duration) = text
             .split_once('=')
             .ok_or("must be KIND=DURATION, as in commit-put=200ms")?;
-        let Some((kind, method, keys)) = DELAY_KINDS.into_iter().find(|(kind, ..)| *kind == name)
-        else {
-            let kinds = DELAY_KINDS.map(|(kind, ..)| kind).join(", ");
+        let Some(kind) = DELAY_KINDS.into_iter().find(|kind| kind.name == name) else {
+            let kinds = DELAY_KINDS.map(|kind| kind.name).join(", ");
             return Err(format!("there is no kind `{name}`; there are {kinds}"));
         };
-        let us = [("us", 1.0), ("ms", 1e3), ("s", 1e6)]
-            .into_iter()
-            .find_map(|(unit, us)| Some(duration.strip_suffix(unit)?.parse::<f64>().ok()? * us))
+        let us = parse_microseconds(duration)
             .filter(|us| (0.0..=60e6).contains(us))
             .ok_or("the duration must be from 0s to 60s, in s, ms or us")?;
         Ok(Self {
             kind,
-            method,
-            keys,
             ms: (us.round() as u32).div_ceil(1_000),
         })
     }
 }
 
+/// Parses a duration such as `200ms` into microseconds.
+fn parse_microseconds(duration: &str) -> Option<f64> {
+    for (unit, us_per_unit) in [("us", 1.0), ("ms", 1e3), ("s", 1e6)] {
+        if let Some(number) = duration.strip_suffix(unit)
+            && let Ok(number) = number.parse::<f64>()
+        {
+            return Some(number * us_per_unit);
+        }
+    }
+    None
+}
+
 impl fmt::Display for Delay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}ms", self.kind, self.ms)
+        write!(f, "{}={}ms", self.kind.name, self.ms)
     }
 }
 
@@ -128,9 +182,11 @@ impl DelayArgs {
     /// The flag with its values, which ends the name of a store's faults; `None` if nothing is
     /// delayed.
     pub(crate) fn name(&self) -> Option<String> {
-        self.in_effect()
-            .next()
-            .map(|_| format!("{DELAY_FLAG}{}", self.values()))
+        let values = self.values();
+        if values.is_empty() {
+            return None;
+        }
+        Some(format!("{DELAY_FLAG}{values}"))
     }
 
     /// The value of `run.delays` and the column `delays`.
@@ -149,15 +205,11 @@ impl DelayArgs {
             .and_then(toml::Value::as_array)
             .cloned()
             .unwrap_or_default();
-        for &Delay {
-            kind,
-            method,
-            keys,
-            ms,
-        } in self.in_effect()
-        {
-            if self.delay.iter().filter(|other| other.kind == kind).count() > 1 {
-                return Err(format!("{kind} is given twice"));
+        for &Delay { kind, ms } in self.in_effect() {
+            let DelayKind { name, method, keys } = kind;
+            let of_same_kind = self.delay.iter().filter(|other| other.kind.name == name);
+            if of_same_kind.count() > 1 {
+                return Err(format!("{name} is given twice"));
             }
             for key in keys {
                 let rule = format!(

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::errors::producer_error;
-use super::events::{Event, Produced, pass_on};
+use super::events::{Event, Produced, report_if_released};
 use crate::model::config::MessageArgs;
 use crate::model::settings::{ProducerSettings, TableSettings};
 use crate::roles::bench_link::EarlyEnd;
@@ -92,9 +92,10 @@ pub async fn run<Error: From<QueueError>>(
         .map_err(producer_error)?;
     report(Event::Ready);
     let start_ns = stop.run_until_cancelled(start).await.transpose()?;
-    Ok(produce(&settings, sender, shutdown, start_ns, |event| {
-        pass_on(event, &mut report)
-    })
-    .await
-    .map_err(producer_error)?)
+
+    let report_event = |event| report_if_released(event, &mut report);
+    let produced = produce(&settings, sender, shutdown, start_ns, report_event)
+        .await
+        .map_err(producer_error)?;
+    Ok(produced)
 }

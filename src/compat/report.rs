@@ -13,6 +13,7 @@ use crate::model::config::{CommitInterval, MessageArgs, PollArgs, RunArgs};
 use crate::model::events::{
     Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary,
 };
+use crate::model::result::planned_for_table;
 use crate::model::units::Rate;
 use crate::model::workload::MAX_BATCH_BYTES;
 use crate::system::machine::Machine;
@@ -90,7 +91,7 @@ pub struct RunInfo {
 /// Text that is compiled into the binary. The alias keeps serde from borrowing it from its input.
 type BuildText = &'static str;
 
-/// Leaks a few bytes for each run that is read.
+/// Deserializes a text as `&'static str`, which leaks a few bytes for each run that is read.
 fn leaked<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<BuildText, D::Error> {
     Ok(String::deserialize(deserializer)?.leak())
 }
@@ -98,15 +99,14 @@ fn leaked<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<BuildText
 impl RunInfo {
     /// Why the figures don't describe the real store: a latency model, or injected faults.
     pub fn injected(&self) -> Vec<String> {
-        let model = self
-            .store_model
-            .as_ref()
-            .map(|model| format!("modelled: {}", model.name));
-        let faults = self
-            .faults
-            .as_ref()
-            .map(|faults| format!("faults injected: {}", faults.file));
-        model.into_iter().chain(faults).collect()
+        let mut reasons = Vec::new();
+        if let Some(model) = &self.store_model {
+            reasons.push(format!("modelled: {}", model.name));
+        }
+        if let Some(faults) = &self.faults {
+            reasons.push(format!("faults injected: {}", faults.file));
+        }
+        reasons
     }
 
     /// Megabytes of messages (10^6 bytes, without Parquet's overhead) that were handed over per
@@ -124,17 +124,18 @@ impl RunInfo {
         let CommitInterval::Ms(interval_ms) = self.run.commit.autocommit_duration_ms else {
             return None;
         };
-        let bytes_a_second =
+        let bytes_per_second =
             rate.per_second() * self.mean_message_bytes() / f64::from(self.run.processes.producers);
-        let ms = MAX_BATCH_BYTES as f64 / bytes_a_second * 1e3;
+        let ms = MAX_BATCH_BYTES as f64 / bytes_per_second * 1e3;
         (ms < interval_ms as f64).then_some(ms)
     }
 
     /// Mean size of a message, in bytes.
     pub fn mean_message_bytes(&self) -> f64 {
-        self.payload_file
-            .as_ref()
-            .map_or(self.message.bytes() as f64, |file| file.mean_bytes)
+        match &self.payload_file {
+            Some(file) => file.mean_bytes,
+            None => self.message.bytes() as f64,
+        }
     }
 }
 
@@ -189,23 +190,13 @@ impl StepReport {
     /// The number of messages that all consumers together should receive: each consumer all
     /// messages of its table or, with a subscription, its share of them.
     pub fn to_receive(&self) -> u64 {
-        let of_table = |table| {
-            self.producers
-                .iter()
-                .filter(move |producer| producer.table == table)
-        };
-        let planned = |table| {
-            of_table(table)
-                .map(|producer| producer.account.summary.planned)
-                .sum::<u64>()
-        };
         // Consumers of a subscription share the messages.
         if self.consumer.subscription.is_some() {
             return self.producer.planned;
         }
         self.consumers
             .iter()
-            .map(|consumer| planned(consumer.table))
+            .map(|consumer| planned_for_table(&self.producers, consumer.table))
             .sum()
     }
 }
@@ -213,10 +204,10 @@ impl StepReport {
 /// The content of `{rate}.json`.
 pub fn step_json(info: &RunInfo, step: &StepReport) -> Vec<u8> {
     let mut file = json!({ "format_version": 3, "run": info, "result": step });
-    file["run"]["delays"] = info
-        .faults
-        .as_ref()
-        .map_or("", |faults| super::names::delays(&faults.file))
-        .into();
+    let delays = match &info.faults {
+        Some(faults) => super::names::delays(&faults.file),
+        None => "",
+    };
+    file["run"]["delays"] = delays.into();
     crate::output::rate_json_of(file)
 }
