@@ -1,7 +1,10 @@
-//! Runs a command of this program as a child process. Its output pipes are always drained, so that
-//! the child can't block on them. Its standard input is held open: if this process ends in any way,
-//! it closes, and the child ends too. The child has its own process group, so that Ctrl-C only
-//! reaches the parent, which then ends its children in order.
+//! Runs a command of this program as a child process.
+//!
+//! - The child's output pipes are always drained, so that it can't block on them.
+//! - The parent holds the child's standard input open. However the parent ends, that pipe closes,
+//!   and the child ends too.
+//! - The child has its own process group, so that Ctrl-C only reaches the parent, which then ends
+//!   its children in order.
 
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -50,7 +53,7 @@ impl Child {
             tokio::spawn(read_events(stdout, sender));
         }
         if let Some(stderr) = stderr {
-            tokio::spawn(s3mq_seam::in_this_process(pass_on(name, stderr)));
+            tokio::spawn(s3mq_seam::in_this_process(forward_log(name, stderr)));
         }
         Ok(Self {
             process: child,
@@ -83,10 +86,8 @@ impl Child {
     /// Ends the child with SIGTERM, or with SIGKILL if it takes longer than [`GRACE`].
     pub(crate) async fn end(mut self) {
         self.ask_to_end();
-        if tokio::time::timeout(GRACE, self.process.wait())
-            .await
-            .is_err()
-        {
+        let exited = tokio::time::timeout(GRACE, self.process.wait()).await;
+        if exited.is_err() {
             self.process.kill();
             let _ = self.process.wait().await;
         }
@@ -146,31 +147,34 @@ impl s3mq_seam::Child for Process {
     }
 }
 
+/// Parses each line of a child's standard output as an event.
 async fn read_events(
     stdout: impl AsyncRead + Unpin,
     events: mpsc::UnboundedSender<std::io::Result<Event>>,
 ) {
-    let (mut reader, mut line) = (BufReader::new(stdout), Vec::new());
-    // A last line without a line break comes from a child that was killed, as the exit status will
-    // say.
-    while reader.read_until(b'\n', &mut line).await.is_ok() && line.ends_with(b"\n") {
-        let no_event = |error| {
+    let mut reader = BufReader::new(stdout);
+    let mut line = Vec::new();
+    while reader.read_until(b'\n', &mut line).await.is_ok() {
+        // The output has ended. If its last line is cut off, the child was killed, which the exit
+        // status will show.
+        if !line.ends_with(b"\n") {
+            return;
+        }
+        let event = serde_json::from_slice(&line).map_err(|error| {
             std::io::Error::other(format!("it wrote a line that is not an event ({error})"))
-        };
-        let _ = events.send(serde_json::from_slice(&line).map_err(no_event));
+        });
+        let _ = events.send(event);
         line.clear();
     }
 }
 
 /// Passes log lines on. Leaves out the child's own line about its failure, which also arrives as an
 /// event.
-async fn pass_on(name: String, stderr: impl AsyncRead + Unpin) {
+async fn forward_log(name: String, stderr: impl AsyncRead + Unpin) {
     let mut reader = BufReader::new(stderr);
     let mut line = Vec::new();
-    while reader
-        .read_until(b'\n', &mut line)
-        .await
-        .is_ok_and(|read| read > 0)
+    while let Ok(length) = reader.read_until(b'\n', &mut line).await
+        && length > 0
     {
         let text = String::from_utf8_lossy(&line);
         let text = text.trim_end();

@@ -1,4 +1,4 @@
-//! A launcher for tests. A role is a task, which is the real one or follows a script.
+//! A launcher for tests. Each role is a task, which either runs the real role or follows a script.
 
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -31,11 +31,13 @@ pub(crate) struct Actor {
 }
 
 impl Actor {
+    /// Reports an event to the bench.
     pub(crate) fn say(&self, event: Event) {
         let _ = self.events.send(event);
     }
 
-    /// The bench sees no end of the role until this is dropped too.
+    /// Another sender of the role's events. The bench takes the role to be running until every
+    /// sender is dropped.
     pub(crate) fn connection(&self) -> mpsc::UnboundedSender<Event> {
         self.events.clone()
     }
@@ -58,7 +60,8 @@ impl Actor {
     /// Runs the real role, and returns its events too.
     pub(crate) async fn record(mut self, memory: Memory) -> Vec<Event> {
         let (tap, mut tapped) = mpsc::unbounded_channel();
-        let (bench, mut events) = (std::mem::replace(&mut self.events, tap), Vec::new());
+        let bench = std::mem::replace(&mut self.events, tap);
+        let mut events = Vec::new();
         tokio::join!(self.play(memory), async {
             while let Some(event) = tapped.recv().await {
                 events.push(event.clone());
@@ -91,13 +94,15 @@ impl Actor {
     }
 }
 
-impl<Script: Fn(Actor) -> Play + Send + Sync, Play: Future<Output = ()> + Send + 'static> Launcher
-    for Fake<Script>
+impl<Script, Play> Launcher for Fake<Script>
+where
+    Script: Fn(Actor) -> Play + Send + Sync,
+    Play: Future<Output = ()> + Send + 'static,
 {
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>> {
         // Serialize the role, as on the way to another process.
         let role = json::parse(&serde_json::to_vec(role)?)?;
-        let (events, heard) = mpsc::unbounded_channel();
+        let (events, reported) = mpsc::unbounded_channel();
         let (instructions, bench) = bench_link::channel();
         let stop = CancellationToken::new();
         let actor = Actor {
@@ -109,7 +114,7 @@ impl<Script: Fn(Actor) -> Play + Send + Sync, Play: Future<Output = ()> + Send +
         let mut task = JoinSet::new();
         task.spawn(self.0(actor));
         Ok(Box::new(Task {
-            heard,
+            reported,
             instructions,
             stop,
             task,
@@ -117,8 +122,9 @@ impl<Script: Fn(Actor) -> Play + Send + Sync, Play: Future<Output = ()> + Send +
     }
 }
 
+/// The bench's handle on an [`Actor`].
 struct Task {
-    heard: mpsc::UnboundedReceiver<Event>,
+    reported: mpsc::UnboundedReceiver<Event>,
     instructions: InstructionSender,
     stop: CancellationToken,
     task: JoinSet<()>,
@@ -127,10 +133,10 @@ struct Task {
 #[async_trait]
 impl Worker for Task {
     async fn next(&mut self) -> io::Result<WorkerEvent> {
-        Ok(self.heard.recv().await.map_or(
-            WorkerEvent::Ended(ExitStatus::from_raw(0)),
-            WorkerEvent::Event,
-        ))
+        match self.reported.recv().await {
+            Some(event) => Ok(WorkerEvent::Event(event)),
+            None => Ok(WorkerEvent::Ended(ExitStatus::from_raw(0))),
+        }
     }
 
     async fn instruct(&mut self, instruction: Instruction) {

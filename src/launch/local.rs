@@ -18,12 +18,12 @@ pub(crate) const ROLE_VARIABLE: &str = "S3MQ_BENCH_ROLE";
 /// no panic shows the secrets.
 #[derive(Clone, Default)]
 pub(crate) struct StoreFlags {
-    /// Flags.
     pub(crate) flags: Vec<String>,
     /// Environment variables with the secrets, which must not be in an argument list.
     pub(crate) environment: Vec<(String, String)>,
 }
 
+/// The launcher for roles on this host.
 pub(crate) struct Local {
     pub(crate) store: StoreFlags,
     /// Whether to print each command.
@@ -32,7 +32,10 @@ pub(crate) struct Local {
 
 impl Launcher for Local {
     fn load_meter(&self) -> Option<LoadMeter> {
-        (!s3mq_seam::is_simulated()).then(LoadMeter::start)
+        if s3mq_seam::is_simulated() {
+            return None;
+        }
+        Some(LoadMeter::start())
     }
 
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>> {
@@ -41,30 +44,31 @@ impl Launcher for Local {
         // variable.
         role.info.faults = None;
         let json = serde_json::to_string(&role)?;
-        let label = [
+
+        // The first three arguments label the child in a list of processes.
+        let mut arguments = vec![
             role.kind.to_string(),
             role.number.to_string(),
             format!("topic={}", role.topic),
         ];
-        let arguments = [&label[..], &self.store.flags].concat();
+        arguments.extend_from_slice(&self.store.flags);
         if self.verbose {
-            let json = shlex::try_quote(&json).map_err(io::Error::other)?;
-            let line =
-                shlex::try_join(arguments.iter().map(String::as_str)).map_err(io::Error::other)?;
-            say(&format!("{ROLE_VARIABLE}={json} s3mq {line}"));
+            print_command(&json, &arguments)?;
         }
-        let environment = [
-            &self.store.environment[..],
-            &[(ROLE_VARIABLE.to_owned(), json)],
-        ]
-        .concat();
-        Ok(Box::new(Child::start(
-            role.name(),
-            &arguments,
-            &environment,
-            Stdio::piped(),
-        )?))
+
+        let mut environment = self.store.environment.clone();
+        environment.push((ROLE_VARIABLE.to_owned(), json));
+        let child = Child::start(role.name(), &arguments, &environment, Stdio::piped())?;
+        Ok(Box::new(child))
     }
+}
+
+/// Prints a child's command, quoted for a shell.
+fn print_command(role_json: &str, arguments: &[String]) -> io::Result<()> {
+    let json = shlex::try_quote(role_json).map_err(io::Error::other)?;
+    let line = shlex::try_join(arguments.iter().map(String::as_str)).map_err(io::Error::other)?;
+    say(&format!("{ROLE_VARIABLE}={json} s3mq {line}"));
+    Ok(())
 }
 
 #[async_trait]

@@ -74,7 +74,6 @@ pub(crate) trait Worker: Send {
 
 /// An event of a role, or its end.
 pub(crate) enum WorkerEvent {
-    /// An event.
     Event(Event),
     /// The role has ended. No more events follow.
     Ended(ExitStatus),

@@ -26,27 +26,33 @@ pub(crate) trait Bucket: Send + Sync {
     /// Whether a GET may wait while its key is written.
     fn locks_keys(&self) -> bool;
 
-    /// What was sent so far.
+    /// The requests that were sent so far.
     fn requests(&self) -> Requests;
 
-    /// The longest outage to sit out.
+    /// How long to wait for a store that answers nothing.
     fn stall_timeout(&self) -> Duration;
 }
 
 #[async_trait]
 impl Bucket for Store {
     async fn get(&self, key: &Path) -> Result<Option<Bytes>, Failure> {
-        match async { self.objects().get(key).await?.bytes().await }.await {
+        let body = match self.objects().get(key).await {
+            Ok(response) => response.bytes().await,
+            Err(error) => Err(error),
+        };
+        match body {
+            Ok(body) => Ok(Some(body)),
             Err(Error::NotFound { .. }) => Ok(None),
-            body => body.map(Some).map_err(failure),
+            Err(error) => Err(failure(error)),
         }
     }
 
     async fn put(&self, key: &Path, body: Bytes, mode: PutMode) -> Result<(), Failure> {
         let creates = mode == PutMode::Create;
         match self.objects().put_opts(key, body.into(), mode.into()).await {
+            Ok(_) => Ok(()),
             Err(Error::AlreadyExists { .. }) if creates => Ok(()),
-            put => put.map(drop).map_err(failure),
+            Err(error) => Err(failure(error)),
         }
     }
 
@@ -59,9 +65,8 @@ impl Bucket for Store {
     }
 
     async fn delete(&self, keys: Vec<Path>) -> Result<(), Failure> {
-        let deleted = self
-            .objects()
-            .delete_stream(stream::iter(keys).map(Ok).boxed());
+        let keys = stream::iter(keys).map(Ok).boxed();
+        let deleted = self.objects().delete_stream(keys);
         deleted.map_ok(drop).try_collect().await.map_err(failure)
     }
 

@@ -19,12 +19,12 @@ use crate::exit::Failure;
 use crate::model::fleet::Bounds;
 use s3mq_clock::Anchor;
 
-/// A worker reads the beacon for at least `READING`, and at least `MIN_READS` times.
-const READING: Duration = Duration::from_secs(2);
+/// A worker reads the beacon for at least `MIN_READING_TIME`, and at least `MIN_READS` times.
+const MIN_READING_TIME: Duration = Duration::from_secs(2);
 const MIN_READS: usize = 8;
 
 /// How many beacons the workers share. Each keeps one request of the leader busy.
-pub(super) fn beacons(workers: usize) -> usize {
+pub(super) fn beacon_count(workers: usize) -> usize {
     workers.div_ceil(8).min(16)
 }
 
@@ -45,8 +45,8 @@ pub(super) struct Probe {
 }
 
 impl Probe {
+    /// A request that has just been answered. The time of the answer is rounded up.
     fn answered(place: u64, sent_us: i64, clock: &Anchor) -> Self {
-        // The time of the answer is rounded up.
         Self {
             place,
             sent_us,
@@ -80,20 +80,15 @@ impl Beacon {
         self.directory(run).join("count")
     }
 
-    async fn count(self, run: &Run) -> Result<Option<u64>, Failure> {
-        Ok(match self.is_listed {
-            true => run
-                .bucket
-                .list(&self.directory(run))
-                .await?
-                .first()
-                .map(|object| object.size),
-            false => run
-                .bucket
-                .get(&self.key(run))
-                .await?
-                .map(|body| body.len() as u64),
-        })
+    /// Reads the count; `None` if the beacon isn't found.
+    async fn read_count(self, run: &Run) -> Result<Option<u64>, Failure> {
+        if self.is_listed {
+            let objects = run.bucket.list(&self.directory(run)).await?;
+            Ok(objects.first().map(|object| object.size))
+        } else {
+            let body = run.bucket.get(&self.key(run)).await?;
+            Ok(body.map(|body| body.len() as u64))
+        }
     }
 }
 
@@ -104,66 +99,72 @@ pub(super) async fn write_during<T>(
     clock: &Anchor,
     reading: impl Future<Output = Result<T, Failure>>,
 ) -> Result<(Vec<Probe>, T), Failure> {
-    let key = &beacon.key(run);
-    let write = |count: usize| async move {
-        let (place, sent_us) = (2 * count as u64, clock.now_us());
-        let written = run
-            .bucket
-            .put(key, vec![0; count].into(), PutMode::Overwrite)
-            .await;
-        written.map(|()| Probe::answered(place, sent_us, clock))
-    };
-    let (mut writes, began, done) = (
-        vec![write(0).await?],
-        Instant::now(),
-        CancellationToken::new(),
-    );
+    let key = beacon.key(run);
+    let mut writes = vec![write_count(run, &key, 0, clock).await?];
+    let began = Instant::now();
+    let reading_done = CancellationToken::new();
+
     let writing = async {
-        while !done.is_cancelled() {
-            writes.push(write(writes.len()).await?);
+        while !reading_done.is_cancelled() {
+            writes.push(write_count(run, &key, writes.len(), clock).await?);
             // Slow down once the other workers have finished reading, since the wait for a lost
             // worker is much longer.
-            if began.elapsed() > 2 * READING {
+            if began.elapsed() > 2 * MIN_READING_TIME {
                 sleep(Duration::from_millis(50)).await;
             }
         }
-        writes.push(write(writes.len()).await?);
+        writes.push(write_count(run, &key, writes.len(), clock).await?);
         Ok(writes)
     };
-    tokio::try_join!(writing, async { reading.await.inspect(|_| done.cancel()) })
+    let reading = async {
+        let reads = reading.await?;
+        reading_done.cancel();
+        Ok(reads)
+    };
+    tokio::try_join!(writing, reading)
 }
 
+/// Sets the beacon at `key` to `count`, and times the request.
+async fn write_count(run: &Run, key: &Key, count: usize, clock: &Anchor) -> Result<Probe, Failure> {
+    let sent_us = clock.now_us();
+    let body = vec![0; count];
+    run.bucket.put(key, body.into(), PutMode::Overwrite).await?;
+    Ok(Probe::answered(2 * count as u64, sent_us, clock))
+}
+
+/// Reads a beacon repeatedly, and times each request. This is the worker's side of a comparison.
 pub(super) async fn read(
     run: &Run,
     beacon: Beacon,
     clock: &Anchor,
     pause: Duration,
 ) -> Result<Vec<Probe>, Failure> {
-    let (began, mut reads) = (Instant::now(), Vec::new());
-    while began.elapsed() < READING || reads.len() < MIN_READS {
+    let began = Instant::now();
+    let mut reads = Vec::new();
+    let mut attempts = 0;
+    while began.elapsed() < MIN_READING_TIME || attempts < MIN_READS {
         // The pause is random, so that some reads come just before a write and some just after.
         sleep(pause.mul_f64(0.5 + s3mq_seam::random::fraction())).await;
         let sent_us = clock.now_us();
         // The beacon is gone if the leader has ended the run, and a cluster may not list it in the
         // middle of a write.
-        reads.push(
-            beacon
-                .count(run)
-                .await?
-                .map(|count| Probe::answered(2 * count + 1, sent_us, clock)),
-        );
+        if let Some(count) = beacon.read_count(run).await? {
+            reads.push(Probe::answered(2 * count + 1, sent_us, clock));
+        }
+        attempts += 1;
     }
-    Ok(reads.into_iter().flatten().collect())
+    Ok(reads)
 }
 
-/// The most that the clock of `ours` can be ahead of that of `theirs`; `None` if none of theirs
-/// came before one of ours.
+/// The most that our clock can be ahead of their clock; `None` if none of their requests came
+/// before one of ours.
 fn max_ahead_us(ours: &[Probe], theirs: &[Probe]) -> Option<i64> {
-    let bound = |our: &Probe| {
-        let before = theirs[..theirs.partition_point(|their| their.place < our.place)].last()?;
-        Some(our.answered_us - before.sent_us)
-    };
-    ours.iter().filter_map(bound).min()
+    let bounds_us = ours.iter().filter_map(|our| {
+        let earlier_count = theirs.partition_point(|their| their.place < our.place);
+        let preceding = theirs[..earlier_count].last()?;
+        Some(our.answered_us - preceding.sent_us)
+    });
+    bounds_us.min()
 }
 
 /// One comparison of a worker's clock with the leader's.
@@ -182,16 +183,21 @@ impl ClockSync {
             // During a write, one listing may show the new size and the next one the old.
             reads.sort_by_key(|read| read.place);
         }
-        let (min_us, max_us) = (
-            -max_ahead_us(writes, &reads)?,
-            max_ahead_us(&reads, writes)?,
-        );
-        let is_possible = min_us <= max_us && reads.is_sorted_by_key(|read| read.place);
-        is_possible.then_some(Self {
+        let min_us = -max_ahead_us(writes, &reads)?;
+        let max_us = max_ahead_us(&reads, writes)?;
+        if min_us > max_us || !reads.is_sorted_by_key(|read| read.place) {
+            return None;
+        }
+        Some(Self {
             bounds: Bounds { min_us, max_us },
             beacon,
             reads,
         })
+    }
+
+    /// Whether the bounds allow that the two clocks have no offset.
+    pub(super) fn may_be_exact(&self) -> bool {
+        (self.bounds.min_us..=self.bounds.max_us).contains(&0)
     }
 
     /// The estimate whose worst error is smallest.
@@ -200,31 +206,32 @@ impl ClockSync {
     }
 
     pub(super) fn slowest_read(&self) -> Duration {
-        Duration::from_micros(
-            self.reads
-                .iter()
-                .map(|read| read.answered_us.abs_diff(read.sent_us))
-                .max()
-                .unwrap_or(0),
-        )
+        let durations_us = self
+            .reads
+            .iter()
+            .map(|read| read.answered_us.abs_diff(read.sent_us));
+        Duration::from_micros(durations_us.max().unwrap_or(0))
     }
 
     /// The largest possible error in assuming that this clock is `ahead_us` ahead of `other`, which
     /// was read at the same time.
     pub(super) fn max_error_us(&self, other: &Self, ahead_us: i64) -> u64 {
-        self.max_ahead_us(other)
-            .abs_diff(ahead_us)
-            .max(other.max_ahead_us(self).abs_diff(-ahead_us))
+        let error_if_ahead_us = self.max_ahead_us(other).abs_diff(ahead_us);
+        let error_if_behind_us = other.max_ahead_us(self).abs_diff(-ahead_us);
+        error_if_ahead_us.max(error_if_behind_us)
     }
 
+    /// The most that this worker's clock can be ahead of the other worker's.
     fn max_ahead_us(&self, other: &Self) -> i64 {
         let by_leader = self.bounds.max_us - other.bounds.min_us;
         // GETs of one beacon also bound each other, without the duration of a PUT.
-        let direct = (self.beacon == other.beacon && !self.beacon.is_listed)
-            .then(|| max_ahead_us(&self.reads, &other.reads));
-        direct
-            .flatten()
-            .map_or(by_leader, |direct| direct.min(by_leader))
+        if self.beacon == other.beacon
+            && !self.beacon.is_listed
+            && let Some(direct) = max_ahead_us(&self.reads, &other.reads)
+        {
+            return direct.min(by_leader);
+        }
+        by_leader
     }
 }
 

@@ -10,10 +10,10 @@ use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio_util::sync::CancellationToken;
 
+use super::claim::Claim;
 use super::clocks::{self, Beacon, ClockSync, Probe};
-use super::join::Claim;
 use super::member::Member;
-use super::protocol::{FILES, Order, files_of};
+use super::protocol::{FILES, Order, RoleFile, files_of};
 use super::results::{Published, TRANSFERS};
 use super::run::PAYLOAD;
 use super::{POLL, Run, locked};
@@ -27,6 +27,10 @@ use crate::output::partial_name;
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{Requests, Store};
 
+/// How often a comparison of clocks is tried. One attempt may read stale counts, because a write
+/// that timed out may land after later ones.
+const CLOCK_ATTEMPTS: usize = 3;
+
 pub(crate) struct Leader {
     run: Run,
     claim: Claim,
@@ -36,20 +40,44 @@ pub(crate) struct Leader {
     /// The clock of the current rate.
     anchor: Mutex<Anchor>,
     /// The requests that workers have reported.
-    requests: Mutex<Requests>,
+    worker_requests: Mutex<Requests>,
     /// The requests of all hosts that earlier rates have recorded.
-    recorded: Mutex<Requests>,
+    recorded_requests: Mutex<Requests>,
     published: tokio::sync::Mutex<Published>,
     /// The command that fetches what is published.
     report_command: Option<String>,
 }
 
+/// One member's part in a rate.
 #[derive(Clone, Default)]
 struct Share {
     roles: Vec<Role>,
-    before: ClockSync,
+    /// The comparison of the member's clock before the rate.
+    clock_before: ClockSync,
     /// The offset by which the member's times are corrected.
     offset_us: i64,
+}
+
+/// What speaks against giving a role to a member. The member with the lowest cost gets the role,
+/// and the fields are compared in this order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct PlacementCost {
+    roles: usize,
+    /// A member that takes both sides should stay free for the other side.
+    takes_both_sides: bool,
+    /// Whether the member has the other side of the same table, so that messages stay on one host.
+    has_peer: bool,
+}
+
+impl PlacementCost {
+    fn new(role: &Role, member: &Member, share: &Share) -> Self {
+        let is_peer = |other: &Role| other.kind != role.kind && other.table() == role.table();
+        Self {
+            roles: share.roles.len(),
+            takes_both_sides: member.hello.only.is_none(),
+            has_peer: share.roles.iter().any(is_peer),
+        }
+    }
 }
 
 impl Leader {
@@ -74,6 +102,7 @@ impl Leader {
         say(&format!(
             "waiting for {workers} worker(s); start each with: s3mq worker --run {place}{kafka}"
         ));
+
         store.probe_key_lock(&place.prefix);
         let timeout = args.join_timeout_seconds.as_duration();
         let leader = Self::gather_workers(
@@ -92,6 +121,7 @@ impl Leader {
         }
     }
 
+    /// Claims the run and admits its workers. If admitting fails, the run is ended.
     pub(super) async fn gather_workers(
         run: Run,
         build: &str,
@@ -100,22 +130,23 @@ impl Leader {
         payload: Option<&Path>,
         stop: &CancellationToken,
     ) -> Result<Self, Failure> {
+        let Some(claim) = stop.run_until_cancelled(Claim::take(&run, build)).await else {
+            return Err(interrupted());
+        };
         let mut leader = Self {
-            claim: stop
-                .run_until_cancelled(Claim::take(&run, build))
-                .await
-                .ok_or_else(interrupted)??,
+            claim: claim?,
             run,
             members: Vec::new(),
             shares: Mutex::new(vec![Share::default(); workers]),
             anchor: Mutex::new(Anchor::now()),
-            requests: Mutex::default(),
-            recorded: Mutex::default(),
+            worker_requests: Mutex::default(),
+            recorded_requests: Mutex::default(),
             published: Default::default(),
             report_command: None,
         };
+
         let gathered = stop
-            .run_until_cancelled(leader.gather(workers, timeout, payload))
+            .run_until_cancelled(leader.admit_members(workers, timeout, payload))
             .await;
         if let Err(failure) = gathered.unwrap_or_else(|| Err(interrupted())) {
             Box::new(leader).end().await;
@@ -140,14 +171,16 @@ impl Leader {
             return Ok(self);
         };
         let failure = Failure::usage(format!(
-            "worker {} has no address of Kafka; give each worker --kafka-bootstrap, and choose another --run",
+            "worker {} has no address of Kafka; give each worker --kafka-bootstrap, and choose \
+             another --run",
             member.hello.host.name
         ));
         Box::new(self).end().await;
         Err(failure)
     }
 
-    async fn gather(
+    /// Waits for the workers, opens a link to each, and has the producers fetch the payload file.
+    async fn admit_members(
         &mut self,
         workers: usize,
         timeout: Duration,
@@ -169,36 +202,33 @@ impl Leader {
         Ok(())
     }
 
+    /// Has a member carry out an order, and counts its requests. Returns its reads of a beacon.
     async fn ask(&self, member: &Member, order: Order) -> Result<Vec<Probe>, Failure> {
         let answer = member.ask(order).await?;
-        locked(&self.requests).add(&answer.requests);
+        locked(&self.worker_requests).add(&answer.requests);
         Ok(answer.probes)
     }
 
     /// Compares the clock of each of `members` with the rate's.
     async fn read_clocks(&self, members: &[&Member]) -> Result<Vec<ClockSync>, Failure> {
-        let group = members
-            .len()
-            .div_ceil(clocks::beacons(members.len()).max(1))
-            .max(1);
+        let beacons = clocks::beacon_count(members.len()).max(1);
+        let group_size = members.len().div_ceil(beacons).max(1);
         let pause = clocks::read_pause(members.len());
-        Ok(try_join_all(
-            members
-                .chunks(group)
-                .map(|group| self.read_beacon(group, pause)),
-        )
-        .await?
-        .concat())
+        let comparisons = members
+            .chunks(group_size)
+            .map(|group| self.read_beacon(group, pause));
+        Ok(try_join_all(comparisons).await?.concat())
     }
 
+    /// Compares the clocks of a group of members that share one beacon.
     async fn read_beacon(
         &self,
         group: &[&Member],
         pause: Duration,
     ) -> Result<Vec<ClockSync>, Failure> {
-        let (anchor, mut stale) = (locked(&self.anchor).clone(), "");
-        // A write that timed out may land after later ones.
-        for _ in 0..3 {
+        let anchor = locked(&self.anchor).clone();
+        let mut stale_worker = "";
+        for _ in 0..CLOCK_ATTEMPTS {
             let beacon = Beacon::new(&self.run);
             let reading = try_join_all(
                 group
@@ -206,155 +236,155 @@ impl Leader {
                     .map(|member| self.ask(member, Order::ReadBeacon { beacon, pause })),
             );
             let (writes, reads) = clocks::write_during(&self.run, beacon, &anchor, reading).await?;
+
+            // The readings end before the first member whose reads are impossible.
             let readings: Vec<_> = reads
                 .into_iter()
                 .map_while(|reads| ClockSync::new(beacon, &writes, reads))
                 .collect();
-            let Some(member) = group.get(readings.len()) else {
+            if readings.len() == group.len() {
                 return Ok(readings);
-            };
-            stale = &member.hello.host.name;
+            }
+            stale_worker = &group[readings.len()].hello.host.name;
         }
         Err(Failure::runtime(format!(
-            "cannot compare clocks with worker {stale}: it reads stale objects; is a cache in front of the store?"
+            "cannot compare clocks with worker {stale_worker}: it reads stale objects; is a \
+             cache in front of the store?"
         )))
     }
 
     /// Fetches the consumers' files, marked as partial like local ones. This happens only after the
     /// rate, so that no consumer shares the store with an upload.
     async fn collect_files(&self, members: &[&Member], shares: &[Share]) -> Result<(), Failure> {
-        try_join_all(
-            members
-                .iter()
-                .map(|member| self.ask(member, Order::SendFiles)),
-        )
-        .await?;
+        let uploads = members
+            .iter()
+            .map(|member| self.ask(member, Order::SendFiles));
+        try_join_all(uploads).await?;
+
         let files: Vec<_> = shares
             .iter()
             .flat_map(|share| &share.roles)
             .flat_map(files_of)
             .collect();
-        if let Some(directory) = files.first().and_then(|(_, path)| path.parent()) {
-            self.published
-                .lock()
-                .await
-                .directories
-                .insert(directory.to_owned());
+        if let Some(directory) = files.first().and_then(|file| file.path.parent()) {
+            let mut published = self.published.lock().await;
+            published.directories.insert(directory.to_owned());
         }
-        let downloads = stream::iter(files).map(|(name, path)| async move {
+
+        let downloads = stream::iter(files).map(|RoleFile { name, path }| async move {
             self.run.download(&name, &partial_name(&path)).await
         });
         downloads
             .buffer_unordered(TRANSFERS)
             .try_collect::<()>()
             .await?;
-        self.run.empty(FILES).await.map(drop)
+        self.run.delete_directory(FILES).await?;
+        Ok(())
     }
 
-    fn unrecorded_requests(&self) -> Requests {
-        let mut all = self.run.bucket.requests();
-        all.add(&locked(&self.requests));
-        all.since(&std::mem::replace(&mut locked(&self.recorded), all.clone()))
+    /// Returns the requests of all hosts since the previous call.
+    fn take_unrecorded_requests(&self) -> Requests {
+        let mut total = self.run.bucket.requests();
+        total.add(&locked(&self.worker_requests));
+
+        let mut recorded = locked(&self.recorded_requests);
+        let unrecorded = total.since(&recorded);
+        *recorded = total;
+        unrecorded
+    }
+
+    /// The index of the member that should run `role`; `None` if no member takes its side.
+    fn choose_member(&self, role: &Role, shares: &[Share]) -> Option<usize> {
+        let side = if role.kind == Kind::Consumer {
+            Side::Consumer
+        } else {
+            Side::Producer
+        };
+        // Among equal members, the first from here on is chosen. Producers start one member further
+        // than consumers, so that messages cross hosts.
+        let first = match side {
+            Side::Consumer => usize::from(role.number) - 1,
+            Side::Producer => usize::from(role.number),
+        };
+        (0..shares.len())
+            .map(|step| (first + step) % shares.len())
+            .filter(|&index| self.members[index].hello.takes(side))
+            .min_by_key(|&index| PlacementCost::new(role, &self.members[index], &shares[index]))
     }
 }
 
 #[async_trait]
 impl Launcher for Leader {
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>> {
-        let side = if role.kind == Kind::Consumer {
-            Side::Consumer
-        } else {
-            Side::Producer
-        };
         let mut shares = locked(&self.shares);
-        // Producers are dealt one worker further than consumers, so that messages cross hosts.
-        let (count, first) = (
-            shares.len(),
-            usize::from(role.number) - usize::from(side == Side::Consumer),
-        );
-        let index = ((first..first + count).map(|index| index % count))
-            .filter(|&index| self.members[index].hello.takes(side))
-            .min_by_key(|&index| {
-                let roles = &shares[index].roles;
-                let has_peer = roles
-                    .iter()
-                    .any(|other| other.kind != role.kind && other.table() == role.table());
-                // Prefer workers that take only this side, so that the rest stay free for the other
-                // side.
-                (
-                    roles.len(),
-                    self.members[index].hello.only.is_none(),
-                    has_peer,
-                )
-            })
-            .ok_or_else(|| io::Error::other("no worker takes this kind of role"))?;
-        let (member, share) = (&self.members[index], &mut shares[index]);
+        let Some(index) = self.choose_member(role, &shares) else {
+            return Err(io::Error::other("no worker takes this kind of role"));
+        };
+        let share = &mut shares[index];
         if role.kind != Kind::Preload {
             share.roles.push(role.clone());
         }
-        member.start(role, share.offset_us)
+        self.members[index].start(role, share.offset_us)
     }
 
     async fn begin_rate(&self, anchor: &Anchor) -> Result<(), Failure> {
         *locked(&self.anchor) = anchor.clone();
-        let readings = self.read_clocks(&Vec::from_iter(&self.members)).await?;
+        let members: Vec<_> = self.members.iter().collect();
+        let readings = self.read_clocks(&members).await?;
+
         // NTP is more exact than these bounds, so clocks that may all be right are left alone.
-        let agree = readings
-            .iter()
-            .all(|reading| (reading.bounds.min_us..=reading.bounds.max_us).contains(&0));
-        let share = |before: ClockSync| Share {
+        let clocks_agree = readings.iter().all(ClockSync::may_be_exact);
+        let shares = readings.into_iter().map(|reading| Share {
             roles: Vec::new(),
-            offset_us: if agree { 0 } else { before.middle_us() },
-            before,
-        };
-        *locked(&self.shares) = readings.into_iter().map(share).collect();
+            offset_us: if clocks_agree { 0 } else { reading.middle_us() },
+            clock_before: reading,
+        });
+        *locked(&self.shares) = shares.collect();
         Ok(())
     }
 
     fn start_lead(&self) -> Duration {
-        // An order may wait for a write and a read that are under way, and then takes one of each.
-        let slowest = locked(&self.shares)
+        let slowest_read = locked(&self.shares)
             .iter()
-            .map(|share| share.before.slowest_read())
-            .max();
-        4 * (POLL + slowest.unwrap_or_default().min(Duration::from_secs(5)))
+            .map(|share| share.clock_before.slowest_read())
+            .max()
+            .unwrap_or_default();
+        // An order may wait for a write and a read that are under way, and then takes one of each.
+        4 * (POLL + slowest_read.min(Duration::from_secs(5)))
     }
 
     async fn end_rate(&self) -> Result<Option<FleetReport>, Failure> {
-        let shares = locked(&self.shares).clone();
-        let (members, shares): (Vec<_>, Vec<_>) = self
-            .members
-            .iter()
-            .zip(shares)
-            .filter(|(_, share)| !share.roles.is_empty())
-            .unzip();
-        let after = self.read_clocks(&members).await?;
+        let all_shares = locked(&self.shares).clone();
+        let mut members = Vec::new();
+        let mut shares = Vec::new();
+        for (member, share) in self.members.iter().zip(all_shares) {
+            if !share.roles.is_empty() {
+                members.push(member);
+                shares.push(share);
+            }
+        }
+
+        let clocks_after = self.read_clocks(&members).await?;
         self.collect_files(&members, &shares).await?;
-        let hosts = members
-            .iter()
-            .zip(&shares)
-            .zip(&after)
-            .map(|((member, share), after)| HostReport {
-                host: member.hello.host.clone(),
-                roles: share.roles.iter().map(Role::name).collect(),
-                offset_us: share.offset_us,
-                offset_before: share.before.bounds,
-                offset_after: after.bounds,
-            });
+
+        let hosts = shares.iter().enumerate().map(|(index, share)| HostReport {
+            host: members[index].hello.host.clone(),
+            roles: share.roles.iter().map(Role::name).collect(),
+            offset_us: share.offset_us,
+            offset_before: share.clock_before.bounds,
+            offset_after: clocks_after[index].bounds,
+        });
         Ok(Some(FleetReport {
             hosts: hosts.collect(),
-            requests: self.unrecorded_requests(),
-            uncertainty_us: uncertainty_us(&shares, &after),
+            requests: self.take_unrecorded_requests(),
+            uncertainty_us: uncertainty_us(&shares, &clocks_after),
         }))
     }
 
     async fn publish(&self, output_dir: &Path) -> Result<(), Failure> {
         self.claim.check().await?;
-        self.published
-            .lock()
-            .await
-            .update(&self.run, output_dir)
-            .await
+        let mut published = self.published.lock().await;
+        published.update(&self.run, output_dir).await
     }
 
     async fn end(self: Box<Self>) {
@@ -372,29 +402,45 @@ impl Launcher for Leader {
 
 /// The worst error of the correction between the hosts of a producer and of a consumer of its
 /// table, before or after the rate. Clocks that drift steadily have no worse one in between.
-fn uncertainty_us(shares: &[Share], after: &[ClockSync]) -> u64 {
-    let hosts_and_tables = |kind| -> Vec<_> {
-        let roles = shares
-            .iter()
-            .enumerate()
-            .flat_map(|(host, share)| share.roles.iter().map(move |role| (host, role)));
-        roles
-            .filter(|(_, role)| role.kind == kind)
-            .map(|(host, role)| (host, role.table()))
-            .collect()
-    };
-    let (consumers, mut worst_us) = (hosts_and_tables(Kind::Consumer), 0);
-    for (from, table) in hosts_and_tables(Kind::Producer) {
-        for &(to, _) in consumers
-            .iter()
-            .filter(|&&(to, read)| read == table && to != from)
-        {
-            let (producer, consumer) = (&shares[from].before, &shares[to].before);
-            let ahead_us = shares[from].offset_us - shares[to].offset_us;
-            worst_us = worst_us
-                .max(producer.max_error_us(consumer, ahead_us))
-                .max(after[from].max_error_us(&after[to], ahead_us));
+fn uncertainty_us(shares: &[Share], clocks_after: &[ClockSync]) -> u64 {
+    let consumers = placements(shares, Kind::Consumer);
+    let mut worst_us = 0;
+    for producer in placements(shares, Kind::Producer) {
+        for consumer in &consumers {
+            if consumer.table != producer.table || consumer.host == producer.host {
+                continue;
+            }
+            let from = &shares[producer.host];
+            let to = &shares[consumer.host];
+            let ahead_us = from.offset_us - to.offset_us;
+            let before_us = from.clock_before.max_error_us(&to.clock_before, ahead_us);
+            let after_us =
+                clocks_after[producer.host].max_error_us(&clocks_after[consumer.host], ahead_us);
+            worst_us = worst_us.max(before_us).max(after_us);
         }
     }
     worst_us
+}
+
+/// Where a role ran, and on which table.
+struct Placement {
+    /// The index of the host's share.
+    host: usize,
+    table: u16,
+}
+
+/// The placements of all roles of one kind.
+fn placements(shares: &[Share], kind: Kind) -> Vec<Placement> {
+    let mut placements = Vec::new();
+    for (host, share) in shares.iter().enumerate() {
+        for role in &share.roles {
+            if role.kind == kind {
+                placements.push(Placement {
+                    host,
+                    table: role.table(),
+                });
+            }
+        }
+    }
+    placements
 }

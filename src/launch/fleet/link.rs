@@ -21,8 +21,10 @@ use super::{HEARTBEAT, HeartbeatMonitor, POLL, locked, no_heartbeat, pause};
 use crate::exit::Failure;
 use crate::model::json;
 
+/// The content of the object that a host writes.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Envelope {
+    /// The host's heartbeat, which counts its writes.
     beat: u64,
     /// How many messages of the other host were received.
     received: usize,
@@ -34,18 +36,20 @@ struct Envelope {
 /// The sending half of a link.
 #[derive(Default)]
 pub(super) struct Outbox {
-    letter: Mutex<Envelope>,
+    envelope: Mutex<Envelope>,
+    /// Wakes the writer before the next heartbeat is due.
     urgent: Notify,
-    /// The beat of the last letter that was written.
+    /// The beat of the last envelope that was written.
     written: watch::Sender<u64>,
 }
 
 impl Outbox {
     /// Sends a message with the next heartbeat.
     pub(super) fn queue(&self, message: &impl Serialize) {
-        // The other host reports a `null` as damaged.
+        // A message that can't be serialized is sent as `null`, which the other host reports as
+        // damaged.
         let message = serde_json::value::to_raw_value(message).unwrap_or_default();
-        locked(&self.letter).messages.push_back(message);
+        locked(&self.envelope).messages.push_back(message);
     }
 
     /// Sends a message at once.
@@ -57,13 +61,17 @@ impl Outbox {
     /// Sends a message, and waits until the store has it.
     pub(super) async fn send_last(&self, message: &impl Serialize) {
         self.queue(message);
-        let beat = locked(&self.letter).beat;
+        let beat = locked(&self.envelope).beat;
         self.urgent.notify_one();
-        let _ = self
-            .written
-            .subscribe()
-            .wait_for(|written| *written > beat)
-            .await;
+        let mut written = self.written.subscribe();
+        let _ = written.wait_for(|written_beat| *written_beat > beat).await;
+    }
+
+    /// Advances the heartbeat, and returns the envelope to write.
+    fn next_envelope(&self) -> Envelope {
+        let mut envelope = locked(&self.envelope);
+        envelope.beat += 1;
+        envelope.clone()
     }
 }
 
@@ -87,64 +95,68 @@ impl<T> Inbox<T> {
     }
 }
 
-/// Opens a link to the host that people call `peer`, over the objects `ours` and `theirs`.
+/// Opens a link over the objects `ours` and `theirs`. `peer` names the other host in errors.
 pub(super) fn open<T: DeserializeOwned + Send + 'static>(
     run: &Run,
     peer: String,
     ours: String,
     theirs: String,
 ) -> (Arc<Outbox>, Inbox<T>) {
-    let (outbox, (deliver, messages)) = (Arc::<Outbox>::default(), mpsc::unbounded_channel());
-    let (run, sending) = (run.clone(), outbox.clone());
-    let task = async move {
+    let outbox = Arc::new(Outbox::default());
+    let (deliver, messages) = mpsc::unbounded_channel();
+
+    let run = run.clone();
+    let task_outbox = outbox.clone();
+    let mut task = JoinSet::new();
+    task.spawn(async move {
         let Err(failure) = tokio::select! {
-            broken = write(&run, &ours, &outbox) => broken,
-            broken = read(&run, &theirs, &peer, &outbox, &deliver) => broken,
+            broken = write_envelopes(&run, &ours, &task_outbox) => broken,
+            broken = read_envelopes(&run, &theirs, &peer, &task_outbox, &deliver) => broken,
         };
         let _ = deliver.send(Err(failure));
+    });
+
+    let inbox = Inbox {
+        messages,
+        _task: task,
     };
-    (
-        sending,
-        Inbox {
-            messages,
-            _task: JoinSet::from_iter([task]),
-        },
-    )
+    (outbox, inbox)
 }
 
-async fn write(run: &Run, name: &str, outbox: &Outbox) -> Result<Infallible, Failure> {
+/// Writes our envelope at each heartbeat and for each urgent message, until a write fails.
+async fn write_envelopes(run: &Run, name: &str, outbox: &Outbox) -> Result<Infallible, Failure> {
     loop {
         tokio::select! {
             () = outbox.urgent.notified() => {}
             () = pause(HEARTBEAT) => {}
         }
-        let letter = {
-            let mut letter = locked(&outbox.letter);
-            letter.beat += 1;
-            letter.clone()
-        };
-        retry_if_hung(run, || run.write(name, &letter)).await?;
-        outbox.written.send_replace(letter.beat);
+        let envelope = outbox.next_envelope();
+        retry_if_hung(run, || run.write(name, &envelope)).await?;
+        outbox.written.send_replace(envelope.beat);
     }
 }
 
-async fn read<T: DeserializeOwned>(
+/// Polls the other host's envelope and delivers its new messages, until the link breaks.
+async fn read_envelopes<T: DeserializeOwned>(
     run: &Run,
     name: &str,
     peer: &str,
     outbox: &Outbox,
     deliver: &mpsc::UnboundedSender<Result<T, Failure>>,
 ) -> Result<Infallible, Failure> {
-    let mut pulse = HeartbeatMonitor::default();
+    let mut heartbeat = HeartbeatMonitor::default();
     loop {
         let theirs: Envelope = retry_if_hung(run, || run.poll(name))
             .await?
             .unwrap_or_default();
-        if pulse.has_stopped(theirs.beat) {
+        if heartbeat.has_stopped(theirs.beat) {
             return Err(Failure::runtime(no_heartbeat(peer)));
         }
-        let new = locked(&outbox.letter).merge_reply(theirs);
-        for message in new.ok_or_else(|| run.damaged(name, "messages are missing"))? {
+
+        let Some(new_messages) = locked(&outbox.envelope).merge_reply(theirs) else {
+            return Err(run.damaged(name, "messages are missing"));
+        };
+        for message in new_messages {
             let message =
                 json::parse(message.get().as_bytes()).map_err(|error| run.damaged(name, error))?;
             let _ = deliver.send(Ok(message));
@@ -157,16 +169,15 @@ impl Envelope {
     /// Drops the messages that `theirs` acknowledges, and returns its new ones; `None` if there is
     /// a gap.
     fn merge_reply(&mut self, theirs: Self) -> Option<Vec<Box<RawValue>>> {
-        while self.first < theirs.received && self.messages.pop_front().is_some() {
+        while self.first < theirs.received && !self.messages.is_empty() {
+            self.messages.pop_front();
             self.first += 1;
         }
-        let new: Vec<_> = theirs
-            .messages
-            .into_iter()
-            .skip(self.received.checked_sub(theirs.first)?)
-            .collect();
-        self.received += new.len();
-        Some(new)
+
+        let already_received = self.received.checked_sub(theirs.first)?;
+        let new_messages: Vec<_> = theirs.messages.into_iter().skip(already_received).collect();
+        self.received += new_messages.len();
+        Some(new_messages)
     }
 }
 
@@ -176,16 +187,17 @@ pub(super) async fn retry_if_hung<T, F: Future<Output = Result<T, Failure>>>(
     run: &Run,
     request: impl Fn() -> F,
 ) -> Result<T, Failure> {
-    const ATTEMPT: Duration = Duration::from_secs(8);
+    const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
     let mut waited = Duration::ZERO;
     while waited < run.bucket.stall_timeout() {
-        match timeout(ATTEMPT, request()).await {
+        match timeout(ATTEMPT_TIMEOUT, request()).await {
             Ok(answer) => return answer,
-            Err(_) => waited += ATTEMPT,
+            Err(_) => waited += ATTEMPT_TIMEOUT,
         }
     }
     Err(Failure::runtime(format!(
-        "the store has not answered for {} s (--stall-timeout-seconds); is this host cut off from it?",
+        "the store has not answered for {} s (--stall-timeout-seconds); is this host cut off \
+         from it?",
         waited.as_secs()
     )))
 }

@@ -18,6 +18,7 @@ use crate::launch::{Worker, WorkerEvent};
 use crate::model::events::Event;
 use crate::model::role::{Instruction, Role};
 
+/// A worker that the leader has admitted.
 pub(super) struct Member {
     pub(super) hello: Registration,
     outbox: Arc<Outbox>,
@@ -31,8 +32,8 @@ pub(super) struct Member {
 struct Routes {
     last_id: RoleId,
     running: HashMap<RoleId, mpsc::UnboundedSender<io::Result<WorkerEvent>>>,
-    /// Why the worker is gone.
-    lost: Option<String>,
+    /// Why the worker is gone; `None` while it is there.
+    why_lost: Option<String>,
 }
 
 impl Member {
@@ -40,8 +41,15 @@ impl Member {
         let name = format!("worker {}", hello.host.name);
         let (outbox, inbox) =
             link::open(run, name.clone(), orders_of(hello.id), reports_of(hello.id));
-        let (routes, (answer, answers)) = (Arc::default(), mpsc::unbounded_channel());
-        let task = JoinSet::from_iter([route(name, inbox, Arc::clone(&routes), answer)]);
+        let routes = Arc::default();
+        let (answer_sender, answers) = mpsc::unbounded_channel();
+        let mut task = JoinSet::new();
+        task.spawn(route_reports(
+            name,
+            inbox,
+            Arc::clone(&routes),
+            answer_sender,
+        ));
         Self {
             hello,
             outbox,
@@ -56,20 +64,24 @@ impl Member {
     pub(super) async fn ask(&self, order: Order) -> Result<Answer, Failure> {
         let mut answers = self.answers.lock().await;
         self.outbox.send(&order);
-        answers
-            .recv()
-            .await
-            .ok_or_else(|| Failure::runtime(locked(&self.routes).lost.clone().unwrap_or_default()))
+        let Some(answer) = answers.recv().await else {
+            let why_lost = locked(&self.routes).why_lost.clone().unwrap_or_default();
+            return Err(Failure::runtime(why_lost));
+        };
+        Ok(answer)
     }
 
+    /// Orders the worker to start a role. Its clock is `offset_us` ahead of the role's anchor.
     pub(super) fn start(&self, role: &Role, offset_us: i64) -> io::Result<Box<dyn Worker>> {
         let mut routes = locked(&self.routes);
-        if let Some(lost) = &routes.lost {
-            return Err(io::Error::other(lost.clone()));
+        if let Some(why_lost) = &routes.why_lost {
+            return Err(io::Error::other(why_lost.clone()));
         }
         routes.last_id += 1;
-        let (id, (route, said)) = (routes.last_id, mpsc::unbounded_channel());
-        routes.running.insert(id, route);
+        let id = routes.last_id;
+        let (event_sender, events) = mpsc::unbounded_channel();
+        routes.running.insert(id, event_sender);
+
         let has_raw_output = role.paths.results.raw_output_path.is_some();
         self.outbox.send(&Order::Start {
             id,
@@ -77,13 +89,14 @@ impl Member {
             offset_us,
             has_raw_output,
         });
-        Ok(Box::new(Remote {
+        Ok(Box::new(RemoteRole {
             id,
             outbox: self.outbox.clone(),
-            said,
+            events,
         }))
     }
 
+    /// Orders the worker to leave, and waits briefly until it has.
     pub(super) async fn dismiss(mut self) {
         self.outbox.send(&Order::Leave);
         let _ = tokio::time::timeout(GRACE, self.task.join_next()).await;
@@ -91,15 +104,17 @@ impl Member {
 }
 
 /// Passes a worker's reports on until it is gone, and then fails its roles.
-async fn route(
+async fn route_reports(
     name: String,
     mut inbox: Inbox<Report>,
     routes: Arc<Mutex<Routes>>,
     answers: mpsc::UnboundedSender<Answer>,
 ) {
-    let lost = loop {
+    let why_lost = loop {
         match inbox.next().await {
-            Ok(Report::Answer(answer)) => drop(answers.send(answer)),
+            Ok(Report::Answer(answer)) => {
+                let _ = answers.send(answer);
+            }
             Ok(Report::Event(id, mut event)) => {
                 if let Event::Failed { error, .. } = &mut *event {
                     *error = format!("on {name}: {error}");
@@ -109,37 +124,49 @@ async fn route(
                 }
             }
             Ok(Report::Ended(id, status)) => {
-                let said = match status.map(ExitStatus::from_raw) {
+                let end = match status.map(ExitStatus::from_raw) {
                     Ok(status) if status.code().is_some() => Ok(WorkerEvent::Ended(status)),
                     Ok(status) => Err(format!("on {name}: it was killed ({status})")),
                     Err(problem) => Err(format!("on {name}: {problem}")),
                 };
                 if let Some(role) = locked(&routes).running.remove(&id) {
-                    let _ = role.send(said.map_err(io::Error::other));
+                    let _ = role.send(end.map_err(io::Error::other));
                 }
             }
             Ok(Report::Left(reason)) => break format!("{name} has left: {reason}"),
             Err(failure) => break failure.message,
         }
     };
+
     let mut routes = locked(&routes);
     for (_, role) in routes.running.drain() {
-        let _ = role.send(Err(io::Error::other(lost.clone())));
+        let _ = role.send(Err(io::Error::other(why_lost.clone())));
     }
-    routes.lost = Some(lost);
+    routes.why_lost = Some(why_lost);
 }
 
 /// A role on a worker.
-struct Remote {
+struct RemoteRole {
     id: RoleId,
     outbox: Arc<Outbox>,
-    said: mpsc::UnboundedReceiver<io::Result<WorkerEvent>>,
+    events: mpsc::UnboundedReceiver<io::Result<WorkerEvent>>,
+}
+
+impl RemoteRole {
+    fn send(&self, command: WorkerCommand) {
+        self.outbox.send(&Order::Tell(self.id, command));
+    }
+
+    /// Discards the role's events until it has ended.
+    async fn drain_events(&mut self) {
+        while self.events.recv().await.is_some() {}
+    }
 }
 
 #[async_trait]
-impl Worker for Remote {
+impl Worker for RemoteRole {
     async fn next(&mut self) -> io::Result<WorkerEvent> {
-        self.said
+        self.events
             .recv()
             .await
             .unwrap_or_else(|| Err(io::Error::other("it has ended")))
@@ -150,17 +177,15 @@ impl Worker for Remote {
             Instruction::StartAt { unix_us } => WorkerCommand::StartAt(unix_us),
             Instruction::EndAfter { messages } => WorkerCommand::EndAfter(messages),
         };
-        self.outbox.send(&Order::Tell(self.id, command));
+        self.send(command);
     }
 
     fn ask_to_end(&mut self) {
-        self.outbox
-            .send(&Order::Tell(self.id, WorkerCommand::AskToEnd));
+        self.send(WorkerCommand::AskToEnd);
     }
 
     async fn end(mut self: Box<Self>) {
-        self.outbox.send(&Order::Tell(self.id, WorkerCommand::End));
-        let _ =
-            tokio::time::timeout(GRACE, async { while self.said.recv().await.is_some() {} }).await;
+        self.send(WorkerCommand::End);
+        let _ = tokio::time::timeout(GRACE, self.drain_events()).await;
     }
 }

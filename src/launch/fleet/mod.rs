@@ -1,15 +1,17 @@
 //! One bench over many hosts. A [`Leader`] is a launcher whose roles run on workers, and they meet
 //! only in the bucket.
 //!
-//! Workers [`join`] a [`run`]. Each then has a [`link`] to the leader, which carries the
-//! [`protocol`]. Before and after a rate, they compare their [`clocks`]. The leader stores the
-//! [`results`] with the run.
+//! The leader [`claim`]s a [`run`] by creating its [`manifest`], and workers [`join`] the run. Each
+//! worker then has a [`link`] to the leader, which carries the [`protocol`]. Before and after a
+//! rate, the hosts compare their [`clocks`]. The leader stores the [`results`] with the run.
 
 mod bucket;
+mod claim;
 mod clocks;
 mod join;
 mod leader;
 mod link;
+mod manifest;
 mod member;
 mod protocol;
 mod results;
@@ -45,26 +47,29 @@ async fn pause(mean: Duration) {
     tokio::time::sleep(mean.mul_f64(0.8 + 0.4 * s3mq_seam::random::fraction())).await;
 }
 
-/// Watches another host's heartbeat. Counts polls, so that an outage of the store or a pause of
-/// this host isn't silence.
+/// Watches another host's heartbeat. It counts polls instead of time, so that the other host isn't
+/// blamed for an outage of the store or for a pause of this host.
 #[derive(Default)]
 struct HeartbeatMonitor {
     beat: u64,
-    polls: u32,
+    polls_without_change: u32,
 }
 
 impl HeartbeatMonitor {
     /// Takes the beat that a poll has read, and returns whether the host has been silent for too
     /// long.
     fn has_stopped(&mut self, beat: u64) -> bool {
-        *self = Self {
-            beat,
-            polls: if beat == self.beat { self.polls + 1 } else { 0 },
-        };
-        POLL * self.polls >= SILENCE
+        if beat == self.beat {
+            self.polls_without_change += 1;
+        } else {
+            self.beat = beat;
+            self.polls_without_change = 0;
+        }
+        POLL * self.polls_without_change >= SILENCE
     }
 }
 
+/// The error message for a host whose heartbeat has stopped.
 fn no_heartbeat(who: &str) -> String {
     format!(
         "{who} has been silent for {} s; is it killed, frozen or cut off from the store?",

@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::clocks::{Beacon, Probe};
-use crate::model::config::ConsumerFiles;
 use crate::model::events::{Event, Requests};
 use crate::model::role::Role;
 
 /// The number of a role among all that its worker got.
 pub(super) type RoleId = usize;
 
+/// A message from the leader to a worker.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Order {
@@ -48,6 +48,7 @@ pub(super) enum WorkerCommand {
     End,
 }
 
+/// A message from a worker to the leader.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Report {
@@ -68,38 +69,43 @@ pub(super) struct Answer {
     pub(super) requests: Requests,
 }
 
+/// The name of the object that carries the orders to a worker.
 pub(super) fn orders_of(worker: Uuid) -> String {
     format!("fleet/{worker}/orders.json")
 }
 
+/// The name of the object that carries a worker's reports.
 pub(super) fn reports_of(worker: Uuid) -> String {
     format!("fleet/{worker}/reports.json")
 }
 
-/// The files of a role on this host, as pairs of the name in the run and the local path.
-pub(super) fn files_of(role: &Role) -> Vec<(String, PathBuf)> {
-    let ConsumerFiles {
-        output_path,
-        raw_output_path,
-        hlog_output_path,
-    } = role.paths.results.clone();
-    [
-        ("csv", output_path),
-        ("raw.csv", raw_output_path),
-        ("hlog", hlog_output_path),
-    ]
-    .into_iter()
-    .filter_map(|(ending, path)| {
-        Some((
-            format!(
-                "{FILES}/{}-{}.{ending}",
-                role.anchor.origin_us(),
-                role.number
-            ),
-            path?,
-        ))
-    })
-    .collect()
+/// A result file of a role.
+pub(super) struct RoleFile {
+    /// The file's name in the run, which is the same on every host.
+    pub(super) name: String,
+    /// The file's path on this host.
+    pub(super) path: PathBuf,
+}
+
+pub(super) fn files_of(role: &Role) -> Vec<RoleFile> {
+    let results = &role.paths.results;
+    let paths = [
+        ("csv", &results.output_path),
+        ("raw.csv", &results.raw_output_path),
+        ("hlog", &results.hlog_output_path),
+    ];
+    let origin_us = role.anchor.origin_us();
+
+    let mut files = Vec::new();
+    for (extension, path) in paths {
+        if let Some(path) = path {
+            files.push(RoleFile {
+                name: format!("{FILES}/{origin_us}-{}.{extension}", role.number),
+                path: path.clone(),
+            });
+        }
+    }
+    files
 }
 
 /// The directory of files on their way to the leader.

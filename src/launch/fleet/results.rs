@@ -1,11 +1,13 @@
 //! The copy of a results directory that is stored with a run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{fs, io};
 
 use futures::{StreamExt, TryStreamExt, stream};
+use object_store::path::Path as Key;
 
 use super::run::{RESULTS, Run, part_name, unwritable};
 use crate::exit::Failure;
@@ -18,15 +20,28 @@ pub(super) const TRANSFERS: usize = 8;
 
 const SUMMARY: &str = "summary.csv";
 
-/// The length of a file, and when it was modified.
-type Version = (u64, SystemTime);
+/// What shows that a file has changed.
+#[derive(PartialEq)]
+struct FileVersion {
+    length: u64,
+    modified: SystemTime,
+}
 
+/// Local files, by their names below the results directory.
+type LocalFiles = BTreeMap<String, FileVersion>;
+
+struct StoredFile {
+    version: FileVersion,
+    /// The number of objects that hold the file.
+    parts: u32,
+}
+
+/// The results that the leader has stored so far.
 #[derive(Default)]
 pub(super) struct Published {
     /// Where this run has measured rates.
     pub(super) directories: BTreeSet<PathBuf>,
-    /// The files that were stored, each with the number of its parts.
-    files: BTreeMap<String, (Version, u32)>,
+    files: BTreeMap<String, StoredFile>,
 }
 
 impl Published {
@@ -39,103 +54,120 @@ impl Published {
         let mut files = results_in(directory, &self.directories).map_err(|error| {
             Failure::runtime(format!("cannot read {}: {error}", directory.display()))
         })?;
-        let mut gone = Vec::new();
-        for (name, (_, parts)) in self
+
+        let mut obsolete_keys = Vec::new();
+        let removed = self
             .files
-            .extract_if(.., |name, _| !files.contains_key(name))
-        {
-            gone.extend((0..parts).map(|part| run.key(&part_name(&stored(&name), part))));
+            .extract_if(.., |name, _| !files.contains_key(name));
+        for (name, file) in removed {
+            obsolete_keys.extend(part_keys(run, &name, 0..file.parts));
         }
-        files.retain(|name, version| {
-            self.files
-                .get(name)
-                .is_none_or(|(known, _)| known != version)
-        });
-        // Readers take a rate for finished once its JSON file is there.
-        let (last, first): (Vec<_>, _) = files
+
+        files.retain(|name, version| !self.is_stored(name, version));
+        // JSON files and summaries go last, because readers take a rate to be finished once its
+        // JSON file is there.
+        let (last, first): (LocalFiles, LocalFiles) = files
             .into_iter()
             .partition(|(name, _)| name.ends_with(".json") || name.ends_with(SUMMARY));
         for files in [first, last] {
-            let uploads = stream::iter(files).map(|(name, version)| async move {
-                run.upload(&directory.join(&name), &stored(&name))
-                    .await
-                    .map(|parts| (name, (version, parts)))
-            });
-            for (name, (version, parts)) in uploads
-                .buffer_unordered(TRANSFERS)
-                .try_collect::<Vec<_>>()
-                .await?
-            {
-                if let Some((_, earlier_parts)) = self.files.insert(name.clone(), (version, parts))
-                {
-                    gone.extend(
-                        (parts..earlier_parts)
-                            .map(|part| run.key(&part_name(&stored(&name), part))),
-                    );
+            for (name, file) in upload_all(run, directory, files).await? {
+                // A file that has shrunk leaves parts behind.
+                if let Some(earlier) = self.files.get(&name) {
+                    obsolete_keys.extend(part_keys(run, &name, file.parts..earlier.parts));
                 }
+                self.files.insert(name, file);
             }
         }
-        run.bucket.delete(gone).await
+        run.bucket.delete(obsolete_keys).await
+    }
+
+    fn is_stored(&self, name: &str, version: &FileVersion) -> bool {
+        self.files
+            .get(name)
+            .is_some_and(|file| file.version == *version)
     }
 }
 
-fn stored(name: &str) -> String {
+/// Uploads these files of `directory`, several at a time.
+async fn upload_all(
+    run: &Run,
+    directory: &Path,
+    files: LocalFiles,
+) -> Result<Vec<(String, StoredFile)>, Failure> {
+    let uploads = stream::iter(files).map(|(name, version)| async move {
+        let path = directory.join(&name);
+        let parts = run.upload(&path, &object_name(&name)).await?;
+        Ok((name, StoredFile { version, parts }))
+    });
+    uploads.buffer_unordered(TRANSFERS).try_collect().await
+}
+
+/// The keys of these parts of a result file.
+fn part_keys(run: &Run, name: &str, parts: Range<u32>) -> impl Iterator<Item = Key> {
+    parts.map(|part| run.key(&part_name(&object_name(name), part)))
+}
+
+/// The name of a result file within the run.
+fn object_name(name: &str) -> String {
     format!("{RESULTS}/{name}")
 }
 
 /// The rate that a file of this name belongs to.
 fn rate_of(name: &str) -> Option<Rate> {
     let endings = [".intervals.csv", ".raw.csv", ".csv", ".hlog", ".json"];
-    endings
+    let stem = endings
         .iter()
-        .find_map(|ending| name.strip_suffix(ending))?
-        .split(".consumer-")
-        .next()?
-        .parse()
-        .ok()
+        .find_map(|ending| name.strip_suffix(ending))?;
+    let rate = stem.split(".consumer-").next()?;
+    rate.parse().ok()
 }
 
 /// The results that the summaries of `directories` list, by their names below `root`. Files of the
 /// user and of earlier benches stay on this host.
-fn results_in(
-    root: &Path,
-    directories: &BTreeSet<PathBuf>,
-) -> io::Result<BTreeMap<String, Version>> {
+fn results_in(root: &Path, directories: &BTreeSet<PathBuf>) -> io::Result<LocalFiles> {
     let mut paths = Vec::new();
-    for directory in directories
-        .iter()
-        .filter(|directory| directory.join(SUMMARY).exists())
-    {
-        let summary = fs::read_to_string(directory.join(SUMMARY))?;
-        let rates: Vec<Rate> = summary
-            .lines()
-            .filter_map(|row| row.split(',').next()?.parse().ok())
-            .collect();
-        for entry in fs::read_dir(directory)? {
-            let name = entry?.file_name();
-            if name
-                .to_str()
-                .and_then(rate_of)
-                .is_some_and(|rate| rates.contains(&rate))
-            {
-                paths.push(directory.join(name));
-            }
+    for directory in directories {
+        if directory.join(SUMMARY).exists() {
+            paths.extend(result_paths(directory)?);
         }
-        paths.extend([SUMMARY, "search.csv"].map(|name| directory.join(name)));
-        paths.extend(directory.ancestors().map(|above| above.join("report.html")));
     }
+
     let mut files = BTreeMap::new();
     for path in paths {
         if let Ok(name) = path.strip_prefix(root)
             && let Ok(metadata) = path.metadata()
         {
-            files.insert(
-                name.to_string_lossy().into_owned(),
-                (metadata.len(), metadata.modified()?),
-            );
+            let version = FileVersion {
+                length: metadata.len(),
+                modified: metadata.modified()?,
+            };
+            files.insert(name.to_string_lossy().into_owned(), version);
         }
     }
     Ok(files)
+}
+
+/// The paths at which the sweep in `directory` may have results. Not all of them exist.
+fn result_paths(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let summary = fs::read_to_string(directory.join(SUMMARY))?;
+    let rates: Vec<Rate> = summary
+        .lines()
+        .filter_map(|row| row.split(',').next()?.parse().ok())
+        .collect();
+
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let name = entry?.file_name();
+        if let Some(rate) = name.to_str().and_then(rate_of)
+            && rates.contains(&rate)
+        {
+            paths.push(directory.join(name));
+        }
+    }
+    paths.push(directory.join(SUMMARY));
+    paths.push(directory.join("search.csv"));
+    paths.extend(directory.ancestors().map(|above| above.join("report.html")));
+    Ok(paths)
 }
 
 /// Copies the results of a run into a directory, without the raw latencies, which no report needs.
@@ -143,6 +175,7 @@ pub(crate) async fn download(store: &Store, prefix: &Prefix, into: &Path) -> Res
     fetch(&Run::new(store.clone(), prefix), into).await
 }
 
+/// Like [`download`], for a run in any bucket.
 pub(super) async fn fetch(run: &Run, into: &Path) -> Result<(), Failure> {
     let mut files = run.list(RESULTS).await?;
     files.retain(|name| !name.contains(".part-") && !name.ends_with(".raw.csv"));
@@ -155,7 +188,7 @@ pub(super) async fn fetch(run: &Run, into: &Path) -> Result<(), Failure> {
         // A key has no segment `..`, so this is within the directory.
         let path = into.join(&name);
         prepare_file(&path).map_err(unwritable)?;
-        run.download(&stored(&name), &path).await
+        run.download(&object_name(&name), &path).await
     });
     downloads.buffer_unordered(TRANSFERS).try_collect().await
 }

@@ -1,8 +1,8 @@
 //! The objects of a run. All are below its `_s3mq/`, a name that is reserved, so no other objects
 //! are ever touched.
 //!
-//! A listing may lack a key that is being overwritten, and a 404 may be wrong. So whatever follows
-//! from an object's absence rests on several answers that agree.
+//! A listing may lack a key that is being overwritten, and a 404 may be wrong. So an object counts
+//! as absent only if several answers agree.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -19,7 +19,7 @@ use tokio::io::AsyncReadExt;
 use tokio::time::sleep;
 
 use super::bucket::Bucket;
-use super::join::refuse_live;
+use super::manifest::refuse_live;
 use crate::exit::Failure;
 use crate::output::PartialFile;
 use s3mq_queue::storage::{Prefix, Store};
@@ -34,10 +34,10 @@ pub(super) const RESULTS: &str = "results";
 /// A larger file is stored in several objects, since the client holds a whole object in memory.
 pub(super) const PART_BYTES: u64 = 8 << 20;
 
-/// How many answers must lack an object before it counts as absent, and the pause between them,
-/// which outlasts a write.
-const LOOKS: usize = 3;
-const BETWEEN_LOOKS: Duration = Duration::from_millis(200);
+/// How many answers must lack an object before it counts as absent.
+const ABSENCE_CHECKS: usize = 3;
+/// The pause between these requests, which outlasts a write.
+const PAUSE_BETWEEN_CHECKS: Duration = Duration::from_millis(200);
 
 /// The name of a file's part. The first has the name of the file.
 pub(super) fn part_name(name: &str, part: u32) -> String {
@@ -46,6 +46,13 @@ pub(super) fn part_name(name: &str, part: u32) -> String {
     } else {
         format!("{name}.part-{part:06}")
     }
+}
+
+/// An entry of a directory's listing.
+pub(super) struct ListedObject {
+    /// The object's name within the directory.
+    pub(super) name: String,
+    pub(super) e_tag: Option<String>,
 }
 
 /// The place of a run. Cheap to clone.
@@ -76,11 +83,11 @@ impl Run {
     /// An object's body; `None` if it is absent.
     pub(super) async fn get(&self, name: &str) -> Result<Option<Bytes>, Failure> {
         let key = self.key(name);
-        for _ in 1..LOOKS {
-            match self.bucket.get(&key).await? {
-                None => sleep(BETWEEN_LOOKS).await,
-                body => return Ok(body),
+        for _ in 1..ABSENCE_CHECKS {
+            if let Some(body) = self.bucket.get(&key).await? {
+                return Ok(Some(body));
             }
+            sleep(PAUSE_BETWEEN_CHECKS).await;
         }
         self.bucket.get(&key).await
     }
@@ -90,7 +97,7 @@ impl Run {
         self.parse(name, self.get(name).await?)
     }
 
-    /// Reads an object with one request. `None` proves nothing.
+    /// Reads an object with one request, so `None` doesn't prove that the object is absent.
     pub(super) async fn poll<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Failure> {
         self.parse(name, self.bucket.get(&self.key(name)).await?)
     }
@@ -100,11 +107,14 @@ impl Run {
         name: &str,
         body: Option<Bytes>,
     ) -> Result<Option<T>, Failure> {
-        body.map(|body| serde_json::from_slice(&body))
-            .transpose()
-            .map_err(|error| self.damaged(name, error))
+        let Some(body) = body else {
+            return Ok(None);
+        };
+        let value = serde_json::from_slice(&body).map_err(|error| self.damaged(name, error))?;
+        Ok(Some(value))
     }
 
+    /// The failure for an object that can't be used.
     pub(super) fn damaged(&self, name: &str, problem: impl fmt::Display) -> Failure {
         Failure::runtime(format!(
             "cannot use {} ({problem}); choose another --run",
@@ -126,51 +136,47 @@ impl Run {
         self.bucket.put(&self.key(name), body.into(), mode).await
     }
 
-    /// The names within a directory, with their ETags, by one listing. It may lack some.
-    pub(super) async fn poll_names(
-        &self,
-        directory: &str,
-    ) -> Result<Vec<(String, Option<String>)>, Failure> {
+    /// Lists a directory once. The listing may lack some objects.
+    pub(super) async fn list_once(&self, directory: &str) -> Result<Vec<ListedObject>, Failure> {
         let directory = self.key(directory);
-        let objects = self.bucket.list(&directory).await?.into_iter();
-        Ok(objects
-            .filter_map(|object| Some((name_in(&directory, &object.location)?, object.e_tag)))
-            .collect())
+        let mut listed = Vec::new();
+        for object in self.bucket.list(&directory).await? {
+            if let Some(name) = name_in(&directory, &object.location) {
+                listed.push(ListedObject {
+                    name,
+                    e_tag: object.e_tag,
+                });
+            }
+        }
+        Ok(listed)
     }
 
     /// The names within a directory, sorted.
     pub(super) async fn list(&self, directory: &str) -> Result<Vec<String>, Failure> {
         let directory = self.key(directory);
-        Ok(self
-            .keys(&directory)
-            .await?
-            .iter()
-            .filter_map(|key| name_in(&directory, key))
-            .collect())
+        let keys = self.keys(&directory).await?;
+        let names = keys.iter().filter_map(|key| name_in(&directory, key));
+        Ok(names.collect())
     }
 
+    /// The keys that any of several listings of a directory shows.
     async fn keys(&self, directory: &Key) -> Result<BTreeSet<Key>, Failure> {
         let mut keys = BTreeSet::new();
-        for look in 0..LOOKS {
-            if look > 0 {
-                sleep(BETWEEN_LOOKS).await;
+        for check in 0..ABSENCE_CHECKS {
+            if check > 0 {
+                sleep(PAUSE_BETWEEN_CHECKS).await;
             }
-            keys.extend(
-                self.bucket
-                    .list(directory)
-                    .await?
-                    .into_iter()
-                    .map(|object| object.location),
-            );
+            let objects = self.bucket.list(directory).await?;
+            keys.extend(objects.into_iter().map(|object| object.location));
         }
         Ok(keys)
     }
 
     /// Deletes the objects of a directory, and returns their number.
-    pub(super) async fn empty(&self, directory: &str) -> Result<usize, Failure> {
-        let keys = Vec::from_iter(self.keys(&self.key(directory)).await?);
+    pub(super) async fn delete_directory(&self, directory: &str) -> Result<usize, Failure> {
+        let keys = self.keys(&self.key(directory)).await?;
         let count = keys.len();
-        self.bucket.delete(keys).await?;
+        self.bucket.delete(keys.into_iter().collect()).await?;
         Ok(count)
     }
 
@@ -178,20 +184,16 @@ impl Run {
     pub(super) async fn upload(&self, path: &std::path::Path, name: &str) -> Result<u32, Failure> {
         let unreadable =
             |error| Failure::runtime(format!("cannot read {}: {error}", path.display()));
-        let (mut file, mut parts) = (tokio::fs::File::open(path).await.map_err(unreadable)?, 0);
+        let mut file = tokio::fs::File::open(path).await.map_err(unreadable)?;
+        let mut parts = 0;
         loop {
             let mut body = Vec::new();
-            let bytes = (&mut file)
-                .take(PART_BYTES)
-                .read_to_end(&mut body)
-                .await
-                .map_err(unreadable)?;
+            let mut part = (&mut file).take(PART_BYTES);
+            let bytes = part.read_to_end(&mut body).await.map_err(unreadable)?;
+
+            let key = self.key(&part_name(name, parts));
             self.bucket
-                .put(
-                    &self.key(&part_name(name, parts)),
-                    body.into(),
-                    PutMode::Overwrite,
-                )
+                .put(&key, body.into(), PutMode::Overwrite)
                 .await?;
             parts += 1;
             if (bytes as u64) < PART_BYTES {
@@ -200,13 +202,14 @@ impl Run {
         }
     }
 
+    /// Joins the parts of a stored file into a local file.
     pub(super) async fn download(&self, name: &str, path: &std::path::Path) -> Result<(), Failure> {
         let mut file = PartialFile::create(path).map_err(unwritable)?;
-        for name in (0..).map(|part| part_name(name, part)) {
-            let body = self
-                .get(&name)
-                .await?
-                .ok_or_else(|| self.damaged(&name, "it is missing"))?;
+        for part in 0.. {
+            let name = part_name(name, part);
+            let Some(body) = self.get(&name).await? else {
+                return Err(self.damaged(&name, "it is missing"));
+            };
             file.write_all(&body).map_err(unwritable)?;
             if (body.len() as u64) < PART_BYTES {
                 break;
@@ -217,11 +220,11 @@ impl Run {
 
     pub(super) async fn clean(&self, with_results: bool) -> Result<usize, Failure> {
         refuse_live(self).await?;
-        let mut deleted = self.empty(FLEET).await?;
+        let mut deleted = self.delete_directory(FLEET).await?;
         if with_results {
-            deleted += self.empty(RESULTS).await?;
+            deleted += self.delete_directory(RESULTS).await?;
         }
-        // The manifest keeps another run from mixing its results with these.
+        // The manifest stays as long as results do, so that no other run mixes its results in.
         if self.list(RESULTS).await?.is_empty() && self.get(MANIFEST).await?.is_some() {
             self.bucket.delete(vec![self.key(MANIFEST)]).await?;
             deleted += 1;
@@ -230,8 +233,10 @@ impl Run {
     }
 }
 
+/// The part of `key` below `directory`; `None` if the key is elsewhere.
 fn name_in(directory: &Key, key: &Key) -> Option<String> {
-    Some(Key::from_iter(key.prefix_match(directory)?).to_string())
+    let relative: Key = key.prefix_match(directory)?.collect();
+    Some(relative.to_string())
 }
 
 pub(super) fn unwritable(error: io::Error) -> Failure {

@@ -7,16 +7,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::clocks::{self, Probe};
-use super::join::is_over;
 use super::link::{self, Inbox, Outbox};
+use super::manifest::is_over;
 use super::protocol::{
-    Answer, Order, Report, RoleId, WorkerCommand, files_of, orders_of, reports_of,
+    Answer, Order, Report, RoleFile, RoleId, WorkerCommand, files_of, orders_of, reports_of,
 };
 use super::run::{PAYLOAD, unwritable};
 use super::{GRACE, Registration, Run};
@@ -37,52 +38,45 @@ pub(crate) async fn work(
     join_timeout: Duration,
     stop: &CancellationToken,
 ) -> Result<(), Failure> {
-    // A container may have no /tmp.
-    let directory = tempfile::tempdir()
-        .or_else(|_| tempfile::tempdir_in("."))
-        .map_err(|error| {
-            Failure::usage(format!(
-                "cannot create a directory for the roles' files ({error}); set TMPDIR"
-            ))
-        })?;
-    let Some(leader) = stop
-        .run_until_cancelled(hello.join(run, join_timeout))
-        .await
-    else {
+    let directory = create_scratch_directory()?;
+    let joining = hello.join(run, join_timeout);
+    let Some(joined) = stop.run_until_cancelled(joining).await else {
         let _ = timeout(GRACE, hello.withdraw(run)).await;
         return Err(interrupted());
     };
-    let (outbox, mut inbox) = link::open(run, leader?, reports_of(hello.id), orders_of(hello.id));
+    let leader = joined?;
+
+    let (outbox, mut inbox) = link::open(run, leader, reports_of(hello.id), orders_of(hello.id));
     let mut session = Session {
         run,
         launcher,
         clock,
         directory: directory.path(),
         outbox,
-        cues: HashMap::new(),
+        command_senders: HashMap::new(),
         roles: JoinSet::new(),
         files: Vec::new(),
-        reported: Requests::default(),
+        reported_requests: Requests::default(),
     };
     let served = stop
         .run_until_cancelled(session.serve(&mut inbox))
         .await
         .unwrap_or_else(|| Err(interrupted()));
+
     let is_broken = inbox.is_broken();
     if !is_broken {
-        let reason = served
-            .as_ref()
-            .err()
-            .map_or("the run is over", |failure| &failure.message);
-        let _ = timeout(
-            GRACE,
-            session.outbox.send_last(&Report::Left(reason.to_owned())),
-        )
-        .await;
+        let reason = match &served {
+            Ok(()) => "the run is over",
+            Err(failure) => &failure.message,
+        };
+        let report = Report::Left(reason.to_owned());
+        let _ = timeout(GRACE, session.outbox.send_last(&report)).await;
     }
+    drop(inbox);
     // Closing a role's channel of commands ends the role.
-    drop((inbox, session.cues));
+    drop(session.command_senders);
     session.roles.join_all().await;
+
     // After a freeze, the leader is silent because it has given up on this worker.
     if is_broken && timeout(GRACE, is_over(run)).await == Ok(true) {
         return Err(Failure::runtime(format!(
@@ -92,20 +86,35 @@ pub(crate) async fn work(
     served
 }
 
+/// Creates the directory for the roles' files. It falls back on the working directory, because a
+/// container may have no /tmp.
+fn create_scratch_directory() -> Result<TempDir, Failure> {
+    tempfile::tempdir()
+        .or_else(|_| tempfile::tempdir_in("."))
+        .map_err(|error| {
+            Failure::usage(format!(
+                "cannot create a directory for the roles' files ({error}); set TMPDIR"
+            ))
+        })
+}
+
+/// The state of a worker that has joined a run.
 struct Session<'a> {
     run: &'a Run,
     launcher: &'a dyn Launcher,
     clock: Anchor,
     directory: &'a Path,
     outbox: Arc<Outbox>,
-    cues: HashMap<RoleId, mpsc::UnboundedSender<WorkerCommand>>,
+    command_senders: HashMap<RoleId, mpsc::UnboundedSender<WorkerCommand>>,
     roles: JoinSet<()>,
     /// The files that the leader has yet to get.
-    files: Vec<(String, PathBuf)>,
-    reported: Requests,
+    files: Vec<RoleFile>,
+    /// The requests that earlier answers have counted.
+    reported_requests: Requests,
 }
 
 impl Session<'_> {
+    /// Carries out orders until the leader dismisses this worker.
     async fn serve(&mut self, inbox: &mut Inbox<Order>) -> Result<(), Failure> {
         loop {
             match inbox.next().await? {
@@ -124,35 +133,46 @@ impl Session<'_> {
                     has_raw_output,
                 } => {
                     if let Err(error) = self.start(id, *role, offset_us, has_raw_output) {
-                        self.outbox.send(&Report::Ended(
-                            id,
-                            Err(format!("it could not be started: {error}")),
-                        ));
+                        let problem = format!("it could not be started: {error}");
+                        self.outbox.send(&Report::Ended(id, Err(problem)));
                     }
                 }
-                Order::Tell(id, cue) => {
+                Order::Tell(id, command) => {
                     // The role may have ended meanwhile.
-                    let _ = self.cues.get(&id).map(|role| role.send(cue));
+                    if let Some(sender) = self.command_senders.get(&id) {
+                        let _ = sender.send(command);
+                    }
                 }
                 Order::SendFiles => {
-                    for (name, path) in std::mem::take(&mut self.files) {
-                        // The consumers of a bench leave their files marked as partial.
-                        output::promote(&path).map_err(unwritable)?;
-                        self.run.upload(&path, &name).await?;
-                        output::discard(&path).map_err(unwritable)?;
-                    }
+                    self.upload_files().await?;
                     self.answer(Vec::new());
                 }
                 Order::Leave => return Ok(()),
             }
-            self.cues.retain(|_, role| !role.is_closed());
-            while self.roles.try_join_next().is_some() {}
+            self.forget_ended_roles();
         }
     }
 
+    fn forget_ended_roles(&mut self) {
+        self.command_senders.retain(|_, sender| !sender.is_closed());
+        while self.roles.try_join_next().is_some() {}
+    }
+
+    /// Moves the consumers' files from this host to the bucket.
+    async fn upload_files(&mut self) -> Result<(), Failure> {
+        for RoleFile { name, path } in std::mem::take(&mut self.files) {
+            // The consumers of a bench leave their files marked as partial.
+            output::promote(&path).map_err(unwritable)?;
+            self.run.upload(&path, &name).await?;
+            output::discard(&path).map_err(unwritable)?;
+        }
+        Ok(())
+    }
+
+    /// Tells the leader that its order was carried out.
     fn answer(&mut self, probes: Vec<Probe>) {
-        let requests = self.run.bucket.requests().since(&self.reported);
-        self.reported.add(&requests);
+        let requests = self.run.bucket.requests().since(&self.reported_requests);
+        self.reported_requests.add(&requests);
         self.outbox
             .send(&Report::Answer(Answer { probes, requests }));
     }
@@ -161,6 +181,7 @@ impl Session<'_> {
         self.directory.join("payload")
     }
 
+    /// Starts a role with this host's paths and clock, and a task that relays its events.
     fn start(
         &mut self,
         id: RoleId,
@@ -168,14 +189,15 @@ impl Session<'_> {
         offset_us: i64,
         has_raw_output: bool,
     ) -> io::Result<()> {
-        let file = |ending| {
-            (role.kind == Kind::Consumer).then(|| self.directory.join(format!("{id}.{ending}")))
-        };
-        let results = ConsumerFiles {
-            output_path: file("csv"),
-            raw_output_path: file("raw.csv").filter(|_| has_raw_output),
-            hlog_output_path: file("hlog"),
-        };
+        let mut results = ConsumerFiles::default();
+        if role.kind == Kind::Consumer {
+            let path = |extension| self.directory.join(format!("{id}.{extension}"));
+            results.output_path = Some(path("csv"));
+            results.hlog_output_path = Some(path("hlog"));
+            if has_raw_output {
+                results.raw_output_path = Some(path("raw.csv"));
+            }
+        }
         let paths = Paths {
             payload: role.info.payload_file.as_ref().map(|_| self.payload()),
             results,
@@ -192,10 +214,12 @@ impl Session<'_> {
         };
         let mut worker = self.launcher.start(&role)?;
         self.files.extend(files_of(&role));
-        let (outbox, (cue, cues)) = (self.outbox.clone(), mpsc::unbounded_channel());
-        self.cues.insert(id, cue);
+
+        let outbox = self.outbox.clone();
+        let (command_sender, commands) = mpsc::unbounded_channel();
+        self.command_senders.insert(id, command_sender);
         self.roles.spawn(async move {
-            let ended = relay(id, &mut *worker, &role, cues, &outbox).await;
+            let ended = relay(id, &mut *worker, &role, commands, &outbox).await;
             worker.end().await;
             outbox.send(&Report::Ended(id, ended));
         });
@@ -205,7 +229,10 @@ impl Session<'_> {
     /// An anchor of this host that tells the leader's time, and has the same origin as the
     /// leader's.
     fn anchor_at(&self, origin_us: i64, offset_us: i64) -> io::Result<Anchor> {
-        let monotonic_ns = (self.clock.ns_at(origin_us.saturating_add(offset_us)))
+        let local_origin_us = origin_us.saturating_add(offset_us);
+        let monotonic_ns = self
+            .clock
+            .ns_at(local_origin_us)
             .ok_or_else(|| io::Error::other("the rate began before this host booted"))?;
         format!("{origin_us}:{monotonic_ns}:{}", s3mq_system::boot_id())
             .parse()
@@ -213,45 +240,73 @@ impl Session<'_> {
     }
 }
 
-/// Passes cues to a role and its events to the leader. Returns its wait status.
+/// Passes the leader's commands to a role, and the role's events to the leader. Returns the role's
+/// wait status, or the problem to report.
 async fn relay(
     id: RoleId,
-    role: &mut dyn Worker,
-    Role { anchor, kind, .. }: &Role,
-    mut cues: mpsc::UnboundedReceiver<WorkerCommand>,
+    worker: &mut dyn Worker,
+    role: &Role,
+    mut commands: mpsc::UnboundedReceiver<WorkerCommand>,
     outbox: &Outbox,
 ) -> Result<i32, String> {
-    // To the role, the correction looks like a step of its wall clock.
-    let correction_us = anchor.wall_clock_step_us();
+    let correction_us = role.anchor.wall_clock_step_us();
     loop {
         tokio::select! {
-            cue = cues.recv() => match cue {
-                // The delay would count as latency of the first messages.
-                Some(WorkerCommand::StartAt(start_us)) if *kind == Kind::Producer && anchor.now_us() > start_us => {
-                    let late_ms = (anchor.now_us() - start_us) / 1_000;
-                    return Err(format!("it got its start time {late_ms} ms too late; is the host or the store overloaded?"));
-                }
-                Some(WorkerCommand::StartAt(unix_us)) => {
-                    role.instruct(Instruction::StartAt { unix_us }).await;
-                }
-                Some(WorkerCommand::EndAfter(messages)) => {
-                    role.instruct(Instruction::EndAfter { messages }).await;
-                }
-                Some(WorkerCommand::AskToEnd) => role.ask_to_end(),
-                Some(WorkerCommand::End) | None => return Err("it was ended".to_owned()),
-            },
-            said = role.next() => match said.map_err(|error| error.to_string())? {
-                WorkerEvent::Ended(status) => return Ok(status.into_raw()),
-                WorkerEvent::Event(Event::Ready) => outbox.send(&Report::Event(id, Box::new(Event::Ready))),
-                WorkerEvent::Event(mut event) => {
-                    match &mut event {
-                        Event::Produced(produced) => produced.summary.wall_clock_step_us -= correction_us,
-                        Event::Consumed(consumed) => consumed.summary.wall_clock_step_us -= correction_us,
-                        _ => {}
-                    }
-                    outbox.queue(&Report::Event(id, Box::new(event)));
-                }
+            command = commands.recv() => {
+                let command = command.unwrap_or(WorkerCommand::End);
+                apply_command(command, worker, role).await?;
+            }
+            next = worker.next() => match next {
+                Ok(WorkerEvent::Event(event)) => report_event(id, event, correction_us, outbox),
+                Ok(WorkerEvent::Ended(status)) => return Ok(status.into_raw()),
+                Err(error) => return Err(error.to_string()),
             },
         }
+    }
+}
+
+/// Passes one command to a role. An error says why the role must end.
+async fn apply_command(
+    command: WorkerCommand,
+    worker: &mut dyn Worker,
+    role: &Role,
+) -> Result<(), String> {
+    match command {
+        WorkerCommand::StartAt(unix_us) => {
+            // A producer must not start late, because the delay would count as latency of its first
+            // messages.
+            if role.kind == Kind::Producer && role.anchor.now_us() > unix_us {
+                let late_ms = (role.anchor.now_us() - unix_us) / 1_000;
+                return Err(format!(
+                    "it got its start time {late_ms} ms too late; is the host or the store \
+                     overloaded?"
+                ));
+            }
+            worker.instruct(Instruction::StartAt { unix_us }).await;
+        }
+        WorkerCommand::EndAfter(messages) => {
+            worker.instruct(Instruction::EndAfter { messages }).await;
+        }
+        WorkerCommand::AskToEnd => worker.ask_to_end(),
+        WorkerCommand::End => return Err("it was ended".to_owned()),
+    }
+    Ok(())
+}
+
+/// Sends a role's event to the leader: `Ready` at once, and any other with the next heartbeat.
+fn report_event(id: RoleId, mut event: Event, correction_us: i64, outbox: &Outbox) {
+    // The role mistakes the correction of its clock for a step of the wall clock.
+    match &mut event {
+        Event::Produced(produced) => produced.summary.wall_clock_step_us -= correction_us,
+        Event::Consumed(consumed) => consumed.summary.wall_clock_step_us -= correction_us,
+        _ => {}
+    }
+
+    let is_urgent = matches!(event, Event::Ready);
+    let report = Report::Event(id, Box::new(event));
+    if is_urgent {
+        outbox.send(&report);
+    } else {
+        outbox.queue(&report);
     }
 }

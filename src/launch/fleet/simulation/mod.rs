@@ -585,13 +585,21 @@ async fn only_results_are_stored_and_only_when_they_change() {
     );
 }
 
-/// Runs a bench with a role on each worker. Returns the time until its schedule starts, and its
-/// requests a worker.
-async fn bench_of(workers: usize) -> (Duration, u64) {
-    let (world, began, template) = (World::new(), Instant::now(), hello("", None));
+/// What the coordination of a bench took.
+struct Overhead {
+    time_to_start: Duration,
+    requests_per_worker: u64,
+}
+
+/// Runs a bench with a role on each worker.
+async fn bench_of(workers: usize) -> Overhead {
+    let world = World::new();
+    let began = Instant::now();
+    let template = hello("", None);
     for index in 0..workers {
         let mut hello = template.clone();
-        (hello.id, hello.host.name) = (uuid::Uuid::new_v4(), index.to_string());
+        hello.id = uuid::Uuid::new_v4();
+        hello.host.name = index.to_string();
         world.worker_with(hello, 0);
     }
     let leader = world.leader(
@@ -599,7 +607,8 @@ async fn bench_of(workers: usize) -> (Duration, u64) {
         &format!("--producers {0} --tables {0}", workers / 2),
     );
     world.started(workers / 2).await;
-    let start = began.elapsed();
+    let time_to_start = began.elapsed();
+
     let (steps, error) = leader.ends_within(120).await;
     assert_eq!((&*error, steps[1].consumers.len()), ("", workers / 2));
     let recorded: u64 = steps
@@ -607,17 +616,20 @@ async fn bench_of(workers: usize) -> (Duration, u64) {
         .map(|step| step.fleet.as_ref().unwrap().requests.total())
         .sum();
     let sent = locked(&world.requests).total();
-    // The rest came after the last rate.
+    // The results don't record the requests that came after the last rate.
     assert!(
         (sent * 8 / 10..=sent).contains(&recorded),
         "{recorded} of {sent}"
     );
-    (start, sent / workers as u64)
+    Overhead {
+        time_to_start,
+        requests_per_worker: sent / workers as u64,
+    }
 }
 
 #[s3mq_testkit::test]
 async fn twenty_workers_start_in_time() {
-    assert!(bench_of(20).await.0 <= Duration::from_secs(10));
+    assert!(bench_of(20).await.time_to_start <= Duration::from_secs(10));
 }
 
 #[s3mq_testkit::test]
@@ -639,7 +651,7 @@ async fn five_hundred_workers_start_in_time_and_need_little() {
         );
         return println!("{said}");
     }
-    // As the program does: the leader opens a file of each consumer.
+    // The leader opens a file of each consumer, so the test raises the limit, as the program does.
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile);
     let current = files.current.map(|files| files.max(1_024));
     rustix::process::setrlimit(
@@ -647,10 +659,15 @@ async fn five_hundred_workers_start_in_time_and_need_little() {
         rustix::process::Rlimit { current, ..files },
     )
     .unwrap();
-    let ((_, requests_of_50), (start, requests)) = (bench_of(50).await, bench_of(500).await);
+    let requests_of_50 = bench_of(50).await.requests_per_worker;
+    let Overhead {
+        time_to_start: start,
+        requests_per_worker: requests,
+    } = bench_of(500).await;
     let megabytes = s3mq_system::peak_rss_bytes().unwrap() / 1_000_000;
     eprintln!(
-        "500 workers: start after {start:?}, {requests} requests each ({requests_of_50} of 50), {megabytes} MB"
+        "500 workers: start after {start:?}, {requests} requests each ({requests_of_50} of 50), \
+         {megabytes} MB"
     );
     assert!(start <= Duration::from_secs(10) && requests <= requests_of_50 && megabytes < 500);
 }

@@ -1,4 +1,12 @@
 //! Hosts as tasks on a paused clock, around a bucket in memory that is about as slow as S3.
+//!
+//! The paused clock and the seeded randomness are those of `s3mq_testkit`. This world adds what a
+//! fleet needs:
+//!
+//! - Each worker has a wall clock of its own, which may be wrong by a known offset.
+//! - A test can kill one host, stop it, or cut it off from the bucket.
+//! - Roles replay a recording, and requests go straight to a map without an S3 client. So one test
+//!   can afford hundreds of workers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -20,7 +28,7 @@ use crate::model::role::Kind;
 use crate::transport::memory::Memory;
 
 pub(super) const BUILD: &str = "1.0";
-pub(super) const JOIN: Duration = Duration::from_secs(300);
+pub(super) const JOIN_TIMEOUT: Duration = Duration::from_secs(300);
 /// The bucket's median request times.
 pub(super) const PUT_MS: u64 = 30;
 pub(super) const GET_MS: u64 = 14;
@@ -28,7 +36,7 @@ pub(super) const GET_MS: u64 = 14;
 #[derive(Default)]
 pub(super) struct World {
     pub(super) objects: Mutex<BTreeMap<Key, Bytes>>,
-    /// Every body that was written.
+    /// Every body that was written since a test set this to `Some`.
     pub(super) written: Mutex<Option<String>>,
     pub(super) requests: Mutex<Requests>,
     pub(super) is_down: AtomicBool,
@@ -49,13 +57,20 @@ struct Connection {
 }
 
 impl Connection {
+    /// Decides whether this request for a key or a prefix wrongly finds nothing.
     fn forgets(&self, key: &Key) -> bool {
+        if !self.world.is_forgetful.load(Relaxed) {
+            return false;
+        }
         let mut forgotten = locked(&self.forgotten);
-        self.world.is_forgetful.load(Relaxed)
-            && !forgotten.remove(key)
-            && forgotten.insert(key.clone())
+        let was_forgotten = forgotten.remove(key);
+        if !was_forgotten {
+            forgotten.insert(key.clone());
+        }
+        !was_forgotten
     }
 
+    /// Counts a request, waits for any outage to end, and applies `act` between two delays.
     async fn send<T>(
         &self,
         purpose: Purpose,
@@ -72,23 +87,37 @@ impl Connection {
         let request = Requests { rows: vec![row] };
         locked(&self.requests).add(&request);
         locked(&self.world.requests).add(&request);
+
         while self.is_cut.load(Relaxed) || self.world.is_down.load(Relaxed) {
             sleep(POLL).await;
         }
-        let ms = if purpose == Purpose::DataGet {
+        let median_ms = if purpose == Purpose::DataGet {
             GET_MS
         } else {
             PUT_MS
         };
-        let one_way = || {
-            sleep(Duration::from_millis(
-                ms / 4 + s3mq_seam::random::number() % (ms - 2 * (ms / 4) + 1),
-            ))
-        };
-        one_way().await;
+        sleep(one_way_delay(median_ms)).await;
         let answer = act(&mut locked(&self.world.objects));
-        one_way().await;
+        sleep(one_way_delay(median_ms)).await;
         Ok(answer)
+    }
+}
+
+/// A random delay from a quarter to three quarters of a request's median time.
+fn one_way_delay(median_ms: u64) -> Duration {
+    let min_ms = median_ms / 4;
+    let max_ms = median_ms - min_ms;
+    Duration::from_millis(min_ms + s3mq_seam::random::number() % (max_ms - min_ms + 1))
+}
+
+/// An object's entry in a listing. The body serves as its ETag.
+fn listing_entry(key: &Key, body: &Bytes) -> ObjectMeta {
+    ObjectMeta {
+        location: key.clone(),
+        last_modified: Default::default(),
+        size: body.len() as u64,
+        e_tag: Some(String::from_utf8_lossy(body).into_owned()),
+        version: None,
     }
 }
 
@@ -96,7 +125,11 @@ impl Connection {
 impl Bucket for Connection {
     async fn get(&self, key: &Key) -> Result<Option<Bytes>, Failure> {
         self.send(Purpose::DataGet, |objects| {
-            objects.get(key).filter(|_| !self.forgets(key)).cloned()
+            let body = objects.get(key)?;
+            if self.forgets(key) {
+                return None;
+            }
+            Some(body.clone())
         })
         .await
     }
@@ -114,19 +147,14 @@ impl Bucket for Connection {
     }
 
     async fn list(&self, prefix: &Key) -> Result<Vec<ObjectMeta>, Failure> {
-        let entry = |(key, body): (&Key, &Bytes)| ObjectMeta {
-            location: key.clone(),
-            last_modified: Default::default(),
-            size: body.len() as u64,
-            e_tag: Some(String::from_utf8_lossy(body).into_owned()),
-            version: None,
-        };
         self.send(Purpose::List, |objects| {
-            let forgets = self.forgets(prefix);
+            if self.forgets(prefix) {
+                return Vec::new();
+            }
             objects
                 .iter()
-                .filter(|(key, _)| !forgets && key.prefix_matches(prefix))
-                .map(entry)
+                .filter(|(key, _)| key.prefix_matches(prefix))
+                .map(|(key, body)| listing_entry(key, body))
                 .collect()
         })
         .await
@@ -134,7 +162,9 @@ impl Bucket for Connection {
 
     async fn delete(&self, keys: Vec<Key>) -> Result<(), Failure> {
         self.send(Purpose::Delete, |objects| {
-            keys.iter().for_each(|key| drop(objects.remove(key)))
+            for key in &keys {
+                objects.remove(key);
+            }
         })
         .await
     }
@@ -175,15 +205,13 @@ impl World {
     }
 
     fn connect(self: &Arc<Self>, is_cut: Arc<AtomicBool>) -> Run {
-        Run::new(
-            Connection {
-                world: self.clone(),
-                is_cut,
-                requests: Mutex::default(),
-                forgotten: Mutex::default(),
-            },
-            &"runs/a".parse().unwrap(),
-        )
+        let connection = Connection {
+            world: self.clone(),
+            is_cut,
+            requests: Mutex::default(),
+            forgotten: Mutex::default(),
+        };
+        Run::new(connection, &"runs/a".parse().unwrap())
     }
 
     pub(super) fn run(self: &Arc<Self>) -> Run {
@@ -197,13 +225,16 @@ impl World {
             .collect()
     }
 
+    /// Starts a host with a connection of its own.
     pub(super) fn spawn<F: Future + 'static>(
         self: &Arc<Self>,
         host: impl FnOnce(Run, CancellationToken) -> F,
     ) -> Process<F::Output> {
-        let (stop, is_cut) = (CancellationToken::new(), Arc::default());
+        let stop = CancellationToken::new();
+        let is_cut = Arc::default();
+        let run = self.connect(Arc::clone(&is_cut));
         Process {
-            task: tokio::task::spawn_local(host(self.connect(Arc::clone(&is_cut)), stop.clone())),
+            task: tokio::task::spawn_local(host(run, stop.clone())),
             stop,
             is_cut,
         }
@@ -227,11 +258,11 @@ impl World {
         let world = self.clone();
         self.spawn(|run, stop| async move {
             let launcher = Fake(|actor| replay(actor, world.clone()));
-            let worked = work(&run, &hello, &launcher, clock.parse().unwrap(), JOIN, &stop).await;
-            worked
-                .err()
-                .map(|failure| failure.message)
-                .unwrap_or_default()
+            let clock = clock.parse().unwrap();
+            match work(&run, &hello, &launcher, clock, JOIN_TIMEOUT, &stop).await {
+                Ok(()) => String::new(),
+                Err(failure) => failure.message,
+            }
         })
     }
 
@@ -248,8 +279,9 @@ impl World {
         let mut config = config_of(flags, directory.path());
         config.info.store = "http://private:9000".to_owned();
         self.spawn(|run, stop| async move {
-            let leader = match Leader::gather_workers(run, BUILD, workers, JOIN, None, &stop).await
-            {
+            let gathered =
+                Leader::gather_workers(run, BUILD, workers, JOIN_TIMEOUT, None, &stop).await;
+            let leader = match gathered {
                 Ok(leader) => Box::new(leader),
                 Err(failure) => return (Vec::new(), failure.message),
             };
@@ -286,20 +318,20 @@ static RECORDED: LazyLock<Vec<Recording>> = LazyLock::new(|| {
         .unwrap()
 });
 
+/// Runs a sweep with real roles, and records each of them.
 async fn record() -> Vec<Recording> {
-    let (memory, recorded, directory) = (
-        Memory::default(),
-        Arc::<Mutex<Vec<_>>>::default(),
-        tempfile::tempdir().unwrap(),
-    );
+    let memory = Memory::default();
+    let recorded = Arc::new(Mutex::new(Vec::new()));
+    let directory = tempfile::tempdir().unwrap();
     let launcher = Fake(|actor: Actor| {
-        let (memory, recorded) = (memory.clone(), recorded.clone());
+        let memory = memory.clone();
+        let recorded = recorded.clone();
         async move {
             let role = actor.role.clone();
             let events = actor.record(memory).await;
             let files = files_of(&role)
                 .iter()
-                .map(|(_, path)| fs::read(crate::output::partial_name(path)).unwrap())
+                .map(|file| fs::read(crate::output::partial_name(&file.path)).unwrap())
                 .collect();
             locked(&recorded).push(Recording {
                 kind: role.kind,
@@ -308,17 +340,10 @@ async fn record() -> Vec<Recording> {
             });
         }
     });
-    assert_eq!(
-        run_sweep(
-            &config_of("", directory.path()),
-            &memory,
-            &launcher,
-            &CancellationToken::new()
-        )
-        .await
-        .1,
-        ""
-    );
+
+    let config = config_of("", directory.path());
+    let (_, error) = run_sweep(&config, &memory, &launcher, &CancellationToken::new()).await;
+    assert_eq!(error, "");
     std::mem::take(&mut *locked(&recorded))
 }
 
@@ -338,12 +363,13 @@ async fn replay(mut actor: Actor, world: Arc<World>) {
         sleep(Duration::from_secs(1)).await;
         actor.say(Event::progress(0, Duration::ZERO));
     }
-    for ((_, path), bytes) in files_of(&actor.role).iter().zip(&recording.files) {
-        fs::write(path, bytes).unwrap();
+
+    for (file, bytes) in files_of(&actor.role).iter().zip(&recording.files) {
+        fs::write(&file.path, bytes).unwrap();
     }
-    recording
-        .events
-        .iter()
-        .filter(|event| !matches!(event, Event::Ready))
-        .for_each(|event| actor.say(event.clone()));
+    for event in &recording.events {
+        if !matches!(event, Event::Ready) {
+            actor.say(event.clone());
+        }
+    }
 }
