@@ -65,3 +65,19 @@ fn a_refused_bench_takes_back_only_its_own_mark() {
         .exits(0)
         .check(prints(&report, WARNING), "the earlier mark is gone");
 }
+
+#[test]
+fn a_bench_that_is_refused_while_it_connects_takes_back_its_mark() {
+    let bench = format!("{BENCH} --output-dir new --rate 100");
+    let first = s3mq(&bench).run();
+    first.exits(0);
+
+    // A bench on the embedded store reads this variable only after it has marked the results.
+    let refused = s3mq(&bench).in_directory_of(&first);
+    refused.env("AWS_CHECKSUM_ALGORITHM", "none").run().exits(2);
+
+    let report = run_after(&first, "report new");
+    report
+        .exits(0)
+        .check(!prints(&report, WARNING), "the mark has stayed");
+}

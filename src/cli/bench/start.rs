@@ -73,48 +73,36 @@ impl Setup {
         }
         let stop = signals::watch(false)?;
 
-        let mut sides = Vec::new();
-        let mut store_flags = StoreFlags::default();
-        if args.transport.has_delta() {
-            let connecting = args.delta(remote.clone(), injected, &prices, config.clone(), &stop);
-            let (side, flags) = Box::pin(connecting).await?;
-            sides.push(side);
-            store_flags = flags;
-        }
-        if let Some(cluster) = &cluster {
-            let connecting = args.kafka(cluster, config.clone());
-            let side = stop
-                .run_until_cancelled(connecting)
-                .await
-                .ok_or_else(interrupted)??;
-            sides.push(side);
-            store_flags.environment.extend(cluster.child_environment());
-        }
-
-        let launcher: Box<dyn Launcher> = match (&args.fleet.run, remote) {
-            (Some(run), Some(remote)) => {
-                Box::new(args.assemble_fleet(run, remote, &config, &stop).await?)
-            }
-            _ => Box::new(Local {
-                store: store_flags,
+        // The session exists before its connections do, because ending it takes the mark back if
+        // the bench is refused while it connects.
+        let mut session = Session {
+            sides: Vec::new(),
+            launcher: Box::new(Local {
+                store: StoreFlags::default(),
                 verbose: args.verbose,
             }),
-        };
-        Ok(Session {
-            sides,
-            launcher,
             upgrade,
             has_results: false,
             directories: Vec::new(),
             earlier: PreviousResults::default(),
             outdated,
-            given_run: args.run,
+            given_run: args.run.clone(),
             output_dir,
             stop,
             console: Console::new(args.quiet),
             _output_lock: output_lock,
             _payload: payload_source,
-        })
+        };
+        let connecting =
+            args.connect_all(remote, cluster, injected, &prices, &config, &session.stop);
+        match Box::pin(connecting).await {
+            Ok(connections) => {
+                session.sides = connections.sides;
+                session.launcher = connections.launcher;
+                Ok(session)
+            }
+            Err(failure) => session.end(Err(failure)).await,
+        }
     }
 }
 
@@ -127,7 +115,53 @@ fn claim_output_dir(directory: &Path) -> Result<File, Failure> {
         .map_err(|error| Failure::runtime(format!("cannot use --output-dir: {error}")))
 }
 
+/// The transports and the launcher of a bench, ready for its first rate.
+struct Connections {
+    sides: Vec<Side>,
+    launcher: Box<dyn Launcher>,
+}
+
 impl SetupArgs {
+    /// Connects to the store, the Kafka cluster and the fleet, as far as the bench uses them.
+    async fn connect_all(
+        &self,
+        remote: Option<storage::Config>,
+        cluster: Option<Cluster>,
+        injected: InjectedBehavior,
+        prices: &PriceFile,
+        config: &Config,
+        stop: &CancellationToken,
+    ) -> Result<Connections, Failure> {
+        let mut sides = Vec::new();
+        let mut store_flags = StoreFlags::default();
+        if self.transport.has_delta() {
+            let connecting = self.delta(remote.clone(), injected, prices, config.clone(), stop);
+            let (side, flags) = Box::pin(connecting).await?;
+            sides.push(side);
+            store_flags = flags;
+        }
+        if let Some(cluster) = &cluster {
+            let connecting = self.kafka(cluster, config.clone());
+            let side = stop
+                .run_until_cancelled(connecting)
+                .await
+                .ok_or_else(interrupted)??;
+            sides.push(side);
+            store_flags.environment.extend(cluster.child_environment());
+        }
+
+        let launcher: Box<dyn Launcher> = match (&self.fleet.run, remote) {
+            (Some(run), Some(remote)) => {
+                Box::new(self.assemble_fleet(run, remote, config, stop).await?)
+            }
+            _ => Box::new(Local {
+                store: store_flags,
+                verbose: self.verbose,
+            }),
+        };
+        Ok(Connections { sides, launcher })
+    }
+
     /// Waits until the workers have joined `run`, and returns the launcher that uses them.
     async fn assemble_fleet(
         &self,
