@@ -1,6 +1,6 @@
 //! The benchmark of a Delta Lake table on S3 as a message queue. The queue itself is the crate
-//! `s3mq-queue`, the embedded store `s3mq-server`. ARCHITECTURE.md describes how they are put
-//! together.
+//! `s3mq-queue`, and the embedded store is the crate `s3mq-server`. ARCHITECTURE.md describes how
+//! they are put together.
 
 mod analysis;
 mod bench;

@@ -7,6 +7,7 @@ use crate::analysis::Found;
 use crate::bench::both;
 use crate::bench::capacity::Capacity;
 use crate::exit::{Exit, Failure};
+use crate::model::result::TransportKind;
 use crate::model::units::{Rate, Seconds};
 use crate::output::console::{say, say_json};
 
@@ -17,8 +18,10 @@ use crate::output::console::{say, say_json};
 /// ends when the rate that it found has passed one long run, and the next higher rate has failed
 /// three.
 #[derive(Debug, ClapArgs)]
-#[command(mut_arg("seconds_to_stream", |arg| RunLength::option(arg).default_value("20").help("How long to send at each rate")),
-          mut_arg("output_dir", |arg| arg.default_value("capacity-results")))]
+#[command(
+    mut_arg("seconds_to_stream", duration_option),
+    mut_arg("output_dir", |arg| arg.default_value("capacity-results"))
+)]
 pub(super) struct Args {
     #[command(flatten)]
     objective: ObjectiveArgs,
@@ -35,20 +38,26 @@ pub(super) struct Args {
     setup: SetupArgs,
 }
 
+/// Gives `--duration` the default and the help of this command.
+fn duration_option(option: clap::Arg) -> clap::Arg {
+    RunLength::option(option)
+        .default_value("20")
+        .help("How long to send at each rate")
+}
+
 pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> {
     if length == RunLength::Auto {
         return Err(Failure::usage(
-            "--duration auto is for bench and tune; give a time, and check the capacity with a bench afterwards",
+            "--duration auto is for bench and tune; give a time, and check the capacity with a \
+             bench afterwards",
         ));
     }
+
     let mut setup = args.setup.resolve()?;
-    let max_rate = |length| {
-        args.max_rate
-            .into_iter()
-            .chain(setup.args.max_rate_in_memory(length))
-            .min()
-    };
-    let capacity = Capacity::new(&setup.config.info.run, args.max_seconds, max_rate)?;
+    let capacity = Capacity::new(&setup.config.info.run, args.max_seconds, |duration| {
+        let limits = [args.max_rate, setup.args.max_rate_in_memory(duration)];
+        limits.into_iter().flatten().min()
+    })?;
     let objective = args
         .objective
         .only_for(None)
@@ -56,21 +65,12 @@ pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> 
     if setup.args.transport.has_delta() {
         Capacity::check(&objective, &setup.config.info.run)?;
     }
-    let is_json = setup.config.output.json;
-    let has_kafka = setup.args.transport.has_kafka();
-    let announce = |transport, found: Found| {
-        if is_json {
-            let mut line = serde_json::json!(found);
-            line["transport"] = serde_json::json!(transport);
-            say_json(&line);
-        }
-        let of = if has_kafka {
-            format!(" ({transport})")
-        } else {
-            String::new()
-        };
-        say(&format!("capacity: {} messages/s{of}", found.rate));
+
+    let printer = CapacityPrinter {
+        prints_json: setup.config.output.json,
+        names_transport: setup.args.transport.has_kafka(),
     };
+    let announce = |transport, found| printer.print(transport, found);
     let mut session = setup
         .start(&[capacity.first], EarlierResults::Replaced)
         .await?;
@@ -78,9 +78,33 @@ pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> 
         session.sides.len() as f64 * args.max_seconds.as_f64(),
         " (--max-seconds)",
     );
-    let searched = match session.sides.len() {
+
+    let outcome = match session.sides.len() {
         1 => capacity.run(&mut session, &objective, announce).await,
         _ => both::capacity(&mut session, &capacity, &objective, announce).await,
     };
-    session.end(searched).await.map(|()| Exit::Ok)
+    session.end(outcome).await?;
+    Ok(Exit::Ok)
+}
+
+/// Prints the capacity that a search has found.
+struct CapacityPrinter {
+    prints_json: bool,
+    names_transport: bool,
+}
+
+impl CapacityPrinter {
+    fn print(&self, transport: TransportKind, found: Found) {
+        if self.prints_json {
+            let mut line = serde_json::json!(found);
+            line["transport"] = serde_json::json!(transport);
+            say_json(&line);
+        }
+
+        let mut line = format!("capacity: {} messages/s", found.rate);
+        if self.names_transport {
+            line += &format!(" ({transport})");
+        }
+        say(&line);
+    }
 }

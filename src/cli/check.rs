@@ -3,17 +3,17 @@
 use clap::Args as ClapArgs;
 use s3mq_queue::Remedy;
 
-use super::config_file::is_from_file;
 use super::failure::Failure;
+use super::given_options::{is_from_file, is_typed};
+use super::interrupt::unless_interrupted;
 use super::storage::{BackendArg, StorageArgs, connect};
-use super::transport::{TransportArgs, is_typed};
+use super::transport::TransportArgs;
 use crate::exit::{Exit, interrupted};
 use crate::output::console::{say, tell};
 use crate::system::signals;
 use crate::transport::delta::floor;
 use s3mq_queue::command::{check_conditions, check_if_match, measure_round_trips};
-use s3mq_queue::storage::Conditions;
-use s3mq_queue::storage::{Prefix, RoundTrip, Trip, UploadSettings};
+use s3mq_queue::storage::{Conditions, Config, Prefix, RoundTrip, Trip, UploadSettings};
 
 /// Test that a store can carry a queue, and measure its round trips
 #[derive(Debug, ClapArgs)]
@@ -23,7 +23,12 @@ pub(super) struct Args {
     prefix: Prefix,
 
     /// How many round trips of each kind to measure
-    #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(
+        long,
+        value_name = "COUNT",
+        default_value_t = 100,
+        value_parser = clap::value_parser!(u16).range(1..)
+    )]
     round_trips: u16,
 
     #[command(flatten)]
@@ -44,16 +49,17 @@ const TRIPS: [Trip; 7] = [
 ];
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
-    let transport = args.transport.clone().or_implied();
+    let transport = args.transport.clone().with_implied_kafka();
     if let Some(cluster) = transport.cluster()? {
         cluster.check().await?;
     }
+
     // A variable or a file that names a cluster must not keep the store from being checked.
-    let is_for_kafka = is_typed(|flag| flag.starts_with("kafka-") && !is_from_file(flag))
+    let is_only_for_kafka = is_typed(|flag| flag.starts_with("kafka-") && !is_from_file(flag))
         && args.storage.bucket.is_none()
         && args.storage.endpoint.is_none();
     let has_store = args.transport.has_delta()
-        && !is_for_kafka
+        && !is_only_for_kafka
         && args.storage.backend() != BackendArg::Embedded;
     if transport.has_delta() || has_store {
         check_store(args).await
@@ -65,42 +71,30 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 async fn check_store(args: Args) -> Result<Exit, Failure> {
     let config = args.storage.resolve(None)?;
     let stop = signals::watch(false)?;
-    tell(&config.describe());
-    let body = if config.unsigned_payload() {
-        "without their bodies, which saves CPU time"
-    } else {
-        "with their bodies"
-    };
-    tell(&format!(
-        "requests are signed for region {}, {body}",
-        config.region
-    ));
-    if let Some(uploads) = UploadSettings::from_env()
-        .map_err(Failure::usage)?
-        .describe()
-    {
-        tell(&format!("uploads use {uploads}"));
-    }
+    print_settings(&config)?;
+
     let connecting = connect(config, &args.prefix, args.storage.create_bucket, |check| {
         tell(&format!("ok  {check}"));
     });
-    let store = stop
-        .run_until_cancelled(connecting)
-        .await
-        .ok_or_else(interrupted)?
-        .inspect_err(|error| {
-            if error.remedy() == Some(Remedy::OtherStore) {
-                tell_uses(["no"; 3]);
-            }
-        })?;
+    let Some(connected) = stop.run_until_cancelled(connecting).await else {
+        return Err(interrupted());
+    };
+    if let Err(error) = &connected
+        && error.remedy() == Some(Remedy::OtherStore)
+    {
+        Suitability::NONE.print();
+    }
+    let store = connected?;
+
     let conditions = check_conditions(&store, &args.prefix, stop.cancelled())
         .await?
         .ok_or_else(interrupted)?;
     if let Some(violation) = &conditions.violation {
         tell("FAILED  in many races of conditional PUTs, several sometimes win");
-        tell_uses(["no"; 3]);
+        Suitability::NONE.print();
         return Err(Failure::runtime(violation.clone()));
     }
+
     say(&format!(
         "{:<16} {:>9} {:>9}   ({} each, one after the other, 1 KiB)",
         "round trip", "p50 ms", "p99 ms", args.round_trips
@@ -117,75 +111,107 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
     .await?;
     let trips = trips.ok_or_else(interrupted)?;
     for trip in &trips {
-        let ms = |percentile| trip.percentile_us(percentile) as f64 / 1e3;
-        say(&format!(
-            "{:<16} {:>9.2} {:>9.2}",
-            trip.request,
-            ms(50.0),
-            ms(99.0)
-        ));
+        let p50_ms = trip.percentile_us(50.0) as f64 / 1e3;
+        let p99_ms = trip.percentile_us(99.0) as f64 / 1e3;
+        say(&format!("{:<16} {p50_ms:>9.2} {p99_ms:>9.2}", trip.request));
     }
-    findings(&trips, store.why_no_notifications())
-        .into_iter()
-        .flatten()
-        .for_each(|finding| tell(&finding));
-    let creates = stop
-        .run_until_cancelled(check_if_match(&store, &args.prefix))
-        .await
-        .ok_or_else(interrupted)??;
-    tell(match creates {
-        true => {
-            "If-Match on a missing key creates it, as on MinIO before September 2025; s3mq doesn't rely on a refusal"
-        }
-        false => "If-Match on a missing key is refused",
-    });
+    for finding in findings(&trips, store.why_no_notifications()).unwrap_or_default() {
+        tell(&finding);
+    }
+
+    let creates_missing_key =
+        unless_interrupted(&stop, check_if_match(&store, &args.prefix)).await?;
+    if creates_missing_key {
+        tell(
+            "If-Match on a missing key creates it, as on MinIO before September 2025; s3mq \
+             doesn't rely on a refusal",
+        );
+    } else {
+        tell("If-Match on a missing key is refused");
+    }
     if let Some(server) = store.server() {
         tell(&format!("the store calls itself {server}"));
     }
-    tell_uses(uses(&conditions));
+    Suitability::of(&conditions).print();
     Ok(Exit::Ok)
 }
 
-fn uses(conditions: &Conditions) -> [&'static str; 3] {
-    let together = if conditions.are_decided {
-        "yes"
+/// Prints which store is checked, and how requests to it are made.
+fn print_settings(config: &Config) -> Result<(), Failure> {
+    tell(&config.describe());
+    let body = if config.unsigned_payload() {
+        "without their bodies, which saves CPU time"
     } else {
-        "unknown, since most races of PUTs had no winner"
+        "with their bodies"
     };
-    [
-        "yes",
-        together,
-        if conditions.has_if_match {
-            together
-        } else {
-            "no, since If-Match doesn't work"
-        },
-    ]
+    tell(&format!(
+        "requests are signed for region {}, {body}",
+        config.region
+    ));
+    if let Some(uploads) = UploadSettings::from_env()
+        .map_err(Failure::usage)?
+        .describe()
+    {
+        tell(&format!("uploads use {uploads}"));
+    }
+    Ok(())
 }
 
-/// Says what the store can be used for.
-fn tell_uses([alone, together, leases]: [&str; 3]) {
-    tell(&format!("one producer: {alone}"));
-    tell(&format!("several producers: {together}"));
-    tell(&format!("subscriptions and maintenance: {leases}"));
+/// Whether the store suits each use, in words for the user.
+struct Suitability {
+    one_producer: &'static str,
+    several_producers: &'static str,
+    subscriptions: &'static str,
+}
+
+impl Suitability {
+    const NONE: Self = Self {
+        one_producer: "no",
+        several_producers: "no",
+        subscriptions: "no",
+    };
+
+    fn of(conditions: &Conditions) -> Self {
+        let several_producers = if conditions.are_decided {
+            "yes"
+        } else {
+            "unknown, since most races of PUTs had no winner"
+        };
+        let subscriptions = if conditions.has_if_match {
+            several_producers
+        } else {
+            "no, since If-Match doesn't work"
+        };
+        Self {
+            one_producer: "yes",
+            several_producers,
+            subscriptions,
+        }
+    }
+
+    fn print(&self) {
+        tell(&format!("one producer: {}", self.one_producer));
+        tell(&format!("several producers: {}", self.several_producers));
+        tell(&format!(
+            "subscriptions and maintenance: {}",
+            self.subscriptions
+        ));
+    }
 }
 
 /// The conclusions from the round trips, as lines for the user.
 fn findings(trips: &[RoundTrip], why_no_notifications: Option<String>) -> Option<Vec<String>> {
-    let us = |trip: Trip, percentile| Some(trip.among(trips)?.percentile_us(percentile));
     let floor_ms = floor::floor_us(trips)? as f64 / 1e3;
     let floor = format!(
-        "floor: a message waits for its commit, then {floor_ms:.2} ms for two PUTs and two GETs, or half if they overlap"
+        "floor: a message waits for its commit, then {floor_ms:.2} ms for two PUTs and two GETs, \
+         or half if they overlap"
     );
-    // Not every GET meets the lock, so the median may hide it.
-    let in_turn_us = us(Trip::ConditionalPut, 90.0)? + us(Trip::Get, 90.0)?;
-    let lock = match us(Trip::GetDuringPut, 90.0)? > 2 * in_turn_us + 5_000 {
-        true => {
-            "writes delay reads of the same object (`colliding GET`); consumers avoid the delay by polling just after each commit"
-        }
-        false => {
-            "writes don't noticeably delay reads of the same object (`colliding GET`), which is good for latency"
-        }
+    let lock = if writes_delay_reads(trips)? {
+        "writes delay reads of the same object (`colliding GET`); consumers avoid the delay by \
+         polling just after each commit"
+    } else {
+        "writes don't noticeably delay reads of the same object (`colliding GET`), which is good \
+         for latency"
     };
     let notifications = match (Trip::Notification.among(trips), why_no_notifications) {
         (Some(_), _) => {
@@ -197,18 +223,25 @@ fn findings(trips: &[RoundTrip], why_no_notifications: Option<String>) -> Option
             "consumers poll: no notifications came in time; does a proxy buffer answers?".to_owned()
         }
     };
-    let advice = floor::advice(trips).map(str::to_owned);
-    Some(
-        [floor, lock.to_owned(), notifications]
-            .into_iter()
-            .chain(advice)
-            .collect(),
-    )
+
+    let mut lines = vec![floor, lock.to_owned(), notifications];
+    if let Some(advice) = floor::advice(trips) {
+        lines.push(advice.to_owned());
+    }
+    Some(lines)
+}
+
+/// Whether a GET during a PUT of the same object takes much longer than both requests in turn.
+/// Such a delay comes from a lock on the key.
+fn writes_delay_reads(trips: &[RoundTrip]) -> Option<bool> {
+    // The median could hide the lock, because not every GET meets it.
+    let p90_us = |trip: Trip| Some(trip.among(trips)?.percentile_us(90.0));
+    let in_turn_us = p90_us(Trip::ConditionalPut)? + p90_us(Trip::Get)?;
+    Some(p90_us(Trip::GetDuringPut)? > 2 * in_turn_us + 5_000)
 }
 
 #[cfg(test)]
 mod tests {
-    use s3mq_queue::storage::Config;
     use s3mq_server::{Model, Server};
 
     use super::*;

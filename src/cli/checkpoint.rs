@@ -7,8 +7,9 @@ use clap::Args as ClapArgs;
 use tokio::sync::oneshot;
 
 use super::failure::Failure;
+use super::interrupt::unless_interrupted;
 use super::storage::StorageArgs;
-use crate::exit::{Exit, interrupted};
+use crate::exit::Exit;
 use crate::model::config::WriteArgs;
 use crate::model::events::Event;
 use crate::output::console::say_json;
@@ -52,28 +53,29 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let store = args.storage.resolve_lake(&args.lake_path)?;
-    let (sender, line) = args.exit_on_stdin_eof.then(oneshot::channel).unzip();
-    let stop = signals::watch_and_read(args.exit_on_stdin_eof, sender)?;
+    let (line_sender, first_line) = oneshot::channel();
+    let line_sender = args.exit_on_stdin_eof.then_some(line_sender);
+    let stop = signals::watch_and_read(args.exit_on_stdin_eof, line_sender)?;
+
     let version = args.at_version;
     let work = async {
         let queue = Queue::at(&connect_store(store).await?, args.lake_path.prefix.clone())?;
+        let entries = if args.exit_on_stdin_eof {
+            parse_entries(&first_line.await.unwrap_or_default())
+        } else {
+            BTreeMap::new()
+        };
         let options = CheckpointOptions {
             requests_at_once: usize::from(args.requests_at_once),
             append_to_existing: args.write.append_to_existing,
-            entries: match line {
-                Some(line) => parse_entries(&line.await.unwrap_or_default()),
-                None => BTreeMap::new(),
-            },
+            entries,
         };
-        let made = queue.make_checkpoint(version, options).await;
-        Ok((queue.url(), made))
+        let (requests, outcome) = queue.make_checkpoint(version, options).await;
+        Ok::<_, Failure>((queue.url(), requests, outcome))
     };
-    let made = stop
-        .run_until_cancelled(work)
-        .await
-        .unwrap_or_else(|| Err(interrupted()));
-    let (place, (requests, made)) = made.map_err(report)?;
-    match made {
+    let (place, requests, outcome) = unless_interrupted(&stop, work).await.map_err(report)?;
+
+    match outcome {
         Ok(()) => {
             say_json(&Event::Checkpointed { version, requests });
             Ok(Exit::Ok)

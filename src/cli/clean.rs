@@ -8,9 +8,11 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::failure::Failure;
+use super::given_options::is_typed;
+use super::interrupt::unless_interrupted;
 use super::storage::StorageArgs;
-use super::transport::{TransportArgs, is_typed};
-use crate::exit::{Exit, interrupted};
+use super::transport::TransportArgs;
+use crate::exit::Exit;
 use crate::launch::fleet;
 use crate::model::units::grouped;
 use crate::output::console::{say, warn};
@@ -56,31 +58,29 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let stop = signals::watch(false)?;
-    stop.run_until_cancelled(clean(args, &stop))
-        .await
-        .unwrap_or_else(|| Err(interrupted()))
+    unless_interrupted(&stop, clean(args, &stop)).await
 }
 
 async fn clean(args: Args, stop: &CancellationToken) -> Result<Exit, Failure> {
     let has_tables = args.lake_path.is_some() || args.prefix.is_some();
-    // A variable must not widen the deletion of a table or a run.
-    let is_asked = !(has_tables || args.run.is_some())
-        || is_typed(|flag| flag == "transport" || flag.starts_with("kafka-"));
-    let cluster = if is_asked {
-        args.transport.clone().or_implied().cluster()?
+    let has_place = has_tables || args.run.is_some();
+    // Beside a table or a run, Kafka is only cleaned if a flag asks for it, because a variable must
+    // not widen a deletion.
+    let may_clean_kafka =
+        !has_place || is_typed(|flag| flag == "transport" || flag.starts_with("kafka-"));
+    let cluster = if may_clean_kafka {
+        args.transport.clone().with_implied_kafka().cluster()?
     } else {
         None
     };
+
     if let Some(run) = &args.run {
         clean_run(&args, run).await?;
     }
     if let Some(cluster) = &cluster {
-        let confirm = |found: &[String]| {
-            found.iter().for_each(|line| say(line));
-            let ask = || futures::executor::block_on(stop.run_until_cancelled(confirm()));
-            Ok(args.yes || tokio::task::block_in_place(ask).ok_or_else(interrupted)??)
-        };
-        cluster.clean(confirm).await?;
+        cluster
+            .clean(|found| confirm_kafka_deletion(found, &args, stop))
+            .await?;
     }
     if has_tables || (args.run.is_none() && cluster.is_none()) {
         clean_tables(args).await
@@ -89,6 +89,23 @@ async fn clean(args: Args, stop: &CancellationToken) -> Result<Exit, Failure> {
     }
 }
 
+/// Lists the topics and groups that were `found`, and blocks until the user has decided.
+fn confirm_kafka_deletion(
+    found: &[String],
+    args: &Args,
+    stop: &CancellationToken,
+) -> Result<bool, Failure> {
+    for line in found {
+        say(line);
+    }
+    if args.yes {
+        return Ok(true);
+    }
+    let answer = unless_interrupted(stop, confirm());
+    tokio::task::block_in_place(|| futures::executor::block_on(answer))
+}
+
+/// Deletes what a fleet has left at its `--run`.
 async fn clean_run(args: &Args, run: &LakePath) -> Result<(), Failure> {
     let store = connect_store(args.storage.resolve_lake(run)?).await?;
     if !fleet::is_run(&store, &run.prefix).await? {
@@ -99,17 +116,65 @@ async fn clean_run(args: &Args, run: &LakePath) -> Result<(), Failure> {
         "{run}: the objects of a run, {} its results",
         if args.results { "with" } else { "without" }
     ));
-    match args.yes || confirm().await? {
-        true => say(&format!(
-            "deleted {} objects",
-            fleet::clean(&store, &run.prefix, args.results).await?
-        )),
-        false => say("nothing was deleted"),
+    if args.yes || confirm().await? {
+        let deleted = fleet::clean(&store, &run.prefix, args.results).await?;
+        say(&format!("deleted {deleted} objects"));
+    } else {
+        say("nothing was deleted");
     }
     Ok(())
 }
 
+/// Deletes the table at `--lake-path`, or s3mq's tables below `--prefix`.
 async fn clean_tables(args: Args) -> Result<Exit, Failure> {
+    let queue = open_place(&args).await?;
+    let place = queue.url();
+    let is_prefix = args.prefix.is_some();
+    let (tables, foreign) = queue.find_owned(is_prefix).await?;
+    if tables.is_empty() {
+        if !is_prefix && let Some(foreign) = foreign {
+            return Err(Failure::usage(format!(
+                "{place} is no table of s3mq: it has {foreign}; tables below it are cleaned with \
+                 --prefix"
+            )));
+        }
+        say(&format!("{place} has no table of s3mq"));
+        return Ok(Exit::Ok);
+    }
+
+    for (table, objects) in &tables {
+        say(&format!("{}: {} objects", table.url(), grouped(*objects)));
+    }
+    if !args.yes && !confirm().await? {
+        say("nothing was deleted");
+        return Ok(Exit::Ok);
+    }
+
+    let holder = format!("clean, process {}", std::process::id());
+    let locks = queue.lock_out_benches(is_prefix, &holder).await?;
+    let deleted = tokio::select! {
+        deleted = delete(&tables) => deleted,
+        successor = superseded(&locks) => Err(Failure::runtime(format!(
+            "{place} was taken over by {successor}; not everything was deleted"
+        ))),
+    };
+    for lock in locks {
+        lock.release().await;
+    }
+    deleted?;
+
+    say(&format!(
+        "deleted {} objects",
+        grouped(tables.iter().map(|(_, objects)| objects).sum())
+    ));
+    if let Some(foreign) = foreign {
+        warn(&format!("{place} still has {foreign}"));
+    }
+    Ok(Exit::Ok)
+}
+
+/// Connects to the place that `--lake-path` or `--prefix` names.
+async fn open_place(args: &Args) -> Result<Queue, Failure> {
     let bucket = args
         .lake_path
         .as_ref()
@@ -125,45 +190,7 @@ async fn clean_tables(args: Args) -> Result<Exit, Failure> {
             ));
         }
     };
-    let queue = Queue::at(&store, place)?;
-    let (place, is_prefix) = (queue.url(), args.prefix.is_some());
-    let (tables, foreign) = queue.find_owned(is_prefix).await?;
-    if tables.is_empty() {
-        if let Some(foreign) = foreign.filter(|_| !is_prefix) {
-            return Err(Failure::usage(format!(
-                "{place} is no table of s3mq: it has {foreign}; tables below it are cleaned with --prefix"
-            )));
-        }
-        say(&format!("{place} has no table of s3mq"));
-        return Ok(Exit::Ok);
-    }
-    for (table, objects) in &tables {
-        say(&format!("{}: {} objects", table.url(), grouped(*objects)));
-    }
-    if !args.yes && !confirm().await? {
-        say("nothing was deleted");
-        return Ok(Exit::Ok);
-    }
-    let holder = format!("clean, process {}", std::process::id());
-    let locks = queue.lock_out_benches(is_prefix, &holder).await?;
-    let deleted = tokio::select! {
-        deleted = delete(&tables) => deleted,
-        holder = superseded(&locks) => {
-            Err(Failure::runtime(format!("{place} was taken over by {holder}; not everything was deleted")))
-        }
-    };
-    for lock in locks {
-        lock.release().await;
-    }
-    deleted?;
-    say(&format!(
-        "deleted {} objects",
-        grouped(tables.iter().map(|(_, objects)| objects).sum())
-    ));
-    if let Some(foreign) = foreign {
-        warn(&format!("{place} still has {foreign}"));
-    }
-    Ok(Exit::Ok)
+    Ok(Queue::at(&store, place)?)
 }
 
 async fn delete(tables: &[(Queue, u64)]) -> Result<(), Failure> {
@@ -176,11 +203,12 @@ async fn superseded(locks: &[Lease]) -> String {
     if locks.is_empty() {
         return std::future::pending().await;
     }
-    select_all(locks.iter().map(|lock| Box::pin(lock.superseded())))
-        .await
-        .0
+    let takeovers = locks.iter().map(|lock| Box::pin(lock.superseded()));
+    let (successor, ..) = select_all(takeovers).await;
+    successor
 }
 
+/// Asks the user whether to delete what was listed.
 async fn confirm() -> Result<bool, Failure> {
     if !stdin().is_terminal() {
         return Err(Failure::usage(
@@ -188,14 +216,12 @@ async fn confirm() -> Result<bool, Failure> {
         ));
     }
     say("delete them? [y/N]");
-    // The process can end while this thread still waits for an answer.
-    let (answer, answered) = oneshot::channel();
-    std::thread::spawn(move || answer.send(stdin().lines().next()));
-    let answer = answered
-        .await
-        .ok()
-        .flatten()
-        .and_then(Result::ok)
-        .unwrap_or_default();
+
+    // A thread of its own reads the answer, so that the process can end while the read blocks.
+    let (sender, receiver) = oneshot::channel();
+    std::thread::spawn(move || sender.send(stdin().lines().next()));
+    let Ok(Some(Ok(answer))) = receiver.await else {
+        return Ok(false);
+    };
     Ok(["y", "yes"].contains(&answer.trim().to_lowercase().as_str()))
 }

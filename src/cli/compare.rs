@@ -50,9 +50,11 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
-    let (mut before, mut after) = (RunSet::paths(&args.before), RunSet::paths(&args.after));
-    let _copies =
-        stored_results::fetch(before.iter_mut().chain(&mut after).collect(), &args.storage).await?;
+    let mut before = RunSet::paths(&args.before);
+    let mut after = RunSet::paths(&args.after);
+    let all_paths = before.iter_mut().chain(&mut after).collect();
+    let _copies = stored_results::fetch(all_paths, &args.storage).await?;
+
     let before = RunSet::below(&before, upgrade).map_err(Failure::usage)?;
     let after = RunSet::below(&after, upgrade).map_err(Failure::usage)?;
     Limit::check(
@@ -61,32 +63,33 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     )
     .map_err(Failure::usage)?;
     if !args.force {
-        refuse(&before.differences_from(&after)).map_err(Failure::usage)?;
+        refuse_differences(&before.differences_from(&after)).map_err(Failure::usage)?;
     }
-    let text = if args.markdown {
+
+    let render = if args.markdown {
         markdown::render_comparison
     } else {
         findings::render_comparison
     };
-    compare(&before, &after, &args.fail_on, text)?;
+    compare(&before, &after, &args.fail_on, render)?;
     Ok(Exit::Ok)
 }
 
 /// Refuses runs that were made differently: the settings could be the cause of any difference.
-fn refuse(differences_from: &[String]) -> Result<(), String> {
-    const SHOWN: usize = 6;
-    match differences_from.is_empty() {
-        true => Ok(()),
-        false => Err(format!(
-            "these runs are made differently (`s3mq compare --force` compares them anyway): {}{}",
-            differences_from[..differences_from.len().min(SHOWN)].join("; "),
-            if differences_from.len() > SHOWN {
-                "; and more"
-            } else {
-                ""
-            }
-        )),
+fn refuse_differences(differences: &[String]) -> Result<(), String> {
+    const MAX_SHOWN: usize = 6;
+    if differences.is_empty() {
+        return Ok(());
     }
+
+    let shown = differences.len().min(MAX_SHOWN);
+    let mut list = differences[..shown].join("; ");
+    if differences.len() > shown {
+        list += "; and more";
+    }
+    Err(format!(
+        "these runs are made differently (`s3mq compare --force` compares them anyway): {list}"
+    ))
 }
 
 /// Prints how two sets differ, and fails if a limit is exceeded.
@@ -94,28 +97,29 @@ fn compare(
     before: &RunSet,
     after: &RunSet,
     limits: &[Limit],
-    text: fn(&Comparison) -> String,
+    render: fn(&Comparison) -> String,
 ) -> Result<(), Failure> {
     let comparison = Comparison::new(before, after, limits).map_err(Failure::usage)?;
-    say(text(&comparison).trim_end());
-    // A bench's answer comes after this, so the error itself has to give a reason.
+    say(render(&comparison).trim_end());
+
+    // The error itself names the first failure, because a bench prints its answer between the
+    // comparison and the error.
     let Some((first, others)) = comparison.failures.split_first() else {
         return Ok(());
     };
-    others.iter().for_each(|failure| log(failure));
-    let more = if others.is_empty() {
-        String::new()
+    for failure in others {
+        log(failure);
+    }
+    let mut message = format!("--fail-on: {first}");
+    if !others.is_empty() {
+        message += &format!(" (and {} more above)", others.len());
+    }
+    let exit = if comparison.losses.is_empty() {
+        Exit::AssertionFailed
     } else {
-        format!(" (and {} more above)", others.len())
+        Exit::Lossy
     };
-    Err(Failure {
-        exit: if comparison.losses.is_empty() {
-            Exit::AssertionFailed
-        } else {
-            Exit::Lossy
-        },
-        message: format!("--fail-on: {first}{more}"),
-    })
+    Err(Failure { exit, message })
 }
 
 /// What `s3mq bench` compares its results with.
@@ -145,18 +149,16 @@ impl BaselineArgs {
         let Some(names) = &self.baseline else {
             return Ok(None);
         };
-        let is_replaced = |name: &str| {
-            let baseline = Path::new(name).canonicalize().ok();
-            let output = output_dir.canonicalize().ok();
-            baseline
-                .zip(output)
-                .is_some_and(|(baseline, output)| baseline.starts_with(output))
-        };
-        if names.split(',').any(is_replaced) {
+        if names
+            .split(',')
+            .any(|name| is_within(Path::new(name), output_dir))
+        {
             return Err(Failure::usage(format!(
-                "--baseline {names} is in --output-dir, where this bench may replace results; keep it elsewhere, or give another --output-dir"
+                "--baseline {names} is in --output-dir, where this bench may replace results; \
+                 keep it elsewhere, or give another --output-dir"
             )));
         }
+
         let runs = RunSet::named(names, upgrade).map_err(Failure::usage)?;
         Limit::check(
             &self.fail_on,
@@ -182,6 +184,14 @@ impl BaselineArgs {
     }
 }
 
+/// Whether `path` exists, and is `directory` or lies below it.
+fn is_within(path: &Path, directory: &Path) -> bool {
+    match (path.canonicalize(), directory.canonicalize()) {
+        (Ok(path), Ok(directory)) => path.starts_with(directory),
+        _ => false,
+    }
+}
+
 /// Earlier results, and how much worse the new ones may be.
 pub(super) struct Baseline {
     runs: RunSet,
@@ -192,13 +202,13 @@ impl Baseline {
     /// Refuses a bench whose results could not be compared with the baseline, as far as that is
     /// known before it runs.
     pub(super) fn check(&self, info: &RunInfo, rates: &[Rate]) -> Result<(), Failure> {
-        refuse(&self.runs.differences_from_planned(info, rates)).map_err(Failure::usage)
+        refuse_differences(&self.runs.differences_from_planned(info, rates)).map_err(Failure::usage)
     }
 
     /// Compares the results in these directories with the baseline.
     pub(super) fn compare(&self, directories: &[PathBuf]) -> Result<(), Failure> {
         let after = RunSet::read(directories, upgrade).map_err(Failure::runtime)?;
-        refuse(&self.runs.differences_from(&after)).map_err(Failure::runtime)?;
+        refuse_differences(&self.runs.differences_from(&after)).map_err(Failure::runtime)?;
         compare(
             &self.runs,
             &after,

@@ -4,40 +4,43 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::ffi::OsString;
-use std::fmt::Write;
 use std::path::Path;
-use std::sync::OnceLock;
 
 use clap::error::ContextKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use toml::{Spanned, Value};
 
-use super::definition::first_name;
+use super::definition::released_name;
 use super::failure::Failure;
-use super::{Cli, given_file, mistakes};
+use super::given_options::{OptionValues, option_values, remember_file_flags};
+use super::options::{
+    conflict, is_given, is_on_command_line, is_repeatable, is_switch, name_in, option_named,
+};
+use super::{given_file, mistakes};
 use crate::input;
-use crate::model::kafka::{Property, is_secret};
+use crate::model::kafka::Property;
 use crate::output::console::warn;
 use s3mq_server::read_toml;
 
-const CONFIG: &str = "config";
-const PRINT_CONFIG: &str = "print-config";
-const KAFKA_CONFIG: &str = "kafka-config";
+pub(super) const CONFIG: &str = "config";
+pub(super) const PRINT_CONFIG: &str = "print-config";
+pub(super) const KAFKA_CONFIG: &str = "kafka-config";
 /// The options whose conditions decide the exit code. A flag that overrides one silently would
 /// weaken a gate.
 const GATES: [&str; 3] = ["assert", "slo", "fail-on"];
 const HEADING: &str = "Configuration file";
 
 /// Whether a command takes `--config` and `--print-config`.
-pub(super) fn with_file(command: &Command) -> bool {
+pub(super) fn is_taken_by(command: &Command) -> bool {
     ["bench", "plan", "capacity", "tune", "check"].contains(&command.get_name())
 }
 
-/// The definitions of both options.
+/// The definitions of `--config` and `--print-config`.
 pub(super) fn options() -> [Arg; 2] {
     let config = Arg::new(CONFIG).long(CONFIG).value_name("FILE").help(
-        "Read options from this TOML file, with lines such as message-size = \"300B\". Flags and variables override it",
+        "Read options from this TOML file, with lines such as message-size = \"300B\". Flags and \
+         variables override it",
     );
     let print = Arg::new(PRINT_CONFIG)
         .long(PRINT_CONFIG)
@@ -64,206 +67,264 @@ pub(super) fn expanded(
     let Some((name, matches)) = matches.subcommand() else {
         return Ok(line);
     };
-    let Some((file, command)) = file_of(matches).zip(definition.find_subcommand(name)) else {
+    let Ok(Some(path)) = matches.try_get_one::<String>(CONFIG) else {
         return Ok(line);
     };
-    let file = Path::new(&file);
-    let flags = given_file::read("--config", file, |text| {
-        flags_of_file(file, text, definition, command, matches)
-    })?;
+    let Some(command) = definition.find_subcommand(name) else {
+        return Ok(line);
+    };
+
+    let file = ConfigFile {
+        path: Path::new(path),
+        definition,
+        command,
+        given: matches,
+    };
+    let flags = given_file::read("--config", file.path, |text| file.flags(text))?;
+
     // Kafka's properties may come from both the file and the command line. The option then counts
     // as typed.
-    let is_typed = |flag: &str| {
-        let option = name_in(flag).and_then(|name| option_named(command, name));
-        option.and_then(|option| matches.value_source(option.get_id().as_str()))
-            == Some(ValueSource::CommandLine)
-    };
-    FLAGS_OF_FILE.get_or_init(|| {
-        flags
-            .iter()
-            .filter(|flag| !is_typed(flag))
-            .cloned()
-            .collect()
-    });
+    let only_in_file = flags.iter().filter(|flag| !file.is_also_typed(flag));
+    remember_file_flags(only_in_file.cloned().collect());
+
     // The file's flags go after the names of the program and the command.
     line.splice(2..2, flags.into_iter().map(OsString::from));
     Ok(line)
 }
 
-/// The options of a file as flags of `command`, except those that flags and variables override.
-fn flags_of_file(
-    file: &Path,
-    text: &str,
-    definition: &Command,
-    command: &Command,
-    given: &ArgMatches,
-) -> Result<Vec<String>, String> {
-    let mut entries = Vec::from_iter(read_toml::<BTreeMap<Spanned<String>, Value>>(text)?);
-    entries.sort_by_key(|(key, _)| key.span().start);
-    let clash = |one: &Arg, other: &Arg| one == other || conflict(command, one, other);
-    let (mut flags, mut taken) = (Vec::new(), Vec::<(_, &Arg)>::new());
-    for (key, value) in &entries {
-        let name = key.get_ref();
-        let wrong = |problem: &str| {
-            let line = input::line_at(text.as_bytes(), key.span().start);
-            format!("line {line}: `{name}` {problem}").replace(char::is_control, "?")
-        };
-        let Some(option) = option_named(command, name) else {
-            // The same file may have options for other commands that take `--config`.
-            match definition
-                .get_subcommands()
-                .any(|other| with_file(other) && option_named(other, name).is_some())
-            {
-                true => continue,
-                false if value.is_table() => {
-                    return Err(wrong("is a section; put its options at the top level"));
-                }
-                false => {
-                    let commands = definition
-                        .get_subcommands()
-                        .filter(|other| with_file(other));
-                    let meant = mistakes::meant(name, commands.flat_map(mistakes::option_names));
-                    let tip = meant
-                        .map(|name| format!("; did you mean `{name}`?"))
-                        .unwrap_or_default();
-                    return Err(wrong(&format!(
-                        "is no option of s3mq bench, plan, capacity, tune or check{tip}"
-                    )));
-                }
-            }
-        };
-        // An option that conflicts with a given one is overridden too, such as a range if a single
-        // rate is given.
-        let is_overridden = command
-            .get_arguments()
-            .any(|other| is_given(given, other) && clash(option, other));
-        if is_overridden && option.get_long() != Some(KAFKA_CONFIG) {
-            if let Some(gate) = option.get_long().filter(|long| GATES.contains(long)) {
-                warn(&format!(
-                    "--{gate} replaces the whole list `{name}` of {}; repeat the conditions that should still count",
-                    file.display()
-                ));
-            }
-            continue;
+/// A `--config` file, and the command line that it adds options to.
+struct ConfigFile<'a> {
+    path: &'a Path,
+    /// The definition of all commands.
+    definition: &'a Command,
+    /// The command that is being run.
+    command: &'a Command,
+    /// The options that the command has without the file.
+    given: &'a ArgMatches,
+}
+
+/// A key of the file that has set an option which can't be repeated.
+struct UsedKey<'a> {
+    name: &'a str,
+    option: &'a Arg,
+}
+
+impl<'a> ConfigFile<'a> {
+    /// Turns the file's `text` into flags, except for options that flags and variables override.
+    fn flags(&self, text: &str) -> Result<Vec<String>, String> {
+        let table: BTreeMap<Spanned<String>, Value> = read_toml(text)?;
+        let mut entries: Vec<_> = table.iter().collect();
+        entries.sort_by_key(|(key, _)| key.span().start);
+
+        let mut flags = Vec::new();
+        let mut used_keys = Vec::new();
+        for (key, value) in entries {
+            let entry_flags = self
+                .flags_of_entry(key.get_ref(), value, &mut used_keys)
+                .map_err(|problem| error_at_key(text, key, &problem))?;
+            flags.extend(entry_flags);
         }
-        let mut own = flags_of_value(
-            option,
-            resolve_beside_config(file, option, value)
-                .as_ref()
-                .unwrap_or(value),
-        )
-        .map_err(|problem| wrong(&problem))?;
-        let values = Vec::from_iter(own.iter().filter_map(|flag| Some(flag.split_once('=')?.1)));
+        Ok(flags)
+    }
+
+    /// Turns one entry into flags. Fails if it conflicts with one of the `used_keys`.
+    fn flags_of_entry(
+        &self,
+        name: &'a str,
+        value: &Value,
+        used_keys: &mut Vec<UsedKey<'a>>,
+    ) -> Result<Vec<String>, String> {
+        let Some(option) = option_named(self.command, name) else {
+            self.refuse_unknown_key(name, value)?;
+            return Ok(Vec::new());
+        };
+        let is_overridden = self.is_overridden(option);
+        if is_overridden && option.get_long() != Some(KAFKA_CONFIG) {
+            self.warn_of_replaced_gate(name, option);
+            return Ok(Vec::new());
+        }
+
+        let resolved_path = resolve_beside_config(self.path, option, value);
+        let mut flags = flags_of_value(option, resolved_path.as_ref().unwrap_or(value))?;
+        let values: Vec<&str> = flags
+            .iter()
+            .filter_map(|flag| flag.split_once('='))
+            .map(|(_, value)| value)
+            .collect();
         mistakes::warn_of_missing_unit(name, &values.join(","));
         if is_overridden {
-            merge_properties(&mut own, option, given);
+            merge_properties(&mut flags, option, self.given);
         }
-        if !own.is_empty() && !is_repeatable(option) {
-            if let Some((earlier, _)) = taken.iter().find(|(_, other)| clash(option, other)) {
-                return Err(wrong(&format!(
-                    "conflicts with `{earlier}`; remove one of them"
-                )));
+
+        if !flags.is_empty() && !is_repeatable(option) {
+            if let Some(earlier) = used_keys.iter().find(|key| self.clash(option, key.option)) {
+                return Err(format!(
+                    "conflicts with `{}`; remove one of them",
+                    earlier.name
+                ));
             }
-            taken.push((name, option));
+            used_keys.push(UsedKey { name, option });
         }
-        flags.extend(own);
+        Ok(flags)
     }
-    Ok(flags)
+
+    /// Refuses a key unless some command that takes `--config` has such an option. Those commands
+    /// may share one file.
+    fn refuse_unknown_key(&self, name: &str, value: &Value) -> Result<(), String> {
+        let commands: Vec<&Command> = self
+            .definition
+            .get_subcommands()
+            .filter(|command| is_taken_by(command))
+            .collect();
+        if commands
+            .iter()
+            .any(|command| option_named(command, name).is_some())
+        {
+            return Ok(());
+        }
+        if value.is_table() {
+            return Err("is a section; put its options at the top level".to_owned());
+        }
+
+        let mut problem = "is no option of s3mq bench, plan, capacity, tune or check".to_owned();
+        let known_names = commands.into_iter().flat_map(mistakes::option_names);
+        if let Some(intended) = mistakes::intended_name(name, known_names) {
+            problem += &format!("; did you mean `{intended}`?");
+        }
+        Err(problem)
+    }
+
+    /// Whether a flag or a variable sets this option, or an option that conflicts with it. For
+    /// example, a given rate overrides the file's range.
+    fn is_overridden(&self, option: &Arg) -> bool {
+        self.command
+            .get_arguments()
+            .any(|other| is_given(self.given, other) && self.clash(option, other))
+    }
+
+    /// Whether two options are the same, or conflict.
+    fn clash(&self, one: &Arg, other: &Arg) -> bool {
+        one == other || conflict(self.command, one, other)
+    }
+
+    /// Warns if the overridden option, whose key is `name`, is one of the [`GATES`].
+    fn warn_of_replaced_gate(&self, name: &str, option: &Arg) {
+        if let Some(gate) = option.get_long()
+            && GATES.contains(&gate)
+        {
+            warn(&format!(
+                "--{gate} replaces the whole list `{name}` of {}; repeat the conditions that \
+                 should still count",
+                self.path.display()
+            ));
+        }
+    }
+
+    /// Whether the command line has the same option as this `flag` of the file.
+    fn is_also_typed(&self, flag: &str) -> bool {
+        let option = name_in(flag).and_then(|name| option_named(self.command, name));
+        option.is_some_and(|option| is_on_command_line(self.given, option))
+    }
+}
+
+/// An error message that names a key and its line in the file's `text`.
+fn error_at_key(text: &str, key: &Spanned<String>, problem: &str) -> String {
+    let name = key.get_ref();
+    let line = input::line_at(text.as_bytes(), key.span().start);
+    format!("line {line}: `{name}` {problem}").replace(char::is_control, "?")
 }
 
 /// Each of Kafka's properties is a setting of its own, so a given one overrides only the file's
 /// flag for the same key.
 fn merge_properties(flags: &mut Vec<String>, option: &Arg, given: &ArgMatches) {
-    let (id, prefix) = (option.get_id().as_str(), format!("--{KAFKA_CONFIG}="));
-    let values = Vec::from_iter(
-        given
-            .get_raw(id)
-            .into_iter()
-            .flatten()
-            .map(|value| value.to_string_lossy()),
-    );
-    let key = |text: &str| Property::from(text).split().map(|(key, _)| key.to_owned());
+    let id = option.get_id().as_str();
+    let prefix = format!("--{KAFKA_CONFIG}=");
+    let raw_values = given.get_raw(id).into_iter().flatten();
+    let properties: Vec<_> = raw_values.map(|value| value.to_string_lossy()).collect();
+
+    let given_keys: Vec<_> = properties.iter().map(|text| property_key(text)).collect();
     flags.retain(|flag| {
-        values
-            .iter()
-            .all(|value| key(value) != flag.strip_prefix(&prefix).and_then(key))
+        let key = flag.strip_prefix(&prefix).and_then(property_key);
+        !given_keys.contains(&key)
     });
-    // clap ignores the variable of an option that has a flag.
+
+    // A variable's properties become flags too, because clap ignores the variable of an option
+    // that has a flag.
     if !flags.is_empty() && given.value_source(id) == Some(ValueSource::EnvVariable) {
-        flags.extend(values.iter().map(|value| format!("{prefix}{value}")));
+        for property in &properties {
+            flags.push(format!("{prefix}{property}"));
+        }
     }
 }
 
-pub(super) fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
-    command.get_arg_conflicts_with(one).contains(&other)
-        || command.get_arg_conflicts_with(other).contains(&one)
-}
-
-/// The option's name in `--NAME` or `--NAME=VALUE`.
-pub(super) fn name_in(flag: &str) -> Option<&str> {
-    flag.split('=').next()?.strip_prefix("--")
-}
-
-/// The option that has this name or alias.
-pub(super) fn option_named<'a>(command: &'a Command, name: &str) -> Option<&'a Arg> {
-    command
-        .get_arguments()
-        .filter(|option| option.get_id() != CONFIG)
-        .find(|option| {
-            let aliases = option.get_all_aliases().unwrap_or_default();
-            option
-                .get_long()
-                .into_iter()
-                .chain(aliases)
-                .any(|own| own.eq_ignore_ascii_case(name))
-        })
+/// The key in `KEY=VALUE`.
+fn property_key(text: &str) -> Option<String> {
+    Property::from(text).split().map(|(key, _)| key.to_owned())
 }
 
 /// The path of a file that an option names, if it is beside `config` and not in the working
 /// directory.
 fn resolve_beside_config(config: &Path, option: &Arg, value: &Value) -> Option<Value> {
-    let (kind, text) = (option.get_value_names()?.first()?, value.as_str()?);
+    let kind = option.get_value_names()?.first()?;
+    let text = value.as_str()?;
     // A bare word is one of the option's names, such as `r2`.
     let takes_file = kind == "FILE" || (kind.ends_with("|FILE") && text.contains(['.', '/']));
     let named = Path::new(text);
     let beside = config.with_file_name(named);
-    (takes_file && !named.exists() && beside.is_file()).then_some(beside.to_str()?.into())
+    if !takes_file || named.exists() || !beside.is_file() {
+        return None;
+    }
+    beside.to_str().map(Value::from)
 }
 
+/// The flags that give `option` this value, or each value of a list.
 fn flags_of_value(option: &Arg, value: &Value) -> Result<Vec<String>, String> {
     let name = option.get_long().unwrap_or_default();
     if is_switch(option) {
         let is_on = value
             .as_bool()
             .ok_or("must be true or false, without quotes")?;
-        return Ok(Vec::from_iter(is_on.then(|| format!("--{name}"))));
+        let flags = if is_on {
+            vec![format!("--{name}")]
+        } else {
+            Vec::new()
+        };
+        return Ok(flags);
     }
-    let as_text = |value: &Value| match value {
-        Value::String(text) => Ok(text.clone()),
-        Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => Ok(value.to_string()),
-        _ => Err("must be a text, a number, true or false, or a list of them"),
+
+    let mut texts = match value {
+        Value::Array(values) => values.iter().map(text_of).collect::<Result<_, _>>()?,
+        value => vec![text_of(value)?],
     };
-    let values = value
-        .as_array()
-        .map_or(std::slice::from_ref(value), Vec::as_slice);
-    let mut texts = values.iter().map(as_text).collect::<Result<Vec<_>, _>>()?;
     if texts.len() > 1 && !is_repeatable(option) {
-        if option
+        let takes_list = option
             .get_value_names()
-            .is_none_or(|names| names != ["LIST"])
-        {
+            .is_some_and(|names| names == ["LIST"]);
+        if !takes_list {
             return Err("takes one value, not a list".to_owned());
         }
         texts = vec![texts.join(",")];
     }
-    texts
-        .iter()
-        .map(|text| check_value(option, text).map(|()| format!("--{name}={text}")))
-        .collect()
+
+    let mut flags = Vec::new();
+    for text in &texts {
+        check_value(option, text)?;
+        flags.push(format!("--{name}={text}"));
+    }
+    Ok(flags)
 }
 
-/// Runs the parser of an option while the line of its value is known. clap only runs a parser as
-/// part of a command.
+/// A single TOML value as it would be typed on a command line.
+fn text_of(value: &Value) -> Result<String, &'static str> {
+    match value {
+        Value::String(text) => Ok(text.clone()),
+        Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => Ok(value.to_string()),
+        _ => Err("must be a text, a number, true or false, or a list of them"),
+    }
+}
+
+/// Parses a value early, so that an error can name its line in the file. The option's parser gets a
+/// command of its own, because clap only runs a parser as part of a command.
 fn check_value(option: &Arg, text: &str) -> Result<(), String> {
     let alone = Arg::new("value")
         .value_parser(option.get_value_parser().clone())
@@ -283,178 +344,36 @@ fn check_value(option: &Arg, text: &str) -> Result<(), String> {
     Err(format!("is invalid: {reason}"))
 }
 
-fn is_repeatable(option: &Arg) -> bool {
-    matches!(option.get_action(), ArgAction::Append)
-}
-
-fn file_of(matches: &ArgMatches) -> Option<String> {
-    matches.try_get_one::<String>(CONFIG).ok()?.cloned()
-}
-
-/// Whether an option is given by a flag or a variable.
-fn is_given(matches: &ArgMatches, option: &Arg) -> bool {
-    let source = matches
-        .try_contains_id(option.get_id().as_str())
-        .ok()
-        .and_then(|_| matches.value_source(option.get_id().as_str()));
-    source.is_some_and(|source| source != ValueSource::DefaultValue)
-}
-
-fn is_switch(option: &Arg) -> bool {
-    matches!(option.get_action(), ArgAction::SetTrue)
-}
-
 /// The options in force as a TOML file, if `--print-config` asks for it.
 pub(super) fn printed(matches: &ArgMatches, definition: &Command) -> Option<String> {
     let (name, matches) = matches.subcommand()?;
-    if !matches
-        .try_get_one::<bool>(PRINT_CONFIG)
-        .is_ok_and(|print| print == Some(&true))
-    {
+    let Ok(Some(true)) = matches.try_get_one::<bool>(PRINT_CONFIG) else {
         return None;
-    }
+    };
+    let command = definition.find_subcommand(name)?;
+
     let mut text = String::new();
-    for (option, values) in options_of(matches, definition.find_subcommand(name)?) {
-        let values: Vec<_> = values.iter().map(|value| literal(value)).collect();
+    for OptionValues { option, values } in option_values(matches, command) {
+        let values: Vec<_> = values.iter().map(|value| toml_value(value)).collect();
         let value = match values.as_slice() {
-            // Releases that took only one subscription printed it as text.
+            // A single subscription is printed as text, because that is its released form.
             [one] if !is_repeatable(option) || option.get_id() == "subscription" => one.to_string(),
             several => Value::Array(several.to_vec()).to_string(),
         };
         let comment = if is_given(matches, option) { "" } else { "# " };
-        // Writing to a string can't fail.
-        let _ = writeln!(
-            text,
-            "{comment}{} = {value}",
-            first_name(option).unwrap_or_default()
-        );
+        let key = released_name(option).unwrap_or_default();
+        text += &format!("{comment}{key} = {value}\n");
     }
     Some(text)
 }
 
-/// The options that have a value, with their values as text, without secrets.
-fn options_of<'a>(matches: &ArgMatches, command: &'a Command) -> Vec<(&'a Arg, Vec<String>)> {
-    let of_option = |option: &'a Arg| {
-        let name = option.get_long()?;
-        let values = matches.try_get_raw(option.get_id().as_str()).ok()??;
-        let values = values.map(|value| value.to_string_lossy().into_owned());
-        let is_shown = |value: &String| {
-            name != KAFKA_CONFIG
-                || value
-                    .split_once('=')
-                    .is_some_and(|(key, _)| !is_secret(key))
-        };
-        let values = values.filter(is_shown).collect();
-        (![CONFIG, PRINT_CONFIG].contains(&name)).then_some((option, values))
-    };
-    command.get_arguments().filter_map(of_option).collect()
-}
-
-/// The text as a TOML value.
-fn literal(text: &str) -> Value {
+/// A boolean or an integer if TOML prints it as exactly this text, and otherwise a string.
+fn toml_value(text: &str) -> Value {
     match text {
         "true" | "false" => Value::Boolean(text == "true"),
         _ => match text.parse::<i64>() {
             Ok(number) if number.to_string() == text => Value::Integer(number),
             _ => Value::String(text.to_owned()),
         },
-    }
-}
-
-/// The options of the running command. They are kept because `--config` may be a pipe, which can't
-/// be read again.
-static RUNNING: OnceLock<ArgMatches> = OnceLock::new();
-
-/// The flags that came from the `--config` file.
-static FLAGS_OF_FILE: OnceLock<Vec<String>> = OnceLock::new();
-
-/// Whether the option of this name has its value from the `--config` file.
-pub(super) fn is_from_file(name: &str) -> bool {
-    let mut flags = FLAGS_OF_FILE.get().into_iter().flatten();
-    flags.any(|flag| name_in(flag) == Some(name))
-}
-
-/// Keeps the options of the running command for [`typed_options`].
-pub(super) fn remember(matches: &ArgMatches) {
-    RUNNING.get_or_init(|| matches.clone());
-}
-
-/// The options on the command line of the running command and in its `--config` file, with their
-/// values.
-fn typed_options() -> Vec<(Arg, Vec<String>)> {
-    let definition = Cli::definition();
-    let Some((name, matches)) = RUNNING.get().and_then(ArgMatches::subcommand) else {
-        return Vec::new();
-    };
-    let options = definition
-        .find_subcommand(name)
-        .into_iter()
-        .flat_map(|command| options_of(matches, command));
-    let is_typed = |option: &Arg| {
-        matches.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine)
-    };
-    options
-        .filter(|(option, _)| is_typed(option))
-        .map(|(option, values)| (option.clone(), values))
-        .collect()
-}
-
-/// Whether the command line or its file, and not just a variable, has an option with such a name.
-pub(super) fn is_typed(is_it: impl Fn(&str) -> bool) -> bool {
-    typed_options()
-        .iter()
-        .filter_map(|(option, _)| option.get_long())
-        .any(is_it)
-}
-
-/// The wanted options of the command line and the `--config` file, as flags for a shell.
-pub(super) fn given_flags(is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
-    let mut flags = Vec::new();
-    for (option, values) in typed_options() {
-        match option.get_long().unwrap_or_default() {
-            name if !is_wanted(name) => {}
-            name if is_switch(&option) => flags.push(format!("--{name}")),
-            name => flags.extend(values.iter().map(|value| flag(name, value))),
-        }
-    }
-    flags
-}
-
-/// An option with its value, as it is typed in a shell.
-pub(super) fn flag(name: &str, value: &str) -> String {
-    let definition = Cli::definition();
-    let mut options = definition
-        .get_subcommands()
-        .filter_map(|command| option_named(command, name));
-    let needs_equals = value.starts_with('-') || options.any(Arg::is_require_equals_set);
-    // Quoting fails only for a NUL, which no shell can pass on.
-    let value = shlex::try_quote(value).unwrap_or_default();
-    format!("--{name}{}{value}", if needs_equals { '=' } else { ' ' })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_printed_flag_parses_to_its_value() {
-        for (name, value) in [
-            ("subscription", "-g"),
-            ("group-commit", "false"),
-            ("faults", "=1+1.toml"),
-            ("tag", "who=it's \"$USER\" *"),
-            ("assert", "p99<1s"),
-        ] {
-            let words = shlex::split(&format!("s3mq bench {}", flag(name, value))).unwrap();
-            let definition = Cli::definition();
-            let matches = definition.clone().try_get_matches_from(words).unwrap();
-            let option = option_named(definition.find_subcommand("bench").unwrap(), name).unwrap();
-            let parsed = matches
-                .subcommand()
-                .unwrap()
-                .1
-                .get_raw(option.get_id().as_str());
-            assert_eq!(Vec::from_iter(parsed.unwrap()), [value]);
-        }
     }
 }

@@ -166,7 +166,7 @@ impl ConsumerArgs {
     fn check(&self) -> Result<(), Failure> {
         self.subscription.check(1).map_err(Failure::usage)?;
         self.poll.policy(&self.commit).map_err(Failure::usage)?;
-        one_file_each(&self.files)
+        refuse_shared_files(&self.files)
     }
 
     /// Makes the settings from flags that were checked.
@@ -209,19 +209,21 @@ impl ConsumerArgs {
 }
 
 /// Refuses two outputs that name the same file.
-fn one_file_each(args: &ConsumerFiles) -> Result<(), Failure> {
+fn refuse_shared_files(args: &ConsumerFiles) -> Result<(), Failure> {
     let files = [
         ("--output-path", &args.output_path),
         ("--raw-output-path", &args.raw_output_path),
         ("--hlog-output-path", &args.hlog_output_path),
     ];
-    let mut taken = BTreeMap::new();
+    let mut flags_by_file = BTreeMap::new();
     for (flag, path) in files {
-        if let Some(file) = path
-            .as_ref()
-            .and_then(|path| std::path::absolute(path).ok())
-            && let Some(other) = taken.insert(file.clone(), flag)
-        {
+        let Some(path) = path else {
+            continue;
+        };
+        let Ok(file) = std::path::absolute(path) else {
+            continue;
+        };
+        if let Some(other) = flags_by_file.insert(file.clone(), flag) {
             let file = file.display();
             return Err(Failure::usage(format!(
                 "{other} and {flag} name the same file, {file}"

@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use std::sync::LazyLock;
 
 use clap::builder::BoolishValueParser;
-use clap::{Arg, ArgAction, CommandFactory};
+use clap::{Arg, ArgAction, CommandFactory, Id};
 
-use super::config_file::{self, conflict, name_in, option_named};
-use super::{Cli, help, storage};
+use super::options::{command_in, conflict, name_in, option_named};
+use super::{Cli, config_file, help, storage};
 use crate::compat::names::with_earlier_options;
 use crate::model::units;
 
@@ -17,9 +17,9 @@ impl Cli {
     pub(super) fn definition() -> clap::Command {
         static DEFINITION: LazyLock<clap::Command> = LazyLock::new(|| {
             help::with_grouped_commands(Cli::command())
-                .mut_subcommands(|command| {
-                    with_earlier_options(with_config_file(command).mut_args(common))
-                })
+                .mut_subcommands(with_config_file)
+                .mut_subcommands(|command| command.mut_args(with_common_settings))
+                .mut_subcommands(with_earlier_options)
                 .mut_subcommands(without_variables_of_benches)
                 .mut_subcommands(help::arranged)
         });
@@ -29,28 +29,39 @@ impl Cli {
 
 /// Adds `--config` and `--print-config` to the commands that take them.
 fn with_config_file(command: clap::Command) -> clap::Command {
-    if config_file::with_file(&command) {
+    if config_file::is_taken_by(&command) {
         command.args(config_file::options())
     } else {
         command
     }
 }
 
-/// The options that Pathway's benchmark names differently, as pairs of the usual name and Pathway's
-/// name.
-pub(super) const PATHWAY_NAMES: [(&str, &str); 2] = [
-    ("commit-interval", "autocommit-duration-ms"),
-    ("duration", "seconds-to-stream"),
+/// An option that Pathway's benchmark names differently.
+pub(super) struct RenamedOption {
+    pub(super) usual_name: &'static str,
+    pub(super) pathway_name: &'static str,
+}
+
+pub(super) const RENAMED_OPTIONS: [RenamedOption; 2] = [
+    RenamedOption {
+        usual_name: "commit-interval",
+        pathway_name: "autocommit-duration-ms",
+    },
+    RenamedOption {
+        usual_name: "duration",
+        pathway_name: "seconds-to-stream",
+    },
 ];
 
 /// The name that an option was first released with, which `--print-config` keeps.
-pub(super) fn first_name(option: &Arg) -> Option<&str> {
+pub(super) fn released_name(option: &Arg) -> Option<&str> {
     let aliases = option.get_visible_aliases().unwrap_or_default();
-    PATHWAY_NAMES
-        .into_iter()
-        .map(|(_, name)| name)
-        .find(|name| aliases.contains(name))
-        .or(option.get_long())
+    for renamed in RENAMED_OPTIONS {
+        if aliases.contains(&renamed.pathway_name) {
+            return Some(renamed.pathway_name);
+        }
+    }
+    option.get_long()
 }
 
 /// The environment variable for an option's name.
@@ -59,14 +70,15 @@ pub(super) fn variable_of(name: &str) -> String {
 }
 
 /// Makes the usual name primary and Pathway's name an alias, and accepts underscores for hyphens.
-fn with_aliases(option: Arg) -> Arg {
-    let option = match PATHWAY_NAMES
-        .into_iter()
-        .find(|&(_, name)| option.get_long() == Some(name))
-    {
-        Some((usual, name)) => option.long(usual).visible_alias(name),
-        None => option,
-    };
+fn with_aliases(mut option: Arg) -> Arg {
+    for renamed in RENAMED_OPTIONS {
+        if option.get_long() == Some(renamed.pathway_name) {
+            option = option
+                .long(renamed.usual_name)
+                .visible_alias(renamed.pathway_name);
+        }
+    }
+
     let names = option
         .get_long_and_visible_aliases()
         .into_iter()
@@ -79,38 +91,52 @@ fn with_aliases(option: Arg) -> Arg {
 
 /// Sets what the options of all commands have in common: the environment variable, the unit in the
 /// help, and the parsing of values.
-pub(super) fn common(option: Arg) -> Arg {
+pub(super) fn with_common_settings(option: Arg) -> Arg {
     let option = with_aliases(option);
-    let is_empty = |name: &String| std::env::var_os(name).is_some_and(|value| value.is_empty());
-    // The released variable comes first, so that an environment with both keeps its meaning.
-    let released = first_name(&option)
-        .map(variable_of)
-        .filter(|name| storage::variable(name).is_some());
-    let variable = released.or_else(|| option.get_long().map(variable_of));
-    let option = match variable.filter(|name| !is_empty(name)) {
-        // clap needs a `'static` name. Leaking it is fine, since a process builds the definition
-        // only once.
-        Some(name) => option.env(&*name.leak()),
-        None => option,
-    };
-    let unit = option
-        .get_value_names()
-        .and_then(|names| units::unit(names.first()?));
-    let option = match option
-        .get_help()
-        .zip(unit)
-        .map(|(help, unit)| format!("{help} [unit: {unit}]"))
-    {
-        Some(help) => option.help(help),
-        None => option,
-    };
+    let option = with_variable(option);
+    let option = with_unit_in_help(option);
     match option.get_action() {
-        // Lets a variable also be 1 or 0, yes or no, on or off.
+        // This parser lets a variable also be 1 or 0, yes or no, on or off.
         ArgAction::SetTrue => option.value_parser(BoolishValueParser::new()),
         // This makes clap report `-1` as an invalid value, and not as an unknown option.
         ArgAction::Set => option.allow_negative_numbers(true).ignore_case(true),
         _ => option,
     }
+}
+
+/// Lets an environment variable set the option. An empty variable counts as not set.
+fn with_variable(option: Arg) -> Arg {
+    let Some(name) = variable_for(&option) else {
+        return option;
+    };
+    if std::env::var_os(&name).is_some_and(|value| value.is_empty()) {
+        return option;
+    }
+    // clap needs a `'static` name. Leaking it is fine, since a process builds the definition only
+    // once.
+    option.env(&*name.leak())
+}
+
+/// The variable that an option reads. A renamed option prefers its released variable if that is
+/// set, so that an environment with both variables keeps its meaning.
+fn variable_for(option: &Arg) -> Option<String> {
+    let released = variable_of(released_name(option)?);
+    if storage::variable(&released).is_some() {
+        return Some(released);
+    }
+    option.get_long().map(variable_of)
+}
+
+/// Adds the unit of the option's value to its help, if the value has a unit.
+fn with_unit_in_help(option: Arg) -> Arg {
+    if let Some([value_name, ..]) = option.get_value_names()
+        && let Some(unit) = units::unit(value_name)
+        && let Some(help) = option.get_help()
+    {
+        let help = format!("{help} [unit: {unit}]");
+        return option.help(help);
+    }
+    option
 }
 
 /// People export `S3MQ_GROUP_COMMIT`, `S3MQ_METRICS_LISTEN` and `S3MQ_CONFIG` for measuring, so
@@ -122,9 +148,17 @@ fn without_variables_of_benches(command: clap::Command) -> clap::Command {
         "check" => &["config", "print-config"],
         _ => &[],
     };
-    command.mut_args(|option| match ignored.contains(&option.get_id().as_str()) {
-        true => option.env(None::<&str>),
-        false => option,
+    without_variables(command, |id| ignored.contains(&id.as_str()))
+}
+
+/// Makes the options whose id `is_chosen` ignore their environment variables.
+fn without_variables(command: clap::Command, is_chosen: impl Fn(&Id) -> bool) -> clap::Command {
+    command.mut_args(|option| {
+        if is_chosen(option.get_id()) {
+            option.env(None::<&str>)
+        } else {
+            option
+        }
     })
 }
 
@@ -134,41 +168,35 @@ pub(super) fn without_overridden_variables(
     definition: clap::Command,
     typed: &[OsString],
 ) -> clap::Command {
-    let Some(command) = typed
-        .get(1)
-        .and_then(|name| definition.find_subcommand(name))
-    else {
+    let Some(command) = command_in(typed, &definition) else {
         return definition;
     };
-    let flags = Vec::from_iter(
-        typed
-            .iter()
-            .filter_map(|word| option_named(command, name_in(word.to_str()?)?)),
-    );
-    let is_overridden = |option: &&Arg| {
-        option.get_env().and_then(std::env::var_os).is_some()
-            && flags.iter().any(|flag| conflict(command, option, flag))
-    };
-    let overridden = Vec::from_iter(
-        command
-            .get_arguments()
-            .filter(is_overridden)
-            .map(Arg::get_id)
-            .cloned(),
-    );
+    let overridden = overridden_options(command, typed);
     if overridden.is_empty() {
         return definition;
     }
     let name = command.get_name().to_owned();
     definition.mut_subcommand(name, |command| {
-        command.mut_args(|option| {
-            if overridden.contains(option.get_id()) {
-                option.env(None::<&str>)
-            } else {
-                option
-            }
-        })
+        without_variables(command, |id| overridden.contains(id))
     })
+}
+
+/// The options whose variable is set, and which conflict with a `typed` flag.
+fn overridden_options(command: &clap::Command, typed: &[OsString]) -> Vec<Id> {
+    let flags: Vec<&Arg> = typed
+        .iter()
+        .filter_map(|word| name_in(word.to_str()?))
+        .filter_map(|name| option_named(command, name))
+        .collect();
+
+    let mut overridden = Vec::new();
+    for option in command.get_arguments() {
+        let is_variable_set = option.get_env().and_then(std::env::var_os).is_some();
+        if is_variable_set && flags.iter().any(|flag| conflict(command, option, flag)) {
+            overridden.push(option.get_id().clone());
+        }
+    }
+    overridden
 }
 
 #[cfg(test)]

@@ -1,12 +1,14 @@
 //! Faults of the embedded server, for the commands that have one.
 
+use std::fmt::Display;
 use std::path::PathBuf;
 
 use clap::Args;
 
 use super::failure::Failure;
-use super::given_file;
+use super::given_file::cannot_use;
 use crate::compat::names::DelayArgs;
+use crate::input;
 use crate::model::result;
 use s3mq_server::{Faults, FaultsError};
 
@@ -30,7 +32,7 @@ impl FaultArgs {
 
     /// The rules of the file, for a proxy. Fails if one of them can't be put in front of another
     /// store.
-    pub(super) fn before_another_store(&self) -> Result<Option<Faults>, Failure> {
+    pub(super) fn faults_for_proxy(&self) -> Result<Option<Faults>, Failure> {
         self.read(Faults::check_for_a_proxy)
     }
 
@@ -59,29 +61,31 @@ impl FaultArgs {
         path.chain(self.delays.name()).collect::<Vec<_>>().join(" ")
     }
 
+    /// Reads the rules of the file, which must pass `check`, and adds the rules of `--delay`.
     fn read(
         &self,
         check: impl Fn(&Faults) -> Result<(), FaultsError>,
     ) -> Result<Option<Faults>, Failure> {
-        let read = |text: &str| {
-            Faults::parse(text)
-                .and_then(|faults| check(&faults).map(|()| (faults, text.to_owned())))
-        };
-        let file = self
-            .faults
-            .as_ref()
-            .map(|path| given_file::read("--faults", path, read));
-        let (faults, text) = file.transpose()?.unzip();
-        if self.delays.name().is_none() {
-            return Ok(faults);
+        let mut file_text = String::new();
+        let mut file_faults = None;
+        if let Some(path) = &self.faults {
+            file_text =
+                input::read_text(path).map_err(|error| cannot_use("--faults", path, &error))?;
+            let faults =
+                Faults::parse(&file_text).map_err(|error| cannot_use("--faults", path, &error))?;
+            check(&faults).map_err(|error| cannot_use("--faults", path, &error))?;
+            file_faults = Some(faults);
         }
-        let wrong = |error: String| Failure::usage(format!("--delay: {error}"));
-        let text = self
-            .delays
-            .added_to(&text.unwrap_or_default())
-            .map_err(wrong)?;
-        Faults::parse(&text)
-            .map(Some)
-            .map_err(|error| wrong(error.to_string()))
+        if self.delays.name().is_none() {
+            return Ok(file_faults);
+        }
+
+        let text = self.delays.added_to(&file_text).map_err(invalid_delay)?;
+        let faults = Faults::parse(&text).map_err(invalid_delay)?;
+        Ok(Some(faults))
     }
+}
+
+fn invalid_delay(error: impl Display) -> Failure {
+    Failure::usage(format!("--delay: {error}"))
 }

@@ -9,9 +9,10 @@ use super::Cli;
 /// # Errors
 /// The error message of clap.
 pub fn command_line(arguments: &[&str]) -> Result<(), String> {
-    let matches = Cli::definition().try_get_matches_from(["s3mq"].iter().chain(arguments));
-    matches
-        .and_then(|matches| Cli::from_arg_matches(&matches))
-        .map(drop)
-        .map_err(|error| error.to_string())
+    let line = ["s3mq"].iter().chain(arguments);
+    let matches = Cli::definition()
+        .try_get_matches_from(line)
+        .map_err(|error| error.to_string())?;
+    Cli::from_arg_matches(&matches).map_err(|error| error.to_string())?;
+    Ok(())
 }

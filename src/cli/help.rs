@@ -12,6 +12,7 @@ struct Page {
     examples: &'static [&'static str],
 }
 
+/// The name of an option or a command, and the line that describes it.
 type Summary = (&'static str, &'static str);
 
 const TABLE: Summary = ("lake-path", "The table: s3://BUCKET/PATH, or PATH");
@@ -82,7 +83,8 @@ const PAGES: [Page; 8] = [
             "s3mq bench --rate 10k --duration 10s",
             "s3mq bench --range-start 10k --range-end 50k --range-step 20k --duration 30s",
             "s3mq bench --bucket my-bucket --rate 5k --commit-interval 200ms --assert 'p99<1s'",
-            "s3mq bench --bucket my-bucket --rate 5k --transport delta,kafka --kafka-bootstrap kafka:9092",
+            "s3mq bench --bucket my-bucket --rate 5k --transport delta,kafka --kafka-bootstrap \
+             kafka:9092",
         ],
     },
     Page {
@@ -130,7 +132,8 @@ const PAGES: [Page; 8] = [
         ],
         examples: &[
             "s3mq tune --rate 20k --slo 'p99<1s'",
-            "s3mq tune --bucket my-bucket --rate 5k --slo 'p99<500ms' --commit-intervals 100ms,200ms,400ms",
+            "s3mq tune --bucket my-bucket --rate 5k --slo 'p99<500ms' --commit-intervals \
+             100ms,200ms,400ms",
         ],
     },
     Page {
@@ -214,40 +217,99 @@ const PAGES: [Page; 8] = [
         examples: &[
             "s3mq receive --lake-path s3://my-bucket/orders --count 10",
             "s3mq receive --lake-path s3://my-bucket/orders --start latest --follow --format json",
-            "s3mq receive --lake-path s3://my-bucket/orders --subscription billing >> billing.jsonl",
+            "s3mq receive --lake-path s3://my-bucket/orders --subscription billing >> \
+             billing.jsonl",
         ],
     },
 ];
 
+struct OptionGroup {
+    heading: &'static str,
+    options: &'static [&'static str],
+}
+
 /// The headings of `--help`, each with its options. Other options stay under the heading that
 /// precedes their declaration.
-const GROUPS: [(&str, &str); 9] = [
-    ("Objective", "assert slo baseline fail-on"),
-    (
-        "Workload",
-        "duration messages producers consumers tables arrival seed schedule-share consumer-pause",
-    ),
-    ("Messages", "keys key-distribution partition-by"),
-    (
-        "Table",
-        "commit-interval group-commit checkpoint-interval retention preload-versions prefix keep-data \
-         append-to-existing data-encoding data-compression",
-    ),
-    (
-        "Measurement",
-        "interval-seconds percentiles warmup-seconds log-frequency",
-    ),
-    (
-        "Timeouts",
-        "wait-timeout-seconds drain-timeout-seconds grace-seconds request-timeout-seconds retry-timeout-seconds \
-         stall-timeout-seconds",
-    ),
-    (
-        "Output",
-        "output-dir output-path raw-output raw-output-path hlog-output-path json tag verbose quiet",
-    ),
-    ("Cost", "average-rate prices broker-cost-per-month"),
-    ("Embedded store", "data-dir store-model faults"),
+const GROUPS: [OptionGroup; 9] = [
+    OptionGroup {
+        heading: "Objective",
+        options: &["assert", "slo", "baseline", "fail-on"],
+    },
+    OptionGroup {
+        heading: "Workload",
+        options: &[
+            "duration",
+            "messages",
+            "producers",
+            "consumers",
+            "tables",
+            "arrival",
+            "seed",
+            "schedule-share",
+            "consumer-pause",
+        ],
+    },
+    OptionGroup {
+        heading: "Messages",
+        options: &["keys", "key-distribution", "partition-by"],
+    },
+    OptionGroup {
+        heading: "Table",
+        options: &[
+            "commit-interval",
+            "group-commit",
+            "checkpoint-interval",
+            "retention",
+            "preload-versions",
+            "prefix",
+            "keep-data",
+            "append-to-existing",
+            "data-encoding",
+            "data-compression",
+        ],
+    },
+    OptionGroup {
+        heading: "Measurement",
+        options: &[
+            "interval-seconds",
+            "percentiles",
+            "warmup-seconds",
+            "log-frequency",
+        ],
+    },
+    OptionGroup {
+        heading: "Timeouts",
+        options: &[
+            "wait-timeout-seconds",
+            "drain-timeout-seconds",
+            "grace-seconds",
+            "request-timeout-seconds",
+            "retry-timeout-seconds",
+            "stall-timeout-seconds",
+        ],
+    },
+    OptionGroup {
+        heading: "Output",
+        options: &[
+            "output-dir",
+            "output-path",
+            "raw-output",
+            "raw-output-path",
+            "hlog-output-path",
+            "json",
+            "tag",
+            "verbose",
+            "quiet",
+        ],
+    },
+    OptionGroup {
+        heading: "Cost",
+        options: &["average-rate", "prices", "broker-cost-per-month"],
+    },
+    OptionGroup {
+        heading: "Embedded store",
+        options: &["data-dir", "store-model", "faults"],
+    },
 ];
 
 /// The headings of `s3mq --help`, each with its commands and their summaries. A line fits 80
@@ -337,8 +399,9 @@ const COMMANDS: [(&str, &[Summary]); 6] = [
 
 /// The end of `s3mq --help`.
 pub(super) const GENERAL: &str = "\
-Every option can also be given as the environment variable that its help names. A flag overrides the variable, and an \
-empty variable counts as not set. RUST_LOG chooses what is logged to standard error [default: s3mq=warn].
+Every option can also be given as the environment variable that its help names. A flag overrides \
+the variable, and an empty variable counts as not set. RUST_LOG chooses what is logged to \
+standard error [default: s3mq=warn].
 
 Exit codes:
   0    success
@@ -350,10 +413,9 @@ Exit codes:
 
 /// Lists the commands by purpose. clap has only one heading for all commands.
 pub(super) fn with_grouped_commands(definition: Command) -> Command {
-    let (header, literal) = (
-        *definition.get_styles().get_header(),
-        *definition.get_styles().get_literal(),
-    );
+    let header = *definition.get_styles().get_header();
+    let literal = *definition.get_styles().get_literal();
+
     let mut template = "{about}\n\n{usage-heading} {usage}\n".to_owned();
     for (heading, commands) in COMMANDS {
         template += &format!("\n{header}{heading}:{header:#}\n");
@@ -387,19 +449,22 @@ pub(super) fn arranged(command: Command) -> Command {
     command
         .after_help(format!("{pointer}\n\n{examples}"))
         .after_long_help(examples)
-        .mut_args(|option| {
-            let has_it = |names: &str| names.split(' ').any(|name| option.get_long() == Some(name));
-            match GROUPS.into_iter().find(|(_, names)| has_it(names)) {
-                Some((heading, _)) => option.help_heading(heading),
-                None => option,
-            }
-        })
+        .mut_args(with_heading)
 }
 
-/// The definition for a command line with `-h`. It parses the same; clap can't hide variables in
-/// the short help alone.
+/// Puts an option under the heading of its group, if it is in one of the [`GROUPS`].
+fn with_heading(option: Arg) -> Arg {
+    let name = option.get_long().unwrap_or_default();
+    match GROUPS.iter().find(|group| group.options.contains(&name)) {
+        Some(group) => option.help_heading(group.heading),
+        None => option,
+    }
+}
+
+/// The definition for a command line with `-h`, which parses like the full definition. It is
+/// separate because clap can't hide variables in the short help alone.
 pub(super) fn shortened(definition: Command) -> Command {
-    // In a narrow terminal, clap would give every option two lines.
+    // The width is fixed, because in a narrow terminal clap would give every option two lines.
     definition
         .term_width(100)
         .mut_subcommands(|command| match page_of(&command) {
@@ -408,29 +473,25 @@ pub(super) fn shortened(definition: Command) -> Command {
         })
 }
 
+/// Reduces an option's short help to its summary on the `page`. Hides an option that has none.
 fn summarized(option: Arg, page: &Page) -> Arg {
-    match page
-        .options
-        .iter()
-        .copied()
-        .flatten()
-        .find(|(name, _)| option.get_long() == Some(name))
-    {
-        Some((_, summary)) => {
-            let has_value = option.get_action().takes_values();
-            // Only `--help` has room for the other names.
-            let aliases = option.get_all_aliases().unwrap_or_default().into_iter();
-            let aliases: Vec<&'static str> =
-                aliases.map(|alias| &*alias.to_owned().leak()).collect();
-            let option = option.alias(None::<&str>).aliases(aliases);
-            option
-                .help(summary)
-                .help_heading(None)
-                .hide_env(true)
-                .hide_possible_values(has_value)
-        }
-        None => option.hide_short_help(true),
-    }
+    let mut summaries = page.options.iter().copied().flatten();
+    let Some((_, summary)) = summaries.find(|(name, _)| option.get_long() == Some(name)) else {
+        return option.hide_short_help(true);
+    };
+    let has_value = option.get_action().takes_values();
+    with_hidden_aliases(option)
+        .help(summary)
+        .help_heading(None)
+        .hide_env(true)
+        .hide_possible_values(has_value)
+}
+
+/// Hides the other names of an option, because only `--help` has room for them.
+fn with_hidden_aliases(option: Arg) -> Arg {
+    let aliases = option.get_all_aliases().unwrap_or_default().into_iter();
+    let aliases: Vec<&'static str> = aliases.map(|alias| &*alias.to_owned().leak()).collect();
+    option.alias(None::<&str>).aliases(aliases)
 }
 
 #[cfg(test)]

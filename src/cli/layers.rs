@@ -25,7 +25,8 @@ pub(super) fn run(args: &Args) -> Failure {
     let error = Command::new(PROGRAM).args(&args.arguments).exec();
     match error.kind() {
         ErrorKind::NotFound => Failure::usage(format!(
-            "{PROGRAM} is not on the PATH; in s3mq's source, run `cargo install --locked --path benches/layers`"
+            "{PROGRAM} is not on the PATH; in s3mq's source, run `cargo install --locked --path \
+             benches/layers`"
         )),
         _ => Failure::runtime(format!("cannot run {PROGRAM}: {error}")),
     }

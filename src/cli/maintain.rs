@@ -4,8 +4,9 @@ use clap::Args as ClapArgs;
 use s3mq_queue::Maintained;
 
 use super::failure::Failure;
+use super::interrupt::unless_interrupted;
 use super::storage::StorageArgs;
-use crate::exit::{Exit, interrupted};
+use crate::exit::Exit;
 use crate::model::config::{DELETED_FILE_RETENTION, parse_deleted_file_retention, parse_retention};
 use crate::model::events::{Event, MaintenanceRound};
 use crate::model::units::{Seconds, grouped};
@@ -38,7 +39,12 @@ pub(super) struct Args {
     /// How long to keep a data file in the store after it has left the table, so that readers of an
     /// earlier version can finish. At least 10m. If the table's delta.deletedFileRetentionDuration
     /// is shorter, files may be deleted sooner
-    #[arg(long, value_name = "SECONDS", default_value_t = DELETED_FILE_RETENTION, value_parser = parse_deleted_file_retention)]
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        default_value_t = DELETED_FILE_RETENTION,
+        value_parser = parse_deleted_file_retention
+    )]
     deleted_file_retention: Seconds,
 
     /// Merge small data files, a thousand at a time. This speeds up queries of the table, and
@@ -73,26 +79,23 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let stop = signals::watch(args.exit_on_stdin_eof)?;
     let work = async {
         let queue = Queue::at(&connect_store(store).await?, args.lake_path.prefix.clone())?;
-        rounds(&queue, &args).await
+        run_rounds(&queue, &args).await
     };
-    stop.run_until_cancelled(work)
-        .await
-        .unwrap_or_else(|| Err(interrupted()))
-        .map_err(report)
+    unless_interrupted(&stop, work).await.map_err(report)
 }
 
+/// Describes a round for a person at a terminal.
 fn summary(round: &Maintained, seconds: f64, args: &Args) -> Vec<String> {
-    let [expired, compacted, data, log] = [
-        round.expired_files,
-        round.compacted_files,
-        round.deleted_data_files,
-        round.deleted_log_files,
-    ]
-    .map(grouped);
+    let expired = grouped(round.expired_files);
+    let compacted = grouped(round.compacted_files);
+    let data = grouped(round.deleted_data_files);
+    let log = grouped(round.deleted_log_files);
+
     let mut lines = vec![
         format!("The round took {seconds:.1} s."),
         format!(
-            "Data files: {expired} expired, {compacted} compacted, {data} deleted. Log files: {log} deleted."
+            "Data files: {expired} expired, {compacted} compacted, {data} deleted. Log files: \
+             {log} deleted."
         ),
     ];
     if round.expired_files + round.compacted_files > 0 {
@@ -108,7 +111,8 @@ fn summary(round: &Maintained, seconds: f64, args: &Args) -> Vec<String> {
     lines
 }
 
-async fn rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
+/// Runs one round or, with `--every`, rounds without end.
+async fn run_rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
     let options = RetentionOptions {
         retention: args.retention.as_duration(),
         deleted_file_retention: args.deleted_file_retention.as_duration(),
@@ -117,12 +121,14 @@ async fn rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
         keep_unacknowledged: args.keep_unacknowledged,
         clear_append_only: args.clear_append_only,
     };
-    let mut has_worked = false;
+
+    let mut has_succeeded = false;
     loop {
-        let (started_us, started_ns) = (wall_us(), monotonic_ns());
+        let started_us = wall_us();
+        let started_ns = monotonic_ns();
         match queue.maintain(&options).await {
             Ok(maintained) => {
-                has_worked = true;
+                has_succeeded = true;
                 let seconds = (monotonic_ns() - started_ns) as f64 / 1e9;
                 let summary = summary(&maintained, seconds, args);
                 say_json(&Event::Maintained(MaintenanceRound {
@@ -131,26 +137,31 @@ async fn rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
                     seconds,
                 }));
                 if is_terminal(&std::io::stderr()) {
-                    summary.iter().for_each(|line| log(line));
+                    for line in &summary {
+                        log(line);
+                    }
                 }
             }
             // Once a round has succeeded, a failure may be temporary, so the next round is tried.
-            Err(error) if has_worked => warn(&Failure::from(error).message),
-            Err(error) if error.kind() == ErrorKind::Other => {
-                // The Delta kernel's error for a missing table is obscure. Listing the
-                // subscriptions gives a clear error.
-                let missing = queue
-                    .subscriptions()
-                    .await
-                    .err()
-                    .filter(|error| error.kind() == ErrorKind::NotFound);
-                return Err(missing.unwrap_or(error).into());
-            }
-            Err(error) => return Err(error.into()),
+            Err(error) if has_succeeded => warn(&Failure::from(error).message),
+            Err(error) => return Err(explain_failure(queue, error).await),
         }
+
         let Some(every) = args.every else {
             return Ok(Exit::Ok);
         };
         tokio::time::sleep(every.as_duration()).await;
     }
+}
+
+/// The failure for an error of the first round. The Delta kernel's error for a missing table is
+/// obscure, so it is replaced with the clear error that listing the subscriptions gives.
+async fn explain_failure(queue: &Queue, error: s3mq_queue::Error) -> Failure {
+    if error.kind() == ErrorKind::Other
+        && let Err(listing_error) = queue.subscriptions().await
+        && listing_error.kind() == ErrorKind::NotFound
+    {
+        return listing_error.into();
+    }
+    error.into()
 }

@@ -8,7 +8,7 @@ use clap::Args as ClapArgs;
 use super::failure::Failure;
 use crate::analysis::interval_in_words;
 use crate::exit::Exit;
-use crate::measure::CONFIDENCE;
+use crate::measure::{CONFIDENCE, Latencies};
 use crate::model::units::grouped;
 use crate::output::console::{say, warn};
 use crate::output::{HlogSum, aligned};
@@ -34,47 +34,61 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
             .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
         sum.add(&name, log).map_err(Failure::usage)?;
     }
+
     let unknown = sum.unknown_runs();
     if args.logs.len() > 1 && !unknown.is_empty() {
         warn(&format!(
-            "{} doesn't say of what run it is: check yourself that store, message size and commit interval match",
+            "{} doesn't say of what run it is: check yourself that store, message size and \
+             commit interval match",
             unknown.join(", ")
         ));
     }
+
     let bounds = sum
         .sections()
         .map(|sections| sections.bounds([50.0, 99.0], CONFIDENCE))
         .unwrap_or_default();
-    let rows = sum.tags().into_iter().filter_map(|(tag, latencies)| {
-        let summary = latencies.summary()?;
-        let ms = |us: f64| format!("{:.3}", us / 1e3);
-        let at = |percentile| ms(latencies.percentile_us(percentile).unwrap_or(0) as f64);
-        Some(vec![
-            ("tag", tag),
-            ("count", grouped(summary.count)),
-            ("mean ms", ms(summary.mean_us)),
-            ("p50 ms", at(50.0)),
-            ("p95 ms", at(95.0)),
-            ("p99 ms", at(99.0)),
-            ("p99.9 ms", at(99.9)),
-            ("max ms", ms(summary.max_us as f64)),
-        ])
-    });
+    let rows = sum
+        .tags()
+        .into_iter()
+        .filter_map(|(tag, latencies)| row(tag, &latencies));
     let table = aligned(rows, &[]);
-    say(if table.is_empty() {
-        "nothing was measured"
+    if table.is_empty() {
+        say("nothing was measured");
     } else {
-        table.trim_end()
-    });
-    let known = bounds.iter().filter(|bounds| bounds.low_us > 0);
-    let sure: Vec<_> = known
+        say(table.trim_end());
+    }
+
+    let intervals: Vec<_> = bounds
+        .iter()
+        .filter(|bounds| bounds.low_us > 0)
         .map(|bounds| format!("p{} is {}", bounds.percentile, interval_in_words(bounds)))
         .collect();
-    if !sure.is_empty() {
+    if !intervals.is_empty() {
         say(&format!(
             "95 % sure, if the rate was sustained: {}",
-            sure.join(", ")
+            intervals.join(", ")
         ));
     }
     Ok(Exit::Ok)
+}
+
+/// The cells of a tag's row, each with the heading of its column; `None` if nothing was measured.
+fn row(tag: String, latencies: &Latencies) -> Option<Vec<(&'static str, String)>> {
+    let summary = latencies.summary()?;
+    let percentile_us = |percentile| latencies.percentile_us(percentile).unwrap_or(0) as f64;
+    Some(vec![
+        ("tag", tag),
+        ("count", grouped(summary.count)),
+        ("mean ms", in_ms(summary.mean_us)),
+        ("p50 ms", in_ms(percentile_us(50.0))),
+        ("p95 ms", in_ms(percentile_us(95.0))),
+        ("p99 ms", in_ms(percentile_us(99.0))),
+        ("p99.9 ms", in_ms(percentile_us(99.9))),
+        ("max ms", in_ms(summary.max_us as f64)),
+    ])
+}
+
+fn in_ms(microseconds: f64) -> String {
+    format!("{:.3}", microseconds / 1e3)
 }

@@ -3,15 +3,19 @@
 use std::ffi::OsString;
 
 use clap::Command;
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use super::definition::{PATHWAY_NAMES, variable_of};
+use super::definition::{RENAMED_OPTIONS, variable_of};
+use super::options::command_in;
 use super::storage;
 use crate::output::console::warn;
 
 /// The name that `typed` is a misspelling of. clap's own suggestions go further, and take
 /// `--commit-period` for `--checkpoint-interval`.
-pub(super) fn meant<'a>(typed: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub(super) fn intended_name<'a>(
+    typed: &str,
+    names: impl IntoIterator<Item = &'a str>,
+) -> Option<&'a str> {
     let typed = typed.to_lowercase().replace('_', "-");
     let max_edits = if typed.len() < 8 { 1 } else { 2 };
     let (edits, name) = names
@@ -35,115 +39,132 @@ pub(super) fn with_suggestion(
     line: &[OsString],
     definition: &Command,
 ) -> clap::Error {
-    use ContextKind::*;
-    let command = line
-        .get(1)
-        .and_then(|name| definition.find_subcommand(name))
-        .unwrap_or(definition);
-    let (typed, suggested, prefix, names): (_, _, _, Vec<&str>) =
-        match (error.kind(), error.get(ValidValue)) {
-            (clap::error::ErrorKind::UnknownArgument, _) => (
-                InvalidArg,
-                SuggestedArg,
-                "--",
-                option_names(command).chain(["help"]).collect(),
-            ),
-            (_, Some(ContextValue::Strings(values))) => (
-                InvalidValue,
-                SuggestedValue,
-                "",
-                values.iter().map(String::as_str).collect(),
-            ),
-            _ => {
-                let shown = command
-                    .get_subcommands()
-                    .filter(|command| !command.is_hide_set());
-                (
-                    InvalidSubcommand,
-                    SuggestedSubcommand,
-                    "",
-                    shown.map(Command::get_name).collect(),
-                )
-            }
-        };
-    if let Some(name) = error
-        .get(typed)
-        .and_then(|typed| meant(typed.to_string().trim_start_matches('-'), names))
-    {
-        let name = format!("{prefix}{name}");
-        error.insert(suggested, ContextValue::String(name));
+    let command = command_in(line, definition).unwrap_or(definition);
+    if error.kind() == ErrorKind::UnknownArgument {
+        let names = option_names(command).chain(["help"]);
+        if let Some(name) = correction(error.get(ContextKind::InvalidArg), names) {
+            let flag = format!("--{name}");
+            error.insert(ContextKind::SuggestedArg, ContextValue::String(flag));
+        }
+    } else if let Some(ContextValue::Strings(values)) = error.get(ContextKind::ValidValue) {
+        let names = values.iter().map(String::as_str);
+        if let Some(name) = correction(error.get(ContextKind::InvalidValue), names) {
+            error.insert(ContextKind::SuggestedValue, ContextValue::String(name));
+        }
+    } else {
+        let names = command
+            .get_subcommands()
+            .filter(|command| !command.is_hide_set())
+            .map(Command::get_name);
+        if let Some(name) = correction(error.get(ContextKind::InvalidSubcommand), names) {
+            error.insert(ContextKind::SuggestedSubcommand, ContextValue::String(name));
+        }
     }
     error
+}
+
+/// The name that the word which clap has `rejected` is a misspelling of.
+fn correction<'a>(
+    rejected: Option<&ContextValue>,
+    names: impl Iterator<Item = &'a str>,
+) -> Option<String> {
+    let typed = rejected?.to_string();
+    intended_name(typed.trim_start_matches('-'), names).map(str::to_owned)
 }
 
 /// Warns about flags and variables that are accepted or ignored, but probably don't do what was
 /// meant.
 pub(super) fn warn_of_misreadings(line: &[OsString], definition: &Command) {
-    // Hidden commands are started by s3mq, which has warned already.
-    let command = line
-        .get(1)
-        .and_then(|name| definition.find_subcommand(name));
-    let Some(command) = command.filter(|command| !command.is_hide_set()) else {
+    let Some(command) = command_in(line, definition) else {
         return;
     };
-    let words = Vec::from_iter(
-        line.iter()
-            .flat_map(|word| word.to_str().unwrap_or_default().splitn(2, '=')),
-    );
-    for pair in words.windows(2).filter(|pair| pair[0].starts_with("--")) {
-        warn_of_missing_unit(pair[0], pair[1]);
+    // Hidden commands are started by s3mq, which has warned already.
+    if command.is_hide_set() {
+        return;
     }
-    let is_known = |variable: &str| {
-        let mut options = definition
-            .get_subcommands()
-            .flat_map(Command::get_arguments);
-        options.any(|option| option.get_env().is_some_and(|name| name == variable))
-    };
-    for variable in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {
-        let name = variable
-            .strip_prefix("S3MQ_")
-            .and_then(|typed| meant(typed, option_names(command)));
-        let Some((name, value)) = name.zip(storage::variable(&variable)) else {
-            continue;
-        };
-        if is_known(&variable) {
-            warn_of_missing_unit(&variable, &value);
-        } else if variable != variable_of(name) {
-            warn(&format!(
-                "the variable {variable} is ignored; did you mean {}?",
-                variable_of(name)
-            ));
-        } else if let Some((_, released)) = PATHWAY_NAMES.iter().find(|(usual, _)| *usual == name) {
-            warn(&format!(
-                "the variable {variable} is ignored, since {} is set too",
-                variable_of(released)
-            ));
+
+    let words: Vec<&str> = line
+        .iter()
+        .flat_map(|word| word.to_str().unwrap_or_default().splitn(2, '='))
+        .collect();
+    for pair in words.windows(2) {
+        if let [flag, value] = pair
+            && flag.starts_with("--")
+        {
+            warn_of_missing_unit(flag, value);
         }
     }
+
+    for (variable, _) in std::env::vars_os() {
+        if let Some(variable) = variable.to_str() {
+            warn_of_variable(variable, command, definition);
+        }
+    }
+}
+
+/// Warns if a variable seems meant for an option of `command`, but is ignored or lacks a unit.
+fn warn_of_variable(variable: &str, command: &Command, definition: &Command) {
+    let Some(typed) = variable.strip_prefix("S3MQ_") else {
+        return;
+    };
+    let Some(name) = intended_name(typed, option_names(command)) else {
+        return;
+    };
+    let Some(value) = storage::variable(variable) else {
+        return;
+    };
+
+    if is_read_by_any_command(variable, definition) {
+        warn_of_missing_unit(variable, &value);
+    } else if variable != variable_of(name) {
+        warn(&format!(
+            "the variable {variable} is ignored; did you mean {}?",
+            variable_of(name)
+        ));
+    } else if let Some(renamed) = RENAMED_OPTIONS
+        .iter()
+        .find(|renamed| renamed.usual_name == name)
+    {
+        warn(&format!(
+            "the variable {variable} is ignored, since {} is set too",
+            variable_of(renamed.pathway_name)
+        ));
+    }
+}
+
+fn is_read_by_any_command(variable: &str, definition: &Command) -> bool {
+    definition
+        .get_subcommands()
+        .flat_map(Command::get_arguments)
+        .filter_map(|option| option.get_env())
+        .any(|name| name == variable)
 }
 
 /// Warns if the flag, variable or key `name` gives a commit interval as a number that could be
 /// meant as seconds. Every other bare duration is in seconds, or has `ms` in its name.
 pub(super) fn warn_of_missing_unit(name: &str, value: &str) {
-    const MAX_LIKELY_SECONDS: u32 = 60;
-    let is_doubtful = |value: &str| {
-        value
-            .trim()
-            .parse()
-            .is_ok_and(|number: u32| number <= MAX_LIKELY_SECONDS)
-    };
+    let normalized_name = name.to_lowercase().replace('_', "-");
+    if !normalized_name.contains("commit-interval") {
+        return;
+    }
+
     let first = value.split(',').next().unwrap_or_default().trim();
     // In `50,100` the second number shows that milliseconds are meant, but in `1,5s` it doesn't.
-    let may_be_seconds = |value: &str| is_doubtful(value.trim_end_matches('s'));
-    if name
-        .to_lowercase()
-        .replace('_', "-")
-        .contains("commit-interval")
-        && is_doubtful(first)
-        && value.split(',').all(may_be_seconds)
-    {
+    let all_may_be_seconds = value
+        .split(',')
+        .all(|interval| may_be_seconds(interval.trim_end_matches('s')));
+    if may_be_seconds(first) && all_may_be_seconds {
         warn(&format!(
-            "{name} {first} has no unit, so it means a commit every {first} ms; write {first}ms or {first}s"
+            "{name} {first} has no unit, so it means a commit every {first} ms; write {first}ms \
+             or {first}s"
         ));
     }
+}
+
+/// Whether `text` is a bare number that is small enough for a commit interval in seconds.
+fn may_be_seconds(text: &str) -> bool {
+    const MAX_LIKELY_SECONDS: u32 = 60;
+    text.trim()
+        .parse::<u32>()
+        .is_ok_and(|number| number <= MAX_LIKELY_SECONDS)
 }

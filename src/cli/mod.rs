@@ -17,11 +17,14 @@ mod failure;
 mod faults;
 pub(crate) mod fuzz;
 pub mod given_file;
+mod given_options;
 mod help;
+mod interrupt;
 mod layers;
 mod maintain;
 mod merge;
 mod mistakes;
+mod options;
 mod preload;
 mod producer;
 mod profile;
@@ -69,7 +72,12 @@ pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("S3MQ_BU
 
 /// Measures a Delta Lake table on S3 or MinIO as a message queue.
 #[derive(Debug, Parser)]
-#[command(name = "s3mq", version = VERSION, arg_required_else_help = true, after_long_help = help::GENERAL)]
+#[command(
+    name = "s3mq",
+    version = VERSION,
+    arg_required_else_help = true,
+    after_long_help = help::GENERAL
+)]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -197,7 +205,7 @@ fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     };
 
     mistakes::warn_of_misreadings(typed, &definition);
-    config_file::remember(&matches);
+    given_options::remember(&matches);
     transport::refuse_unused(&matches, &definition)?;
     if let Some(file) = config_file::printed(&matches, &definition) {
         say(file.trim_end());
@@ -272,23 +280,26 @@ fn run_as_pid_one() -> ExitCode {
 
 /// Prints a failure and returns the exit code. A command that succeeded fails if standard output
 /// could not be written. A command that already failed keeps its own message, which says more.
-fn exit_code(outcome: Result<Exit, Failure>) -> u8 {
-    let outcome = match outcome {
-        Ok(Exit::Ok) => console::check_stdout()
-            .map_err(Failure::runtime)
-            .map(|()| Exit::Ok),
-        outcome => outcome,
-    };
-    let exit = outcome.unwrap_or_else(|failure| {
-        console::complain(&failure.message);
-        failure.exit
-    });
-    exit.code()
+fn exit_code(mut outcome: Result<Exit, Failure>) -> u8 {
+    if outcome == Ok(Exit::Ok)
+        && let Err(error) = console::check_stdout()
+    {
+        outcome = Err(Failure::runtime(error.to_string()));
+    }
+    match outcome {
+        Ok(exit) => exit.code(),
+        Err(failure) => {
+            console::complain(&failure.message);
+            failure.exit.code()
+        }
+    }
 }
 
 /// Parses the command line of another program whose options work like ours. Exits if it is invalid.
 pub fn parse<Args: Parser>() -> Args {
-    let matches = Args::command().mut_args(definition::common).get_matches();
+    let matches = Args::command()
+        .mut_args(definition::with_common_settings)
+        .get_matches();
     Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 
@@ -297,43 +308,47 @@ pub fn execute(command: impl Future<Output = Result<Exit, Failure>> + Send + 'st
     run_to_end(Box::pin(command)).into()
 }
 
+/// Runs a command with logging, and returns its exit code.
 fn run_to_end(command: Work) -> u8 {
     start_logging();
-    let exit = tokio::runtime::Builder::new_multi_thread()
+    exit_code(run_on_new_runtime(command))
+}
+
+/// Runs a command, and then waits until its leases are released.
+fn run_on_new_runtime(command: Work) -> Result<Exit, Failure> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::runtime(format!("cannot start the runtime: {error}")))
-        .and_then(|runtime| {
-            // Run the command on a worker thread: the main thread would have to be woken for every
-            // answer.
-            let exit = runtime
-                .block_on(runtime.spawn(command))
-                .unwrap_or_else(|error| {
-                    Err(Failure::runtime(format!("a defect of s3mq: {error}")))
-                });
-            runtime.block_on(s3mq_queue::leases_released());
-            // Don't shut the runtime down. That would wait for threads that are blocked by the disk
-            // or the network. It would also drop tasks that threads of delta-rs's kernel wait for,
-            // and these would panic.
-            std::mem::forget(runtime);
-            exit
-        });
-    exit_code(exit)
+        .map_err(|error| Failure::runtime(format!("cannot start the runtime: {error}")))?;
+
+    // The command runs on a worker thread, because the main thread would have to be woken for
+    // every answer.
+    let outcome = match runtime.block_on(runtime.spawn(command)) {
+        Ok(outcome) => outcome,
+        Err(error) => Err(Failure::runtime(format!("a defect of s3mq: {error}"))),
+    };
+    runtime.block_on(s3mq_queue::leases_released());
+
+    // The runtime is never shut down. A shutdown would wait for threads that are blocked by the
+    // disk or the network. It would also drop tasks that threads of delta-rs's kernel wait for, and
+    // those threads would panic.
+    std::mem::forget(runtime);
+    outcome
 }
 
 /// Logs go to standard error. `RUST_LOG` chooses what is logged, by default the warnings of s3mq.
 fn start_logging() {
     let filter = tracing_subscriber::EnvFilter::try_from_default_env()
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("s3mq=warn"));
+    // Colours are used if standard error is a terminal that shows them and the user wants them
+    // (NO_COLOR, TERM=dumb, CLICOLOR).
+    let has_colours =
+        !s3mq_seam::is_simulated() && AutoStream::choice(&std::io::stderr()) != ColorChoice::Never;
+
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| console::Log)
-        // Colours are used if standard error is a terminal that shows them and the user wants them
-        // (NO_COLOR, TERM=dumb, CLICOLOR).
-        .with_ansi(
-            !s3mq_seam::is_simulated()
-                && AutoStream::choice(&std::io::stderr()) != ColorChoice::Never,
-        )
+        .with_ansi(has_colours)
         .with_target(false)
         // If standard error can't be written, the subscriber would report that on standard error,
         // and panic.

@@ -42,7 +42,13 @@ pub(super) struct Args {
     producers: NonZeroU16,
 
     /// Write as producers with --group-commit would
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
     group_commit: Option<bool>,
 
     #[command(flatten)]

@@ -8,8 +8,9 @@ use tempfile::NamedTempFile;
 
 use super::failure::Failure;
 use super::given_file::cannot_use;
+use super::interrupt::unless_interrupted;
 use super::storage::variable;
-use crate::exit::{Exit, interrupted};
+use crate::exit::Exit;
 use crate::model::kafka::{KafkaArgs, Property};
 use crate::output::console::{say, warn};
 use crate::profile::Profile;
@@ -24,7 +25,8 @@ use crate::transport::kafka::Cluster;
 /// for you to fill in.
 #[derive(Debug, ClapArgs)]
 #[command(
-    after_help = "Example:\n  s3mq profile --kafka-bootstrap kafka:9092 --kafka-topic orders > topic.toml"
+    after_help = "Example:\n  s3mq profile --kafka-bootstrap kafka:9092 --kafka-topic orders > \
+                  topic.toml"
 )]
 pub(super) struct Args {
     /// Brokers to connect to first [default: bootstrap.servers of --kafka-properties]
@@ -51,9 +53,7 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let stop = signals::watch(false)?;
-    stop.run_until_cancelled(describe(args))
-        .await
-        .unwrap_or_else(|| Err(interrupted()))
+    unless_interrupted(&stop, describe(args)).await
 }
 
 async fn describe(args: Args) -> Result<Exit, Failure> {
@@ -72,18 +72,20 @@ async fn describe(args: Args) -> Result<Exit, Failure> {
         kafka_config,
         ..KafkaArgs::default()
     })?;
-    let unnamed = save_payloads.as_deref().map(reserve).transpose()?;
+    let temporary_file = save_payloads.as_deref().map(reserve).transpose()?;
     let source = cluster.inspect(&topic).await?;
     let profile = tokio::task::spawn_blocking(move || Profile::new(&*source)).await;
     let profile = profile.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))?;
 
     let mut saved = None;
-    if let Some((path, file)) = save_payloads.as_deref().zip(unnamed) {
+    if let Some(path) = save_payloads.as_deref()
+        && let Some(file) = temporary_file
+    {
         match profile.payloads() {
             Some(payloads) => {
-                let cannot =
-                    |error| Failure::runtime(format!("cannot write {}: {error}", path.display()));
-                save(file, &payloads, path).map_err(cannot)?;
+                save(file, &payloads, path).map_err(|error| {
+                    Failure::runtime(format!("cannot write {}: {error}", path.display()))
+                })?;
                 saved = Some(path);
             }
             None => warn(&format!(
@@ -92,9 +94,12 @@ async fn describe(args: Args) -> Result<Exit, Failure> {
             )),
         }
     }
+
     let file = profile.file(&topic, saved);
     say(file.text.trim_end());
-    file.warnings.iter().for_each(|warning| warn(warning));
+    for warning in &file.warnings {
+        warn(warning);
+    }
     if variable("S3MQ_KAFKA_TOPIC").is_some() {
         warn("unset S3MQ_KAFKA_TOPIC before a bench, which would write into that topic");
     }
@@ -104,19 +109,21 @@ async fn describe(args: Args) -> Result<Exit, Failure> {
 /// Creates the temporary file that will become `path`, so that a bad path fails before the cluster
 /// is contacted.
 fn reserve(path: &Path) -> Result<NamedTempFile, Failure> {
-    let wrong = |problem: &dyn std::fmt::Display| cannot_use("--save-payloads", path, problem);
+    let unusable = |problem: &dyn std::fmt::Display| cannot_use("--save-payloads", path, problem);
     if path.symlink_metadata().is_ok() {
-        return Err(wrong(&"it exists; name another file"));
+        return Err(unusable(&"it exists; name another file"));
     }
-    let directory = path
-        .parent()
-        .filter(|parent| *parent != Path::new(""))
-        .unwrap_or(Path::new("."));
+    let directory = match path.parent() {
+        Some(parent) if parent != Path::new("") => parent,
+        _ => Path::new("."),
+    };
     NamedTempFile::new_in(directory)
-        .map_err(|error| wrong(&format!("cannot write there: {}", error.kind())))
+        .map_err(|error| unusable(&format!("cannot write there: {}", error.kind())))
 }
 
+/// Fills the temporary `file`, and renames it to `path`. Fails if `path` exists.
 fn save(mut file: NamedTempFile, payloads: &[u8], path: &Path) -> io::Result<()> {
     file.write_all(payloads)?;
-    Ok(file.persist_noclobber(path).map(drop)?)
+    file.persist_noclobber(path)?;
+    Ok(())
 }

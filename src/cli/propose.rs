@@ -27,28 +27,29 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> Result<Exit, Failure> {
-    let (source, proposal) = match args.sample.as_ref().filter(|path| path.as_os_str() != "-") {
-        Some(path) => (
-            path.display().to_string(),
-            File::open(path).and_then(|file| propose(file, args.format)),
-        ),
-        None => (
-            "standard input".to_owned(),
-            Stream::input().and_then(|stdin| propose(stdin, args.format)),
-        ),
+    let proposal = match &args.sample {
+        Some(path) if path.as_os_str() != "-" => File::open(path)
+            .and_then(|file| propose(file, args.format))
+            .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?,
+        _ => Stream::input()
+            .and_then(|stdin| propose(stdin, args.format))
+            .map_err(|error| Failure::usage(format!("standard input: {error}")))?,
     };
-    let proposal = proposal.map_err(|error| Failure::usage(format!("{source}: {error}")))?;
+
     say(&proposal.json);
-    proposal
-        .guesses
-        .iter()
-        .for_each(|guess| warn(&guess.to_string()));
+    for guess in &proposal.guesses {
+        warn(&guess.to_string());
+    }
     Ok(Exit::Ok)
 }
 
+/// Reads all rows of `source`, and proposes a schema that they fit.
 fn propose(source: impl Read, format: PayloadFormat) -> io::Result<Proposal> {
-    let (mut source, mut chunk) = (input::decoded(source, format)?, vec![0; 128 << 10]);
-    let (mut splitter, mut sample) = (Splitter::new(format, MAX_MESSAGE_BYTES), Sample::new());
+    let mut source = input::decoded(source, format)?;
+    let mut chunk = vec![0; 128 << 10];
+    let mut splitter = Splitter::new(format, MAX_MESSAGE_BYTES);
+    let mut sample = Sample::new();
+
     loop {
         let count = source.read(&mut chunk)?;
         splitter.feed(&chunk[..count], |row| {

@@ -1,11 +1,12 @@
 //! `s3mq receive`.
 
+use super::interrupt::unless_interrupted;
 use super::storage::{StorageArgs, connect_for};
-use crate::exit::{Exit, Failure, interrupted};
+use crate::exit::{Exit, Failure};
 use crate::messages::{ReceiveOptions, receive};
 use crate::system::signals;
 use crate::transport::delta::connect_store;
-use s3mq_queue::storage::{LakePath, Needs};
+use s3mq_queue::storage::{Config, LakePath, Needs, Store};
 use s3mq_queue::{Queue, StartAt};
 
 /// Print a table's messages to standard output
@@ -32,34 +33,22 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
-    let (config, stop) = (
-        args.storage.resolve_lake(&args.lake_path)?,
-        signals::watch(false)?,
-    );
-    let connecting = async {
-        // The preflight writes to the store, which only a subscription depends on.
-        let create_bucket = args.storage.create_bucket;
-        match args.options.subscription.is_some() || create_bucket {
-            true => {
-                connect_for(
-                    Needs::Read,
-                    config,
-                    &args.lake_path.prefix,
-                    create_bucket,
-                    |_| {},
-                )
-                .await
-            }
-            false => connect_store(config).await,
-        }
-    };
-    let store = stop
-        .run_until_cancelled(connecting)
-        .await
-        .ok_or_else(interrupted)??;
+    let config = args.storage.resolve_lake(&args.lake_path)?;
+    let stop = signals::watch(false)?;
+    let store = unless_interrupted(&stop, connect(&args, config)).await?;
     let queue = Queue::at(
         &store.with_hedging(!args.storage.no_hedging),
         args.lake_path.prefix,
     )?;
     receive(&queue, args.start, &args.options, &stop).await
+}
+
+/// Connects to the store. A command that only reads skips the preflight, which writes to the store.
+async fn connect(args: &Args, config: Config) -> Result<Store, s3mq_queue::Error> {
+    let create_bucket = args.storage.create_bucket;
+    if args.options.subscription.is_none() && !create_bucket {
+        return connect_store(config).await;
+    }
+    let prefix = &args.lake_path.prefix;
+    connect_for(Needs::Read, config, prefix, create_bucket, |_| {}).await
 }

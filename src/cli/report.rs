@@ -38,24 +38,25 @@ pub(super) struct Args {
 pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
     let _copies =
         stored_results::fetch(args.directories.iter_mut().collect(), &args.storage).await?;
-    let study = ResultSet::read(&args.directories, upgrade).map_err(Failure::usage)?;
-    study
-        .sweeps
-        .iter()
-        .flat_map(|sweep| &sweep.notes)
-        .for_each(|note| warn(note));
-    let answer = study.answer().map_err(Failure::usage)?;
-    match (args.markdown, args.output) {
-        (true, Some(output)) => write_text(&output, &markdown::render_results(&study, &answer))?,
-        (true, None) => say(markdown::render_results(&study, &answer).trim_end()),
-        (false, output) => {
-            let output = output.unwrap_or_else(|| page::FILE.into());
-            write_text(
-                &output,
-                &page::page(&study, &answer).map_err(Failure::usage)?,
-            )?;
-            say(&short_answer(&answer, Some(&output)));
+    let results = ResultSet::read(&args.directories, upgrade).map_err(Failure::usage)?;
+    for sweep in &results.sweeps {
+        for note in &sweep.notes {
+            warn(note);
         }
+    }
+    let answer = results.answer().map_err(Failure::usage)?;
+
+    if args.markdown {
+        let text = markdown::render_results(&results, &answer);
+        match args.output {
+            Some(output) => write_text(&output, &text)?,
+            None => say(text.trim_end()),
+        }
+    } else {
+        let html = page::page(&results, &answer).map_err(Failure::usage)?;
+        let output = args.output.unwrap_or_else(|| page::FILE.into());
+        write_text(&output, &html)?;
+        say(&short_answer(&answer, Some(&output)));
     }
     Ok(Exit::Ok)
 }

@@ -24,10 +24,11 @@ pub(super) struct SchemaArgs {
 impl SchemaArgs {
     /// Reads the file, if one was given.
     pub(super) fn read(&self, keys: &KeyArgs) -> Result<Option<RowTable>, Failure> {
-        let table = |json: &str| RowTable::new(json, keys.count().is_some());
-        self.schema
-            .as_ref()
-            .map(|path| given_file::read("--schema", path, table))
-            .transpose()
+        let Some(path) = &self.schema else {
+            return Ok(None);
+        };
+        let has_keys = keys.count().is_some();
+        let table = given_file::read("--schema", path, |json| RowTable::new(json, has_keys))?;
+        Ok(Some(table))
     }
 }

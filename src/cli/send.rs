@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 
 use super::given_file;
+use super::interrupt::unless_interrupted;
 use super::storage::{StorageArgs, connect_for};
-use crate::exit::{Exit, Failure, interrupted};
+use crate::exit::{Exit, Failure};
 use crate::messages::{SendOptions, send};
 use crate::model::units::grouped;
 use crate::output::console::log;
@@ -52,6 +53,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let schema = schema
         .map(|path| given_file::read("--schema", &path, |json| Schema::from_json(json)))
         .transpose()?;
+
     let stop = signals::watch(false)?;
     let config = storage.resolve_lake(&lake_path)?;
     let connecting = connect_for(
@@ -61,15 +63,13 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         storage.create_bucket,
         |_| {},
     );
-    let store = stop
-        .run_until_cancelled(connecting)
-        .await
-        .ok_or_else(interrupted)??;
+    let store = unless_interrupted(&stop, connecting).await?;
     let table = Table::new(
         &store.with_hedging(!storage.no_hedging),
         &lake_path,
         storage.flags(),
     )?;
+
     let sent = send(&table.queue, &options, schema, table.checkpoints(), &stop).await?;
     if !quiet {
         let skipped = match sent.blank_lines {

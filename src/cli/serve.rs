@@ -24,7 +24,12 @@ use s3mq_server::{Config, Credentials, Limits, Server, Upstream};
 #[derive(Debug, ClapArgs)]
 pub(super) struct Args {
     /// Address to listen on; port 0 takes a free one
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0", value_parser = parse_address)]
+    #[arg(
+        long,
+        value_name = "ADDRESS:PORT",
+        default_value = "127.0.0.1:0",
+        value_parser = parse_address
+    )]
     listen: SocketAddr,
 
     /// Keep objects in files below this directory [default: in memory]
@@ -72,37 +77,11 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         Some(upstream) => args.proxy_config(upstream)?,
         None => args.store_config(&bucket)?,
     };
-    let modelled = config.model.as_ref().map(|model| model.name().to_owned());
+    let model_name = config.model.as_ref().map(|model| model.name().to_owned());
     let stop = signals::watch(args.exit_on_stdin_eof)?;
     let server = Server::start(config).await?;
-    let endpoint = server.endpoint();
-    match &args.proxy {
-        Some(upstream) => {
-            say(&format!(
-                "# proxy at {endpoint}, until Ctrl-C; bucket and keys are those of {upstream}"
-            ));
-        }
-        None => say(&format!(
-            "# S3 server at {endpoint}, until Ctrl-C; reach it with"
-        )),
-    }
-    if let Some(name) = modelled {
-        say(&format!("# its times are modelled: {name}"));
-    }
-    let faults = args.faults.name();
-    if !faults.is_empty() {
-        say(&format!("# faults injected: {faults}"));
-    }
-    say(&format!("export MINIO_S3_ENDPOINT={endpoint}"));
-    if args.proxy.is_none() {
-        let keys = server.credentials();
-        say(&format!("export MINIO_S3_BUCKET={bucket}"));
-        say(&format!("export MINIO_S3_ACCESS_KEY={}", keys.access_key));
-        say(&format!(
-            "export MINIO_S3_SECRET_ACCESS_KEY={}",
-            keys.secret_key
-        ));
-    }
+    args.print_instructions(&server, &bucket, model_name.as_deref());
+
     stop.cancelled().await;
     say_faults("# ", &fired(server.fault_counts()));
     server.shutdown().await;
@@ -110,19 +89,55 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 }
 
 impl Args {
+    /// Prints how to reach the server, as comments and exports for a shell.
+    fn print_instructions(&self, server: &Server, bucket: &str, model_name: Option<&str>) {
+        let endpoint = server.endpoint();
+        match &self.proxy {
+            Some(upstream) => {
+                say(&format!(
+                    "# proxy at {endpoint}, until Ctrl-C; bucket and keys are those of {upstream}"
+                ));
+            }
+            None => say(&format!(
+                "# S3 server at {endpoint}, until Ctrl-C; reach it with"
+            )),
+        }
+        if let Some(name) = model_name {
+            say(&format!("# its times are modelled: {name}"));
+        }
+        let faults = self.faults.name();
+        if !faults.is_empty() {
+            say(&format!("# faults injected: {faults}"));
+        }
+
+        say(&format!("export MINIO_S3_ENDPOINT={endpoint}"));
+        if self.proxy.is_none() {
+            let keys = server.credentials();
+            say(&format!("export MINIO_S3_BUCKET={bucket}"));
+            say(&format!("export MINIO_S3_ACCESS_KEY={}", keys.access_key));
+            say(&format!(
+                "export MINIO_S3_SECRET_ACCESS_KEY={}",
+                keys.secret_key
+            ));
+        }
+    }
+
+    /// The configuration of a proxy. Refuses the options that only a store has.
     fn proxy_config(&self, upstream: Upstream) -> Result<Config, Failure> {
-        let its_own = [
-            ("--data-dir", self.data_dir.is_some()),
-            ("--bucket", self.bucket.is_some()),
-            ("--max-memory-mib", self.max_memory_mib.is_some()),
-        ];
-        let given: Vec<_> = its_own
-            .into_iter()
-            .filter_map(|(flag, given)| given.then_some(flag))
-            .collect();
+        let mut given = Vec::new();
+        if self.data_dir.is_some() {
+            given.push("--data-dir");
+        }
+        if self.bucket.is_some() {
+            given.push("--bucket");
+        }
+        if self.max_memory_mib.is_some() {
+            given.push("--max-memory-mib");
+        }
         if !given.is_empty() {
             return Err(Failure::usage(format!(
-                "{} together with --proxy: a proxy keeps nothing, and has the buckets of the store behind it",
+                "{} together with --proxy: a proxy keeps nothing, and has the buckets of the \
+                 store behind it",
                 given.join(" and ")
             )));
         }
@@ -131,7 +146,7 @@ impl Args {
                 "--store-model does not go with --proxy: the store behind it has its own times",
             ));
         }
-        let faults = self.faults.before_another_store()?;
+        let faults = self.faults.faults_for_proxy()?;
         Ok(Config {
             listen: self.listen,
             faults,
@@ -140,22 +155,10 @@ impl Args {
     }
 
     fn store_config(&self, bucket: &str) -> Result<Config, Failure> {
-        let (model, faults) = (self.model.model()?, self.faults.faults()?);
-        let credentials = match (
-            variable("S3MQ_SERVE_ACCESS_KEY"),
-            variable("S3MQ_SERVE_SECRET_KEY"),
-        ) {
-            (Some(access_key), Some(secret_key)) => Some(Credentials {
-                access_key,
-                secret_key,
-            }),
-            (None, None) => None,
-            _ => {
-                return Err(Failure::usage(
-                    "set both S3MQ_SERVE_ACCESS_KEY and S3MQ_SERVE_SECRET_KEY, or neither",
-                ));
-            }
-        };
+        let model = self.model.model()?;
+        let faults = self.faults.faults()?;
+        let credentials = credentials_from_env()?;
+
         let mut limits = Limits {
             max_object_bytes: self.max_object_mib << 20,
             ..Limits::default()
@@ -163,15 +166,30 @@ impl Args {
         if let Some(mib) = self.max_memory_mib {
             limits.max_memory_bytes = mib << 20;
         }
-        let (listen, data_dir) = (self.listen, self.data_dir.clone());
         Ok(Config {
-            listen,
-            data_dir,
+            listen: self.listen,
+            data_dir: self.data_dir.clone(),
             credentials,
             model,
             faults,
             limits,
             ..Config::in_memory(bucket)
         })
+    }
+}
+
+/// The keys that the user has chosen for the server, if any.
+fn credentials_from_env() -> Result<Option<Credentials>, Failure> {
+    let access_key = variable("S3MQ_SERVE_ACCESS_KEY");
+    let secret_key = variable("S3MQ_SERVE_SECRET_KEY");
+    match (access_key, secret_key) {
+        (Some(access_key), Some(secret_key)) => Ok(Some(Credentials {
+            access_key,
+            secret_key,
+        })),
+        (None, None) => Ok(None),
+        _ => Err(Failure::usage(
+            "set both S3MQ_SERVE_ACCESS_KEY and S3MQ_SERVE_SECRET_KEY, or neither",
+        )),
     }
 }

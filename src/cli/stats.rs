@@ -6,8 +6,9 @@ use std::time::Duration;
 use clap::Args as ClapArgs;
 
 use super::failure::Failure;
+use super::interrupt::unless_interrupted;
 use super::storage::StorageArgs;
-use crate::exit::{Exit, interrupted};
+use crate::exit::Exit;
 use crate::model::units::grouped;
 use crate::output::aligned_pointing_to;
 use crate::output::console::{say, say_json};
@@ -43,9 +44,7 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let stop = signals::watch(false)?;
-    stop.run_until_cancelled(show(args))
-        .await
-        .unwrap_or_else(|| Err(interrupted()))
+    unless_interrupted(&stop, show(args)).await
 }
 
 async fn show(args: Args) -> Result<Exit, Failure> {
@@ -57,22 +56,25 @@ async fn show(args: Args) -> Result<Exit, Failure> {
             Some(name) => vec![name.to_string()],
             None => queue.subscriptions().await?,
         };
-        let mut all = Vec::new();
+        let mut all_stats = Vec::new();
         for name in names {
             let monitor = match monitors.entry(name.clone()) {
                 Entry::Occupied(known) => known.into_mut(),
                 Entry::Vacant(new) => new.insert(queue.monitor(&name)?),
             };
-            all.push(monitor.stats().await?);
+            all_stats.push(monitor.stats().await?);
         }
-        match args.json {
-            true => all.iter().for_each(say_json),
-            false if all.is_empty() => say(&format!("{} has no subscriptions", queue.url())),
-            false => {
-                let dispensable = ["held by", "ack holes", "versions behind", "read until"];
-                say(aligned_pointing_to("--json", all.iter().map(row), &dispensable).trim_end())
+
+        if args.json {
+            for stats in &all_stats {
+                say_json(stats);
             }
+        } else if all_stats.is_empty() {
+            say(&format!("{} has no subscriptions", queue.url()));
+        } else {
+            print_table(&all_stats);
         }
+
         if !args.watch {
             return Ok(Exit::Ok);
         }
@@ -80,20 +82,24 @@ async fn show(args: Args) -> Result<Exit, Failure> {
     }
 }
 
+fn print_table(all_stats: &[SubscriptionStats]) {
+    let optional_columns = ["held by", "ack holes", "versions behind", "read until"];
+    let table = aligned_pointing_to("--json", all_stats.iter().map(row), &optional_columns);
+    say(table.trim_end());
+}
+
+/// The cells of a subscription's row, each with the heading of its column.
 fn row(stats: &SubscriptionStats) -> Vec<(&'static str, String)> {
-    let place = |position: Position| {
-        format!(
-            "{}/{}/{}",
-            position.version, position.file, position.message
-        )
-    };
     vec![
         ("subscription", stats.name.to_string()),
         ("type", stats.subscription_type.to_string()),
         ("backlog", grouped(stats.backlog)),
         ("unacknowledged", grouped(stats.unacknowledged)),
-        ("acknowledged until", place(stats.mark_delete_position)),
-        ("read until", place(stats.read_position)),
+        (
+            "acknowledged until",
+            position_text(stats.mark_delete_position),
+        ),
+        ("read until", position_text(stats.read_position)),
         ("versions behind", grouped(stats.versions_behind)),
         ("ack holes", grouped(stats.ack_holes as u64)),
         ("consumers", stats.consumers.to_string()),
@@ -102,4 +108,12 @@ fn row(stats: &SubscriptionStats) -> Vec<(&'static str, String)> {
             stats.held_by.clone().unwrap_or_else(|| "nobody".to_owned()),
         ),
     ]
+}
+
+/// A position as `s3mq subscription seek --to` takes it.
+fn position_text(position: Position) -> String {
+    format!(
+        "{}/{}/{}",
+        position.version, position.file, position.message
+    )
 }

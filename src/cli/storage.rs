@@ -1,5 +1,6 @@
 //! The flags and environment variables that choose the store.
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -93,13 +94,20 @@ impl StorageArgs {
     }
 
     fn backend_of(&self, bucket: Option<&str>) -> BackendArg {
-        self.s3_backend.unwrap_or_else(|| match bucket {
-            _ if variable("MINIO_S3_ENDPOINT").is_some() => BackendArg::Minio,
-            None => BackendArg::Embedded,
-            // A forgotten endpoint must not send a MinIO user's messages to AWS.
-            Some(_) if variable("MINIO_S3_ACCESS_KEY").is_some() => BackendArg::Minio,
-            Some(_) => BackendArg::S3,
-        })
+        if let Some(backend) = self.s3_backend {
+            return backend;
+        }
+        if variable("MINIO_S3_ENDPOINT").is_some() {
+            return BackendArg::Minio;
+        }
+        if bucket.is_none() {
+            return BackendArg::Embedded;
+        }
+        // MinIO's key also chooses MinIO, so that a forgotten endpoint sends no messages to AWS.
+        if variable("MINIO_S3_ACCESS_KEY").is_some() {
+            return BackendArg::Minio;
+        }
+        BackendArg::S3
     }
 
     /// Refuses flags and variables that name another store if the embedded one is used.
@@ -121,24 +129,27 @@ impl StorageArgs {
                 "{flag} goes with {needed}; the embedded store has its own"
             )));
         }
+        if self.s3_backend.is_some() {
+            return Ok(());
+        }
+
         // A user who has set variables of another store would mistake the figures of the embedded
         // store for those of that store.
-        let forgotten = [
+        let store_variables = [
             ("MINIO_S3_BUCKET", "set that too"),
             ("MINIO_S3_ACCESS_KEY", "set that too"),
             ("MINIO_S3_SECRET_ACCESS_KEY", "set that too"),
             ("AWS_S3_BUCKET", "give --s3-backend s3"),
         ];
-        match forgotten
-            .iter()
-            .find(|(name, _)| self.s3_backend.is_none() && variable(name).is_some())
-        {
-            Some((name, remedy)) => Err(Failure::usage(format!(
-                "{name} is set and MINIO_S3_ENDPOINT is not; {remedy}, or --s3-backend embedded to bench the \
-                 embedded store"
-            ))),
-            None => Ok(()),
+        for (name, remedy) in store_variables {
+            if variable(name).is_some() {
+                return Err(Failure::usage(format!(
+                    "{name} is set and MINIO_S3_ENDPOINT is not; {remedy}, or --s3-backend \
+                     embedded to bench the embedded store"
+                )));
+            }
         }
+        Ok(())
     }
 
     /// The flags that make another command use the same store.
@@ -166,16 +177,20 @@ impl StorageArgs {
                 Some(self.deadlines.stall_timeout_seconds.to_string()),
             ),
         ];
-        let given = given
-            .into_iter()
-            .filter_map(|(flag, value)| Some(format!("{flag}={}", value?)));
-        let switches = [
-            self.insecure.then_some("--insecure"),
-            self.no_hedging.then_some("--no-hedging"),
-        ];
-        given
-            .chain(switches.into_iter().flatten().map(str::to_owned))
-            .collect()
+
+        let mut flags = Vec::new();
+        for (flag, value) in given {
+            if let Some(value) = value {
+                flags.push(format!("{flag}={value}"));
+            }
+        }
+        if self.insecure {
+            flags.push("--insecure".to_owned());
+        }
+        if self.no_hedging {
+            flags.push("--no-hedging".to_owned());
+        }
+        flags
     }
 
     /// The configuration of a store that isn't embedded. `bucket` is the one in the lake path, if
@@ -186,8 +201,9 @@ impl StorageArgs {
             BackendArg::S3 => Backend::S3,
             BackendArg::Embedded => {
                 return Err(Failure::usage(
-                    "a store is needed: give --bucket or an s3:// path, or set MINIO_S3_ENDPOINT (the embedded \
-                     store is within `s3mq bench` only; `s3mq serve` starts one and prints its variables)",
+                    "a store is needed: give --bucket or an s3:// path, or set MINIO_S3_ENDPOINT \
+                     (the embedded store is within `s3mq bench` only; `s3mq serve` starts one \
+                     and prints its variables)",
                 ));
             }
         };
@@ -200,13 +216,7 @@ impl StorageArgs {
             (path, flag) => path.or(flag).map(str::to_owned),
         };
         UploadSettings::from_env().map_err(Failure::usage)?;
-        let trust = match &self.ca_cert {
-            Some(path) => given_file::read("--ca-cert", path, |pem| {
-                Ok::<_, String>(Trust::Also(pem.as_bytes().into()))
-            })?,
-            None if self.insecure => Trust::Anyone,
-            None => Trust::System,
-        };
+
         let overrides = Overrides {
             endpoint: self.endpoint.clone(),
             bucket,
@@ -215,7 +225,7 @@ impl StorageArgs {
             request_timeout: Some(self.deadlines.request_timeout_seconds.as_duration()),
             retry_timeout: Some(self.deadlines.retry_timeout_seconds.as_duration()),
             stall_timeout: Some(self.deadlines.stall_timeout_seconds.as_duration()),
-            trust,
+            trust: self.trust()?,
         };
         Config::resolve(backend, &overrides, variable).map_err(|error| {
             match (error, &self.ca_cert) {
@@ -225,6 +235,17 @@ impl StorageArgs {
                 (error, _) => error.into(),
             }
         })
+    }
+
+    /// Which TLS certificates to accept. Reads `--ca-cert`.
+    fn trust(&self) -> Result<Trust, Failure> {
+        match &self.ca_cert {
+            Some(path) => given_file::read("--ca-cert", path, |pem| {
+                Ok::<_, Infallible>(Trust::Also(pem.as_bytes().into()))
+            }),
+            None if self.insecure => Ok(Trust::Anyone),
+            None => Ok(Trust::System),
+        }
     }
 
     /// The configuration of the store that a lake path is on.
@@ -254,29 +275,33 @@ pub async fn connect_for(
 ) -> Result<Store, s3mq_queue::Error> {
     if config.trust == Trust::Anyone {
         warn(
-            "--insecure: TLS certificates are not verified, so anyone on the path can read the messages",
+            "--insecure: TLS certificates are not verified, so anyone on the path can read the \
+             messages",
         );
     }
-    let asking = connect_store(config.with_timeouts(
+
+    let preflight_store = connect_store(config.with_timeouts(
         config.request_timeout.min(PREFLIGHT_REQUEST_TIMEOUT),
         config.retry_timeout.min(PREFLIGHT_RETRY_TIMEOUT),
         config.stall_timeout.min(PREFLIGHT_RETRY_TIMEOUT),
     ))
     .await?;
     if create_bucket {
-        ensure_bucket(&asking).await?;
+        ensure_bucket(&preflight_store).await?;
     }
-    let is_versioned = check_store(needs, &asking, prefix, report).await?;
+    let is_versioned = check_store(needs, &preflight_store, prefix, report).await?;
     if is_versioned {
         warn(
-            "the bucket is versioned: what s3mq deletes stays as old versions behind delete markers, and is paid for \
-              until it is removed, and writes of a subscription's cursor slow down as its versions pile up; add the lifecycle \
-              rule NoncurrentVersionExpiration (MinIO: mc ilm rule add --noncurrent-expire-newer 1 --prefix TABLE/_s3mq/ \
-              ALIAS/BUCKET)",
+            "the bucket is versioned: what s3mq deletes stays as old versions behind delete \
+             markers, and is paid for until it is removed, and writes of a subscription's cursor \
+             slow down as its versions pile up; add the lifecycle rule \
+             NoncurrentVersionExpiration (MinIO: mc ilm rule add --noncurrent-expire-newer 1 \
+             --prefix TABLE/_s3mq/ ALIAS/BUCKET)",
         );
     }
+
     let store = connect_store(config).await?;
-    store.learn_from(&asking);
+    store.learn_from(&preflight_store);
     Ok(store)
 }
 

@@ -23,21 +23,22 @@ impl ModelArgs {
         let Some(name) = &self.store_model else {
             return Ok(None);
         };
-        let wrong = |error: &dyn std::fmt::Display| {
-            Failure::usage(format!("--store-model {name}: {error}"))
-        };
-        if let Some(model) = Model::built_in(name).map_err(|error| wrong(&error))? {
-            return Ok(Some(model));
-        }
-        let text = input::read_text(name.as_ref()).map_err(|error| {
-            let known: Vec<_> = Model::built_in_names().collect();
-            wrong(&format!(
-                "{error}; the built-in models are {}",
-                known.join(", ")
-            ))
-        })?;
-        Ok(Some(Model::parse(&text).map_err(|error| wrong(&error))?))
+        let model = read_model(name)
+            .map_err(|problem| Failure::usage(format!("--store-model {name}: {problem}")))?;
+        Ok(Some(model))
     }
+}
+
+/// The built-in model of this name, or else the model in the file of this name.
+fn read_model(name: &str) -> Result<Model, String> {
+    if let Some(model) = Model::built_in(name).map_err(|error| error.to_string())? {
+        return Ok(model);
+    }
+    let text = input::read_text(name.as_ref()).map_err(|error| {
+        let known: Vec<_> = Model::built_in_names().collect();
+        format!("{error}; the built-in models are {}", known.join(", "))
+    })?;
+    Model::parse(&text).map_err(|error| error.to_string())
 }
 
 /// The description of a model in the result files.

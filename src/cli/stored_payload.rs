@@ -4,7 +4,8 @@
 use std::path::Path;
 
 use object_store::path::Path as Key;
-use object_store::{GetOptions, ObjectStoreExt};
+use object_store::{GetOptions, ObjectMeta, ObjectStoreExt};
+use tokio::runtime::Handle;
 
 use super::given_file::cannot_use;
 use super::storage::{BackendArg, StorageArgs};
@@ -27,32 +28,20 @@ pub(super) fn copy_of(file: &Path, storage: &StorageArgs) -> Result<Option<Rerea
         return Ok(None);
     };
     let (bucket, key) = place.split_once('/').unwrap_or_default();
-    let key = Key::parse(key)
-        .ok()
-        .filter(|_| !key.is_empty() && !key.ends_with('/'));
-    let key = key.ok_or_else(|| cannot_use(FLAG, file, &"give an object as s3://BUCKET/KEY"))?;
-    // The tables may be in another bucket, or on the embedded store.
-    let s3_backend = storage
-        .s3_backend
-        .filter(|backend| *backend != BackendArg::Embedded);
-    let storage = StorageArgs {
-        bucket: None,
-        s3_backend,
-        ..storage.clone()
+    let key = match Key::parse(key) {
+        Ok(parsed) if !key.is_empty() && !key.ends_with('/') => parsed,
+        _ => return Err(cannot_use(FLAG, file, &"give an object as s3://BUCKET/KEY")),
     };
+
     let fetching = async {
-        let mut config = storage.resolve(Some(bucket))?;
-        // Fail early: the endpoint may be wrong, and no run has started that would justify waiting
-        // out an outage.
-        config.stall_timeout = config.stall_timeout.min(config.request_timeout);
-        download(&connect_store(config).await?, &key).await
+        let store = connect_to_bucket(bucket, storage).await?;
+        download(&store, &key).await
     };
-    let content =
-        tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(fetching))
-            .map_err(|failure| Failure {
-                exit: failure.exit,
-                ..cannot_use(FLAG, file, &failure.message)
-            })?;
+    let fetched = tokio::task::block_in_place(|| Handle::current().block_on(fetching));
+    let content = fetched.map_err(|failure| Failure {
+        exit: failure.exit,
+        ..cannot_use(FLAG, file, &failure.message)
+    })?;
     Rereadable::copy(&content)
         .map(Some)
         .map_err(|error| cannot_use(FLAG, file, &error))
@@ -74,44 +63,42 @@ pub(super) fn localize(
     // Validate the records now, since a later error would name the copy instead of the object.
     let records = Records::read(copy.path(), args.payload_format, MAX_MESSAGE_BYTES)
         .map_err(|error| cannot_use(FLAG, file, &error))?;
-    rows.map(|table| table.check(&records))
-        .transpose()
-        .map_err(|error| cannot_use(FLAG, file, &error))?;
+    if let Some(table) = rows {
+        table
+            .check(&records)
+            .map_err(|error| cannot_use(FLAG, file, &error))?;
+    }
     *file = copy.path().to_owned();
     Ok(Some(copy))
 }
 
+/// Connects to the bucket that has the payload file.
+async fn connect_to_bucket(bucket: &str, storage: &StorageArgs) -> Result<Store, Failure> {
+    // The flags describe the place of the tables, which may be another bucket or the embedded
+    // store.
+    let mut storage = storage.clone();
+    storage.bucket = None;
+    if storage.s3_backend == Some(BackendArg::Embedded) {
+        storage.s3_backend = None;
+    }
+
+    let mut config = storage.resolve(Some(bucket))?;
+    // The download gives up early, because the endpoint may be wrong, and no run has started that
+    // would justify waiting out an outage.
+    config.stall_timeout = config.stall_timeout.min(config.request_timeout);
+    Ok(connect_store(config).await?)
+}
+
+/// Downloads an object in parts. Fails if the object is too large, or changes meanwhile.
 async fn download(store: &Store, key: &Key) -> Result<Vec<u8>, Failure> {
-    let failure = |error| match error {
-        object_store::Error::NotFound { .. } => Failure::usage(format!(
-            "there is no such object in {}",
-            store.config().describe()
-        )),
-        object_store::Error::Precondition { .. } => {
-            Failure::runtime("it changed while it was read; start again")
-        }
-        error => Failure::runtime(format!(
-            "{} ({})",
-            one_line(&error),
-            store.config().describe()
-        )),
-    };
-    let object = match store.objects().head(key).await {
-        // The answer to a HEAD has no body that says why.
-        Err(denied @ object_store::Error::PermissionDenied { .. }) => Err(store
-            .objects()
-            .get_range(key, 0..1)
-            .await
-            .err()
-            .unwrap_or(denied)),
-        object => object,
-    };
-    let object = object.map_err(failure)?;
+    let failure = |error| download_failure(store, error);
+    let object = metadata(store, key).await.map_err(failure)?;
     if object.size > Records::MAX_FILE_BYTES {
         return Err(Failure::usage(
             too_large(Records::MAX_FILE_BYTES).to_string(),
         ));
     }
+
     let mut content = Vec::with_capacity(object.size as usize);
     for from in (0..object.size).step_by(PART_BYTES as usize) {
         let range = Some((from..object.size.min(from + PART_BYTES)).into());
@@ -120,8 +107,36 @@ async fn download(store: &Store, key: &Key) -> Result<Vec<u8>, Failure> {
             if_match: object.e_tag.clone(),
             ..GetOptions::default()
         };
-        let part = async { store.objects().get_opts(key, options).await?.bytes().await };
-        content.extend_from_slice(&part.await.map_err(failure)?);
+        let response = store
+            .objects()
+            .get_opts(key, options)
+            .await
+            .map_err(failure)?;
+        let part = response.bytes().await.map_err(failure)?;
+        content.extend_from_slice(&part);
     }
     Ok(content)
+}
+
+/// Fetches an object's metadata. If access is denied, a GET asks for the reason, because the answer
+/// to a HEAD has no body.
+async fn metadata(store: &Store, key: &Key) -> object_store::Result<ObjectMeta> {
+    let answer = store.objects().head(key).await;
+    if let Err(object_store::Error::PermissionDenied { .. }) = answer {
+        store.objects().get_range(key, 0..1).await?;
+    }
+    answer
+}
+
+fn download_failure(store: &Store, error: object_store::Error) -> Failure {
+    let place = store.config().describe();
+    match error {
+        object_store::Error::NotFound { .. } => {
+            Failure::usage(format!("there is no such object in {place}"))
+        }
+        object_store::Error::Precondition { .. } => {
+            Failure::runtime("it changed while it was read; start again")
+        }
+        error => Failure::runtime(format!("{} ({place})", one_line(&error))),
+    }
 }

@@ -4,15 +4,15 @@ use std::path::PathBuf;
 
 use tempfile::TempDir;
 
-use super::config_file::{flag, given_flags};
+use super::given_options::{flag, given_flags};
 use super::storage::StorageArgs;
 use crate::exit::Failure;
 use crate::launch::fleet;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{Config, LakePath, Prefix};
 
-/// The command that makes a report of the run at this place. It names the store, since the leader's
-/// variables may be a Pod's.
+/// The command that makes a report of the run at this place. It names the store in flags, because
+/// the leader may run in a Pod, whose variables the user's shell lacks.
 pub(super) fn report_command(store: &Config, run: &Prefix) -> String {
     let place = format!("s3://{}/{run}", store.bucket);
     // Quoting fails only for a NUL, which no path has.
@@ -20,13 +20,12 @@ pub(super) fn report_command(store: &Config, run: &Prefix) -> String {
         "s3mq report {}",
         shlex::try_quote(&place).unwrap_or_default()
     )];
-    words.extend(
-        store
-            .endpoint
-            .as_ref()
-            .map(|url| flag("endpoint", url.as_str().trim_end_matches('/'))),
-    );
-    words.extend((store.region != "us-east-1").then(|| flag("region", &store.region)));
+    if let Some(url) = &store.endpoint {
+        words.push(flag("endpoint", url.as_str().trim_end_matches('/')));
+    }
+    if store.region != "us-east-1" {
+        words.push(flag("region", &store.region));
+    }
     words.extend(given_flags(|name| {
         ["s3-backend", "addressing", "ca-cert", "insecure"].contains(&name)
     }));
@@ -48,12 +47,13 @@ pub(super) async fn fetch(
             .parse()
             .map_err(|error| Failure::usage(format!("{text}: {error}")))?;
         let store = connect_store(storage.resolve_lake(&run)?).await?;
+
         let copy = TempDir::new().map_err(|error| {
             Failure::runtime(format!(
                 "cannot download {run}: {error}; set TMPDIR to a writable directory"
             ))
         })?;
-        // Reports call a sweep by the name of its directory.
+        // The copy keeps the run's name, because reports call a sweep by its directory.
         *path = copy.path().join(path.file_name().unwrap_or_default());
         fleet::download(&store, &run.prefix, path).await?;
         copies.push(copy);

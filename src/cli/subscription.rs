@@ -3,8 +3,9 @@
 use clap::{Args as ClapArgs, ValueEnum};
 
 use super::failure::Failure;
+use super::interrupt::unless_interrupted;
 use super::storage::StorageArgs;
-use crate::exit::{Exit, interrupted};
+use crate::exit::Exit;
 use crate::output::console::say;
 use crate::system::signals;
 use crate::transport::delta::{connect_store, resolve_start};
@@ -23,12 +24,21 @@ pub(super) struct Args {
     lake_path: LakePath,
 
     /// The subscription to move or delete
-    #[arg(long, value_name = "NAME", required_if_eq_any([("action", "delete"), ("action", "seek")]))]
+    #[arg(
+        long,
+        value_name = "NAME",
+        required_if_eq_any([("action", "delete"), ("action", "seek")])
+    )]
     subscription: Option<SubscriptionName>,
 
     /// The cursor's new position: `earliest`, `latest`, `snapshot`, a version, a time such as
     /// 2026-12-24T08:00:00Z, a date, an age such as 2h, or a message as VERSION/FILE/MESSAGE
-    #[arg(long, value_name = "WHERE", value_parser = parse_target, required_if_eq("action", "seek"))]
+    #[arg(
+        long,
+        value_name = "WHERE",
+        value_parser = parse_target,
+        required_if_eq("action", "seek")
+    )]
     to: Option<Target>,
 
     #[command(flatten)]
@@ -52,68 +62,65 @@ enum Target {
 }
 
 fn parse_target(text: &str) -> Result<Target, String> {
-    match text.contains('/') {
-        true => text
-            .parse()
+    if text.contains('/') {
+        text.parse()
             .map(Target::Position)
-            .map_err(|error| error.to_string()),
-        false => text
-            .parse()
+            .map_err(|error| error.to_string())
+    } else {
+        text.parse()
             .map(Target::Start)
-            .map_err(|error| format!("{error}; a position (17/0/3) works too")),
+            .map_err(|error| format!("{error}; a position (17/0/3) works too"))
     }
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let stop = signals::watch(false)?;
-    stop.run_until_cancelled(act(args))
-        .await
-        .unwrap_or_else(|| Err(interrupted()))
+    unless_interrupted(&stop, run_action(args)).await
 }
 
-async fn act(args: Args) -> Result<Exit, Failure> {
+async fn run_action(args: Args) -> Result<Exit, Failure> {
     let store = connect_store(args.storage.resolve_lake(&args.lake_path)?).await?;
     let queue = Queue::at(&store, args.lake_path.prefix.clone())?;
-    match (
-        args.action,
-        args.subscription.map(|name| name.to_string()),
-        args.to,
-    ) {
+
+    let name = args.subscription.map(|name| name.to_string());
+    match (args.action, name, args.to) {
         (Action::Delete, Some(name), _) => {
             queue.delete_subscription(&name).await?;
             say(&format!("deleted the subscription `{name}`"));
         }
-        (Action::Seek, Some(name), Some(Target::Start(StartAt::Snapshot))) => {
-            let version = queue.seek(&name, StartAt::Snapshot).await?.version;
-            say(&format!(
-                "the subscription `{name}` goes on with a snapshot of version {version}"
-            ));
+        (Action::Seek, Some(name), Some(target)) => {
+            let next = seek(&queue, &name, target).await?;
+            say(&format!("the subscription `{name}` goes on with {next}"));
         }
-        (Action::Seek, Some(name), Some(Target::Start(start))) => {
-            let queue = queue.bound();
-            let position = queue
-                .seek(&name, resolve_start(start, &queue, None).await?.into())
-                .await?;
-            say(&format!(
-                "the subscription `{name}` goes on with version {}",
-                position.version
-            ));
+        // Only `list` is left, because clap requires the options of the other actions.
+        _ => {
+            for name in queue.subscriptions().await? {
+                say(&name);
+            }
         }
-        (Action::Seek, Some(name), Some(Target::Position(to))) => {
-            let Position {
-                version,
-                file,
-                message,
-            } = queue.seek_position(&name, to).await?;
-            say(&format!(
-                "the subscription `{name}` goes on with message {message} of file {file} of version {version}"
-            ));
-        }
-        _ => queue
-            .subscriptions()
-            .await?
-            .iter()
-            .for_each(|name| say(name)),
     }
     Ok(Exit::Ok)
+}
+
+/// Moves the cursor of a subscription, and describes what the subscription reads next.
+async fn seek(queue: &Queue, name: &str, target: Target) -> Result<String, Failure> {
+    match target {
+        Target::Start(StartAt::Snapshot) => {
+            let position = queue.seek(name, StartAt::Snapshot).await?;
+            Ok(format!("a snapshot of version {}", position.version))
+        }
+        Target::Start(start) => {
+            let queue = queue.bound();
+            let start = resolve_start(start, &queue, None).await?;
+            let position = queue.seek(name, start.into()).await?;
+            Ok(format!("version {}", position.version))
+        }
+        Target::Position(wanted) => {
+            let position = queue.seek_position(name, wanted).await?;
+            Ok(format!(
+                "message {} of file {} of version {}",
+                position.message, position.file, position.version
+            ))
+        }
+    }
 }

@@ -1,10 +1,9 @@
 //! `--transport`, and the options that only one transport has.
 
-use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command};
 
-use super::config_file::is_from_file;
-pub(super) use super::config_file::is_typed;
+use super::given_options::is_from_file;
+use super::options::is_on_command_line;
 use crate::exit::Failure;
 use crate::model::kafka::{KafkaArgs, Property};
 use crate::model::result::TransportKind::{self, Delta, Kafka};
@@ -39,13 +38,15 @@ impl TransportArgs {
 
     /// The cluster, if Kafka is chosen.
     pub(super) fn cluster(&self) -> Result<Option<Cluster>, Failure> {
-        self.has_kafka()
-            .then(|| Cluster::new(&self.kafka))
-            .transpose()
+        if !self.has_kafka() {
+            return Ok(None);
+        }
+        Cluster::new(&self.kafka).map(Some)
     }
 
-    /// For a command that measures nothing, naming a cluster is enough to choose Kafka.
-    pub(super) fn or_implied(mut self) -> Self {
+    /// Chooses Kafka if a cluster is named and `--transport` is not given. This is for commands
+    /// that measure nothing.
+    pub(super) fn with_implied_kafka(mut self) -> Self {
         if self.transport.is_empty() && names_a_cluster(&self.kafka) {
             self.transport.push(Kafka);
         }
@@ -53,30 +54,89 @@ impl TransportArgs {
     }
 }
 
+/// Whether the options show that the user wants to reach a Kafka cluster.
 pub(super) fn names_a_cluster(kafka: &KafkaArgs) -> bool {
-    // A file may describe a topic, with its compression, and no cluster.
-    let is_address =
-        |(key, _): (&str, &str)| ["bootstrap.servers", "metadata.broker.list"].contains(&key);
-    let counts = |property: &Property| {
-        !is_from_file("kafka-config") || property.split().is_some_and(is_address)
-    };
-    kafka.kafka_bootstrap.is_some()
-        || kafka.kafka_properties.is_some()
-        || kafka.kafka_config.iter().any(counts)
+    if kafka.kafka_bootstrap.is_some() || kafka.kafka_properties.is_some() {
+        return true;
+    }
+    // A `--config` file needs an address, because its properties may only describe a topic, such
+    // as its compression.
+    if is_from_file("kafka-config") {
+        return kafka.kafka_config.iter().any(is_broker_address);
+    }
+    !kafka.kafka_config.is_empty()
+}
+
+fn is_broker_address(property: &Property) -> bool {
+    matches!(
+        property.split(),
+        Some(("bootstrap.servers" | "metadata.broker.list", _))
+    )
 }
 
 /// Options of tables. Beside Kafka, they apply to the Delta side.
-const OF_TABLES: &str = "lake-path prefix commit-interval group-commit checkpoint-interval retention preload-versions \
-    append-to-existing data-encoding data-compression poll poll-interval-ms max-inflight-messages max-inflight-bytes \
-    ignore-removes prices data-dir store-model faults delay no-hedging no-preflight round-trips dry-run subscription-type \
-    receiver-queue-size max-entries max-read-bytes ack-interval-ms max-ack-holes lease-seconds skip-change-commits";
+const TABLE_OPTIONS: &[&str] = &[
+    "lake-path",
+    "prefix",
+    "commit-interval",
+    "group-commit",
+    "checkpoint-interval",
+    "retention",
+    "preload-versions",
+    "append-to-existing",
+    "data-encoding",
+    "data-compression",
+    "poll",
+    "poll-interval-ms",
+    "max-inflight-messages",
+    "max-inflight-bytes",
+    "ignore-removes",
+    "prices",
+    "data-dir",
+    "store-model",
+    "faults",
+    "delay",
+    "no-hedging",
+    "no-preflight",
+    "round-trips",
+    "dry-run",
+    "subscription-type",
+    "receiver-queue-size",
+    "max-entries",
+    "max-read-bytes",
+    "ack-interval-ms",
+    "max-ack-holes",
+    "lease-seconds",
+    "skip-change-commits",
+];
+
 /// Options of the store, which a fleet needs with any transport.
-const OF_THE_STORE: &str = "s3-backend endpoint bucket region addressing ca-cert insecure create-bucket \
-    request-timeout-seconds retry-timeout-seconds stall-timeout-seconds";
+const STORE_OPTIONS: &[&str] = &[
+    "s3-backend",
+    "endpoint",
+    "bucket",
+    "region",
+    "addressing",
+    "ca-cert",
+    "insecure",
+    "create-bucket",
+    "request-timeout-seconds",
+    "retry-timeout-seconds",
+    "stall-timeout-seconds",
+];
+
 /// Options that would give the Delta side other work than Kafka.
-const OF_HANDLERS: &str =
-    "receivers work-time-us ack-timeout-seconds nack-rate nack-delay-ms max-redeliveries";
-const OF_ONE_TRANSPORT: &str = "repeat baseline fail-on";
+const HANDLER_OPTIONS: &[&str] = &[
+    "receivers",
+    "work-time-us",
+    "ack-timeout-seconds",
+    "nack-rate",
+    "nack-delay-ms",
+    "max-redeliveries",
+];
+
+/// Options that a bench can't use while it compares both transports.
+const SINGLE_TRANSPORT_OPTIONS: &[&str] = &["repeat", "baseline", "fail-on"];
 
 /// Refuses the first option that was given and means nothing to the chosen transports. Variables
 /// and the options of a `--config` file are left alone, since they are set for many commands at
@@ -85,70 +145,113 @@ pub(super) fn refuse_unused(matches: &ArgMatches, definition: &Command) -> Resul
     let Some((name, matches)) = matches.subcommand() else {
         return Ok(());
     };
-    let options = || {
-        definition
-            .find_subcommand(name)
-            .into_iter()
-            .flat_map(Command::get_arguments)
+    let Some(command) = definition.find_subcommand(name) else {
+        return Ok(());
     };
-    if options().all(|option| option.get_id() != "transport") {
+    if command
+        .get_arguments()
+        .all(|option| option.get_id() != "transport")
+    {
         return Ok(());
     }
-    let chosen: Vec<TransportKind> = matches
-        .get_many("transport")
-        .into_iter()
-        .flatten()
-        .copied()
-        .collect();
-    let (has_kafka, has_delta) = (
-        chosen.contains(&Kafka),
-        chosen.is_empty() || chosen.contains(&Delta),
-    );
-    match (name, has_delta, has_kafka) {
-        ("tune", _, true) | ("plan", false, _) => {
+
+    let choice = TransportChoice::new(name, matches);
+    choice.check_command()?;
+    for option in command.get_arguments() {
+        if is_on_command_line(matches, option)
+            && let Some(flag) = option.get_long()
+            && let Some(problem) = choice.problem_with(flag)
+        {
+            return Err(Failure::usage(format!("--{flag} {problem}")));
+        }
+    }
+    Ok(())
+}
+
+/// The transports that a command was told to use.
+struct TransportChoice<'a> {
+    command: &'a str,
+    has_delta: bool,
+    has_kafka: bool,
+    has_fleet: bool,
+    /// Whether an option of Kafka is enough to choose Kafka.
+    may_imply_kafka: bool,
+}
+
+impl<'a> TransportChoice<'a> {
+    fn new(command: &'a str, matches: &ArgMatches) -> Self {
+        let chosen: Vec<TransportKind> = match matches.get_many("transport") {
+            Some(transports) => transports.copied().collect(),
+            None => Vec::new(),
+        };
+        Self {
+            command,
+            has_delta: chosen.is_empty() || chosen.contains(&Delta),
+            has_kafka: chosen.contains(&Kafka),
+            has_fleet: matches.try_contains_id("run").unwrap_or(false),
+            may_imply_kafka: chosen.is_empty() && matches!(command, "check" | "clean"),
+        }
+    }
+
+    fn has_both(&self) -> bool {
+        self.has_delta && self.has_kafka
+    }
+
+    /// Fails if the command can't use these transports.
+    fn check_command(&self) -> Result<(), Failure> {
+        let name = self.command;
+        if (name == "tune" && self.has_kafka) || (name == "plan" && !self.has_delta) {
             return Err(Failure::usage(format!(
                 "`s3mq {name}` is about Delta tables; give --transport delta"
             )));
         }
-        ("producer" | "consumer", true, true) => {
+        if matches!(name, "producer" | "consumer") && self.has_both() {
             return Err(Failure::usage(format!(
                 "a {name} uses one transport; give --transport delta or kafka"
             )));
         }
-        _ => {}
+        Ok(())
     }
-    let has_fleet = matches.try_contains_id("run").unwrap_or(false);
-    let implies_kafka = chosen.is_empty() && ["check", "clean"].contains(&name);
-    let given = options().filter(|option| {
-        matches.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine)
-    });
-    for flag in given.filter_map(|option| option.get_long()) {
-        let is = |list: &str| list.split(' ').any(|listed| listed == flag);
-        // Ignoring these options would mislead the user, so they are refused even in a `--config`
-        // file.
-        let distorts = (!has_delta && is("faults delay store-model dry-run"))
-            || (has_kafka && is(OF_HANDLERS))
-            || (has_kafka && has_delta && is(OF_ONE_TRANSPORT));
-        let prices_kafka = ["bench", "plan", "capacity", "tune"].contains(&name)
-            && is("retention prices kafka-replication-factor");
-        let problem = if prices_kafka || (is_from_file(flag) && !distorts) {
-            continue;
-        } else if flag.starts_with("kafka-") && !has_kafka && !implies_kafka {
-            "goes with --transport kafka"
-        } else if flag == "commit-interval" && !has_delta {
-            "has no meaning on Kafka, whose client batches by --kafka-config linger.ms=5"
-        } else if (has_kafka && is(OF_HANDLERS))
-            || (!has_delta && (is(OF_TABLES) || (is(OF_THE_STORE) && !has_fleet)))
+
+    /// Why the option is refused; `None` if it is accepted.
+    fn problem_with(&self, flag: &str) -> Option<&'static str> {
+        if self.is_used_to_price_kafka(flag) {
+            return None;
+        }
+        if is_from_file(flag) && !self.misleads_if_ignored(flag) {
+            return None;
+        }
+
+        let needs_delta =
+            TABLE_OPTIONS.contains(&flag) || (STORE_OPTIONS.contains(&flag) && !self.has_fleet);
+        if flag.starts_with("kafka-") && !self.has_kafka && !self.may_imply_kafka {
+            Some("goes with --transport kafka")
+        } else if flag == "commit-interval" && !self.has_delta {
+            Some("has no meaning on Kafka, whose client batches by --kafka-config linger.ms=5")
+        } else if (self.has_kafka && HANDLER_OPTIONS.contains(&flag))
+            || (needs_delta && !self.has_delta)
         {
-            "has no meaning on Kafka; leave it out"
-        } else if has_kafka && has_delta && is(OF_ONE_TRANSPORT) {
-            "is for one --transport at a time"
+            Some("has no meaning on Kafka; leave it out")
+        } else if self.has_both() && SINGLE_TRANSPORT_OPTIONS.contains(&flag) {
+            Some("is for one --transport at a time")
         } else {
-            continue;
-        };
-        return Err(Failure::usage(format!("--{flag} {problem}")));
+            None
+        }
     }
-    Ok(())
+
+    /// Whether the option goes into the estimate of Kafka's cost, whichever transport runs.
+    fn is_used_to_price_kafka(&self, flag: &str) -> bool {
+        matches!(self.command, "bench" | "plan" | "capacity" | "tune")
+            && matches!(flag, "retention" | "prices" | "kafka-replication-factor")
+    }
+
+    /// Whether ignoring the option would mislead the user. Such an option is refused even in a
+    /// `--config` file.
+    fn misleads_if_ignored(&self, flag: &str) -> bool {
+        (!self.has_delta && matches!(flag, "faults" | "delay" | "store-model" | "dry-run"))
+            || (self.has_kafka && HANDLER_OPTIONS.contains(&flag))
+            || (self.has_both() && SINGLE_TRANSPORT_OPTIONS.contains(&flag))
+    }
 }
 
 #[cfg(test)]
@@ -205,9 +308,13 @@ mod tests {
             .flat_map(Command::get_arguments)
             .map(|option| option.get_long())
             .collect();
-        for name in [OF_TABLES, OF_THE_STORE, OF_HANDLERS, OF_ONE_TRANSPORT]
-            .join(" ")
-            .split(' ')
+        for name in [
+            TABLE_OPTIONS,
+            STORE_OPTIONS,
+            HANDLER_OPTIONS,
+            SINGLE_TRANSPORT_OPTIONS,
+        ]
+        .concat()
         {
             assert!(all.contains(&Some(name)), "{name}");
         }

@@ -3,16 +3,13 @@
 use clap::Args as ClapArgs;
 
 use super::bench::{EarlierResults, ObjectiveArgs, RunLength, SetupArgs};
-use super::config_file::{given_flags, is_typed};
+use super::given_options::{given_flags, is_typed};
 use crate::analysis::{Assertion, RunContext, interval_name};
 use crate::bench::{duration, tune};
 use crate::exit::{Exit, Failure};
 use crate::model::config::{CommitArgs, CommitInterval, RunArgs, defaults};
 use crate::model::units::{Rate, Seconds};
 use crate::output::console::say;
-
-const DURATION_HELP: &str = "How long each interval runs, or `auto`: until its objective is decided. The default is raised, \
-                             up to --max-seconds, if the objective needs more messages";
 
 /// Find the cheapest commit interval that meets an objective at one rate
 ///
@@ -21,9 +18,11 @@ const DURATION_HELP: &str = "How long each interval runs, or `auto`: until its o
 /// then runs the cheapest promising interval until the objective is clearly met or missed. At the
 /// end it prints a bench command with the winner.
 #[derive(Debug, ClapArgs)]
-#[command(mut_arg("seconds_to_stream", |arg| RunLength::option(arg).default_value("20").help(DURATION_HELP)),
-          mut_arg("output_dir", |arg| arg.default_value("tune-results")),
-          mut_arg("autocommit_duration_ms", |arg| arg.hide(true)))]
+#[command(
+    mut_arg("seconds_to_stream", duration_option),
+    mut_arg("output_dir", |arg| arg.default_value("tune-results")),
+    mut_arg("autocommit_duration_ms", |arg| arg.hide(true))
+)]
 pub(super) struct Args {
     /// Messages per second
     #[arg(long, value_name = "PER_SECOND")]
@@ -50,6 +49,13 @@ pub(super) struct Args {
     setup: SetupArgs,
 }
 
+/// Gives `--duration` the default and the help of this command.
+fn duration_option(option: clap::Arg) -> clap::Arg {
+    let help = "How long each interval runs, or `auto`: until its objective is decided. The \
+                default is raised, up to --max-seconds, if the objective needs more messages";
+    RunLength::option(option).default_value("20").help(help)
+}
+
 pub(super) async fn run(mut args: Args, length: RunLength) -> Result<Exit, Failure> {
     if is_typed(|name| name == "commit-interval") {
         return Err(Failure::usage(
@@ -58,47 +64,92 @@ pub(super) async fn run(mut args: Args, length: RunLength) -> Result<Exit, Failu
     }
     let limit = args.setup.longest_run(args.rate, args.max_seconds);
     let objective = args.objective.only_for(Some(args.rate));
-    // Only whole commit intervals are measured, so the longest one needs the longest run.
-    let commits = args
-        .commit_intervals
-        .iter()
-        .map(|&autocommit_duration_ms| CommitArgs {
-            autocommit_duration_ms,
-        });
-    let slowest = commits
-        .max_by_key(CommitArgs::interval)
-        .unwrap_or_else(defaults);
-    let run = RunArgs {
+
+    // Only whole commit intervals are measured, so the longest interval needs the longest run.
+    let slowest = slowest_commits(&args.commit_intervals);
+    let slowest_run = RunArgs {
         commit: slowest.clone(),
         ..args.setup.run.clone()
     };
-    let needed = duration::needed(&objective.all(), &[args.rate], &run);
-    if let Some(needed) = needed.filter(|&needed| {
-        length == RunLength::Default && run.seconds_to_stream < needed && needed <= limit
-    }) {
+    if length == RunLength::Default
+        && let Some(needed) = duration::needed(&objective.all(), &[args.rate], &slowest_run)
+        && slowest_run.seconds_to_stream < needed
+        && needed <= limit
+    {
         args.setup.run.seconds_to_stream = needed;
     }
+
     let mut setup = args.setup.resolve_for(length, limit)?;
-    let base = std::mem::replace(&mut setup.config.info.run.commit, slowest);
+    // The objective is checked against the longest interval too.
+    let given_commit = std::mem::replace(&mut setup.config.info.run.commit, slowest);
     let objective = objective.record(&mut setup.config.info, &[args.rate])?;
-    setup.config.info.run.commit = base;
-    // By now, a payload file has set the size of the messages.
-    let max = setup.args.longest_run(args.rate, args.max_seconds);
+    setup.config.info.run.commit = given_commit;
+
+    // The limit is calculated again, because a payload file may have changed the message size.
+    let limit = setup.args.longest_run(args.rate, args.max_seconds);
     let run = setup.config.info.run.clone();
     let mut session = setup.start(&[args.rate], EarlierResults::Replaced).await?;
-    let found = |best: &RunContext| {
-        say(&format!(
-            "to confirm it in a longer run:\n    {}",
-            bench_command(args.rate, best, &objective, &run)
-        ));
-    };
-    let tuned = tune::run(&mut session, args.rate, &args.commit_intervals, max, found).await;
-    session.end(tuned).await.map(|()| Exit::Ok)
+    let outcome = tune::run(
+        &mut session,
+        args.rate,
+        &args.commit_intervals,
+        limit,
+        |best: &RunContext| {
+            let command = bench_command(args.rate, best, &objective, &run);
+            say(&format!("to confirm it in a longer run:\n    {command}"));
+        },
+    )
+    .await;
+    session.end(outcome).await?;
+    Ok(Exit::Ok)
+}
+
+/// The commit options with the longest of these intervals.
+fn slowest_commits(intervals: &[CommitInterval]) -> CommitArgs {
+    intervals
+        .iter()
+        .map(|&interval| CommitArgs {
+            autocommit_duration_ms: interval,
+        })
+        .max_by_key(CommitArgs::interval)
+        .unwrap_or_else(defaults)
 }
 
 /// The bench with the commits of the `best` run, and otherwise the options of this command.
 fn bench_command(rate: Rate, best: &RunContext, objective: &[Assertion], run: &RunArgs) -> String {
-    let own = [
+    let mut words = vec![format!(
+        "s3mq bench --rate {rate} --commit-interval {}",
+        interval_name(best.commit_interval()).replace(' ', "")
+    )];
+    if best.has_group_commit() {
+        words.push("--group-commit".to_owned());
+    } else if run.processes.producers > run.processes.tables {
+        words.push("--group-commit=false".to_owned());
+    }
+    if let Some(needed) = duration::needed(objective, &[rate], run)
+        && needed > defaults::<RunArgs>().seconds_to_stream
+    {
+        words.push(duration::flag(needed));
+    }
+    words.extend(given_flags(is_passed_to_bench));
+
+    words.push("--assert sustained".to_owned());
+    for condition in objective {
+        if *condition != Assertion::SUSTAINED {
+            words.push(format!("--assert '{condition}'"));
+        }
+    }
+    words.join(" ")
+}
+
+/// Whether the printed bench command repeats this option as the user gave it.
+fn is_passed_to_bench(name: &str) -> bool {
+    // A config file may have Kafka's options. Without Kafka, only the replication factor matters,
+    // for the cost estimate.
+    if name.starts_with("kafka-") {
+        return name == "kafka-replication-factor";
+    }
+    let only_for_tuning = [
         "rate",
         "slo",
         "assert",
@@ -110,28 +161,5 @@ fn bench_command(rate: Rate, best: &RunContext, objective: &[Assertion], run: &R
         "json",
         "output-dir",
     ];
-    let mut words = vec![format!(
-        "s3mq bench --rate {rate} --commit-interval {}",
-        interval_name(best.commit_interval()).replace(' ', "")
-    )];
-    if best.has_group_commit() {
-        words.push("--group-commit".to_owned());
-    } else if run.processes.producers > run.processes.tables {
-        words.push("--group-commit=false".to_owned());
-    }
-    let needed = duration::needed(objective, &[rate], run)
-        .filter(|&needed| needed > defaults::<RunArgs>().seconds_to_stream);
-    words.extend(needed.map(duration::flag));
-    // A config file may have Kafka's options. Without Kafka, only the replication factor matters,
-    // for the cost estimate.
-    let is_unused = |name: &str| name.starts_with("kafka-") && name != "kafka-replication-factor";
-    words.extend(given_flags(|name| !own.contains(&name) && !is_unused(name)));
-    words.push("--assert sustained".to_owned());
-    words.extend(
-        objective
-            .iter()
-            .filter(|&one| *one != Assertion::SUSTAINED)
-            .map(|one| format!("--assert '{one}'")),
-    );
-    words.join(" ")
+    !only_for_tuning.contains(&name)
 }

@@ -3,9 +3,10 @@
 use clap::Args as ClapArgs;
 
 use super::VERSION;
+use super::interrupt::unless_interrupted;
 use super::storage::{StorageArgs, connect};
 use super::transport::names_a_cluster;
-use crate::exit::{Exit, Failure, interrupted};
+use crate::exit::{Exit, Failure};
 use crate::launch::fleet::{Registration, Run, work};
 use crate::launch::local::{Local, StoreFlags};
 use crate::model::fleet::{JOIN_TIMEOUT, Side};
@@ -53,15 +54,18 @@ pub(super) struct Args {
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let config = args.storage.resolve_lake(&args.run)?;
     let stop = signals::watch(false)?;
-    // The children inherit the variables with the secrets.
+
+    // The children need only the store's flags, because they inherit the variables with its keys.
     let flags = StorageArgs {
         bucket: Some(config.bucket.clone()),
         ..args.storage.clone()
     }
     .flags();
-    let cluster = names_a_cluster(&args.kafka)
-        .then(|| Cluster::for_worker(&args.kafka))
-        .transpose()?;
+    let cluster = if names_a_cluster(&args.kafka) {
+        Some(Cluster::for_worker(&args.kafka)?)
+    } else {
+        None
+    };
     let environment = cluster
         .iter()
         .flat_map(Cluster::child_environment)
@@ -70,23 +74,20 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         store: StoreFlags { flags, environment },
         verbose: args.verbose,
     };
+
     let connecting = connect(config, &args.run.prefix, args.storage.create_bucket, |_| {});
-    let store = stop
-        .run_until_cancelled(connecting)
-        .await
-        .ok_or_else(interrupted)??;
-    let (run, mut hello) = (
-        Run::new(store, &args.run.prefix),
-        Registration::new(VERSION, args.name, args.role),
-    );
-    hello.has_kafka = cluster.is_some();
+    let store = unless_interrupted(&stop, connecting).await?;
+    let run = Run::new(store, &args.run.prefix);
+    let mut registration = Registration::new(VERSION, args.name, args.role);
+    registration.has_kafka = cluster.is_some();
     say(&format!(
         "s3mq {VERSION}, worker {} for {run}",
-        hello.host.name
+        registration.host.name
     ));
+
     work(
         &run,
-        &hello,
+        &registration,
         &launcher,
         Anchor::now(),
         args.join_timeout_seconds.as_duration(),

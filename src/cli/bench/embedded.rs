@@ -13,6 +13,9 @@ const BUCKET: &str = "s3mq";
 /// What the Parquet file of a batch adds to each message, measured at 17-byte messages.
 const OVERHEAD_BYTES: u64 = 5;
 
+/// The size of a preloaded version: its data file, its log entry, and its part of the checkpoints.
+const VERSION_BYTES: u64 = 4096;
+
 /// The latency model and the faults of the embedded store.
 pub(super) struct InjectedBehavior {
     pub(super) model: Option<Model>,
@@ -23,19 +26,35 @@ impl SetupArgs {
     /// Reads the latency model and the faults. Refuses flags of the embedded store if another store
     /// is used.
     pub(super) fn injected(&self) -> Result<InjectedBehavior, Failure> {
-        let embedded_only = |flag: &str, is_given: bool, hint: &str| match self.storage.backend() {
-            BackendArg::Minio | BackendArg::S3 if is_given => Err(Failure::usage(format!(
-                "{flag} goes with --s3-backend embedded{hint}"
-            ))),
-            _ => Ok(()),
-        };
-        embedded_only("--data-dir", self.data_dir.is_some(), "")?;
-        let model = self.model.model()?;
-        embedded_only("--store-model", model.is_some(), "")?;
-        let faults = self.faults.faults()?;
-        let hint = "; `s3mq serve --proxy` injects faults in front of another store";
-        embedded_only(self.faults.flag(), faults.is_some(), hint)?;
-        Ok(InjectedBehavior { model, faults })
+        if self.storage.backend() != BackendArg::Embedded {
+            self.refuse_embedded_options()?;
+            return Ok(InjectedBehavior {
+                model: None,
+                faults: None,
+            });
+        }
+        Ok(InjectedBehavior {
+            model: self.model.model()?,
+            faults: self.faults.faults()?,
+        })
+    }
+
+    /// Fails if an option is given that only the embedded store has.
+    fn refuse_embedded_options(&self) -> Result<(), Failure> {
+        const PROBLEM: &str = "goes with --s3-backend embedded";
+        if self.data_dir.is_some() {
+            return Err(Failure::usage(format!("--data-dir {PROBLEM}")));
+        }
+        if self.model.model()?.is_some() {
+            return Err(Failure::usage(format!("--store-model {PROBLEM}")));
+        }
+        if self.faults.faults()?.is_some() {
+            return Err(Failure::usage(format!(
+                "{} {PROBLEM}; `s3mq serve --proxy` injects faults in front of another store",
+                self.faults.flag()
+            )));
+        }
+        Ok(())
     }
 
     /// Starts the server.
@@ -57,8 +76,10 @@ impl SetupArgs {
     /// The highest rate at which the embedded store can hold the messages of a run of this length
     /// in memory; `None` if the messages aren't kept in memory.
     pub(in crate::cli) fn max_rate_in_memory(&self, time: Seconds) -> Option<Rate> {
-        let is_held = self.is_embedded() && self.data_dir.is_none();
-        let memory = s3mq_limits::memory_bytes().filter(|_| is_held)?;
+        if !self.is_embedded() || self.data_dir.is_some() {
+            return None;
+        }
+        let memory = s3mq_limits::memory_bytes()?;
         let messages = memory / 2 / (self.message.bytes() as u64 + OVERHEAD_BYTES);
         Rate::try_from((messages as f64 / time.as_f64()).floor()).ok()
     }
@@ -76,42 +97,48 @@ impl SetupArgs {
 
     /// Refuses a bench that would fill the memory: it would measure swapping, or be killed.
     pub(super) fn refuse_too_much_memory(&self, rates: &[Rate]) -> Result<(), Failure> {
-        // The size of a preloaded version: its data file, its log entry, and its part of the
-        // checkpoints.
-        const VERSION_BYTES: u64 = 4096;
-        let (None, Some(memory)) = (&self.data_dir, s3mq_limits::memory_bytes()) else {
+        if self.data_dir.is_some() {
+            return Ok(());
+        }
+        let Some(memory) = s3mq_limits::memory_bytes() else {
             return Ok(());
         };
-        let held = rates
+        let needed = self.peak_stored_bytes(rates);
+        if needed <= memory / 2 {
+            return Ok(());
+        }
+        Err(Failure::usage(format!(
+            "the embedded store would hold {} MB, more than half of the {} MB of memory that it \
+             may have; give --data-dir to keep it on disk, or a shorter --duration",
+            grouped(needed >> 20),
+            grouped(memory >> 20)
+        )))
+    }
+
+    /// Estimates the most that the store holds at one time during a sweep of `rates`.
+    fn peak_stored_bytes(&self, rates: &[Rate]) -> u64 {
+        let messages_by_rate = rates
             .iter()
             .map(|rate| rate.messages_in(self.run.seconds_to_stream));
         let messages = if self.output.keep_data {
-            held.fold(0, u64::saturating_add)
+            messages_by_rate.fold(0, u64::saturating_add)
         } else {
-            held.max().unwrap_or(0)
+            messages_by_rate.max().unwrap_or(0)
         };
+        let message_bytes = messages.saturating_mul(self.message.bytes() as u64 + OVERHEAD_BYTES);
+
         let kept_rates = if self.output.keep_data {
             rates.len() as u64
         } else {
             1
         };
         let tables = kept_rates * u64::from(self.run.processes.tables);
-        let needed = messages
-            .saturating_mul(self.message.bytes() as u64 + OVERHEAD_BYTES)
-            .saturating_add(
-                self.run
-                    .preload_versions
-                    .saturating_mul(tables * VERSION_BYTES),
-            );
-        if needed <= memory / 2 {
-            return Ok(());
-        }
-        Err(Failure::usage(format!(
-            "the embedded store would hold {} MB, more than half of the {} MB of memory that it may have; \
-             give --data-dir to keep it on disk, or a shorter --duration",
-            grouped(needed >> 20),
-            grouped(memory >> 20)
-        )))
+        let preloaded_bytes = self
+            .run
+            .preload_versions
+            .saturating_mul(tables * VERSION_BYTES);
+
+        message_bytes.saturating_add(preloaded_bytes)
     }
 
     /// The storage configuration for the embedded server, with the timeouts that were given.
@@ -123,17 +150,16 @@ impl SetupArgs {
             &keys.access_key,
             &keys.secret_key,
         )?;
-        Ok(storage::Config {
-            region: self
-                .storage
-                .region
-                .clone()
-                .unwrap_or_else(|| store.region.clone()),
-            ..store.with_timeouts(
-                self.storage.deadlines.request_timeout_seconds.as_duration(),
-                self.storage.deadlines.retry_timeout_seconds.as_duration(),
-                self.storage.deadlines.stall_timeout_seconds.as_duration(),
-            )
-        })
+
+        let deadlines = &self.storage.deadlines;
+        let mut store = store.with_timeouts(
+            deadlines.request_timeout_seconds.as_duration(),
+            deadlines.retry_timeout_seconds.as_duration(),
+            deadlines.stall_timeout_seconds.as_duration(),
+        );
+        if let Some(region) = &self.storage.region {
+            store.region = region.clone();
+        }
+        Ok(store)
     }
 }

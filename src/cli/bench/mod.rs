@@ -1,6 +1,8 @@
 //! `s3mq bench`, and `s3mq plan`, which takes the same options.
 
+mod delta;
 mod embedded;
+mod kafka;
 mod length;
 mod objective;
 mod prices;
@@ -35,11 +37,16 @@ pub(super) use start::EarlierResults;
 /// summary.csv and report.html.
 #[derive(Debug, ClapArgs)]
 #[command(override_usage = "s3mq bench [OPTIONS] --rate <PER_SECOND>
-       s3mq bench [OPTIONS] --range-start <PER_SECOND> --range-end <PER_SECOND> --range-step <PER_SECOND>")]
+       s3mq bench [OPTIONS] --range-start <PER_SECOND> --range-end <PER_SECOND> \
+       --range-step <PER_SECOND>")]
 #[command(mut_arg("seconds_to_stream", RunLength::option))]
 pub(super) struct Args {
     /// Messages per second, instead of a range
-    #[arg(long, value_name = "PER_SECOND", conflicts_with_all = ["range_start", "range_end", "range_step"])]
+    #[arg(
+        long,
+        value_name = "PER_SECOND",
+        conflicts_with_all = ["range_start", "range_end", "range_step"]
+    )]
     rate: Option<Rate>,
 
     /// First rate, whole or fractional
@@ -56,7 +63,12 @@ pub(super) struct Args {
 
     /// Run the sweep this many times, with the results in OUTPUT_DIR/1, OUTPUT_DIR/2 and so on.
     /// `s3mq compare` needs five repetitions to tell a difference from noise
-    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    #[arg(
+        long,
+        value_name = "COUNT",
+        default_value_t = 1,
+        value_parser = clap::value_parser!(u16).range(1..=1000)
+    )]
     repeat: u16,
 
     /// Continue an interrupted bench that had the same options: skip the rates that already have
@@ -88,7 +100,7 @@ pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> 
     }
 
     let rates = args.rates()?;
-    let limit = args.limit(&rates);
+    let limit = args.max_auto_duration(&rates);
     let mut setup = args.setup.resolve_for(length, limit)?;
     let objective = args.objective.record(&mut setup.config.info, &rates)?;
     let baseline = args.baseline.read(
@@ -96,7 +108,8 @@ pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> 
         args.repeat,
         &setup.config.output.output_dir,
     )?;
-    // Only a warning, since a missed objective has the exit code 4 and leaves results.
+    // An unlikely objective only gets a warning, because a bench that misses its objective must
+    // leave results and exit with 4.
     if setup.args.transport.has_delta()
         && let Err(obstacle) = Capacity::check(&objective, &setup.config.info.run)
     {
@@ -150,16 +163,13 @@ async fn run_sweeps(
 /// Runs `s3mq plan`, or `s3mq bench --dry-run`.
 pub(super) fn plan(args: Args, length: RunLength) -> Result<Exit, Failure> {
     let rates = args.rates()?;
-    let limit = args.limit(&rates);
+    let limit = args.max_auto_duration(&rates);
     let mut setup = args.setup.resolve_for(length, limit)?;
     setup.price_without_requests()?;
-    setup.config.info.objective = args
-        .objective
-        .all()
-        .iter()
-        .map(Assertion::to_text)
-        .collect();
+    let objective = args.objective.all();
+    setup.config.info.objective = objective.iter().map(Assertion::to_text).collect();
     duration::check("", &[], &rates, &setup.config.info.run)?;
+
     let records = setup.records()?;
     let plan = Plan::new(
         &setup.config.info,
@@ -168,12 +178,15 @@ pub(super) fn plan(args: Args, length: RunLength) -> Result<Exit, Failure> {
         args.repeat,
         &setup.config.output,
         setup.args.is_embedded(),
-    );
-    let plan = plan.map_err(Failure::usage)?;
+    )
+    .map_err(Failure::usage)?;
     setup.warn_of_repeated_rows(&rates);
+
     if setup.config.output.json {
         console::keep_stdout_for_json();
-        plan.rates.iter().for_each(console::say_json);
+        for rate in &plan.rates {
+            console::say_json(rate);
+        }
     } else {
         say(plan.to_string().trim_end());
     }
@@ -183,12 +196,10 @@ pub(super) fn plan(args: Args, length: RunLength) -> Result<Exit, Failure> {
     if setup.args.transport.has_kafka() {
         tell("this plan covers only the Delta side; the runs on Kafka take as long again");
     }
-    if let Some(answer) = plan.answer(&args.objective.all()) {
-        answer
-            .sentences()
-            .further
-            .iter()
-            .for_each(|sentence| tell(sentence));
+    if let Some(answer) = plan.answer(&objective) {
+        for sentence in &answer.sentences().further {
+            tell(sentence);
+        }
         say(&format!("\n{}", short_answer(&answer, None)));
     }
     Ok(Exit::Ok)
@@ -196,18 +207,22 @@ pub(super) fn plan(args: Args, length: RunLength) -> Result<Exit, Failure> {
 
 impl Args {
     /// The longest that each of `rates` may last with `--duration auto`.
-    fn limit(&self, rates: &[Rate]) -> Seconds {
-        rates.last().map_or(MAX_UNTIL_DECIDED, |&highest| {
-            self.setup.longest_run(highest, MAX_UNTIL_DECIDED)
-        })
+    fn max_auto_duration(&self, rates: &[Rate]) -> Seconds {
+        match rates.last() {
+            Some(&highest) => self.setup.longest_run(highest, MAX_UNTIL_DECIDED),
+            None => MAX_UNTIL_DECIDED,
+        }
     }
 
+    /// The rates to run, in ascending order. `--rate` counts as a range of one rate.
     fn rates(&self) -> Result<Vec<Rate>, Failure> {
-        let [start, end, step] =
-            [self.range_start, self.range_end, self.range_step].map(|rate| rate.or(self.rate));
+        let start = self.range_start.or(self.rate);
+        let end = self.range_end.or(self.rate);
+        let step = self.range_step.or(self.rate);
         let (Some(start), Some(end), Some(step)) = (start, end, step) else {
             return Err(Failure::usage(
-                "give --rate for one rate, or --range-start, --range-end and --range-step for several",
+                "give --rate for one rate, or --range-start, --range-end and --range-step for \
+                 several",
             ));
         };
         if start > end {
@@ -215,6 +230,7 @@ impl Args {
                 "--range-start {start} is above --range-end {end}"
             )));
         }
+
         let sweep = start.sweep(end, step);
         let rates: Vec<_> = sweep.take(MAX_RATES + 1).collect();
         if rates.len() > MAX_RATES {

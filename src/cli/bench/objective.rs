@@ -19,7 +19,12 @@ pub(in crate::cli) struct ObjectiveArgs {
     /// and percentiles such as p99. The others are achieved (messages sent a second), cost (dollars
     /// a month), and lost, duplicated and unsent (numbers of messages). The exit code is 4 if the
     /// objective is missed. May be repeated
-    #[arg(long, value_name = "FIGURE<LIMIT", value_parser = parse_objective, help_heading = "Objective")]
+    #[arg(
+        long,
+        value_name = "FIGURE<LIMIT",
+        value_parser = parse_objective,
+        help_heading = "Objective"
+    )]
     slo: Vec<Assertion>,
 
     /// Add one condition to the objective: p99<1s, sustained, or 10k:p99<250ms
@@ -38,22 +43,28 @@ pub(in crate::cli) struct ObjectiveArgs {
 impl ObjectiveArgs {
     /// The conditions of both options, each once.
     pub(in crate::cli) fn all(&self) -> Vec<Assertion> {
-        let mut all = Vec::from_iter((!self.slo.is_empty()).then_some(Assertion::SUSTAINED));
-        for one in self.slo.iter().chain(&self.assertions) {
-            if !all.contains(one) {
-                all.push(one.clone());
+        let mut conditions = Vec::new();
+        if !self.slo.is_empty() {
+            conditions.push(Assertion::SUSTAINED);
+        }
+        for condition in self.slo.iter().chain(&self.assertions) {
+            if !conditions.contains(condition) {
+                conditions.push(condition.clone());
             }
         }
-        all
+        conditions
     }
 
     /// Keeps the conditions that apply to `rate` or, with `None`, to all rates. A `--config` file
     /// that several commands share may also have conditions for other rates.
     pub(in crate::cli) fn only_for(mut self, rate: Option<Rate>) -> Self {
-        for other in self.assertions.extract_if(.., |one| !one.applies_to(rate)) {
+        let ignored = self
+            .assertions
+            .extract_if(.., |condition| !condition.applies_to(rate));
+        for condition in ignored {
             warn(&format!(
                 "--assert '{}' is ignored: it is about one rate of a bench",
-                other.to_text()
+                condition.to_text()
             ));
         }
         self

@@ -48,31 +48,32 @@ impl PriceArgs {
         kafka: &KafkaArgs,
         retention: Option<Seconds>,
     ) -> Result<PriceFile, Failure> {
-        let mut file = self
-            .prices
-            .as_deref()
-            .map_or_else(|| Ok(PriceFile::default()), named)?;
-        let factor = kafka.kafka_replication_factor.and_then(NonZeroU16::new);
-        // The recorded number tells a report that Kafka was asked about, even if the file only
-        // repeats the defaults.
-        file.kafka.replicas = file
-            .kafka
-            .replicas
-            .or(factor)
-            .or(file.has_kafka.then_some(KafkaPrices::REPLICAS));
-        file.kafka.retention_days = file
-            .kafka
-            .retention_days
-            .or(retention.map(|kept| kept.as_f64() / 86_400.0));
+        let mut file = match &self.prices {
+            Some(name) => read_prices(name)?,
+            None => PriceFile::default(),
+        };
+
+        if file.kafka.replicas.is_none() {
+            file.kafka.replicas = kafka.kafka_replication_factor.and_then(NonZeroU16::new);
+        }
+        // A file with a section on Kafka always gets a number of replicas. That number tells a
+        // report that the user asked about Kafka, even if the section only repeats the defaults.
+        if file.kafka.replicas.is_none() && file.has_kafka {
+            file.kafka.replicas = Some(KafkaPrices::REPLICAS);
+        }
+        if file.kafka.retention_days.is_none() {
+            file.kafka.retention_days = retention.map(|seconds| seconds.as_f64() / 86_400.0);
+        }
         Ok(file)
     }
 }
 
-fn named(name: &str) -> Result<PriceFile, Failure> {
-    let wrong = |error: String| Failure::usage(format!("--prices {name}: {error}"));
-    match Prices::named(name).map_err(wrong)? {
+/// The built-in prices of this name, or else the prices in the file of this name.
+fn read_prices(name: &str) -> Result<PriceFile, Failure> {
+    let invalid = |error: String| Failure::usage(format!("--prices {name}: {error}"));
+    match Prices::named(name).map_err(invalid)? {
         Some(prices) => Ok(PriceFile::new(prices, Prices::store_of(name))),
-        None if !Path::new(name).exists() => Err(wrong(format!(
+        None if !Path::new(name).exists() => Err(invalid(format!(
             "there is no such file, and the names are {}",
             Prices::NAMES.join(", ")
         ))),

@@ -1,6 +1,5 @@
 //! The flags of all commands that run rates, and how they are resolved into a bench's [`Config`].
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args as ClapArgs;
@@ -151,24 +150,30 @@ impl SetupArgs {
 
     /// Validates the flags, reads the files that they name, and makes the settings of the bench.
     pub(in crate::cli) fn resolve(mut self) -> Result<Setup, Failure> {
-        match &self.fleet.run {
-            // The tables are in the bucket of the run.
-            Some(run) => self.storage.bucket = self.storage.bucket.take().or(run.bucket.clone()),
-            None => self
-                .run
+        if let Some(run) = &self.fleet.run {
+            // By default, a fleet's tables are in the bucket of its run.
+            if self.storage.bucket.is_none() {
+                self.storage.bucket = run.bucket.clone();
+            }
+        } else {
+            self.run
                 .check_processes(MAX_LOCAL_PROCESSES)
-                .map_err(Failure::usage)?,
+                .map_err(Failure::usage)?;
         }
-        let first = if self.transport.has_delta() {
+        let first_transport = if self.transport.has_delta() {
             TransportKind::Delta
         } else {
             TransportKind::Kafka
         };
-        let run = self.run.clone().validated(first).map_err(Failure::usage)?;
+        let run = self
+            .run
+            .clone()
+            .validated(first_transport)
+            .map_err(Failure::usage)?;
         let poll = self.poll.policy(&run.commit).map_err(Failure::usage)?;
         self.message.size().map_err(Failure::usage)?;
 
-        let table = self.read_schema(first)?;
+        let table = self.read_schema(first_transport)?;
         let OwnMessages {
             source: payload_source,
             payload_file,
@@ -179,10 +184,12 @@ impl SetupArgs {
         let generated_share =
             compression_ratio.map(|ratio| Payload::compressed_share(self.message.bytes(), ratio));
         let injected = self.injected()?;
-        let file = self
+        let price_file = self
             .prices
             .read(&self.transport.kafka, self.run.retention())?;
-        let (prices, priced_store) = file.for_store(StoreKind::Other).map_err(Failure::runtime)?;
+        let (prices, priced_store) = price_file
+            .for_store(StoreKind::Other)
+            .map_err(Failure::runtime)?;
 
         let info = RunInfo {
             version: VERSION.to_owned(),
@@ -190,7 +197,7 @@ impl SetupArgs {
             build_profile: env!("S3MQ_BUILD_PROFILE").to_owned(),
             begun: now(),
             invocation: None,
-            tags: self.tags.iter().cloned().collect::<BTreeMap<_, _>>(),
+            tags: self.tags.iter().cloned().collect(),
             store: String::new(),
             store_traits: Default::default(),
             region: None,
@@ -222,7 +229,7 @@ impl SetupArgs {
             prices,
             priced_store,
             kms_per_million: None,
-            kafka_prices: file.kafka.clone(),
+            kafka_prices: price_file.kafka.clone(),
             objective: Vec::new(),
             broker_usd_per_month: self.prices.broker_cost_per_month,
             machine: Machine::this(),
@@ -241,11 +248,12 @@ impl SetupArgs {
             args: self,
             payload_source,
             injected,
-            prices: file,
+            prices: price_file,
         })
     }
 
-    fn read_schema(&self, first: TransportKind) -> Result<Option<RowTable>, Failure> {
+    /// Reads `--schema`, and refuses the options that don't work with rows.
+    fn read_schema(&self, first_transport: TransportKind) -> Result<Option<RowTable>, Failure> {
         let Some(table) = self.schema.read(&self.run.keys)? else {
             return Ok(None);
         };
@@ -254,10 +262,11 @@ impl SetupArgs {
                 "--preload-versions can't write rows; leave it or --schema out",
             ));
         }
-        let subscribed = self.run.subscription.settings(Default::default());
-        let is_by_key = subscribed
-            .is_some_and(|one| one.options.subscription_type == SubscriptionType::KeyShared);
-        if first == TransportKind::Delta && is_by_key && table.key.is_none() {
+        let subscription = self.run.subscription.settings(Default::default());
+        let is_key_shared = subscription.is_some_and(|settings| {
+            settings.options.subscription_type == SubscriptionType::KeyShared
+        });
+        if first_transport == TransportKind::Delta && is_key_shared && table.key.is_none() {
             return Err(Failure::usage(
                 "a key_shared subscription of rows needs keys; give --keys",
             ));
@@ -269,21 +278,24 @@ impl SetupArgs {
     /// their mean size.
     fn read_payload_file(&mut self, table: Option<&RowTable>) -> Result<OwnMessages, Failure> {
         let Some(file) = self.own_messages.payload_file.clone() else {
-            self.message
-                .repetition_warning(None)
-                .inspect(|warning| warn(warning));
+            if let Some(warning) = self.message.repetition_warning(None) {
+                warn(&warning);
+            }
             return Ok(OwnMessages::default());
         };
-        let copy = stored_payload::copy_of(&file, &self.storage)?;
-        let source = copy.map_or_else(|| Rereadable::new(&file, Records::MAX_FILE_BYTES), Ok);
-        let source =
-            source.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
+
+        let source = match stored_payload::copy_of(&file, &self.storage)? {
+            Some(copy) => copy,
+            None => Rereadable::new(&file, Records::MAX_FILE_BYTES)
+                .map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?,
+        };
         let records = self.read_records(&file, &source)?;
         let rows = table.map(|table| table.check(&records)).transpose();
         let rows = rows.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
         if let Some(warning) = self.message.repetition_warning(Some(&records)) {
             warn(&warning);
         }
+
         let mean_bytes = records.mean_bytes();
         self.message.message_size = Some(mean_bytes.round() as usize);
         let format = self.own_messages.payload_format;
@@ -317,38 +329,57 @@ impl SetupArgs {
     }
 }
 
-/// Notes the prices for the store that `info` describes, and its region. `store` is `None` if a
-/// plan names none. `header` is its `Server` header, if it has answered.
-pub(super) fn price(
+/// The facts about a store that decide its prices.
+pub(super) struct KnownStore<'a> {
+    /// The store's configuration; `None` if a plan names no store.
+    pub(super) config: Option<&'a storage::Config>,
+    /// The store's `Server` header, if it has answered.
+    pub(super) server_header: Option<&'a str>,
+    pub(super) calls_kms: bool,
+}
+
+/// Records the prices and the region of the store in `info`, which must have the store's traits.
+pub(super) fn record_prices(
     info: &mut RunInfo,
-    prices: &PriceFile,
-    store: Option<&storage::Config>,
-    header: Option<&str>,
-    calls_kms: bool,
+    price_file: &PriceFile,
+    store: &KnownStore<'_>,
 ) -> Result<(), Failure> {
     let kind = info.store_traits.kind;
-    info.region = store
-        .filter(|_| kind.is_of_aws())
-        .map(|store| store.region.clone());
-    let own_model = info.store_model.as_ref().map(|model| model.name.as_str());
-    let charging = match own_model.or(header.and_then(model_in_header)) {
-        Some("s3-express") => StoreKind::Express,
-        _ => store.map_or(kind, |store| traits_of(store).kind),
+    info.region = match store.config {
+        Some(config) if kind.is_of_aws() => Some(config.region.clone()),
+        _ => None,
     };
-    (info.prices, info.priced_store) = prices.for_store(charging).map_err(Failure::runtime)?;
-    info.kms_per_million = prices
-        .kms_per_million(info.priced_store.unwrap_or(kind))
-        .filter(|_| calls_kms);
+
+    let model_name = match &info.store_model {
+        Some(model) => Some(model.name.as_str()),
+        None => store.server_header.and_then(model_in_header),
+    };
+    let billed_as = if model_name == Some("s3-express") {
+        StoreKind::Express
+    } else if let Some(config) = store.config {
+        traits_of(config).kind
+    } else {
+        kind
+    };
+
+    let (prices, priced_store) = price_file.for_store(billed_as).map_err(Failure::runtime)?;
+    info.prices = prices;
+    info.priced_store = priced_store;
+    info.kms_per_million = if store.calls_kms {
+        price_file.kms_per_million(priced_store.unwrap_or(kind))
+    } else {
+        None
+    };
     Ok(())
 }
 
 /// The traits of a store that follow from its address.
 pub(super) fn traits_of(store: &storage::Config) -> StoreTraits {
-    let endpoint = store.endpoint.as_ref().filter(|_| !store.is_aws());
-    StoreTraits::at(
-        endpoint.map(|url| url.host_str().unwrap_or_default()),
-        store.is_directory_bucket(),
-    )
+    let host_outside_aws = match &store.endpoint {
+        Some(url) if !store.is_aws() => Some(url.host_str().unwrap_or_default()),
+        _ => None,
+    };
+    StoreTraits::at(host_outside_aws, store.is_directory_bucket())
 }
 
 impl Setup {
@@ -364,41 +395,36 @@ impl Setup {
 
     /// Warns if the highest of these rates needs more different rows than the payload file has.
     pub(super) fn warn_of_repeated_rows(&self, rates: &[Rate]) {
-        let highest = rates
-            .iter()
-            .max()
-            .filter(|_| self.args.transport.has_delta());
-        highest
-            .and_then(|&rate| Deployment::new(&self.config.info).repeated_rows(rate))
-            .inspect(|warning| warn(warning));
+        if self.args.transport.has_delta()
+            && let Some(&highest) = rates.iter().max()
+            && let Some(warning) = Deployment::new(&self.config.info).repeated_rows(highest)
+        {
+            warn(&warning);
+        }
     }
 
     /// Prices a plan as a bench would be, as far as the options and variables name the store.
     pub(super) fn price_without_requests(&mut self) -> Result<(), Failure> {
-        let bucket = self
-            .args
-            .fleet
-            .run
-            .as_ref()
-            .and_then(|run| run.bucket.as_deref());
+        let fleet_run = self.args.fleet.run.as_ref();
+        let bucket = fleet_run.and_then(|run| run.bucket.as_deref());
         let store = self.args.storage.resolve(bucket).ok();
-        self.config.info.store_traits = store.as_ref().map(traits_of).unwrap_or_default();
-        let calls_kms = UploadSettings::from_env()
-            .map_err(Failure::usage)?
-            .calls_kms();
-        price(
-            &mut self.config.info,
-            &self.prices,
-            store.as_ref(),
-            None,
-            calls_kms,
-        )?;
+        let info = &mut self.config.info;
+        info.store_traits = store.as_ref().map(traits_of).unwrap_or_default();
+
+        let uploads = UploadSettings::from_env().map_err(Failure::usage)?;
+        let known = KnownStore {
+            config: store.as_ref(),
+            server_header: None,
+            calls_kms: uploads.calls_kms(),
+        };
+        record_prices(info, &self.prices, &known)?;
+
         // If no store is named, the plan assumes the store whose prices it uses.
         if store.is_none()
             && self.args.storage.backend() != BackendArg::Minio
-            && self.config.info.store_model.is_none()
+            && info.store_model.is_none()
         {
-            self.config.info.store_traits.kind = self.config.info.priced_store.unwrap_or_default();
+            info.store_traits.kind = info.priced_store.unwrap_or_default();
         }
         Ok(())
     }

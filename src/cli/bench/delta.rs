@@ -1,0 +1,167 @@
+//! The Delta side of a bench: connects to its store, and describes that store for the results.
+
+use tokio_util::sync::CancellationToken;
+
+use super::embedded::InjectedBehavior;
+use super::setup::{KnownStore, SetupArgs, record_prices, traits_of};
+use crate::bench::{Config, Side};
+use crate::cli::VERSION;
+use crate::cli::storage::{BackendArg, StorageArgs, connect};
+use crate::exit::{Failure, interrupted};
+use crate::launch::local::StoreFlags;
+use crate::model::config::value_name;
+use crate::model::cost::PriceFile;
+use crate::model::result::RunInfo;
+use crate::model::store::{StoreKind, StoreTraits};
+use crate::output::console::{say_faults, tell};
+use crate::transport::delta::{Tables, fired, floor};
+use s3mq_queue::storage::{self, Backend, Credentials, UploadSettings};
+use s3mq_server::Server;
+
+impl SetupArgs {
+    /// Starts the embedded store, or connects to the `remote` one.
+    pub(super) async fn connect_delta(
+        &self,
+        remote: Option<storage::Config>,
+        injected: InjectedBehavior,
+        prices: &PriceFile,
+        mut config: Config,
+        stop: &CancellationToken,
+    ) -> Result<(Side, StoreFlags), Failure> {
+        let uploads = UploadSettings::from_env().map_err(Failure::usage)?;
+        let (store_config, server) = match remote {
+            Some(store_config) => (store_config, None),
+            None => {
+                let server = self.embedded_server(injected).await?;
+                (self.embedded_store(&server)?, Some(server))
+            }
+        };
+
+        let info = &mut config.info;
+        self.announce_store(info, &store_config, server.as_ref(), &uploads);
+        info.unsigned_payload = store_config.unsigned_payload();
+        let traits = configured_traits(info, &store_config, server.as_ref());
+        let flags = self.store_flags(&store_config);
+
+        let prefix = &self.output.prefix;
+        let connecting = connect(
+            store_config.clone(),
+            prefix,
+            self.storage.create_bucket,
+            |_| {},
+        );
+        let Some(connected) = stop.run_until_cancelled(connecting).await else {
+            return Err(interrupted());
+        };
+        if connected.is_err()
+            && let Some(server) = &server
+        {
+            say_faults("before the first rate: ", &fired(server.fault_counts()));
+        }
+        let store = connected?.with_hedging(info.hedging);
+
+        // Round trips are not measured on a store with faults, because their requests would use up
+        // faults that are meant for the run.
+        if !traits.with_header(store.server().as_deref()).has_faults {
+            config.round_trips_us = floor::measure(&store, prefix, stop).await;
+        }
+
+        // The header is read again, because a connection only learns it from an answer.
+        let server_header = store.server();
+        info.store_traits = traits.with_header(server_header.as_deref());
+        let known = KnownStore {
+            config: Some(&store_config),
+            server_header: server_header.as_deref(),
+            calls_kms: store.calls_kms(),
+        };
+        record_prices(info, prices, &known)?;
+
+        let transport = Box::new(Tables::new(store, prefix.clone(), server));
+        Ok((Side { config, transport }, flags))
+    }
+
+    /// Prints which store the bench uses, and records that in `info`.
+    fn announce_store(
+        &self,
+        info: &mut RunInfo,
+        store: &storage::Config,
+        embedded: Option<&Server>,
+        uploads: &UploadSettings,
+    ) {
+        let backend = value_name(&self.storage.backend());
+        let address = store.describe();
+        let mut notes = String::new();
+        for note in uploads.describe().into_iter().chain(info.injected()) {
+            notes += &format!(", {note}");
+        }
+        tell(&format!(
+            "s3mq {VERSION}, {backend} store: {address}{notes}"
+        ));
+
+        // The results say where the embedded store keeps objects, because its address says nothing.
+        let place = match (embedded, &self.data_dir) {
+            (None, _) => address.as_str(),
+            (Some(_), None) => "in memory",
+            (Some(_), Some(_)) => "in files",
+        };
+        info.store = format!("{backend}, {place}{notes}");
+    }
+
+    /// The flags and secrets that make the children use this store.
+    fn store_flags(&self, store: &storage::Config) -> StoreFlags {
+        // To the roles, the embedded store is an S3 server like any other.
+        let s3_backend = if store.backend == Backend::S3 {
+            BackendArg::S3
+        } else {
+            BackendArg::Minio
+        };
+        let storage = StorageArgs {
+            s3_backend: Some(s3_backend),
+            endpoint: store
+                .endpoint
+                .as_ref()
+                .map(|endpoint| endpoint.as_str().to_owned()),
+            bucket: Some(store.bucket.clone()),
+            region: Some(store.region.clone()),
+            addressing: Some(store.addressing),
+            ..self.storage.clone()
+        };
+
+        let mut environment = Vec::new();
+        if let Credentials::Static {
+            access_key,
+            secret_key,
+        } = &store.credentials
+        {
+            let prefix = if store.backend == Backend::S3 {
+                "AWS_S3"
+            } else {
+                "MINIO_S3"
+            };
+            environment.push((format!("{prefix}_ACCESS_KEY"), access_key.clone()));
+            environment.push((format!("{prefix}_SECRET_ACCESS_KEY"), secret_key.clone()));
+        }
+        StoreFlags {
+            flags: storage.flags(),
+            environment,
+        }
+    }
+}
+
+/// The traits of the store that are known before it has answered a request.
+fn configured_traits(
+    info: &RunInfo,
+    store: &storage::Config,
+    embedded: Option<&Server>,
+) -> StoreTraits {
+    let mut traits = match embedded {
+        Some(_) => StoreTraits {
+            kind: StoreKind::Embedded,
+            ..StoreTraits::default()
+        },
+        None => traits_of(store),
+    };
+    traits.is_modelled = info.store_model.is_some();
+    traits.has_faults = info.faults.is_some();
+    traits
+}
