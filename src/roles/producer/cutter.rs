@@ -56,17 +56,25 @@ pub(super) struct Cutter {
     pub anchor: Anchor,
     pub batches: mpsc::Sender<Batch>,
     /// How many batches were cut.
-    pub cut: u64,
+    pub cut_batches: u64,
     /// How many batches have progressed far enough for the next cut. The transport decides how far
     /// that is.
     pub committing: watch::Receiver<u64>,
     /// The messages' keys, if they have any.
     pub keys: Option<Keys>,
-    /// Whether a batch is cut as soon as it has a message.
-    pub is_eager: bool,
+    pub policy: CutPolicy,
 }
 
-/// The queue takes no more batches. It returns the reason itself.
+/// When a batch that isn't full is cut.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum CutPolicy {
+    /// At the end of its commit interval.
+    EachInterval,
+    /// As soon as it has a message.
+    Eager,
+}
+
+/// The queue takes no more batches. This error has no cause, because the sender reports the cause.
 pub(super) struct QueueClosed;
 
 impl Cutter {
@@ -125,10 +133,8 @@ impl Cutter {
         number: u64,
         due_us: i64,
     ) -> Result<(), QueueClosed> {
-        let (record, key) = (
-            records.message_at(number),
-            self.keys.map(|keys| keys.key_at(number)),
-        );
+        let record = records.message_at(number);
+        let key = self.keys.map(|keys| keys.key_at(number));
         self.make_room_for(record)?;
         table
             .push(&mut self.batcher.batch, record, due_us, key)
@@ -136,17 +142,18 @@ impl Cutter {
         Ok(())
     }
 
+    /// Cuts the batch if `record` doesn't fit into it.
     fn make_room_for(&mut self, record: &[u8]) -> Result<(), QueueClosed> {
-        if self.batcher.fits(1, record.len(), 0) {
-            Ok(())
-        } else {
-            self.cut()
+        let key_bytes = 0;
+        if self.batcher.fits(1, record.len(), key_bytes) {
+            return Ok(());
         }
+        self.cut()
     }
 
     /// When [`cut_if_due`](Self::cut_if_due) has something to do, even without a new message.
     pub(super) fn next_cut_ns(&self) -> u64 {
-        if self.is_eager && self.batcher.batch.is_empty() {
+        if self.policy == CutPolicy::Eager && self.batcher.batch.is_empty() {
             u64::MAX
         } else {
             self.batcher.cadence.boundary_ns()
@@ -156,28 +163,28 @@ impl Cutter {
     /// Cuts the batch if its interval is over and all earlier batches are counted in `committing`.
     /// Otherwise, the batch keeps growing.
     pub(super) fn cut_if_due(&mut self, now_ns: u64) -> Result<(), QueueClosed> {
-        if !self.batcher.batch.is_empty() && self.batches.is_closed() {
+        let is_empty = self.batcher.batch.is_empty();
+        if !is_empty && self.batches.is_closed() {
             return Err(QueueClosed);
         }
-        let is_held_up = self.waits_for(self.cut);
-        let is_due = match self.is_eager {
-            true => self
-                .batcher
-                .cadence
-                .closes(now_ns, self.batcher.batch.is_empty(), is_held_up),
-            false => self.batcher.is_due(now_ns, is_held_up),
+
+        let is_held_up = self.is_held_up();
+        let is_due = match self.policy {
+            CutPolicy::Eager => self.batcher.cadence.closes(now_ns, is_empty, is_held_up),
+            CutPolicy::EachInterval => self.batcher.is_due(now_ns, is_held_up),
         };
         if !is_due {
             return Ok(());
         }
-        let batch = self.take();
+        let batch = self.close_batch();
         self.batches.try_send(batch).map_err(|_| QueueClosed)
     }
 
-    /// Whether fewer than `batches` are counted in `committing`. A queue that has ended holds
-    /// nothing up: appending returns its error.
-    fn waits_for(&self, batches: u64) -> bool {
-        self.committing.has_changed().is_ok() && *self.committing.borrow() < batches
+    /// Whether an earlier batch is not yet counted in `committing`. A queue that has ended holds
+    /// nothing up, so that the next append returns the queue's error.
+    fn is_held_up(&self) -> bool {
+        let is_queue_open = self.committing.has_changed().is_ok();
+        is_queue_open && *self.committing.borrow() < self.cut_batches
     }
 
     /// Closes the last batch, and sends it in its turn like the others. Otherwise it would take
@@ -186,7 +193,8 @@ impl Cutter {
         if self.batcher.batch.is_empty() {
             return;
         }
-        let (earlier, batch) = (self.cut, self.take());
+        let earlier = self.cut_batches;
+        let batch = self.close_batch();
         s3mq_seam::block_on(async {
             tokio::select! {
                 _ = self.committing.wait_for(|batches| *batches >= earlier) => {}
@@ -202,7 +210,7 @@ impl Cutter {
         if self.batcher.batch.is_empty() {
             return Ok(());
         }
-        let batch = self.take();
+        let batch = self.close_batch();
         let waits_from_ns = s3mq_clock::monotonic_ns();
         let sent = s3mq_seam::block_on(self.batches.send(batch)).map_err(|_| QueueClosed);
         self.held_up_ns += s3mq_clock::monotonic_ns() - waits_from_ns;
@@ -210,12 +218,12 @@ impl Cutter {
     }
 
     /// Closes and returns the batch, with its stamps.
-    fn take(&mut self) -> Batch {
+    fn close_batch(&mut self) -> Batch {
         let mut closed = self.batcher.close();
         closed.sealed_at(self.anchor.now_us());
         // A batch may be full in the middle of a hand-over, which then continues in the next one.
         self.batcher.batch.handed_over_at(self.handed_over_us);
-        self.cut += 1;
+        self.cut_batches += 1;
         closed
     }
 }

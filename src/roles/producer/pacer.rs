@@ -12,13 +12,11 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::cutter::{Content, Cutter};
+use super::cutter::{Content, CutPolicy, Cutter, QueueClosed};
 use super::timeline::Timeline;
 use crate::measure::{Latencies, Run};
 use crate::model::settings::ProducerSettings;
-use crate::model::workload::Arrivals;
-use crate::model::workload::Schedule;
-use crate::model::workload::Share;
+use crate::model::workload::{Arrivals, Schedule, Share};
 use crate::roles::bench_link::EarlyEnd;
 use crate::transport::{Batch, Batcher, Cadence};
 
@@ -34,7 +32,7 @@ const FLOOD_CHUNK: u64 = 1_000;
 
 pub(super) struct Pacer {
     pub settings: ProducerSettings,
-    pub end: EarlyEnd,
+    pub early_end: EarlyEnd,
     /// The start of the schedule on the monotonic clock, for which the pacer waits.
     pub start_ns: u64,
     pub timeline: Timeline,
@@ -52,7 +50,7 @@ pub(super) struct Pacer {
 pub(super) struct Paced {
     pub handed_over: u64,
     /// Whether the whole schedule was handed over.
-    pub is_through: bool,
+    pub is_complete: bool,
     /// The time from the start to the last hand-over.
     pub elapsed_ns: u64,
     /// The time from due to hand-over; empty without a schedule.
@@ -65,50 +63,25 @@ impl Pacer {
     /// Hands messages over until the schedule is complete, its grace period is over, the pacer is
     /// stopped, or the queue takes no more batches.
     pub(super) fn run(self) -> Paced {
-        self.run_with(false)
+        self.run_with(CutPolicy::EachInterval)
     }
 
     /// Like [`run`](Self::run), but no message waits for the end of a commit interval.
     pub(super) fn run_eagerly(mut self) -> Paced {
         self.settings.commit_interval = Duration::from_nanos(EAGER_TICK_NS);
-        self.run_with(true)
+        self.run_with(CutPolicy::Eager)
     }
 
-    fn run_with(self, is_eager: bool) -> Paced {
-        let interval_ns = self.settings.commit_interval.as_nanos() as u64;
-        let ahead_ns = match self.settings.schedule {
-            _ if self.settings.commits_together => {
-                Cadence::into_shared_interval_ns(&self.settings.anchor, self.start_ns, interval_ns)
-            }
-            Schedule::Paced { share, .. } => share.commit_offset_ns(interval_ns),
-            Schedule::Flood { .. } | Schedule::FloodFor(_) => 0,
-        };
+    fn run_with(self, policy: CutPolicy) -> Paced {
+        let interval_ns = self.interval_ns();
+        let ahead_ns = self.first_interval_ahead_ns();
         let cadence = Cadence::new(self.start_ns.saturating_sub(ahead_ns), interval_ns);
-        let mut batcher =
-            Batcher::new(self.content.batch(), cadence, self.settings.max_batch_bytes);
-        // Turns depend on the offset above, so a lost race must not move their intervals.
-        let keeps_offset = match self.settings.schedule {
-            Schedule::Paced { share, .. } => share != Share::WHOLE,
-            Schedule::Flood { .. } | Schedule::FloodFor(_) => false,
-        };
-        if !keeps_offset {
-            batcher.has_collided = self.has_collided.clone();
-        }
-        let mut cutter = Cutter {
-            batcher,
-            handed_over_us: 0,
-            held_up_ns: 0,
-            anchor: self.settings.anchor.clone(),
-            keys: self.settings.keys,
-            is_eager,
-            batches: self.batches.clone(),
-            cut: 0,
-            committing: self.committing.clone(),
-        };
+        let mut cutter = self.cutter(cadence, policy);
         let stop = self.stop.clone();
-        let takes_turns = !self.settings.commits_together && ahead_ns > 0 && keeps_offset;
-        let mut is_sparse = false;
+        let takes_turns = !self.settings.commits_together && ahead_ns > 0 && self.shares_schedule();
+
         wait_until(self.start_ns, &stop);
+        let mut is_sparse = false;
         let paced = match self.settings.schedule {
             Schedule::Paced {
                 rate,
@@ -119,7 +92,7 @@ impl Pacer {
             } => {
                 let mut arrivals = Arrivals::new(rate, messages, arrival, seed, share);
                 is_sparse = arrivals.spread_over(interval_ns, ahead_ns);
-                self.paced(&mut cutter, arrivals)
+                self.follow_schedule(&mut cutter, arrivals)
             }
             Schedule::Flood { messages } => self.flood(&mut cutter, messages, u64::MAX),
             Schedule::FloodFor(seconds) => {
@@ -127,12 +100,13 @@ impl Pacer {
                 self.flood(&mut cutter, u64::MAX, until_ns)
             }
         };
+
         // The last messages don't wait for the end of their commit interval, unless they would take
         // another producer's turn: a consumer that polls once a turn would find that producer's
         // commit late. The last messages of a sparse schedule wait too, since they are a large part
         // of the figures.
         if (takes_turns || is_sparse)
-            && paced.is_through
+            && paced.is_complete
             && paced.elapsed_ns > interval_ns
             && !cutter.batcher.batch.is_empty()
         {
@@ -145,86 +119,162 @@ impl Pacer {
         }
     }
 
-    fn paced(mut self, cutter: &mut Cutter, mut arrivals: Arrivals) -> Paced {
+    fn interval_ns(&self) -> u64 {
+        self.settings.commit_interval.as_nanos() as u64
+    }
+
+    /// How long before the start of the schedule the first commit interval begins. With group
+    /// commit, this aligns the intervals of all producers. Otherwise it staggers them, so that the
+    /// producers commit in turns.
+    fn first_interval_ahead_ns(&self) -> u64 {
+        let interval_ns = self.interval_ns();
+        if self.settings.commits_together {
+            let anchor = &self.settings.anchor;
+            return Cadence::into_shared_interval_ns(anchor, self.start_ns, interval_ns);
+        }
+        match self.settings.schedule {
+            Schedule::Paced { share, .. } => share.commit_offset_ns(interval_ns),
+            Schedule::Flood { .. } | Schedule::FloodFor(_) => 0,
+        }
+    }
+
+    /// Whether other producers send parts of the same schedule.
+    fn shares_schedule(&self) -> bool {
+        match self.settings.schedule {
+            Schedule::Paced { share, .. } => share != Share::WHOLE,
+            Schedule::Flood { .. } | Schedule::FloodFor(_) => false,
+        }
+    }
+
+    fn cutter(&self, cadence: Cadence, policy: CutPolicy) -> Cutter {
+        let mut batcher =
+            Batcher::new(self.content.batch(), cadence, self.settings.max_batch_bytes);
+        // The batcher shifts its intervals after a lost race. Producers that share a schedule must
+        // not do so, because their turns depend on the offsets of their intervals.
+        if !self.shares_schedule() {
+            batcher.has_collided = self.has_collided.clone();
+        }
+        Cutter {
+            batcher,
+            handed_over_us: 0,
+            held_up_ns: 0,
+            anchor: self.settings.anchor.clone(),
+            keys: self.settings.keys,
+            policy,
+            batches: self.batches.clone(),
+            cut_batches: 0,
+            committing: self.committing.clone(),
+        }
+    }
+
+    /// Hands over the messages that are due, tick by tick.
+    fn follow_schedule(mut self, cutter: &mut Cutter, mut arrivals: Arrivals) -> Paced {
         let start_us = self.settings.anchor.at_us(self.start_ns);
-        let interval_ns = self.settings.commit_interval.as_nanos() as u64;
+        let tick_ns = TICK_NS.min(self.interval_ns());
         let grace_ns = self.settings.grace.as_nanos() as u64;
-        let mut delay = Run::default();
-        let mut last_ns = self.start_ns;
+        let mut last_hand_over_ns = self.start_ns;
+
         while !arrivals.is_over() && !self.stop.is_cancelled() {
             let now_ns = s3mq_clock::monotonic_ns();
-            let length_ns = arrivals.end_after(self.end.messages()) as u64 * 1_000;
+            let length_ns = arrivals.end_after(self.early_end.messages()) as u64 * 1_000;
             if now_ns > self.start_ns + length_ns + grace_ns {
                 break;
             }
-            let elapsed_us = ((now_ns - self.start_ns) / 1_000) as i64;
-            self.timeline.advance(now_ns);
-            cutter.hand_over_at(self.settings.anchor.at_us(now_ns));
-            let (before, held_up_ns) = (arrivals.past, cutter.held_up_ns);
-            let mut gone = false;
-            // Stop when nothing more is due, or when `push` had to wait for the queue and `now_ns`
-            // is out of date.
-            while cutter.held_up_ns == held_up_ns
-                && let Some(due) = arrivals.take_due(elapsed_us)
-            {
-                gone = cutter
-                    .push(&mut self.content, due.number, start_us + due.us)
-                    .is_err();
-                if gone {
-                    break;
-                }
-                if let Some((delay_us, count)) = delay.add(elapsed_us - due.us, 1) {
-                    self.timeline.record(Some(delay_us), count);
-                }
+
+            let taken_before = arrivals.past;
+            let held_up_before_ns = cutter.held_up_ns;
+            let handed_over = self.hand_over_due(cutter, &mut arrivals, start_us, now_ns);
+            if arrivals.past > taken_before {
+                last_hand_over_ns = now_ns;
             }
-            if let Some((delay_us, count)) = delay.end() {
-                self.timeline.record(Some(delay_us), count);
-            }
-            if arrivals.past > before {
-                last_ns = now_ns;
-            }
-            if gone || cutter.cut_if_due(now_ns).is_err() {
+            if handed_over.is_err() {
                 break;
             }
-            if cutter.held_up_ns == held_up_ns && !arrivals.is_over() {
+            if let Err(QueueClosed) = cutter.cut_if_due(now_ns) {
+                break;
+            }
+
+            let was_held_up = cutter.held_up_ns != held_up_before_ns;
+            if !was_held_up && !arrivals.is_over() {
                 let next_due_ns = self.start_ns + arrivals.next.us as u64 * 1_000;
-                let tick_ns = now_ns + TICK_NS.min(interval_ns);
-                let wake_ns = cutter.next_cut_ns().min(next_due_ns.max(tick_ns));
+                let next_hand_over_ns = next_due_ns.max(now_ns + tick_ns);
+                let wake_ns = cutter.next_cut_ns().min(next_hand_over_ns);
                 s3mq_clock::sleep_until_ns(wake_ns.min(now_ns + LONGEST_SLEEP_NS));
             }
         }
+
         Paced {
             handed_over: arrivals.past,
-            is_through: arrivals.is_over(),
-            elapsed_ns: last_ns - self.start_ns,
+            is_complete: arrivals.is_over(),
+            elapsed_ns: last_hand_over_ns - self.start_ns,
             send_delays: self.timeline.delays(),
             held_up_ns: 0,
         }
     }
 
+    /// Hands over the messages that are due at `now_ns`, and records how late they are. It returns
+    /// early after a wait for the queue, because `now_ns` is then out of date.
+    #[inline]
+    fn hand_over_due(
+        &mut self,
+        cutter: &mut Cutter,
+        arrivals: &mut Arrivals,
+        start_us: i64,
+        now_ns: u64,
+    ) -> Result<(), QueueClosed> {
+        let elapsed_us = ((now_ns - self.start_ns) / 1_000) as i64;
+        self.timeline.advance(now_ns);
+        cutter.hand_over_at(self.settings.anchor.at_us(now_ns));
+
+        let held_up_before_ns = cutter.held_up_ns;
+        let mut equal_delays = Run::default();
+        let mut pushed = Ok(());
+        while cutter.held_up_ns == held_up_before_ns
+            && let Some(due) = arrivals.take_due(elapsed_us)
+        {
+            pushed = cutter.push(&mut self.content, due.number, start_us + due.us);
+            if pushed.is_err() {
+                break;
+            }
+            if let Some((delay_us, count)) = equal_delays.add(elapsed_us - due.us, 1) {
+                self.timeline.record(delay_us, count);
+            }
+        }
+        if let Some((delay_us, count)) = equal_delays.end() {
+            self.timeline.record(delay_us, count);
+        }
+        pushed
+    }
+
+    /// Hands messages over as fast as the queue takes them, up to `messages` or until `until_ns`.
     fn flood(mut self, cutter: &mut Cutter, messages: u64, until_ns: u64) -> Paced {
-        let (mut next, mut now_ns) = (0, s3mq_clock::monotonic_ns());
-        while next < messages && now_ns < until_ns && !self.stop.is_cancelled() {
+        let mut next = 0;
+        let mut now_ns = s3mq_clock::monotonic_ns();
+        'flood: while next < messages && now_ns < until_ns && !self.stop.is_cancelled() {
             let stamp_us = self.settings.anchor.at_us(now_ns);
             self.timeline.advance(now_ns);
             cutter.hand_over_at(stamp_us);
+
             let chunk = FLOOD_CHUNK.min(messages - next);
-            let push = |number: &u64| cutter.push(&mut self.content, *number, stamp_us).is_ok();
-            let pushed = (next..next + chunk).take_while(push).count() as u64;
-            next += pushed;
-            if pushed < chunk {
-                break;
+            let chunk_end = next + chunk;
+            while next < chunk_end {
+                if let Err(QueueClosed) = cutter.push(&mut self.content, next, stamp_us) {
+                    break 'flood;
+                }
+                next += 1;
             }
-            self.timeline.record(None, chunk);
+            self.timeline.record_unscheduled(chunk);
+
             now_ns = s3mq_clock::monotonic_ns();
-            if cutter.cut_if_due(now_ns).is_err() {
+            if let Err(QueueClosed) = cutter.cut_if_due(now_ns) {
                 break;
             }
         }
+
         let elapsed_ns = now_ns.saturating_sub(self.start_ns);
         Paced {
             handed_over: next,
-            is_through: next == messages || now_ns >= until_ns,
+            is_complete: next == messages || now_ns >= until_ns,
             elapsed_ns,
             send_delays: Latencies::default(),
             held_up_ns: 0,
@@ -232,6 +282,7 @@ impl Pacer {
     }
 }
 
+/// Sleeps until `until_ns` of the monotonic clock, or until `stop` is cancelled.
 fn wait_until(until_ns: u64, stop: &CancellationToken) {
     loop {
         let now_ns = s3mq_clock::monotonic_ns();
@@ -292,7 +343,7 @@ mod tests {
             content: Content::new(&settings),
             settings,
             timeline,
-            end: EarlyEnd::default(),
+            early_end: EarlyEnd::default(),
             start_ns,
             stop: stop.clone(),
             batches,

@@ -14,7 +14,9 @@ use s3mq_clock::Anchor;
 pub(super) struct Timeline {
     anchor: Anchor,
     interval_us: i64,
+    /// Takes each interval when it has ended.
     ended: UnboundedSender<SentInterval>,
+    /// The number of the current interval, counted from the anchor.
     index: i64,
     messages: u64,
     delays: Latencies,
@@ -57,13 +59,16 @@ impl Timeline {
         }
     }
 
-    /// Records that `count` messages were handed over, each `delay_us` after it was due; `None`
-    /// without a schedule.
-    pub(super) fn record(&mut self, delay_us: Option<i64>, count: u64) {
+    /// Records that `count` messages were handed over, each `delay_us` after it was due.
+    pub(super) fn record(&mut self, delay_us: i64, count: u64) {
         self.messages += count;
-        if let Some(delay_us) = delay_us {
-            self.delays.record(delay_us, count);
-        }
+        self.delays.record(delay_us, count);
+    }
+
+    /// Records that `count` messages of a flood were handed over. They have no delay, because a
+    /// flood has no schedule.
+    pub(super) fn record_unscheduled(&mut self, count: u64) {
+        self.messages += count;
     }
 
     /// All delays so far.

@@ -1,0 +1,111 @@
+//! Passes the pacer's batches to the sender, and reports the producer's events meanwhile.
+
+use tokio::sync::mpsc::{self, UnboundedReceiver};
+use tokio::time::Interval;
+
+use crate::measure::Latencies;
+use crate::model::events::{Event, SentInterval, progress_ticks};
+use crate::transport::{Acknowledged, Batch, Sender, Traffic};
+
+/// Reports a producer's events, and collects the times of its commits.
+pub(super) struct Reporter<Report> {
+    report: Report,
+    pub(super) commit_times: Latencies,
+    /// The part of `commit_times` that belongs to the current interval of the timeline.
+    interval_commit_times: Latencies,
+}
+
+impl<Report: FnMut(Event)> Reporter<Report> {
+    pub(super) fn new(report: Report) -> Self {
+        Self {
+            report,
+            commit_times: Latencies::default(),
+            interval_commit_times: Latencies::default(),
+        }
+    }
+
+    pub(super) fn report(&mut self, event: Event) {
+        (self.report)(event);
+    }
+
+    /// Takes the loads and the transfers out of `traffic`, and reports them.
+    pub(super) fn report_traffic(&mut self, traffic: &mut Traffic) {
+        if let Some(loads) = traffic.loads.take() {
+            self.report(Event::Loads(loads));
+        }
+        if let Some(transfers) = traffic.transfers.take() {
+            self.report(Event::Transfers(transfers));
+        }
+    }
+
+    /// Sends the pacer's batches until it ends, and then ends the stream. Meanwhile, it reports the
+    /// intervals of the timeline that have `ended`.
+    pub(super) async fn send_all<S: Sender>(
+        &mut self,
+        sender: &mut S,
+        mut batches: mpsc::Receiver<Batch>,
+        ended: &mut UnboundedReceiver<SentInterval>,
+    ) -> Result<(), S::Error> {
+        let mut messages = 0;
+        let mut tick = progress_ticks();
+        loop {
+            tokio::select! {
+                batch = batches.recv() => {
+                    let Some(batch) = batch else { break };
+                    messages += batch.len() as u64;
+                    let progress = Event::progress(messages, sender.health().unanswered());
+                    self.with_heartbeat(sender.send(batch), &mut tick, progress).await?;
+                }
+                Some(interval) = ended.recv() => self.end_interval(sender.acknowledged(), interval),
+                _ = tick.tick() => {
+                    self.record(sender.acknowledged());
+                    self.report(Event::progress(messages, sender.health().unanswered()));
+                }
+            }
+        }
+
+        while let Some(interval) = ended.recv().await {
+            self.end_interval(sender.acknowledged(), interval);
+        }
+        let progress = Event::progress(messages, sender.health().unanswered());
+        self.with_heartbeat(sender.finish(), &mut tick, progress)
+            .await
+    }
+
+    /// Repeats `progress` while the producer waits for a slow store, so that a bench doesn't take
+    /// it for frozen.
+    async fn with_heartbeat<T>(
+        &mut self,
+        work: impl Future<Output = T>,
+        tick: &mut Interval,
+        progress: Event,
+    ) -> T {
+        let mut work = std::pin::pin!(work);
+        loop {
+            tokio::select! {
+                biased;
+                done = &mut work => return done,
+                _ = tick.tick() => self.report(progress.clone()),
+            }
+        }
+    }
+
+    /// Records the times of acknowledged commits, and reports their marks.
+    pub(super) fn record(&mut self, acknowledged: Acknowledged) {
+        self.commit_times.merge(&acknowledged.commit_times);
+        self.interval_commit_times.merge(&acknowledged.commit_times);
+        for mark in acknowledged.marks {
+            self.report(Event::Mark(mark));
+        }
+    }
+
+    /// Adds the commit times to an interval that the pacer has ended, and reports the interval.
+    pub(super) fn end_interval(&mut self, acknowledged: Acknowledged, interval: SentInterval) {
+        self.record(acknowledged);
+        let commit_times = std::mem::take(&mut self.interval_commit_times);
+        self.report(Event::Sent(Box::new(SentInterval {
+            commit_times,
+            ..interval
+        })));
+    }
+}
