@@ -1,4 +1,4 @@
-//! A timeout that an outage of the store puts off.
+//! A timeout that doesn't run during an outage of the store.
 
 use std::time::Duration;
 
@@ -34,10 +34,8 @@ impl Timeout {
     /// When the timeout passes. `unanswered` is how long the store has not answered the consumer in
     /// total by now.
     pub(crate) fn ends(&self, unanswered: Duration) -> Instant {
-        self.until
-            + unanswered
-                .saturating_sub(self.unanswered_before)
-                .min(self.max_excluded)
+        let outage = unanswered.saturating_sub(self.unanswered_before);
+        self.until + outage.min(self.max_excluded)
     }
 }
 

@@ -9,20 +9,28 @@ use crate::transport::Stamps;
 /// and a time that a run of messages shares is recorded once for the run.
 pub(super) struct BatchStages<'a> {
     stamps: &'a Stamps,
-    /// The index of the run in `handed_over` that contains the current message.
-    handed_over_run: usize,
-    /// The current runs of the stages handed over, sealed and delivered, and of the time since the
-    /// hand-over.
-    runs: [Run; 4],
+    /// The index of the hand-over in the producer's stamps that contains the current message.
+    hand_over: usize,
+    runs: Runs,
+    /// The messages since the last flush.
     measured: u64,
+}
+
+/// The current runs of the times that differ between the messages of a batch.
+#[derive(Default)]
+struct Runs {
+    handed_over: Run,
+    sealed: Run,
+    delivered: Run,
+    since_handed_over: Run,
 }
 
 impl<'a> BatchStages<'a> {
     pub(super) fn new(stamps: &'a Stamps) -> Self {
         Self {
             stamps,
-            handed_over_run: 0,
-            runs: Default::default(),
+            hand_over: 0,
+            runs: Runs::default(),
             measured: 0,
         }
     }
@@ -37,44 +45,62 @@ impl<'a> BatchStages<'a> {
         received_us: i64,
     ) {
         self.measured += indices.end - indices.start;
-        let Stamps {
-            producer,
-            decoded_us,
-            ..
-        } = self.stamps;
+        let sealed_us = self.stamps.producer.sealed_us;
+        let decoded_us = self.stamps.decoded_us;
+
         let mut index = indices.start;
         while index < indices.end {
-            let next_run = loop {
-                match producer.handed_over.get(self.handed_over_run + 1) {
-                    Some(run) if run.0 <= index => self.handed_over_run += 1,
-                    run => break run,
-                }
-            };
-            let run_end = next_run.map_or(indices.end, |run| run.0.min(indices.end));
-            // If the producer didn't record the hand-over, it counts as the time at which the batch
-            // was closed.
-            let handed_over_us = producer
-                .handed_over
-                .get(self.handed_over_run)
-                .map_or(producer.sealed_us, |run| run.1);
-            let count = run_end - index;
-            let times_us = [
-                handed_over_us - due_us,
-                producer.sealed_us - handed_over_us,
-                received_us - decoded_us,
-                received_us - handed_over_us,
-            ];
-            record_runs(
-                meter,
-                std::array::from_fn(|i| self.runs[i].add(times_us[i], count)),
-            );
-            index = run_end;
+            let end = self.seek_hand_over(index).min(indices.end);
+            let count = end - index;
+            let handed_over_us = self.handed_over_us();
+            let runs = &mut self.runs;
+
+            if let Some((us, messages)) = runs.handed_over.add(handed_over_us - due_us, count) {
+                meter.record_stage(Stage::HandedOver, us, messages);
+            }
+            if let Some((us, messages)) = runs.sealed.add(sealed_us - handed_over_us, count) {
+                meter.record_stage(Stage::Sealed, us, messages);
+            }
+            if let Some((us, messages)) = runs.delivered.add(received_us - decoded_us, count) {
+                meter.record_stage(Stage::Delivered, us, messages);
+            }
+            let since_handed_over_us = received_us - handed_over_us;
+            if let Some((us, messages)) = runs.since_handed_over.add(since_handed_over_us, count) {
+                meter.record_since_handed_over(us, messages);
+            }
+            index = end;
         }
     }
 
-    /// Records what is still pending: at the end of the batch, and before an interval ends.
-    pub(super) fn settle(&mut self, meter: &mut Meter) {
-        record_runs(meter, self.runs.each_mut().map(Run::end));
+    /// Moves on to the hand-over that contains the message `index`. Returns the index at which the
+    /// next hand-over begins, or `u64::MAX` if there is none.
+    #[inline]
+    fn seek_hand_over(&mut self, index: u64) -> u64 {
+        let hand_overs = &self.stamps.producer.handed_over;
+        while let Some(&(first_index, _)) = hand_overs.get(self.hand_over + 1) {
+            if first_index > index {
+                return first_index;
+            }
+            self.hand_over += 1;
+        }
+        u64::MAX
+    }
+
+    /// The time of the current hand-over. If the producer didn't record it, the time at which the
+    /// batch was closed stands in for it.
+    #[inline]
+    fn handed_over_us(&self) -> i64 {
+        let producer = &self.stamps.producer;
+        match producer.handed_over.get(self.hand_over) {
+            Some(&(_, at_us)) => at_us,
+            None => producer.sealed_us,
+        }
+    }
+
+    /// Records what is still pending. Call it at the end of the batch, and before an interval ends.
+    pub(super) fn flush(&mut self, meter: &mut Meter) {
+        self.runs.flush(meter);
+
         let Stamps {
             producer,
             commit_sent_us,
@@ -97,21 +123,21 @@ impl<'a> BatchStages<'a> {
     }
 }
 
-/// Records each of the four runs that has ended.
-fn record_runs(meter: &mut Meter, ended: [Option<(i64, u64)>; 4]) {
-    let [handed_over, sealed, delivered, since_handed_over] = ended;
-    let stages = [
-        (Stage::HandedOver, handed_over),
-        (Stage::Sealed, sealed),
-        (Stage::Delivered, delivered),
-    ];
-    for (stage, run) in stages {
-        if let Some((us, count)) = run {
-            meter.record_stage(stage, us, count);
+impl Runs {
+    /// Ends and records all runs.
+    fn flush(&mut self, meter: &mut Meter) {
+        for (stage, run) in [
+            (Stage::HandedOver, &mut self.handed_over),
+            (Stage::Sealed, &mut self.sealed),
+            (Stage::Delivered, &mut self.delivered),
+        ] {
+            if let Some((us, messages)) = run.end() {
+                meter.record_stage(stage, us, messages);
+            }
         }
-    }
-    if let Some((us, count)) = since_handed_over {
-        meter.record_since_handed_over(us, count);
+        if let Some((us, messages)) = self.since_handed_over.end() {
+            meter.record_since_handed_over(us, messages);
+        }
     }
 }
 
@@ -149,10 +175,11 @@ mod tests {
             fetched_us,
             decoded_us,
         };
-        let (mut meter, mut stages_of_batch) = (Meter::new(0..i64::MAX), BatchStages::new(&stamps));
+        let mut meter = Meter::new(0..i64::MAX);
+        let mut stages_of_batch = BatchStages::new(&stamps);
         assert!(meter.record(0, delivered_us, 1));
         stages_of_batch.record(&mut meter, 0..1, 0, delivered_us);
-        stages_of_batch.settle(&mut meter);
+        stages_of_batch.flush(&mut meter);
         meter
             .into_total()
             .stages
@@ -198,11 +225,11 @@ mod tests {
             assert!(meter.record(due_us, received_us, indices.end - indices.start));
             stages_of_batch.record(&mut meter, indices.clone(), due_us, received_us);
             if indices.end == 4 {
-                stages_of_batch.settle(&mut meter);
+                stages_of_batch.flush(&mut meter);
                 meter.end_interval();
             }
         }
-        stages_of_batch.settle(&mut meter);
+        stages_of_batch.flush(&mut meter);
         let total = meter.into_total();
         let stages = total.stages.summary();
         assert_eq!(stages.len(), Stage::VARIANTS.len());

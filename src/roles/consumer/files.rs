@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 use std::marker::PhantomData;
-use std::path::PathBuf;
+use std::path::Path;
 
 use crate::measure::{PercentileRow, Sample};
 use crate::model::events::Event;
@@ -17,15 +17,16 @@ pub(crate) trait Sink {
 
     fn report(&mut self, event: Event);
 
-    /// `bytes` is 0 for the user's own messages.
+    /// Takes what is only known once a message has arrived. `bytes` is the size of a generated
+    /// message, or 0 for the user's own messages.
     fn first_message(&mut self, bytes: usize, store_server: Option<String>) -> io::Result<()>;
 
     fn row(&mut self, row: &PercentileRow) -> io::Result<()>;
 
     fn message(&mut self, due_us: i64, received_us: i64) -> io::Result<()>;
 
-    /// The batch is acknowledged next, so what is written about it must survive a crash once this
-    /// returns.
+    /// Takes a batch whose messages have been counted. What is written about the batch must survive
+    /// a crash once this returns, because the batch is acknowledged next.
     fn delivered(&mut self, batch: &Self::Batch, received_us: i64) -> io::Result<()>;
 
     /// Takes an interval of the timeline that has ended, without the warm-up.
@@ -53,35 +54,33 @@ impl<Batch: Delivery> Files<Batch> {
         report: impl FnMut(Event) + Send + 'static,
     ) -> io::Result<Self> {
         let output = &settings.output;
-        let create = |path: &PathBuf| {
-            prepare_file(path)?;
-            PartialFile::create(path)
+        let journal_columns = if settings.has_subscription() {
+            Batch::JOURNAL_COLUMNS
+        } else {
+            None
         };
-        let mut raw = output
-            .files
-            .raw_output_path
-            .as_ref()
-            .map(create)
-            .transpose()?;
-        let journal = Batch::JOURNAL_COLUMNS.filter(|_| settings.has_subscription());
-        if let Some(raw) = &mut raw {
-            writeln!(raw, "due_us,received_us{}", journal.unwrap_or_default())?;
+
+        let mut raw = None;
+        if let Some(path) = &output.files.raw_output_path {
+            let mut file = create_file(path)?;
+            let more_columns = journal_columns.unwrap_or_default();
+            writeln!(file, "due_us,received_us{more_columns}")?;
+            raw = Some(file);
         }
+        let rows = match &output.files.output_path {
+            Some(path) => Some(RateCsv::new(create_file(path)?)?),
+            None => None,
+        };
+        let hlog = match &output.files.hlog_output_path {
+            Some(path) => Some(Hlog::new(create_file(path)?)?),
+            None => None,
+        };
+
         Ok(Self {
-            rows: output
-                .files
-                .output_path
-                .as_ref()
-                .map(|path| RateCsv::new(create(path)?))
-                .transpose()?,
+            rows,
             raw,
-            journal_us: journal.map(|_| Vec::new()),
-            hlog: output
-                .files
-                .hlog_output_path
-                .as_ref()
-                .map(|path| Hlog::new(create(path)?))
-                .transpose()?,
+            journal_us: journal_columns.is_some().then(Vec::new),
+            hlog,
             run: HlogRun {
                 format_version: FORMAT_VERSION,
                 store_server: None,
@@ -97,26 +96,34 @@ impl<Batch: Delivery> Files<Batch> {
         })
     }
 
-    /// Gives the files their final names if `is_whole`. Otherwise they stay marked as partial, with
-    /// what they contain.
-    pub(super) fn end(&mut self, is_whole: bool) -> io::Result<()> {
-        let rows = self.rows.take().map(RateCsv::into_inner).transpose()?;
-        for mut file in [
-            rows,
-            self.raw.take(),
-            self.hlog.take().map(Hlog::into_inner),
-        ]
-        .into_iter()
-        .flatten()
-        {
-            if is_whole {
-                file.finish()?
-            } else {
-                file.flush()?
-            }
+    /// Closes the files, and gives them their final names.
+    pub(super) fn finish(&mut self) -> io::Result<()> {
+        for file in self.take_files()? {
+            file.finish()?;
         }
         Ok(())
     }
+
+    /// Closes the files with what they contain. Their names still mark them as partial.
+    pub(super) fn close_as_partial(&mut self) -> io::Result<()> {
+        for mut file in self.take_files()? {
+            file.flush()?;
+        }
+        Ok(())
+    }
+
+    /// Takes the open files out of their writers.
+    fn take_files(&mut self) -> io::Result<Vec<PartialFile>> {
+        let rows = self.rows.take().map(RateCsv::into_inner).transpose()?;
+        let raw = self.raw.take();
+        let hlog = self.hlog.take().map(Hlog::into_inner);
+        Ok([rows, raw, hlog].into_iter().flatten().collect())
+    }
+}
+
+fn create_file(path: &Path) -> io::Result<PartialFile> {
+    prepare_file(path)?;
+    PartialFile::create(path)
 }
 
 impl<Batch: Delivery> Sink for Files<Batch> {
@@ -132,11 +139,17 @@ impl<Batch: Delivery> Sink for Files<Batch> {
             message_bytes: bytes,
             ..self.run.clone()
         };
-        self.hlog.as_mut().map_or(Ok(()), |hlog| hlog.run(&run))
+        if let Some(hlog) = &mut self.hlog {
+            hlog.run(&run)?;
+        }
+        Ok(())
     }
 
     fn row(&mut self, row: &PercentileRow) -> io::Result<()> {
-        self.rows.as_mut().map_or(Ok(()), |rows| rows.row(row))
+        if let Some(rows) = &mut self.rows {
+            rows.row(row)?;
+        }
+        Ok(())
     }
 
     fn message(&mut self, due_us: i64, received_us: i64) -> io::Result<()> {
@@ -149,15 +162,18 @@ impl<Batch: Delivery> Sink for Files<Batch> {
     }
 
     fn delivered(&mut self, batch: &Batch, received_us: i64) -> io::Result<()> {
-        let (Some(raw), Some(measured_us)) = (&mut self.raw, &mut self.journal_us) else {
-            return Ok(());
-        };
-        batch.write_journal(measured_us.drain(..), received_us, raw)
+        if let Some(raw) = &mut self.raw
+            && let Some(measured_us) = &mut self.journal_us
+        {
+            batch.write_journal(measured_us.drain(..), received_us, raw)?;
+        }
+        Ok(())
     }
 
     fn interval(&mut self, start_us: i64, length_us: i64, sample: &Sample) -> io::Result<()> {
-        self.hlog
-            .as_mut()
-            .map_or(Ok(()), |hlog| hlog.interval(start_us, length_us, sample))
+        if let Some(hlog) = &mut self.hlog {
+            hlog.interval(start_us, length_us, sample)?;
+        }
+        Ok(())
     }
 }

@@ -3,8 +3,9 @@
 //! memory doesn't grow with the run.
 
 mod batch_stages;
-mod commits;
+mod epochs;
 mod files;
+mod lateness;
 mod outcome;
 mod pause;
 mod recovery;
@@ -14,7 +15,7 @@ mod warmup;
 use std::io;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, Interval, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::Timeout;
@@ -29,11 +30,6 @@ use crate::transport::{Delivery, Health, Received, Receiver, Seen, Topic, Until}
 pub(crate) use files::{Files, Sink};
 pub(crate) use outcome::outcome;
 use tally::Tally;
-
-/// Waits until the bench has said when its first message is due; `None` without a bench.
-async fn first_due_us(bench: Option<&mut BenchLink>, stop: &CancellationToken) -> Option<i64> {
-    stop.run_until_cancelled(bench?.start_us()).await?
-}
 
 /// Runs a consumer of `topic` to its end.
 pub(crate) async fn run<T: Topic>(
@@ -58,17 +54,22 @@ pub(crate) async fn run<T: Topic>(
         &mut files,
     )
     .await;
-    // A bench goes on without a consumer that lost its lease, and needs its files. The first error
-    // says more.
-    let consumed = consumed
-        .inspect_err(|_| drop(files.end(false)))
-        .map_err(Into::into)?;
+    if consumed.is_err() {
+        // The files are flushed even now, because a bench goes on without a consumer that lost its
+        // lease, and reads them. A failure to flush is ignored, since the first error says more.
+        let _ = files.close_as_partial();
+    }
+    let consumed = consumed.map_err(Into::into)?;
+
     let summary = consumed.summary.clone();
-    let is_whole = !matches!(summary.ended, Ended::Interrupted | Ended::StillSending);
-    // A bench gives the files their names itself, once the whole rate is finished.
-    files
-        .end(is_whole && bench.is_none())
-        .map_err(|error| T::Error::from(error).into())?;
+    let is_complete = !matches!(summary.ended, Ended::Interrupted | Ended::StillSending);
+    // A bench gives the files their final names itself, once the whole rate is finished.
+    let closed = if is_complete && bench.is_none() {
+        files.finish()
+    } else {
+        files.close_as_partial()
+    };
+    closed.map_err(|error| T::Error::from(error).into())?;
     files.report(Event::Consumed(Box::new(consumed)));
     Ok(summary)
 }
@@ -80,105 +81,33 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
     mut receiver: Box<dyn Receiver<Batch = Batch, Error = Error>>,
     started_ns: u64,
     stop: &CancellationToken,
-    mut bench: Option<&mut BenchLink>,
+    bench: Option<&mut BenchLink>,
     sink: &mut impl Sink<Batch = Batch>,
 ) -> Result<Consumed, Error> {
-    let until = match settings.expected_messages {
-        Some(messages) => Until::Messages(messages),
-        None => Until::Producers(settings.producers),
-    };
     let mut tally = Tally::new(settings, receiver.follows(), started_ns);
     if bench.is_some() {
         tally.track_lateness();
     }
     tally.ledger.expect_order(receiver.keeps_order());
-    let mut tick = progress_ticks();
-    let mut idle = Idle::begin(settings.receiver.wait_timeout, receiver.health());
-    let mut limit = settings.receiver.wait_timeout;
-    let mut given_up = Ended::WaitTimeout;
-    let mut is_warmup_placed = false;
-    let ended = loop {
-        let (mut is_tick, mut is_alive) = (false, false);
-        let deadline = idle.deadline(receiver.health());
-        tokio::select! {
-            received = receiver.next() => match received {
-                Err(error) => break Err(error),
-                Ok(Received::Batch(batch)) => match tally.begin_pause(batch.head().position, sink)? {
-                    Some(pause) => {
-                        receiver.restart(batch, pause);
-                        idle = Idle::Paused;
-                    }
-                    None => {
-                        if !is_warmup_placed {
-                            let told_us = first_due_us(bench.take(), stop).await;
-                            let has_subscription = settings.has_subscription();
-                            warmup::place(&mut tally.meter, &batch, told_us, has_subscription);
-                            is_warmup_placed = true;
-                        }
-                        tally.take(&batch, receiver.health(), sink)?;
-                        receiver.acknowledge(batch);
-                        is_alive = true;
-                    }
-                },
-                Ok(Received::Lost(lost)) => {
-                    tally.record_lost(lost);
-                    is_alive = true;
-                }
-                Ok(Received::Resumed(at_us)) => {
-                    tally.end_pause(at_us);
-                    is_alive = true;
-                }
-                Ok(Received::Skipped(stream, numbers)) => tally.ledger.skipped(&stream, numbers),
-                Ok(Received::End(end)) => tally.end(&end),
-                Ok(Received::Nothing) if matches!(idle, Idle::Asking) => break Ok(given_up),
-                Ok(Received::Nothing) => {}
-            },
-            () = stop.cancelled() => break Ok(Ended::Interrupted),
-            () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
-                // An outage may have extended the deadline meanwhile.
-                if idle.deadline(receiver.health()) <= Some(Instant::now()) {
-                    if !receiver.ask_for_more() {
-                        break Ok(given_up);
-                    }
-                    idle = Idle::Asking;
-                }
-            }
-            _ = tick.tick() => {
-                is_tick = true;
-                tally.report_progress(receiver.health(), sink)?;
-                if let Some(summary) = receiver.subscription() {
-                    sink.report(Event::Subscription(Box::new(summary)));
-                }
-            }
-        }
-        if is_alive {
-            (limit, given_up) = (settings.drain_timeout, Ended::DrainTimeout);
-        }
-        if is_alive || (is_tick && receiver.is_standby()) {
-            idle = Idle::begin(limit, receiver.health());
-        }
-        let seen = Seen {
-            messages: tally.accounted_for(),
-            ended_streams: tally.ledger.ended(),
-            is_tick,
-        };
-        // Finding out may take requests, for which a consumer that is asked to end has no time.
-        let has_all = tokio::select! {
-            biased;
-            has_all = receiver.has_all(until, seen) => has_all,
-            () = stop.cancelled() => break Ok(Ended::Interrupted),
-        };
-        match (has_all, until) {
-            (Ok(false), _) => {}
-            (Ok(true), Until::Messages(_)) => break Ok(Ended::Expected),
-            (Ok(true), Until::Producers(_)) => break Ok(Ended::EndOfStream),
-            (Err(error), _) => break Err(error),
-        }
+
+    let consumer = Consumer {
+        settings,
+        stop,
+        bench,
+        ticks: progress_ticks(),
+        idle: Idle::begin(settings.receiver.wait_timeout, receiver.health()),
+        receiver: &mut receiver,
+        tally: &mut tally,
+        sink: &mut *sink,
+        has_received: false,
+        is_warmup_placed: false,
     };
-    let error = match ended {
+    let error = match consumer.receive_all().await {
         Ok(ended) => return close(receiver, tally, ended, sink).await,
-        Err(error) => receiver.fail(error).await,
+        Err(ConsumeError::Sink(error)) => return Err(error.into()),
+        Err(ConsumeError::Receiver(error)) => receiver.fail(error).await,
     };
+
     if let Some(lease) = receiver.lost_lease() {
         let loss = LeaseLoss::new(settings.anchor.now_us(), lease, paused_within);
         tracing::warn!("this consumer {loss}");
@@ -186,6 +115,194 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
         sink.report(Event::LostLease { loss, consumed });
     }
     Err(error)
+}
+
+/// What has failed in a consumer's loop.
+enum ConsumeError<Error> {
+    Receiver(Error),
+    Sink(io::Error),
+}
+
+impl<Error> From<io::Error> for ConsumeError<Error> {
+    fn from(error: io::Error) -> Self {
+        Self::Sink(error)
+    }
+}
+
+/// The state of a consumer's loop.
+struct Consumer<'a, 'settings, Batch: Delivery, Error: Send, S> {
+    settings: &'settings ConsumerSettings,
+    stop: &'a CancellationToken,
+    bench: Option<&'a mut BenchLink>,
+    receiver: &'a mut Box<dyn Receiver<Batch = Batch, Error = Error>>,
+    tally: &'a mut Tally<'settings>,
+    sink: &'a mut S,
+    ticks: Interval,
+    idle: Idle,
+    /// Whether a batch or a loss has arrived. From then on, the drain timeout applies in place of
+    /// the wait timeout.
+    has_received: bool,
+    is_warmup_placed: bool,
+}
+
+impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batch, Error, S> {
+    /// Receives until the consumer has to end, and returns the reason.
+    async fn receive_all(mut self) -> Result<Ended, ConsumeError<Error>> {
+        loop {
+            let mut is_tick = false;
+            let deadline = self.idle.deadline(self.receiver.health());
+            tokio::select! {
+                received = self.receiver.next() => {
+                    let received = received.map_err(ConsumeError::Receiver)?;
+                    if matches!(received, Received::Nothing) && matches!(self.idle, Idle::Asking) {
+                        return Ok(self.timeout_reason());
+                    }
+                    self.on_received(received).await?;
+                }
+                () = self.stop.cancelled() => return Ok(Ended::Interrupted),
+                () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
+                    if let Some(ended) = self.on_deadline() {
+                        return Ok(ended);
+                    }
+                }
+                _ = self.ticks.tick() => {
+                    is_tick = true;
+                    self.on_tick()?;
+                }
+            }
+
+            let seen = Seen {
+                messages: self.tally.accounted_for(),
+                ended_streams: self.tally.ledger.ended(),
+                is_tick,
+            };
+            if let Some(ended) = self.check_end(seen).await? {
+                return Ok(ended);
+            }
+        }
+    }
+
+    async fn on_received(&mut self, received: Received<Batch>) -> io::Result<()> {
+        match received {
+            Received::Batch(batch) => self.on_batch(batch).await?,
+            Received::Lost(lost) => {
+                self.tally.record_lost(lost);
+                self.note_activity();
+            }
+            Received::Resumed(at_us) => {
+                self.tally.end_pause(at_us);
+                self.note_activity();
+            }
+            Received::Skipped(stream, numbers) => self.tally.ledger.skipped(&stream, numbers),
+            Received::End(end) => self.tally.record_end(&end),
+            Received::Nothing => {}
+        }
+        Ok(())
+    }
+
+    /// Counts and acknowledges a batch, unless the consumer's pause begins with it.
+    async fn on_batch(&mut self, batch: Batch) -> io::Result<()> {
+        if let Some(pause) = self.tally.begin_pause(batch.head().position, self.sink)? {
+            self.receiver.restart(batch, pause);
+            self.idle = Idle::Paused;
+            return Ok(());
+        }
+
+        if !self.is_warmup_placed {
+            if let Some(due_us) = self.first_due_us().await {
+                self.tally.meter.begin_at(due_us);
+            } else if self.settings.has_subscription() {
+                warmup::place_for_subscription(&mut self.tally.meter, &batch);
+            }
+            self.is_warmup_placed = true;
+        }
+
+        self.tally
+            .record_batch(&batch, self.receiver.health(), self.sink)?;
+        self.receiver.acknowledge(batch);
+        self.note_activity();
+        Ok(())
+    }
+
+    /// Waits until the bench has said when its first message is due; `None` without a bench.
+    async fn first_due_us(&mut self) -> Option<i64> {
+        let bench = self.bench.as_mut()?;
+        self.stop.run_until_cancelled(bench.start_us()).await?
+    }
+
+    /// Asks the server once more when the timeout has passed. If the receiver needn't ask, this
+    /// returns why the consumer ends.
+    fn on_deadline(&mut self) -> Option<Ended> {
+        // An outage may have extended the deadline meanwhile.
+        let deadline = self.idle.deadline(self.receiver.health())?;
+        if deadline > Instant::now() {
+            return None;
+        }
+        let is_asking = self.receiver.ask_for_more();
+        if !is_asking {
+            return Some(self.timeout_reason());
+        }
+        self.idle = Idle::Asking;
+        None
+    }
+
+    /// Reports the progress, and keeps a standby from timing out.
+    fn on_tick(&mut self) -> io::Result<()> {
+        self.tally
+            .report_progress(self.receiver.health(), self.sink)?;
+        if let Some(summary) = self.receiver.subscription() {
+            self.sink.report(Event::Subscription(Box::new(summary)));
+        }
+        if self.receiver.is_standby() {
+            self.restart_timeout();
+        }
+        Ok(())
+    }
+
+    /// Returns why the consumer ends, if it has all messages or is stopped while it finds that out.
+    async fn check_end(&mut self, seen: Seen) -> Result<Option<Ended>, ConsumeError<Error>> {
+        let until = match self.settings.expected_messages {
+            Some(messages) => Until::Messages(messages),
+            None => Until::Producers(self.settings.producers),
+        };
+        // `has_all` may send requests, and a consumer that was stopped has no time to await them.
+        let has_all = tokio::select! {
+            biased;
+            has_all = self.receiver.has_all(until, seen) => {
+                has_all.map_err(ConsumeError::Receiver)?
+            }
+            () = self.stop.cancelled() => return Ok(Some(Ended::Interrupted)),
+        };
+        if !has_all {
+            return Ok(None);
+        }
+        match until {
+            Until::Messages(_) => Ok(Some(Ended::Expected)),
+            Until::Producers(_) => Ok(Some(Ended::EndOfStream)),
+        }
+    }
+
+    fn note_activity(&mut self) {
+        self.has_received = true;
+        self.restart_timeout();
+    }
+
+    fn restart_timeout(&mut self) {
+        let limit = if self.has_received {
+            self.settings.drain_timeout
+        } else {
+            self.settings.receiver.wait_timeout
+        };
+        self.idle = Idle::begin(limit, self.receiver.health());
+    }
+
+    fn timeout_reason(&self) -> Ended {
+        if self.has_received {
+            Ended::DrainTimeout
+        } else {
+            Ended::WaitTimeout
+        }
+    }
 }
 
 /// Closes the receiver, and sums up what it yielded.
@@ -196,29 +313,26 @@ async fn close<Batch: Delivery, Error: From<io::Error> + Send>(
     sink: &mut impl Sink<Batch = Batch>,
 ) -> Result<Consumed, Error> {
     if !ended.has_all() {
-        receiver
-            .deleted_unread()
-            .await
-            .into_iter()
-            .for_each(|lost| tally.record_lost(lost));
+        for lost in receiver.deleted_unread().await {
+            tally.record_lost(lost);
+        }
     }
-    Event::limited(receiver.health().limits())
-        .into_iter()
-        .for_each(|event| sink.report(event));
+    if let Some(event) = Event::limited(receiver.health().limits()) {
+        sink.report(event);
+    }
+
     let mut closed = receiver.close(ended).await?;
-    closed
-        .traffic
-        .loads
-        .take()
-        .into_iter()
-        .for_each(|loads| sink.report(Event::Loads(loads)));
-    closed
-        .traffic
-        .transfers
-        .into_iter()
-        .for_each(|transfers| sink.report(Event::Transfers(transfers)));
-    closed.ends.iter().for_each(|end| tally.end(end));
-    tally.last_row(sink)?;
+    if let Some(loads) = closed.traffic.loads.take() {
+        sink.report(Event::Loads(loads));
+    }
+    if let Some(transfers) = closed.traffic.transfers {
+        sink.report(Event::Transfers(transfers));
+    }
+    for end in &closed.ends {
+        tally.record_end(end);
+    }
+
+    tally.write_last_row(sink)?;
     tally.end_interval(sink)?;
     tally.report_lateness(sink);
     Ok(tally.into_summary(ended, closed))
@@ -229,6 +343,7 @@ enum Idle {
     Waiting(Timeout),
     /// The timeout has passed, and the server is asked once more.
     Asking,
+    /// The consumer is in its pause, where no timeout applies.
     Paused,
 }
 

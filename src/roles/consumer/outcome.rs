@@ -8,6 +8,7 @@ use crate::model::settings::ConsumerSettings;
 use crate::model::units::grouped;
 use crate::output::console::{log, warn};
 
+/// Prints the warnings about a consumer's run, and decides whether the run has failed.
 pub(crate) fn outcome(
     settings: &ConsumerSettings,
     topic: &str,
@@ -22,87 +23,39 @@ pub(crate) fn outcome(
                 "{count} messages were delivered too often and went to `{topic}-dead-letter`"
             ));
         }
-        if let Some(diagnosis) = subscription.diagnosis().filter(|_| !quiet) {
+        if !quiet && let Some(diagnosis) = subscription.diagnosis() {
             log(&diagnosis);
         }
     }
     if summary.unstamped > 0 {
         warn(&format!(
-            "{} messages or rows of other writers have no stamp of when they were due, so their latency is not measured",
+            "{} messages or rows of other writers have no stamp of when they were due, so their \
+             latency is not measured",
             grouped(summary.unstamped)
         ));
     }
-    if !summary.is_whole() {
-        let removed_versions = summary
-            .subscription
-            .as_ref()
-            .map_or(0, |subscription| subscription.activity.removed_versions);
-        let message = format!(
-            "committed messages did not come through whole: {} lost, {} files unreadable, {} versions deleted before they were read, {} \
-             duplicated, {} out of order, {} beyond the end of their stream, {} of s3mq's own without a readable stamp",
-            summary.lost(),
-            summary.lost_files,
-            removed_versions,
-            summary.integrity.duplicated(),
-            summary.integrity.out_of_order(),
-            summary.integrity.beyond_end(),
-            summary.unreadable
-        );
-        if summary.ended != Ended::Interrupted {
-            return Err(Failure {
-                exit: Exit::Lossy,
-                message,
-            });
-        }
-        // Other holes may only be messages that were still to come.
-        if summary.lost_files + removed_versions > 0 {
-            warn(&message);
-        }
-    }
-    let named = |open: &[&OpenStream]| {
-        let names = open
-            .iter()
-            .map(|open| format!("producer {} (epoch {})", open.by.producer, open.by.epoch));
-        names.collect::<Vec<_>>().join(", ")
-    };
-    let (sending, older): (Vec<_>, Vec<_>) = summary
+    check_integrity(summary)?;
+
+    let (sending, silent): (Vec<_>, Vec<_>) = summary
         .open_streams
         .iter()
         .partition(|open| open.is_sending);
     match summary.ended {
         Ended::Interrupted => Ok(Exit::Interrupted),
         Ended::Expected | Ended::EndOfStream => {
-            // Without the times of commits, as on Kafka, only the ledger shows other producers.
-            let is_cut = summary
-                .integrity
-                .streams
-                .iter()
-                .any(|stream| stream.ended_with.is_none());
-            if is_cut
-                && older.is_empty()
-                && summary.ended == Ended::EndOfStream
-                && summary.subscription.is_none()
-            {
-                warn(
-                    "more producers than --producers wrote there, and not all of their messages were read; raise --producers",
-                );
-            }
-            if !older.is_empty() {
-                warn(&format!(
-                    "{} never ended its stream: it only preloaded the table, was killed, or is still sending",
-                    named(&older)
-                ));
-            }
+            warn_of_open_streams(summary, &silent);
             Ok(Exit::Ok)
         }
         Ended::StillSending => Err(Failure::runtime(format!(
-            "{} had not ended its stream when the {} expected by --producers had: not all of the table was read; give --producers {}",
-            named(&sending),
+            "{} had not ended its stream when the {} expected by --producers had: not all of the \
+             table was read; give --producers {}",
+            producer_names(&sending),
             settings.producers,
             settings.producers + sending.len()
         ))),
         Ended::WaitTimeout => Err(Failure::runtime(format!(
-            "no message came to `{topic}` in {} s; start a producer there (--wait-timeout-seconds waits longer)",
+            "no message came to `{topic}` in {} s; start a producer there \
+             (--wait-timeout-seconds waits longer)",
             seconds(settings.receiver.wait_timeout)
         ))),
         Ended::DrainTimeout => {
@@ -118,6 +71,72 @@ pub(crate) fn outcome(
             )))
         }
     }
+}
+
+/// Fails if messages are lost, duplicated or damaged, unless the consumer was interrupted.
+fn check_integrity(summary: &ConsumerSummary) -> Result<(), Failure> {
+    if summary.is_whole() {
+        return Ok(());
+    }
+    let removed_versions = match &summary.subscription {
+        Some(subscription) => subscription.activity.removed_versions,
+        None => 0,
+    };
+    let message = format!(
+        "committed messages did not come through whole: {} lost, {} files unreadable, {} versions \
+         deleted before they were read, {} duplicated, {} out of order, {} beyond the end of their \
+         stream, {} of s3mq's own without a readable stamp",
+        summary.lost(),
+        summary.lost_files,
+        removed_versions,
+        summary.integrity.duplicated(),
+        summary.integrity.out_of_order(),
+        summary.integrity.beyond_end(),
+        summary.unreadable
+    );
+    if summary.ended != Ended::Interrupted {
+        return Err(Failure {
+            exit: Exit::Lossy,
+            message,
+        });
+    }
+
+    // An interrupted consumer only warns of lost files and versions, because any other gap may be
+    // messages that were still to come.
+    if summary.lost_files + removed_versions > 0 {
+        warn(&message);
+    }
+    Ok(())
+}
+
+/// Warns of streams that have no end. The `silent` streams are known to have no recent commit.
+fn warn_of_open_streams(summary: &ConsumerSummary, silent: &[&OpenStream]) {
+    if !silent.is_empty() {
+        warn(&format!(
+            "{} never ended its stream: it only preloaded the table, was killed, or is still \
+             sending",
+            producer_names(silent)
+        ));
+        return;
+    }
+
+    // Without the times of commits, as on Kafka, only the ledger shows other producers.
+    let streams = &summary.integrity.streams;
+    let has_open_stream = streams.iter().any(|stream| stream.ended_with.is_none());
+    if has_open_stream && summary.ended == Ended::EndOfStream && summary.subscription.is_none() {
+        warn(
+            "more producers than --producers wrote there, and not all of their messages were \
+             read; raise --producers",
+        );
+    }
+}
+
+fn producer_names(streams: &[&OpenStream]) -> String {
+    let names: Vec<_> = streams
+        .iter()
+        .map(|open| format!("producer {} (epoch {})", open.by.producer, open.by.epoch))
+        .collect();
+    names.join(", ")
 }
 
 /// A timeout in seconds, as the user wrote it. `Duration::as_secs_f64` rounds twice, and so would

@@ -19,9 +19,12 @@ pub(super) struct CatchUp {
     has_caught_up: bool,
     /// The earliest due time of the messages that were received since the pause.
     first_due_us: Option<i64>,
-    /// When the last received message was due, and when it was received.
-    last: (i64, i64),
+    /// When the last received message was due.
+    last_due_us: i64,
+    last_received_us: i64,
+    /// The part of `messages` that was due by the end of the pause.
     behind_messages: u64,
+    /// The messages that were received while catching up.
     messages: u64,
     peak_rss_bytes: u64,
 }
@@ -34,7 +37,8 @@ impl CatchUp {
             ended_us: None,
             has_caught_up: false,
             first_due_us: None,
-            last: (began_us, began_us),
+            last_due_us: began_us,
+            last_received_us: began_us,
             behind_messages: 0,
             messages: 0,
             peak_rss_bytes: 0,
@@ -52,14 +56,13 @@ impl CatchUp {
     }
 
     /// Counts `count` messages that were received before the consumer has caught up.
-    pub(super) fn take(&mut self, due_us: i64, received_us: i64, count: u64) {
-        self.first_due_us = Some(
-            self.first_due_us
-                .map_or(due_us, |first_us| first_us.min(due_us)),
-        );
-        self.last = (due_us, received_us);
+    pub(super) fn record(&mut self, due_us: i64, received_us: i64, count: u64) {
+        let first_due_us = self.first_due_us.unwrap_or(due_us);
+        self.first_due_us = Some(first_due_us.min(due_us));
+        self.last_due_us = due_us;
+        self.last_received_us = received_us;
         self.messages += count;
-        if self.ended_us >= Some(due_us) {
+        if self.ended_us.is_some_and(|ended_us| due_us <= ended_us) {
             self.behind_messages += count;
         }
     }
@@ -67,24 +70,25 @@ impl CatchUp {
     /// Checks at the end of a batch whether the consumer has caught up. `rss_bytes` is the resident
     /// memory of the process.
     pub(super) fn end_batch(&mut self, rss_bytes: u64) {
-        let (due_us, received_us) = self.last;
         self.peak_rss_bytes = self.peak_rss_bytes.max(rss_bytes);
-        self.has_caught_up =
-            self.messages > 0 && received_us - due_us <= self.usual_latency_us as i64;
+        let latency_us = self.last_received_us - self.last_due_us;
+        self.has_caught_up = self.messages > 0 && latency_us <= self.usual_latency_us as i64;
     }
 
     /// The summary of the pause; `None` if the consumer ended before the pause did.
     pub(super) fn summary(&self) -> Option<PauseSummary> {
         let ended_us = self.ended_us?;
         let seconds = |us: i64| us as f64 / 1e6;
-        let reading_seconds = seconds(self.last.1 - ended_us);
+        let reading_seconds = seconds(self.last_received_us - ended_us);
+        let behind_seconds = match self.first_due_us {
+            Some(due_us) => seconds((ended_us - due_us).max(0)),
+            None => 0.0,
+        };
         Some(PauseSummary {
             ended_us,
             seconds: seconds(ended_us - self.began_us),
             behind_messages: self.behind_messages,
-            behind_seconds: self
-                .first_due_us
-                .map_or(0.0, |due_us| seconds((ended_us - due_us).max(0))),
+            behind_seconds,
             usual_latency_us: self.usual_latency_us,
             messages: self.messages,
             messages_per_second: (self.messages > 0)
@@ -99,8 +103,9 @@ impl CatchUp {
 mod tests {
     use super::*;
 
-    /// A pause from second 100 to 110, before which messages took a second at most. A batch of ten
-    /// messages comes of each second from 99 on, the first at 112 and one every half second.
+    /// A pause from second 100 to 110, before which messages took a second at most. Each batch has
+    /// the ten messages of one second, from second 99 on. The first batch arrives at second 112,
+    /// and another follows every half second.
     fn pause(batches: i64) -> PauseSummary {
         let mut catch_up = CatchUp::begin(100_000_000, 1_000_000);
         assert_eq!(catch_up.summary(), None, "it has not gone on");
@@ -109,7 +114,7 @@ mod tests {
             assert!(catch_up.is_behind(), "batch {batch}");
             for message in 0..10 {
                 let due_us = 99_000_000 + batch * 1_000_000 + message * 100_000;
-                catch_up.take(due_us, 112_000_000 + batch * 500_000, 1);
+                catch_up.record(due_us, 112_000_000 + batch * 500_000, 1);
             }
             catch_up.end_batch(1_000 - batch as u64);
         }

@@ -22,18 +22,20 @@ impl Recovery {
         due_us: Option<i64>,
         now_ns: u64,
     ) {
-        self.behind_us
-            .extend(health.ended_stalls().into_iter().map(|ns| anchor.at_us(ns)));
+        for answered_ns in health.ended_stalls() {
+            self.behind_us.push(anchor.at_us(answered_ns));
+        }
         if let Some(due_us) = due_us {
-            self.take(due_us, anchor.at_us(now_ns));
+            self.record(due_us, anchor.at_us(now_ns));
         }
     }
 
-    fn take(&mut self, due_us: i64, now_us: i64) {
-        for answered_us in self
+    /// Ends the recovery from each stall that was over when a delivered message was due.
+    fn record(&mut self, due_us: i64, now_us: i64) {
+        let recovered = self
             .behind_us
-            .extract_if(.., |answered_us| *answered_us <= due_us)
-        {
+            .extract_if(.., |answered_us| *answered_us <= due_us);
+        for answered_us in recovered {
             self.longest_us = self.longest_us.max(Some(now_us - answered_us));
         }
     }
@@ -41,9 +43,10 @@ impl Recovery {
     /// The longest recovery in seconds; `None` without a stall, or if the consumer hasn't caught up
     /// with one.
     pub(super) fn longest_seconds(&self) -> Option<f64> {
-        self.longest_us
-            .filter(|_| self.behind_us.is_empty())
-            .map(|us| us as f64 / 1e6)
+        if !self.behind_us.is_empty() {
+            return None;
+        }
+        self.longest_us.map(|us| us as f64 / 1e6)
     }
 }
 
@@ -63,11 +66,11 @@ mod tests {
     fn recovery_ends_with_the_first_message_due_after_the_stall() {
         assert_eq!(behind(&[]).longest_seconds(), None, "there was no stall");
         let mut recovery = behind(&[20_000_000]);
-        recovery.take(12_000_000, 21_000_000);
+        recovery.record(12_000_000, 21_000_000);
         assert_eq!(recovery.longest_seconds(), None, "it is still behind");
-        recovery.take(21_000_000, 23_000_000);
+        recovery.record(21_000_000, 23_000_000);
         assert_eq!(recovery.longest_seconds(), Some(3.0));
-        recovery.take(90_000_000, 99_000_000);
+        recovery.record(90_000_000, 99_000_000);
         assert_eq!(
             recovery.longest_seconds(),
             Some(3.0),
@@ -78,13 +81,13 @@ mod tests {
     #[test]
     fn the_longest_recovery_counts_and_none_where_one_is_missing() {
         let mut recovery = behind(&[20_000_000, 30_000_000]);
-        recovery.take(22_000_000, 31_000_000);
+        recovery.record(22_000_000, 31_000_000);
         assert_eq!(
             recovery.longest_seconds(),
             None,
             "caught up with the first of two"
         );
-        recovery.take(31_000_000, 32_000_000);
+        recovery.record(31_000_000, 32_000_000);
         assert_eq!(recovery.longest_seconds(), Some(11.0));
     }
 }

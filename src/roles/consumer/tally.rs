@@ -1,19 +1,19 @@
 //! Everything that is counted while a consumer runs. It consists of histograms and ranges, and
 //! keeps no message.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
 use super::Sink;
 use super::batch_stages::BatchStages;
-use super::commits::Commits;
+use super::epochs::Epochs;
+use super::lateness::{LatenessTracker, Sealed};
 use super::pause::CatchUp;
 use super::recovery::Recovery;
 use crate::measure::{Follows, Ledger, Meter};
 use crate::model::events::{
-    Consumed, ConsumerSummary, Ended, Event, OpenStream, ProducerEpoch, ReceivedInterval,
+    Consumed, ConsumerSummary, Ended, Event, ProducerEpoch, ReceivedInterval,
 };
 use crate::model::settings::ConsumerSettings;
 use crate::model::workload::{UNSTAMPED_PRODUCER, due_us};
@@ -22,7 +22,7 @@ use crate::transport::{Closed, Delivery, EndOfStream, Head, Health, Lost};
 use s3mq_clock::{Anchor, monotonic_ns};
 
 /// The most messages of a batch that share one reading of the clock.
-const MESSAGES_A_CLOCK_READ: u64 = 1_000;
+const MAX_CHUNK_MESSAGES: u64 = 1_000;
 
 /// Everything that is counted during a run.
 pub(super) struct Tally<'a> {
@@ -40,7 +40,9 @@ pub(super) struct Tally<'a> {
     pub(super) received: u64,
     /// Messages until the next row of percentiles.
     until_row: u64,
+    /// Messages of s3mq's producers that should have a due time, but have no readable one.
     unreadable: u64,
+    /// Messages without a due time from writers that need not give one.
     unstamped: u64,
     retractions: u64,
     lost_files: u64,
@@ -48,17 +50,13 @@ pub(super) struct Tally<'a> {
     lost_rows: u64,
     /// The part of `lost_rows` that belongs to no producer epoch.
     lost_untracked: u64,
-    /// The first and the last commit of messages of each producer epoch that has not ended, in Unix
-    /// microseconds of the producers' clocks.
-    commits: BTreeMap<ProducerEpoch, (i64, i64)>,
-    /// The first commit of the producer epochs that have ended, and the last end, in Unix
-    /// microseconds of the producers' clocks.
-    ended: Option<(i64, i64)>,
+    epochs: Epochs,
     last_position: Option<u64>,
     first_delivery_ns: Option<u64>,
     last_delivery_ns: u64,
     recovery: Recovery,
-    deliveries: Option<Commits>,
+    /// Only the consumer of a bench tracks lateness.
+    lateness: Option<LatenessTracker>,
     /// The pause, once it has begun.
     catch_up: Option<CatchUp>,
 }
@@ -87,129 +85,161 @@ impl<'a> Tally<'a> {
             lost_files: 0,
             lost_rows: 0,
             lost_untracked: 0,
-            commits: BTreeMap::new(),
-            ended: None,
+            epochs: Epochs::default(),
             last_position: None,
             first_delivery_ns: None,
             last_delivery_ns: started_ns,
             recovery: Recovery::default(),
-            deliveries: None,
+            lateness: None,
             catch_up: None,
         }
     }
 
     /// Also notes how late each commit comes, which a bench needs for its verdict.
     pub(super) fn track_lateness(&mut self) {
-        self.deliveries = Some(Commits::new(self.settings.receiver.commit_interval));
+        self.lateness = Some(LatenessTracker::new(self.settings.receiver.commit_interval));
     }
 
-    pub(super) fn take<S: Sink>(
+    /// Counts and measures a batch, and passes it on to `sink`.
+    pub(super) fn record_batch<S: Sink>(
         &mut self,
         batch: &S::Batch,
         health: &dyn Health,
         sink: &mut S,
     ) -> io::Result<()> {
         let received_us = self.anchor.now_us();
-        match batch.due_us() {
-            // A message's latency is that of its first delivery.
-            _ if batch.head().is_redelivery => {}
-            Some(due_us) => self.take_due(batch, due_us, health, sink)?,
-            None => self.take_due(batch, batch.messages().map(due_us), health, sink)?,
+        // A redelivery is not counted, because a message's latency is that of its first delivery.
+        if !batch.head().is_redelivery {
+            if let Some(due_times_us) = batch.due_us() {
+                self.record_first_delivery(batch, due_times_us, health, sink)?;
+            } else {
+                let due_times_us = batch.messages().map(due_us);
+                self.record_first_delivery(batch, due_times_us, health, sink)?;
+            }
         }
         sink.delivered(batch, received_us)
     }
 
     /// Counts messages that were due at these times; `None` is a message without a due time.
-    fn take_due(
+    fn record_first_delivery(
         &mut self,
         batch: &impl Delivery,
-        mut due_us: impl Iterator<Item = Option<i64>>,
+        due_times_us: impl Iterator<Item = Option<i64>>,
         health: &dyn Health,
         sink: &mut impl Sink,
     ) -> io::Result<()> {
-        let Head {
-            position,
-            indexes: messages,
-            stream,
-            stamps,
-            retractions,
-            nulls,
-            ..
-        } = batch.head();
-        self.last_position = Some(position);
-        let unreadable = self.unreadable;
-        if messages.start == 0 {
-            self.retractions += retractions;
-            self.unreadable += nulls;
+        let head = batch.head();
+        self.last_position = Some(head.position);
+        let unreadable_before = self.unreadable;
+        // A batch may be delivered in parts. The rows that it left out count with its first part.
+        if head.indexes.start == 0 {
+            self.retractions += head.retractions;
+            self.unreadable += head.nulls;
         }
-        let mut stages = stamps.map(BatchStages::new);
-        if self.received == 0 && !messages.is_empty() {
-            // The user's own messages have their due times in a column, and differ in size.
-            let generated = batch.messages().next().filter(|_| batch.due_us().is_none());
-            sink.first_message(generated.map_or(0, <[u8]>::len), health.server())?;
+        if self.received == 0 && !head.indexes.is_empty() {
+            sink.first_message(generated_message_bytes(batch), health.server())?;
         }
-        let (mut index, count) = (messages.start as u64, messages.end as u64);
-        while index < count {
-            let now_ns = monotonic_ns();
-            self.first_delivery_ns.get_or_insert(now_ns);
-            if let Some(stages) = &mut stages {
-                stages.settle(&mut self.meter);
-            }
-            let received_us = self.anchor.at_us(now_ns);
-            self.advance(received_us, sink)?;
-            let some = MESSAGES_A_CLOCK_READ.min(count - index).min(self.until_row);
-            self.take_some(
-                index,
-                due_us.by_ref().take(some as usize),
-                received_us,
-                &mut stages,
-                sink,
-            )?;
-            index += some;
-            self.until_row -= some;
-            if self.until_row == 0 {
-                self.until_row = self.settings.log_frequency.max(1);
-                self.row(sink)?;
-            }
-        }
-        if let Some(stages) = &mut stages {
-            stages.settle(&mut self.meter);
-        }
-        if let Some((deliveries, due_us)) = self.deliveries.as_mut().zip(self.last_due_us)
-            && !messages.is_empty()
-            && !self.catch_up.as_ref().is_some_and(CatchUp::is_behind)
-        {
-            let sealed = stream
-                .zip(stamps)
-                .map(|(by, stamps)| (by.producer, stamps.producer.sealed_us));
-            deliveries.delivered(self.anchor, messages.len() as u64, due_us, sealed);
-        }
-        if let Some(catch_up) = self
-            .catch_up
-            .as_mut()
-            .filter(|catch_up| catch_up.is_behind() && !health.has_backlog())
+
+        self.measure_in_chunks(&head, due_times_us, sink)?;
+        self.record_lateness(&head);
+        if let Some(catch_up) = &mut self.catch_up
+            && catch_up.is_behind()
+            && !health.has_backlog()
         {
             catch_up.end_batch(rss_bytes());
         }
         self.last_delivery_ns = monotonic_ns();
         self.recovery
             .delivered(health, self.anchor, self.last_due_us, self.last_delivery_ns);
-        if stream.is_none_or(|by| by.producer == UNSTAMPED_PRODUCER) {
-            // The batch is from another writer, whose messages need no stamp.
-            self.unstamped += std::mem::replace(&mut self.unreadable, unreadable) - unreadable;
+
+        if head
+            .stream
+            .is_none_or(|by| by.producer == UNSTAMPED_PRODUCER)
+        {
+            // The batch is from another writer, so its missing stamps are no damage.
+            self.unstamped += self.unreadable - unreadable_before;
+            self.unreadable = unreadable_before;
         }
-        if let Some(stream) = stream {
-            // With several handlers, the last messages of an epoch may come after its end.
-            if let Some(stamps) = stamps.filter(|_| !self.ledger.has_ended(&stream)) {
-                let at_us = stamps.commit_sent_us;
-                self.commits.entry(stream).or_insert((at_us, at_us)).1 = at_us;
+        self.record_in_stream(batch, &head);
+        Ok(())
+    }
+
+    /// Measures a batch in chunks that each share one reading of the clock. A chunk also ends where
+    /// a row of percentiles is due.
+    fn measure_in_chunks(
+        &mut self,
+        head: &Head<'_>,
+        mut due_times_us: impl Iterator<Item = Option<i64>>,
+        sink: &mut impl Sink,
+    ) -> io::Result<()> {
+        let mut stages = head.stamps.map(BatchStages::new);
+        let mut index = head.indexes.start as u64;
+        let end = head.indexes.end as u64;
+        while index < end {
+            let now_ns = monotonic_ns();
+            self.first_delivery_ns.get_or_insert(now_ns);
+            if let Some(stages) = &mut stages {
+                stages.flush(&mut self.meter);
             }
-            for numbers in batch.numbers() {
-                runs(&numbers)
-                    .for_each(|(first, length)| self.ledger.record(&stream, first..first + length));
+            let received_us = self.anchor.at_us(now_ns);
+            self.advance(received_us, sink)?;
+
+            let count = MAX_CHUNK_MESSAGES.min(end - index).min(self.until_row);
+            let chunk = due_times_us.by_ref().take(count as usize);
+            self.measure_chunk(index, chunk, received_us, &mut stages, sink)?;
+            index += count;
+
+            self.until_row -= count;
+            if self.until_row == 0 {
+                self.until_row = self.settings.log_frequency.max(1);
+                self.write_row(sink)?;
             }
+        }
+        if let Some(stages) = &mut stages {
+            stages.flush(&mut self.meter);
         }
         Ok(())
+    }
+
+    /// Records how late a batch came, unless the consumer's own pause has made it late.
+    fn record_lateness(&mut self, head: &Head<'_>) {
+        if head.indexes.is_empty() || self.is_catching_up() {
+            return;
+        }
+        let Some(tracker) = &mut self.lateness else {
+            return;
+        };
+        let Some(due_us) = self.last_due_us else {
+            return;
+        };
+        tracker.delivered(
+            self.anchor,
+            head.indexes.len() as u64,
+            due_us,
+            Sealed::of(head),
+        );
+    }
+
+    /// Records the commit of a batch and the numbers of its messages, if it belongs to a stream.
+    fn record_in_stream(&mut self, batch: &impl Delivery, head: &Head<'_>) {
+        let Some(stream) = head.stream else {
+            return;
+        };
+        // With several handlers, the last messages of an epoch may come after its end.
+        if let Some(stamps) = head.stamps
+            && !self.ledger.has_ended(&stream)
+        {
+            self.epochs.record_commit(stream, stamps.commit_sent_us);
+        }
+        for numbers in batch.numbers() {
+            for (first, length) in runs(&numbers) {
+                self.ledger.record(&stream, first..first + length);
+            }
+        }
+    }
+
+    fn is_catching_up(&self) -> bool {
+        self.catch_up.as_ref().is_some_and(CatchUp::is_behind)
     }
 
     /// Begins the pause if it is due and a batch is the first at its `position`. Then everything
@@ -220,7 +250,10 @@ impl<'a> Tally<'a> {
         position: u64,
         sink: &mut impl Sink,
     ) -> io::Result<Option<Duration>> {
-        let Some((pause, first_ns)) = self.settings.pause.zip(self.first_delivery_ns) else {
+        let Some(pause) = self.settings.pause else {
+            return Ok(None);
+        };
+        let Some(first_ns) = self.first_delivery_ns else {
             return Ok(None);
         };
         let now_ns = monotonic_ns();
@@ -233,6 +266,7 @@ impl<'a> Tally<'a> {
         let Some(usual_latency_us) = self.meter.so_far().percentile_us(99.0) else {
             return Ok(None);
         };
+
         let now_us = self.anchor.at_us(now_ns);
         self.advance(now_us, sink)?;
         self.catch_up = Some(CatchUp::begin(now_us, usual_latency_us));
@@ -247,35 +281,9 @@ impl<'a> Tally<'a> {
     }
 
     /// Records the end of a producer epoch.
-    pub(super) fn end(&mut self, end: &EndOfStream) {
+    pub(super) fn record_end(&mut self, end: &EndOfStream) {
         self.ledger.end(&end.by, end.count);
-        let commits = self.commits.remove(&end.by);
-        let Some(ended_us) = end.committed_us else {
-            return;
-        };
-        let began_us = commits.map_or(ended_us, |(first_us, _)| first_us);
-        let (first_us, last_us) = self.ended.unwrap_or((began_us, ended_us));
-        self.ended = Some((first_us.min(began_us), last_us.max(ended_us)));
-    }
-
-    /// The producer epochs that had not ended when the last end came.
-    fn open_streams(&self) -> Vec<OpenStream> {
-        let Some((began_us, ended_us)) = self.ended else {
-            return Vec::new();
-        };
-        let max_seconds = (10.0 * self.settings.receiver.commit_interval.as_secs_f64()).max(1.0);
-        let open = self.commits.iter().map(|(by, (_, committed_us))| {
-            let seconds_before_end = ended_us.saturating_sub(*committed_us) as f64 / 1e6;
-            // If an epoch committed nothing since the first commit of the epochs that ended, it is
-            // from a preload, or from a producer that was restarted since.
-            let is_sending = *committed_us >= began_us && seconds_before_end <= max_seconds;
-            OpenStream {
-                by: *by,
-                seconds_before_end,
-                is_sending,
-            }
-        });
-        open.collect()
+        self.epochs.record_end(end);
     }
 
     /// Records a committed data file that can't be delivered.
@@ -294,36 +302,39 @@ impl<'a> Tally<'a> {
         self.received.saturating_add(self.lost_rows)
     }
 
-    /// Counts the messages from `index` of the batch on, which were due at these times and all
-    /// received at `received_us`.
-    fn take_some(
+    /// Counts the messages from `first_index` of the batch on, which were all received at
+    /// `received_us`. Each run of messages with the same due time is measured in one step.
+    fn measure_chunk(
         &mut self,
-        mut index: u64,
+        first_index: u64,
         due_times_us: impl Iterator<Item = Option<i64>>,
         received_us: i64,
         stages: &mut Option<BatchStages<'_>>,
         sink: &mut impl Sink,
     ) -> io::Result<()> {
-        let (mut due_us, mut from) = (None, index);
-        let begin = index;
-        for this_due_us in due_times_us {
-            if this_due_us != due_us {
-                self.measure(from..index, due_us, received_us, stages);
-                (due_us, from) = (this_due_us, index);
+        let mut index = first_index;
+        let mut run_start = first_index;
+        let mut run_due_us = None;
+        for due_us in due_times_us {
+            if due_us != run_due_us {
+                self.measure_run(run_start..index, run_due_us, received_us, stages);
+                run_start = index;
+                run_due_us = due_us;
             }
-            if let Some(due_us) = this_due_us {
+            if let Some(due_us) = due_us {
                 sink.message(due_us, received_us)?;
             }
             index += 1;
         }
-        self.measure(from..index, due_us, received_us, stages);
-        self.received += index - begin;
-        self.interval_messages += index - begin;
+        self.measure_run(run_start..index, run_due_us, received_us, stages);
+
+        self.received += index - first_index;
+        self.interval_messages += index - first_index;
         Ok(())
     }
 
     /// Counts messages of a batch that were due at the same time; `None` if they have no due time.
-    fn measure(
+    fn measure_run(
         &mut self,
         indices: Range<u64>,
         due_us: Option<i64>,
@@ -339,24 +350,26 @@ impl<'a> Tally<'a> {
             return;
         }
         self.last_due_us = Some(due_us);
-        if let Some(catch_up) = self
-            .catch_up
-            .as_mut()
-            .filter(|catch_up| catch_up.is_behind())
+        if let Some(catch_up) = &mut self.catch_up
+            && catch_up.is_behind()
         {
-            catch_up.take(due_us, received_us, count);
+            catch_up.record(due_us, received_us, count);
             return;
         }
-        if self.meter.record(due_us, received_us, count)
-            && let Some(stages) = stages
-        {
+
+        let is_measured = self.meter.record(due_us, received_us, count);
+        if is_measured && let Some(stages) = stages {
             stages.record(&mut self.meter, indices, due_us, received_us);
         }
     }
 
-    fn row(&mut self, sink: &mut impl Sink) -> io::Result<()> {
+    /// Writes a row of percentiles, if the meter has one.
+    fn write_row(&mut self, sink: &mut impl Sink) -> io::Result<()> {
         let seconds = (monotonic_ns() - self.started_ns) as f64 / 1e9;
-        self.meter.row(seconds).map_or(Ok(()), |row| sink.row(&row))
+        if let Some(row) = self.meter.row(seconds) {
+            sink.row(&row)?;
+        }
+        Ok(())
     }
 
     /// Reports the progress, about once a second.
@@ -372,9 +385,9 @@ impl<'a> Tally<'a> {
     }
 
     pub(super) fn report_lateness(&self, sink: &mut impl Sink) {
-        if let Some(deliveries) = &self.deliveries {
+        if let Some(tracker) = &self.lateness {
             sink.report(Event::Lateness {
-                commits: deliveries.lateness.points(),
+                commits: tracker.lateness.points(),
             });
         }
     }
@@ -389,6 +402,7 @@ impl<'a> Tally<'a> {
         Ok(())
     }
 
+    /// Reports the current interval of the timeline, complete or not.
     pub(super) fn end_interval(&mut self, sink: &mut impl Sink) -> io::Result<()> {
         let start_us = self.anchor.origin_us() + self.interval_index * self.interval_us;
         let end_us = start_us + self.interval_us;
@@ -398,31 +412,27 @@ impl<'a> Tally<'a> {
             messages: std::mem::take(&mut self.interval_messages),
             latencies: sample.latencies.clone(),
             lag_us: self.last_due_us.map(|due_us| end_us - due_us),
-            is_behind: self.catch_up.as_ref().is_some_and(CatchUp::is_behind),
+            is_behind: self.is_catching_up(),
             rss_bytes: rss_bytes(),
         }));
         sink.interval(start_us, self.interval_us, &sample)
     }
 
     /// Writes a row with the final values, unless the last message already had one.
-    pub(super) fn last_row(&mut self, sink: &mut impl Sink) -> io::Result<()> {
+    pub(super) fn write_last_row(&mut self, sink: &mut impl Sink) -> io::Result<()> {
         if self.until_row == self.settings.log_frequency.max(1) {
-            Ok(())
-        } else {
-            self.row(sink)
+            return Ok(());
         }
+        self.write_row(sink)
     }
 
     pub(super) fn into_summary(self, ended: Ended, closed: Closed) -> Consumed {
-        let (warmup, beyond_window) = (
-            self.meter.warmup_messages(),
-            self.meter.messages_beyond_window(),
-        );
         // If the consumer got only a part of the messages, another one may have received the end of
         // a stream.
         let knows_ends = ended == Ended::EndOfStream && !self.ledger.is_part();
         let open_streams = if knows_ends {
-            self.open_streams()
+            self.epochs
+                .open_streams(self.settings.receiver.commit_interval)
         } else {
             Vec::new()
         };
@@ -432,6 +442,9 @@ impl<'a> Tally<'a> {
         } else {
             ended
         };
+
+        let warmup = self.meter.warmup_messages();
+        let beyond_window = self.meter.messages_beyond_window();
         let total = self.meter.into_total();
         let receiving_ns =
             self.last_delivery_ns - self.first_delivery_ns.unwrap_or(self.last_delivery_ns);
@@ -475,12 +488,24 @@ impl<'a> Tally<'a> {
     }
 }
 
+/// The size of a batch's generated messages. It is 0 for the user's own messages, which differ in
+/// size, and are recognised by their column of due times.
+fn generated_message_bytes(batch: &impl Delivery) -> usize {
+    match batch.messages().next() {
+        Some(message) if batch.due_us().is_none() => message.len(),
+        _ => 0,
+    }
+}
+
 /// Splits sequence numbers into runs of consecutive ones: (first, length). A whole file of an s3mq
 /// producer is one run.
 fn runs(numbers: &[i64]) -> impl Iterator<Item = (u64, u64)> {
     numbers
         .chunk_by(|a, b| a.checked_add(1) == Some(*b))
-        .filter_map(|run| Some((u64::try_from(*run.first()?).ok()?, run.len() as u64)))
+        .filter_map(|run| {
+            let first = u64::try_from(*run.first()?).ok()?;
+            Some((first, run.len() as u64))
+        })
 }
 
 #[cfg(test)]
