@@ -33,17 +33,15 @@ impl Transport for Memory {
         let names: Vec<_> = (1..=run.processes.tables)
             .map(|table| format!("{rate}/{table}"))
             .collect();
-        let new = |name: &String| {
-            (
-                name.clone(),
-                Log {
-                    entries: watch::Sender::default(),
-                    copies: self.copies,
-                    unlucky: self.unlucky,
-                },
-            )
-        };
-        self.topics.lock().unwrap().extend(names.iter().map(new));
+        let mut topics = self.topics.lock().unwrap();
+        for name in &names {
+            let log = Log {
+                entries: watch::Sender::default(),
+                copies: self.copies,
+                unlucky: self.unlucky,
+            };
+            topics.insert(name.clone(), log);
+        }
         Ok(names)
     }
 
@@ -60,6 +58,7 @@ impl Transport for Memory {
     }
 }
 
+/// A topic. Its faults are copied from [`Memory`].
 #[derive(Clone)]
 pub(crate) struct Log {
     entries: watch::Sender<Vec<Entry>>,
@@ -73,6 +72,7 @@ enum Entry {
     End(EndOfStream),
 }
 
+/// A batch with its stream, and the numbers of its messages in that stream.
 #[derive(Clone)]
 pub(crate) struct Numbered {
     by: ProducerEpoch,
@@ -155,11 +155,12 @@ impl Sender for Writer {
             .collect();
         self.appended.messages += batch.len() as u64;
         self.appended.files += 1;
-        let copies = self
-            .log
-            .copies
-            .filter(|_| self.appended.files == 2)
-            .unwrap_or(1);
+
+        let is_second_batch = self.appended.files == 2;
+        let copies = match self.log.copies {
+            Some(copies) if is_second_batch => copies,
+            _ => 1,
+        };
         let entry = Entry::Batch(Numbered {
             by: self.by,
             numbers,
@@ -222,17 +223,13 @@ impl Receiver for Reader {
     }
 
     async fn next(&mut self) -> Result<Received<Numbered>, Error> {
-        let mut entries = self.log.entries.subscribe();
-        let entry = entries
-            .wait_for(|entries| entries.len() > self.next)
-            .await
-            .unwrap()[self.next]
-            .clone();
-        self.next += if self.is_unlucky && self.next == 0 {
-            2
-        } else {
-            1
-        };
+        let mut log = self.log.entries.subscribe();
+        let entries = log.wait_for(|entries| entries.len() > self.next).await;
+        let entry = entries.unwrap()[self.next].clone();
+        self.next += 1;
+        if self.is_unlucky && self.next == 1 {
+            self.next += 1;
+        }
         Ok(match entry {
             Entry::Batch(batch) => Received::Batch(batch),
             Entry::End(end) => Received::End(end),
@@ -258,9 +255,9 @@ impl Delivery for Numbered {
     }
 
     fn due_us(&self) -> Option<impl Iterator<Item = Option<i64>>> {
-        self.batch
-            .due_us(0)
-            .map(|_| (0..self.batch.len()).map(|index| self.batch.due_us(index)))
+        let has_due_column = self.batch.due_us(0).is_some();
+        let due_times_us = (0..self.batch.len()).map(|index| self.batch.due_us(index));
+        has_due_column.then_some(due_times_us)
     }
 
     fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>> {

@@ -29,7 +29,8 @@ use s3mq_clock::Anchor;
 
 pub(crate) use receiver::{Closed, Delivery, Head, Lost, Received, Receiver, Seen, Until};
 pub(crate) use s3mq_queue::command::Batcher;
-// Plain buffers and counts, which the Delta queue takes and gives without a copy.
+// All transports use these types of the Delta queue. They are plain buffers and counts, and sharing
+// them saves that queue a copy.
 pub(crate) use s3mq_queue::{Appended, Batch, Cadence, EndOfStream, Stamps};
 pub(crate) use sender::{Acknowledged, Sender, Sent};
 
@@ -40,7 +41,8 @@ pub(crate) trait Transport: Send + Sync {
     /// out until [`release`](Self::release).
     async fn check(&self, run: &RunArgs, rates: &[Rate]) -> Result<(), Failure>;
 
-    /// Tries out what only the roles would find: their permissions, and whether a message fits.
+    /// Checks for problems that would otherwise only show once the roles run: missing permissions,
+    /// and messages that are too large.
     async fn rehearse(&self, _info: &RunInfo, _keeps_data: bool) -> Result<(), Failure> {
         Ok(())
     }
@@ -96,7 +98,8 @@ pub(crate) trait Topic: Send + Sync {
     ) -> Result<ReceiverOf<Self>, Failure>;
 }
 
-/// What a role knows of its server's outages. The defaults are those of a client that can't tell.
+/// What a role knows of its server's outages. The default methods suit a client that can't observe
+/// outages.
 pub(crate) trait Health: Send + Sync {
     /// The name that the server gives itself.
     fn server(&self) -> Option<String> {
@@ -131,7 +134,8 @@ pub(crate) trait Health: Send + Sync {
     }
 }
 
-/// A role's traffic with its server. The summaries describe the fields.
+/// A role's traffic with its server. The fields are documented in `ProducerSummary` and
+/// `ConsumerSummary`.
 #[derive(Default)]
 pub(crate) struct Traffic {
     pub(crate) clock: Option<StoreClock>,

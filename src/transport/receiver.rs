@@ -11,8 +11,8 @@ use super::{EndOfStream, Health, Stamps, Traffic};
 use crate::measure::Follows;
 use crate::model::events::{Discovery, Ended, ProducerEpoch, SubscriptionSummary};
 
-/// Delivers the messages of a topic. The defaults are those of a receiver that gets all of them and
-/// saves nothing.
+/// Delivers the messages of a topic. The default methods suit a receiver without a subscription,
+/// which gets all messages and doesn't save its position.
 #[async_trait]
 pub(crate) trait Receiver: Send {
     type Batch: Delivery;
@@ -50,7 +50,7 @@ pub(crate) trait Receiver: Send {
         None
     }
 
-    /// Whether the receiver waits for another consumer to fail, which no timeout limits.
+    /// Whether the receiver waits for another consumer to fail. No timeout limits that wait.
     fn is_standby(&self) -> bool {
         false
     }
@@ -63,19 +63,20 @@ pub(crate) trait Receiver: Send {
         })
     }
 
-    /// Asks the server for losses that no later message has shown, when the consumer gives up.
+    /// Asks the server which messages were deleted before they were read. A consumer calls this
+    /// when it gives up, because no later message will then reveal the gap.
     async fn deleted_unread(&mut self) -> Vec<Lost> {
         Vec::new()
     }
 
-    /// Ends after an `error` of [`next`](Self::next) or [`has_all`](Self::has_all), and returns its
-    /// cause.
+    /// Stops receiving after an `error` of [`next`](Self::next) or [`has_all`](Self::has_all).
+    /// Returns the underlying cause if the receiver knows one, and otherwise `error`.
     async fn fail(&mut self, error: Self::Error) -> Self::Error {
         error
     }
 
     /// The length of the receiver's lease, if it has [failed](Self::fail) because another consumer
-    /// took that over.
+    /// took the lease over.
     fn lost_lease(&self) -> Option<Duration> {
         None
     }
@@ -89,10 +90,10 @@ pub(crate) enum Received<Batch> {
     Batch(Batch),
     End(EndOfStream),
     Lost(Lost),
-    /// These messages of a stream should have come next.
+    /// A stream has a gap: the messages with these numbers should have come next.
     #[cfg_attr(not(feature = "kafka"), expect(dead_code))]
     Skipped(ProducerEpoch, Range<u64>),
-    /// Nothing waits at the server.
+    /// The server has nothing to deliver at the moment.
     Nothing,
     /// A pause ended at this time, in Unix microseconds.
     Resumed(i64),
@@ -135,15 +136,16 @@ pub(crate) trait Delivery: Send {
     /// The bytes of each message. Typed rows have no bytes, and their due times come from `due_us`.
     fn messages(&self) -> impl Iterator<Item = &[u8]>;
 
-    /// When each message was due, in Unix microseconds; `None` if the messages themselves say it.
+    /// When each message was due, in Unix microseconds; `None` if the due times are in the bytes of
+    /// the messages.
     fn due_us(&self) -> Option<impl Iterator<Item = Option<i64>>>;
 
     /// The messages' numbers in their stream.
     fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>>;
 
     /// Writes a raw row for each message of a subscription, with its place and how often it was
-    /// delivered. Messages with a due time were received at `measured_us`, unless they came again;
-    /// the others at `received_us`.
+    /// delivered. `measured_us` has the time of receipt of each measured message. Redeliveries and
+    /// messages without a due time are not measured, and get `received_us`.
     fn write_journal(
         &self,
         _measured_us: impl Iterator<Item = i64>,

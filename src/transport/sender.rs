@@ -17,8 +17,8 @@ use crate::model::events::{CheckpointCounts, Mark, ProducerEpoch, Requests};
 pub(crate) trait Sender: Send {
     type Error: Send;
 
-    /// Whether the sender gathers messages into batches by itself, and so takes each as soon as it
-    /// is due.
+    /// Whether the sender gathers messages into batches by itself. Such a sender is given each
+    /// message as soon as it is due.
     const LINGERS: bool = false;
 
     fn health(&self) -> &dyn Health;

@@ -9,26 +9,30 @@ use s3mq_queue::ErrorKind;
 use s3mq_queue::command::Monitor;
 
 /// How often a subscription's backlog is counted.
-const BACKLOG_EVERY: Duration = Duration::from_secs(5);
+const BACKLOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Serves the backlog of a subscription, until the returned set is dropped.
-pub(super) fn watch(mut monitor: Monitor) -> JoinSet<()> {
-    JoinSet::from_iter([async move {
-        loop {
-            let pause = match monitor.backlog().await {
-                Ok(backlog) => {
-                    metrics::set_backlog(Some(backlog));
-                    BACKLOG_EVERY
-                }
-                // This consumer is about to create the subscription.
-                Err(error) if error.kind() == ErrorKind::NotFound => Duration::from_millis(500),
-                Err(error) => {
-                    tracing::warn!("the backlog is not known: {error}");
-                    metrics::set_backlog(None);
-                    BACKLOG_EVERY
-                }
-            };
-            tokio::time::sleep(pause).await;
-        }
-    }])
+pub(super) fn watch(monitor: Monitor) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    tasks.spawn(keep_metric_updated(monitor));
+    tasks
+}
+
+async fn keep_metric_updated(mut monitor: Monitor) {
+    loop {
+        let pause = match monitor.backlog().await {
+            Ok(backlog) => {
+                metrics::set_backlog(Some(backlog));
+                BACKLOG_INTERVAL
+            }
+            // The subscription doesn't exist yet, but this consumer is about to create it.
+            Err(error) if error.kind() == ErrorKind::NotFound => Duration::from_millis(500),
+            Err(error) => {
+                tracing::warn!("the backlog is not known: {error}");
+                metrics::set_backlog(None);
+                BACKLOG_INTERVAL
+            }
+        };
+        tokio::time::sleep(pause).await;
+    }
 }

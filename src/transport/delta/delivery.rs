@@ -22,6 +22,14 @@ impl Rows {
         }
     }
 
+    fn is_redelivery(&self) -> bool {
+        match self {
+            Self::OfTable(_) => false,
+            Self::OfSubscription(messages) => messages.redeliveries > 0,
+        }
+    }
+
+    /// Whether these are messages of bytes, as opposed to typed rows.
     fn has_bytes(&self) -> bool {
         self.messages().next().is_some()
     }
@@ -30,13 +38,16 @@ impl Rows {
     /// a file's first row.
     fn numbers_by_log(&self) -> Option<Vec<i64>> {
         let BatchPart { batch, messages } = self.part();
-        let first = batch.origin.filter(|_| !self.has_bytes())?.first_seq;
+        let first = batch.origin?.first_seq;
+        if self.has_bytes() {
+            return None;
+        }
         let number = |row: u64| first.saturating_add(row) as i64;
         Some(match self {
             Self::OfTable(_) => messages.map(|row| number(row as u64)).collect(),
             Self::OfSubscription(messages) => messages
                 .positions()
-                .map(|place| number(place.message - batch.position.message))
+                .map(|position| number(position.message - batch.position.message))
                 .collect(),
         })
     }
@@ -53,7 +64,7 @@ impl Delivery for Rows {
             indexes: messages,
             stream: batch.origin.map(|origin| origin.by),
             stamps: batch.stamps.as_ref(),
-            is_redelivery: matches!(self, Self::OfSubscription(messages) if messages.redeliveries > 0),
+            is_redelivery: self.is_redelivery(),
             retractions: batch.retractions,
             nulls: batch.nulls,
         }
@@ -66,13 +77,12 @@ impl Delivery for Rows {
     fn due_us(&self) -> Option<impl Iterator<Item = Option<i64>>> {
         let part = self.part();
         let column = part.due_us();
-        (column.is_some() || !self.has_bytes()).then(|| {
-            column
-                .into_iter()
-                .flatten()
-                .chain(repeat(None))
-                .take(part.messages.len())
-        })
+        if column.is_none() && self.has_bytes() {
+            return None;
+        }
+        // Typed rows without the column have no due times, so each of them gets a `None`.
+        let due_times_us = column.into_iter().flatten().chain(repeat(None));
+        Some(due_times_us.take(part.messages.len()))
     }
 
     fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>> {
@@ -91,22 +101,26 @@ impl Delivery for Rows {
         let Self::OfSubscription(messages) = self else {
             return Ok(());
         };
-        let (mut beside, mut texts) = (self.due_us(), self.messages());
-        for place in messages.positions() {
-            let due_us = match &mut beside {
-                Some(due_us) => due_us.next().flatten(),
-                None => texts.next().and_then(due_us),
+        let redeliveries = messages.redeliveries;
+        let generation = messages.generation;
+        let mut due_column = self.due_us();
+        let mut payloads = self.messages();
+
+        for position in messages.positions() {
+            let due_us = match &mut due_column {
+                Some(column) => column.next().flatten(),
+                None => payloads.next().and_then(due_us),
             };
-            let received_us = due_us
-                .and_then(|_| measured_us.next())
-                .unwrap_or(received_us);
+            let received_us = match due_us {
+                Some(_) => measured_us.next().unwrap_or(received_us),
+                None => received_us,
+            };
             let due_us = due_us.map_or_else(String::new, |us| us.to_string());
             let Position {
                 version,
                 file,
                 message,
-            } = place;
-            let (redeliveries, generation) = (messages.redeliveries, messages.generation);
+            } = position;
             writeln!(
                 raw,
                 "{due_us},{received_us},{version},{file},{message},{redeliveries},{generation}"
@@ -117,13 +131,11 @@ impl Delivery for Rows {
 }
 
 /// Logs the loss of a file, and returns it for the ledger.
-pub(super) fn lose(file: &LostFile) -> Lost {
+pub(super) fn report_loss(file: &LostFile) -> Lost {
     tracing::error!("{file}");
     let numbers = file.origin.map(|origin| {
-        (
-            origin.by,
-            origin.first_seq..origin.first_seq.saturating_add(origin.rows),
-        )
+        let end = origin.first_seq.saturating_add(origin.rows);
+        (origin.by, origin.first_seq..end)
     });
     Lost {
         position: file.version,

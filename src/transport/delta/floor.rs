@@ -10,8 +10,9 @@ use s3mq_queue::storage::{Prefix, RoundTrip, Store, Trip, advice_on_slow_gets};
 
 /// The size of the objects that round trips are measured with.
 pub(crate) const BODY_BYTES: usize = 1024;
-/// How many round trips of each kind a bench measures, and how long it may take for all of them.
+/// How many round trips of each kind a bench measures.
 const COUNT: usize = 9;
+/// How long all round trips together may take.
 const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The medians of a PUT, a conditional PUT and two GETs together, in microseconds.
@@ -37,18 +38,29 @@ pub(crate) async fn measure(
     prefix: &Prefix,
     stop: &CancellationToken,
 ) -> Option<u64> {
-    let given_up = async { _ = tokio::time::timeout(TIMEOUT, stop.cancelled()).await };
-    let trips = [Trip::Put, Trip::ConditionalPut, Trip::Get];
-    let trips = measure_round_trips(&trips, store, prefix, COUNT, BODY_BYTES, given_up).await;
-    let trips = trips
-        .inspect_err(|error| tracing::warn!("the store's round trips are unknown: {error}"))
-        .ok()?;
-    if trips.is_none() && !stop.is_cancelled() {
-        warn(
-            "the store's round trips take too long to measure the floor; run the bench nearer to the store",
-        );
+    let given_up = async {
+        let _ = tokio::time::timeout(TIMEOUT, stop.cancelled()).await;
+    };
+    let kinds = [Trip::Put, Trip::ConditionalPut, Trip::Get];
+    let measured = measure_round_trips(&kinds, store, prefix, COUNT, BODY_BYTES, given_up).await;
+    let trips = match measured {
+        Ok(Some(trips)) => trips,
+        Ok(None) if stop.is_cancelled() => return None,
+        Ok(None) => {
+            warn(
+                "the store's round trips take too long to measure the floor; run the bench nearer \
+                 to the store",
+            );
+            return None;
+        }
+        Err(error) => {
+            tracing::warn!("the store's round trips are unknown: {error}");
+            return None;
+        }
+    };
+
+    if let Some(advice) = advice(&trips) {
+        warn(advice);
     }
-    let trips = trips?;
-    advice(&trips).inspect(|advice| warn(advice));
     floor_us(&trips)
 }

@@ -1,6 +1,5 @@
 //! A role's connection to its table, and the requests that it has sent.
 
-use s3mq_queue::storage::Transferred;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -11,15 +10,19 @@ use crate::model::role::Kind;
 use crate::model::steady::{Steady, SteadyMeter};
 use crate::transport::{Health, Traffic};
 use s3mq_queue::Queue;
-use s3mq_queue::storage::{RequestBreakdown, StoreStalls};
+use s3mq_queue::storage::{RequestBreakdown, Store, StoreStalls};
+
+/// The number of fields in [`Counters`].
+const COUNTERS: usize = 3;
 
 pub(super) struct Link {
     pub(super) queue: Queue,
-    /// The requests until the role was ready.
+    /// The requests that were sent before the role was ready.
     opening: RequestBreakdown,
-    steady: SteadyMeter<3>,
-    /// A longer outage is a stall.
-    threshold: Duration,
+    steady: SteadyMeter<COUNTERS>,
+    /// An outage that is longer than this counts as a stall.
+    stall_threshold: Duration,
+    /// How many outages [`Health::ended_stalls`] has already looked at.
     seen_outages: AtomicUsize,
 }
 
@@ -30,7 +33,7 @@ impl Link {
             queue: queue.clone(),
             opening: queue.store().request_breakdown(),
             steady: SteadyMeter::new(commit_interval),
-            threshold: StoreStalls::threshold(commit_interval),
+            stall_threshold: StoreStalls::threshold(commit_interval),
             seen_outages: AtomicUsize::new(0),
         }
     }
@@ -38,8 +41,10 @@ impl Link {
     /// Reads the counters of requests. A role calls this for each batch or, if it gets few batches,
     /// once a second.
     pub(super) fn sample(&mut self) {
-        let totals = || counters(&self.queue.store().request_breakdown(), &self.opening);
-        self.steady.sample(s3mq_clock::monotonic_ns(), totals);
+        self.steady.sample(s3mq_clock::monotonic_ns(), || {
+            let sent = self.queue.store().request_breakdown();
+            Counters::between(&self.opening, &sent).into_array()
+        });
     }
 
     /// Leaves the requests so far out of the steady state.
@@ -47,90 +52,120 @@ impl Link {
         self.steady.restart();
     }
 
+    /// Sums up the role's traffic at its end.
     pub(super) fn traffic(self, role: Kind) -> Traffic {
         let store = self.queue.store();
-        let (sent, steady) = (store.request_breakdown(), self.steady.finish());
+        let sent = store.request_breakdown();
+        let steady = self.steady.finish();
+        let fitted = steady.map(|steady| Counters::from_array(steady.fitted));
         let loads = RoleLoads {
-            steady: steady.map(|steady| loads(role, steady.fitted)),
+            steady: fitted.map(|counters| counters.by_purpose(role)),
             thirds: steady.map(|steady| thirds(role, steady)),
-            running: loads(role, counters(&sent, &self.opening)),
+            running: Counters::between(&self.opening, &sent).by_purpose(role),
         };
-        let [uploads, downloads] = store.transfers();
-        let Transferred {
-            bytes,
-            busy,
-            held_back,
-            connection_speed,
-            ..
-        } = if role == Kind::Consumer {
-            downloads
-        } else {
-            uploads
-        };
-        // The time in which the store was down says nothing about its bandwidth.
-        let seconds = busy
-            .saturating_sub(store.availability().unanswered())
-            .as_secs_f64();
+
         Traffic {
-            transfers: (bytes > 0).then_some(Transfers {
-                bytes,
-                seconds,
-                held_back_seconds: held_back.as_secs_f64(),
-                connection_speed,
-            }),
+            transfers: large_transfers(store, role),
             clock: store.clock(),
-            stalls: store.availability().stalls(self.threshold),
+            stalls: store.availability().stalls(self.stall_threshold),
             running_requests: sent.all.since(&self.opening.all),
             requests: sent.all,
-            steady_load: steady.map(
-                |Steady {
-                     fitted: [all, ..], ..
-                 }| all,
-            ),
+            steady_load: fitted.map(|counters| counters.all),
             loads: Some(Box::new(loads)),
         }
     }
 }
 
-/// All requests since `then`, those for data files, and those for subscriptions.
-fn counters(now: &RequestBreakdown, then: &RequestBreakdown) -> [Load; 3] {
-    [
-        (&now.all, &then.all),
-        (&now.data_files, &then.data_files),
-        (&now.subscriptions, &then.subscriptions),
-    ]
-    .map(|(now, then)| Load::per_second(&now.since(then), 1.0))
+/// A consumer's large downloads, or another role's large uploads; `None` if there were none.
+fn large_transfers(store: &Store, role: Kind) -> Option<Transfers> {
+    let [uploads, downloads] = store.transfers();
+    let transferred = if role == Kind::Consumer {
+        downloads
+    } else {
+        uploads
+    };
+    // Outages are subtracted, because they say nothing about the store's bandwidth.
+    let outages = store.availability().unanswered();
+    let busy = transferred.busy.saturating_sub(outages);
+    if transferred.bytes == 0 {
+        return None;
+    }
+    Some(Transfers {
+        bytes: transferred.bytes,
+        seconds: busy.as_secs_f64(),
+        held_back_seconds: transferred.held_back.as_secs_f64(),
+        connection_speed: transferred.connection_speed,
+    })
 }
 
 /// A role's loads in each third of the run.
-fn thirds(role: Kind, steady: Steady<3>) -> [Loads; 3] {
+fn thirds(role: Kind, steady: Steady<COUNTERS>) -> [Loads; 3] {
     let mut thirds = steady.thirds;
-    // A consumer learns when to poll in the first third, so its requests there show no change of
-    // the store.
+    // A consumer's first third is replaced by its steady load. The consumer is still learning when
+    // to poll then, so a different load doesn't mean that the store has changed.
     if role == Kind::Consumer {
         thirds[0] = steady.fitted;
     }
-    thirds.map(|third| loads(role, third))
+    thirds.map(|third| Counters::from_array(third).by_purpose(role))
 }
 
-/// Splits a role's [`counters`] by the purpose of the requests.
-fn loads(role: Kind, [all, data_files, subscriptions]: [Load; 3]) -> Loads {
-    let log = all.combine(data_files + subscriptions, |all, others| {
-        (all - others).max(0.0)
-    });
-    match role {
-        Kind::Consumer => Loads {
-            downloads: data_files,
-            finding_commits: log,
+/// A role's requests, by the objects that they concern.
+#[derive(Clone, Copy)]
+struct Counters {
+    all: Load,
+    data_files: Load,
+    subscriptions: Load,
+}
+
+impl Counters {
+    /// The totals of the requests between two readings.
+    fn between(earlier: &RequestBreakdown, later: &RequestBreakdown) -> Self {
+        // A load over one second is a total.
+        let total = |requests| Load::per_second(&requests, 1.0);
+        Self {
+            all: total(later.all.since(&earlier.all)),
+            data_files: total(later.data_files.since(&earlier.data_files)),
+            subscriptions: total(later.subscriptions.since(&earlier.subscriptions)),
+        }
+    }
+
+    /// The counters in the form that a [`SteadyMeter`] takes and returns.
+    fn into_array(self) -> [Load; COUNTERS] {
+        [self.all, self.data_files, self.subscriptions]
+    }
+
+    fn from_array([all, data_files, subscriptions]: [Load; COUNTERS]) -> Self {
+        Self {
+            all,
+            data_files,
             subscriptions,
-            ..Loads::default()
-        },
-        _ => Loads {
-            uploads: data_files,
-            commits: log,
+        }
+    }
+
+    /// Splits the requests by their purpose. A request that concerns neither a data file nor a
+    /// subscription counts for the log.
+    fn by_purpose(self, role: Kind) -> Loads {
+        let Self {
+            all,
+            data_files,
             subscriptions,
-            ..Loads::default()
-        },
+        } = self;
+        let others = data_files + subscriptions;
+        let log = all.combine(others, |all, others| (all - others).max(0.0));
+        match role {
+            Kind::Consumer => Loads {
+                downloads: data_files,
+                finding_commits: log,
+                subscriptions,
+                ..Loads::default()
+            },
+            _ => Loads {
+                uploads: data_files,
+                commits: log,
+                subscriptions,
+                ..Loads::default()
+            },
+        }
     }
 }
 
@@ -148,11 +183,9 @@ impl Health for Link {
     }
 
     fn ended_stalls(&self) -> Vec<u64> {
-        let (seen, stalls) = self
-            .queue
-            .store()
-            .availability()
-            .ended_since(self.seen_outages.load(Relaxed), self.threshold);
+        let availability = self.queue.store().availability();
+        let seen_before = self.seen_outages.load(Relaxed);
+        let (seen, stalls) = availability.ended_since(seen_before, self.stall_threshold);
         self.seen_outages.store(seen, Relaxed);
         stalls.iter().map(|stall| stall.until_ns).collect()
     }

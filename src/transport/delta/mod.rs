@@ -3,6 +3,7 @@
 mod backlog;
 mod delivery;
 pub(crate) mod floor;
+mod handler;
 mod link;
 mod preload;
 mod queue_errors;

@@ -1,4 +1,4 @@
-//! Ages a table before it is measured.
+//! Fills a table with versions before it is measured, so that it behaves like an old table.
 
 use std::num::NonZeroU16;
 use std::pin::pin;
@@ -10,8 +10,17 @@ use crate::exit::{Exit, Failure, interrupted};
 use crate::model::events::{Event, progress_ticks};
 use crate::model::role::Role;
 use crate::output::console::Progress;
-use s3mq_clock::monotonic_ns;
+use s3mq_clock::{Anchor, monotonic_ns};
 use s3mq_queue::{PreloadOptions, Queue, Writers};
+
+/// The message of the next version, which is the time in Unix seconds. `None` ends the preload.
+fn next_message(anchor: &Anchor, stop: &CancellationToken) -> Option<Vec<u8>> {
+    if stop.is_cancelled() {
+        return None;
+    }
+    let unix_seconds = anchor.now_us() as f64 / 1e6;
+    Some(format!("{unix_seconds:.6}").into_bytes())
+}
 
 pub(crate) struct Preload {
     pub(crate) options: PreloadOptions,
@@ -50,16 +59,19 @@ impl Preload {
     ) -> Result<Exit, Failure> {
         let Self { options, writers } = self;
         let mut progress = Progress::new("preload", Some(options.versions), "versions", quiet);
-        let (started_ns, anchor) = (monotonic_ns(), options.anchor.clone());
+        let started_ns = monotonic_ns();
+        let anchor = options.anchor.clone();
         progress.report(&Event::Ready);
-        let message = || {
-            (!stop.is_cancelled())
-                .then(|| format!("{:.6}", anchor.now_us() as f64 / 1e6).into_bytes())
-        };
-        let (added, mut tick) = (AtomicU64::new(0), progress_ticks());
-        let mut preloading = pin!(queue.preload(options, writers, message, |versions| {
-            added.store(versions, Relaxed)
-        }));
+
+        let added = AtomicU64::new(0);
+        let mut tick = progress_ticks();
+        let preloading = queue.preload(
+            options,
+            writers,
+            || next_message(&anchor, &stop),
+            |versions| added.store(versions, Relaxed),
+        );
+        let mut preloading = pin!(preloading);
         let preloaded = loop {
             tokio::select! {
                 preloaded = &mut preloading => break preloaded?,
@@ -69,6 +81,7 @@ impl Preload {
                 }
             }
         };
+
         if stop.is_cancelled() {
             // The preload ended in order, but with fewer versions than asked for.
             return Err(interrupted());

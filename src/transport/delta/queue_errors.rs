@@ -31,6 +31,7 @@ impl From<ReceiveError> for Failure {
     }
 }
 
+/// Adds the exit code and the advice for `problem` to the `text` of a queue's error.
 pub(crate) fn failure(problem: Problem, text: String) -> Failure {
     let exit = match problem {
         Problem::Options | Problem::ForeignTable | Problem::ForeignObjects => Exit::Usage,
@@ -67,9 +68,9 @@ fn advice(problem: Problem) -> &'static str {
         }
         Problem::CleanedAway => " (s3mq maintain --retention)",
         Problem::RowsRemoved => {
-            "; --skip-change-commits passes over such versions and any rows that they add; --ignore-removes delivers \
-             those rows, and rewritten rows again; to leave deleted rows out, use --start snapshot, or \
-             `s3mq subscription seek --to snapshot`"
+            "; --skip-change-commits passes over such versions and any rows that they add; \
+             --ignore-removes delivers those rows, and rewritten rows again; to leave deleted rows \
+             out, use --start snapshot, or `s3mq subscription seek --to snapshot`"
         }
         _ => "",
     }

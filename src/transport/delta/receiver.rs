@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 
-use super::delivery::{Rows, lose};
+use super::delivery::{Rows, report_loss};
 use super::link::Link;
 use super::queue_errors::ReceiveError;
 use crate::measure::Follows;
@@ -26,8 +26,14 @@ pub(super) struct TableReceiver {
 
 enum State {
     Open(Box<QueueConsumer>),
-    /// Gives the end of the pause, in Unix microseconds, and the table opened anew.
-    Paused(BoxFuture<'static, (i64, Result<QueueConsumer, Error>)>),
+    /// The future waits for the end of the pause, and then opens the table again.
+    Paused(BoxFuture<'static, Reopened>),
+}
+
+struct Reopened {
+    /// When the pause ended, in Unix microseconds.
+    pause_ended_us: i64,
+    consumer: Result<QueueConsumer, Error>,
 }
 
 impl TableReceiver {
@@ -36,7 +42,7 @@ impl TableReceiver {
         options: ConsumerSettings,
         commit_interval: Duration,
     ) -> Result<Self, Error> {
-        // After a pause it must be the same table.
+        // The queue is bound to its table, so that the same table is opened again after a pause.
         let queue = &queue.bound();
         let consumer = queue.consumer_with(options.clone()).await?;
         if let Some(missing) = consumer.missing_history() {
@@ -46,6 +52,7 @@ impl TableReceiver {
                 missing.end()
             );
         }
+
         // Messages that expired before this consumer started don't count as lost.
         let is_midway = options.start != Start::Earliest || consumer.first_version() > 0;
         Ok(Self {
@@ -80,11 +87,12 @@ impl Receiver for TableReceiver {
         let consumer = match &mut self.state {
             State::Open(consumer) => consumer,
             State::Paused(reopening) => {
-                let (at_us, consumer) = reopening.await;
-                self.state = State::Open(Box::new(consumer?));
-                // A consumer that runs all month opens its table only once.
+                let reopened = reopening.await;
+                self.state = State::Open(Box::new(reopened.consumer?));
+                // The requests of reopening are no part of the steady state, because a consumer
+                // that runs all month opens its table only once.
                 self.link.restart_steady_state();
-                return Ok(Received::Resumed(at_us));
+                return Ok(Received::Resumed(reopened.pause_ended_us));
             }
         };
         Ok(match consumer.receive_stamped().await? {
@@ -93,19 +101,29 @@ impl Receiver for TableReceiver {
                 Received::Batch(Rows::OfTable(batch))
             }
             Some(s3mq_queue::Received::End(end)) => Received::End(end),
-            Some(s3mq_queue::Received::Lost(file)) => Received::Lost(lose(&file)),
+            Some(s3mq_queue::Received::Lost(file)) => Received::Lost(report_loss(&file)),
             None => Received::Nothing,
         })
     }
 
     fn restart(&mut self, batch: Rows, pause: Duration) {
+        let version = batch.head().position;
         let mut options = self.options.clone();
-        options.start = Start::Version(batch.head().position);
-        options.from_snapshot &= batch.head().position == self.first_version;
+        options.start = Start::Version(version);
+        // Only the first version is read as a snapshot.
+        if version != self.first_version {
+            options.from_snapshot = false;
+        }
+
         let queue = self.link.queue.clone();
         self.state = State::Paused(Box::pin(async move {
             tokio::time::sleep(pause).await;
-            (options.anchor.now_us(), queue.consumer_with(options).await)
+            let pause_ended_us = options.anchor.now_us();
+            let consumer = queue.consumer_with(options).await;
+            Reopened {
+                pause_ended_us,
+                consumer,
+            }
         }));
     }
 

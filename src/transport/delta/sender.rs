@@ -29,8 +29,8 @@ impl TableSender {
         mut settings: ProducerSettings,
         commit_interval: Duration,
     ) -> Result<Self, Error> {
-        let (notice, received) = mpsc::unbounded_channel();
-        settings.notices = Some(notice);
+        let (notice_sender, received) = mpsc::unbounded_channel();
+        settings.notices = Some(notice_sender);
         let producer = PacedProducer::open(queue, settings, commit_interval).await?;
         let notices = Notices {
             received,
@@ -97,41 +97,44 @@ struct Notices {
 }
 
 impl Notices {
+    /// Takes the notices that have come since the last call.
     fn take(&mut self) -> Acknowledged {
-        let mut taken = Acknowledged::default();
+        let mut acknowledged = Acknowledged::default();
         while let Ok(notice) = self.received.try_recv() {
             match notice {
-                Notice::Committed {
-                    took_us: Some(us), ..
-                } => taken.commit_times.record(us, 1),
-                Notice::Committed { .. } => {}
-                Notice::Checkpoint(checkpoint) => taken.marks.push(self.checkpoint(&checkpoint)),
+                Notice::Committed { took_us, .. } => {
+                    if let Some(us) = took_us {
+                        acknowledged.commit_times.record(us, 1);
+                    }
+                }
+                Notice::Checkpoint(checkpoint) => {
+                    self.count_checkpoint(&checkpoint);
+                    acknowledged.marks.push(timeline_mark(&checkpoint));
+                }
             }
         }
-        taken
+        acknowledged
     }
 
-    fn checkpoint(&mut self, checkpoint: &Checkpoint) -> Mark {
-        let counts = &mut self.checkpoints;
-        *match checkpoint.outcome {
-            CheckpointOutcome::Made => &mut counts.made,
-            CheckpointOutcome::Failed => &mut counts.failed,
-            CheckpointOutcome::Skipped => &mut counts.skipped,
-            CheckpointOutcome::Abandoned => &mut counts.abandoned,
-        } += 1;
-        self.checkpoint_requests.add(&checkpoint.requests);
-        Mark {
-            kind: MarkKind::Checkpoint,
-            version: checkpoint.version,
-            started_us: checkpoint.started_us,
-            seconds: checkpoint.seconds,
-            bytes: checkpoint
-                .requests
-                .rows
-                .iter()
-                .map(|row| row.bytes_sent)
-                .sum(),
-            outcome: checkpoint.outcome,
+    fn count_checkpoint(&mut self, checkpoint: &Checkpoint) {
+        match checkpoint.outcome {
+            CheckpointOutcome::Made => self.checkpoints.made += 1,
+            CheckpointOutcome::Failed => self.checkpoints.failed += 1,
+            CheckpointOutcome::Skipped => self.checkpoints.skipped += 1,
+            CheckpointOutcome::Abandoned => self.checkpoints.abandoned += 1,
         }
+        self.checkpoint_requests.add(&checkpoint.requests);
+    }
+}
+
+fn timeline_mark(checkpoint: &Checkpoint) -> Mark {
+    let requests = &checkpoint.requests;
+    Mark {
+        kind: MarkKind::Checkpoint,
+        version: checkpoint.version,
+        started_us: checkpoint.started_us,
+        seconds: checkpoint.seconds,
+        bytes: requests.rows.iter().map(|row| row.bytes_sent).sum(),
+        outcome: checkpoint.outcome,
     }
 }

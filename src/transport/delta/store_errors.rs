@@ -10,6 +10,7 @@ pub(crate) async fn connect_store(config: Config) -> Result<Store, Error> {
     command::connect(config, wording).await
 }
 
+/// Words a remedy in terms of the command line's options; `None` if there is no such wording.
 fn wording(remedy: Remedy) -> Option<&'static str> {
     Some(match remedy {
         Remedy::Endpoint => "give --endpoint",

@@ -54,10 +54,9 @@ impl Table {
     /// dropped.
     pub(crate) fn watch_backlog(&self, settings: &ReceiverSettings) -> Option<JoinSet<()>> {
         let name = settings.subscription_name()?.to_string();
-        self.polled(settings.uses_notifications)
-            .monitor(&name)
-            .ok()
-            .map(backlog::watch)
+        let queue = self.role_queue(settings.uses_notifications);
+        let monitor = queue.monitor(&name).ok()?;
+        Some(backlog::watch(monitor))
     }
 
     /// Makes the checkpoints of a producer of this table in processes of their own.
@@ -65,7 +64,8 @@ impl Table {
         upkeep::checkpoints(&self.flags)
     }
 
-    fn polled(&self, uses_notifications: bool) -> Queue {
+    /// The queue as a role uses it: with notifications, or with polling alone.
+    fn role_queue(&self, uses_notifications: bool) -> Queue {
         if uses_notifications {
             self.queue.clone()
         } else {
@@ -129,7 +129,7 @@ impl Topic for Table {
     async fn sender(&self, settings: &ProducerSettings) -> Result<TableSender, Failure> {
         let table = &settings.table;
         let options = producer_options(settings).checkpoints_by(self.checkpoints());
-        let queue = self.polled(table.uses_notifications);
+        let queue = self.role_queue(table.uses_notifications);
         let mut sender = TableSender::open(&queue, options, settings.commit_interval).await?;
         if let Some(retention) = table.retention {
             let rounds = upkeep::retain(self.flags.clone(), retention, table.keep_unacknowledged);
@@ -148,26 +148,23 @@ impl Topic for Table {
         let start =
             resolve_start(settings.start, &self.queue, settings.subscription_name()).await?;
         let options = consumer_options(settings, start, anchor);
-        let queue = self.polled(settings.uses_notifications);
+        let queue = self.role_queue(settings.uses_notifications);
         let mut subscription = settings.subscription.clone();
         if let Some(subscription) = &mut subscription {
             subscription.options.consumer = options.clone();
         }
-        Ok(receiver(
-            &queue,
-            options,
-            subscription,
-            settings.commit_interval,
-            stop,
-            report,
-        )
-        .await?)
+
+        let interval = settings.commit_interval;
+        let receiver = receiver(&queue, options, subscription, interval, stop, report).await?;
+        Ok(receiver)
     }
 }
 
-/// Finds the version of a time, and warns if the log doesn't reach back to it, unless
-/// `subscription` exists and so ignores it. A snapshot resolves to `Latest`, so the caller has to
-/// ask for the snapshot itself.
+/// Finds where `start` lies in the log. A snapshot resolves to `Latest`, so the caller has to ask
+/// for the snapshot itself.
+///
+/// Warns if `start` is a time that the log doesn't reach back to. There is no warning if
+/// `subscription` exists, because an existing subscription ignores `start`.
 pub(crate) async fn resolve_start(
     start: StartAt,
     queue: &Queue,
@@ -196,9 +193,9 @@ pub(crate) async fn receiver(
     mut report: impl FnMut(Event),
 ) -> Result<ReceiverOf<Table>, ReceiveError> {
     if let Some(subscription) = subscription {
-        return Ok(Box::new(
-            Subscriber::open(queue, &subscription, commit_interval, stop, report).await?,
-        ));
+        let subscriber =
+            Subscriber::open(queue, &subscription, commit_interval, stop, report).await?;
+        return Ok(Box::new(subscriber));
     }
     let receiver = TableReceiver::open(queue, options, commit_interval).await?;
     report(Event::Ready);

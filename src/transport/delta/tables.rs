@@ -19,8 +19,9 @@ use s3mq_server::Server;
 /// How long releasing the lock of the prefix may take. If a bench ends early, this includes
 /// emptying its tables.
 const TIDY_GRACE: Duration = Duration::from_secs(2);
-/// How long a bench reads the log of a finished rate's table before it empties that table.
-const LOOK_FOR_REAL_MESSAGES: Duration = Duration::from_secs(5);
+/// How long a bench searches the log of a finished rate's table for real messages, before it
+/// empties that table.
+const LOG_SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Tables {
     store: Store,
@@ -34,7 +35,7 @@ pub(crate) struct Tables {
 }
 
 impl Tables {
-    /// The `store` has passed its preflight.
+    /// The caller must have run the preflight checks of `store`.
     pub(crate) fn new(store: Store, prefix: Prefix, server: Option<Server>) -> Self {
         Self {
             store,
@@ -45,16 +46,19 @@ impl Tables {
         }
     }
 
-    fn below(&self, directory: &str) -> Prefix {
-        directory
-            .split('/')
-            .fold(self.prefix.clone(), |prefix, segment| prefix.child(segment))
+    fn prefix_of(&self, directory: &str) -> Prefix {
+        let mut prefix = self.prefix.clone();
+        for segment in directory.split('/') {
+            prefix = prefix.child(segment);
+        }
+        prefix
     }
 
-    fn all(&self, run: &RunArgs, rate: Rate) -> Result<Vec<Queue>, Error> {
+    /// The tables of a rate, including their dead-letter tables.
+    fn all_tables(&self, run: &RunArgs, rate: Rate) -> Result<Vec<Queue>, Error> {
         all_directories(run, rate)
             .iter()
-            .map(|directory| Queue::at(&self.store, self.below(directory)))
+            .map(|directory| Queue::at(&self.store, self.prefix_of(directory)))
             .collect()
     }
 }
@@ -85,13 +89,15 @@ fn all_directories(run: &RunArgs, rate: Rate) -> Vec<String> {
 #[async_trait]
 impl Transport for Tables {
     async fn check(&self, run: &RunArgs, rates: &[Rate]) -> Result<(), Failure> {
-        // Check for objects of others before locking: the lock leaves an object below the prefix.
-        let place = Queue::at(&self.store, self.prefix.clone())?;
+        // Foreign objects are looked for before locking, because the lock leaves an object below
+        // the prefix.
+        let root = Queue::at(&self.store, self.prefix.clone())?;
         let directories: Vec<_> = rates
             .iter()
             .flat_map(|&rate| all_directories(run, rate))
             .collect();
-        place.refuse_foreign(&directories).await?;
+        root.refuse_foreign(&directories).await?;
+
         let mut lock = self.lock.lock().await;
         if lock.is_none() {
             let holder = format!(
@@ -99,15 +105,18 @@ impl Transport for Tables {
                 std::process::id(),
                 s3mq_clock::wall_us() / 1_000_000
             );
-            *lock = Some(place.lock_prefix(&holder).await?);
+            *lock = Some(root.lock_prefix(&holder).await?);
         }
-        // Each rate checks its own tables again, but a long sweep shouldn't fail half-way.
-        let (tables, _) = place.find_owned(true).await?;
-        for (table, _) in tables {
-            if directories
+
+        // The tables of all rates are checked now, so that a long sweep doesn't fail half-way. Each
+        // rate checks its own tables again.
+        let nested = true;
+        let (tables, _foreign) = root.find_owned(nested).await?;
+        for (table, _objects) in tables {
+            let would_be_emptied = directories
                 .iter()
-                .any(|directory| table.url() == format!("{}/{directory}", place.url()))
-            {
+                .any(|directory| table.url() == format!("{}/{directory}", root.url()));
+            if would_be_emptied {
                 refuse_real_queue(&table).await?;
             }
         }
@@ -118,14 +127,15 @@ impl Transport for Tables {
         let Some(lock) = &*self.lock.lock().await else {
             return std::future::pending().await;
         };
-        let (holder, prefix) = (lock.superseded().await, &self.prefix);
+        let holder = lock.superseded().await;
+        let prefix = &self.prefix;
         Failure::runtime(format!(
             "another bench has taken {prefix} over meanwhile ({holder}); run this one again"
         ))
     }
 
     async fn prepare(&self, run: &RunArgs, rate: Rate) -> Result<Vec<String>, Failure> {
-        for table in self.all(run, rate)? {
+        for table in self.all_tables(run, rate)? {
             refuse_real_queue(&table).await?;
             if let Some(foreign) = table.empty_directory().await? {
                 return Err(Error::foreign_objects(table.url(), foreign).into());
@@ -133,14 +143,14 @@ impl Transport for Tables {
         }
         Ok(directories(run, rate)
             .iter()
-            .map(|directory| self.below(directory).to_string())
+            .map(|directory| self.prefix_of(directory).to_string())
             .collect())
     }
 
     async fn clean_up(&self, run: &RunArgs, rate: Rate) -> Result<(), Failure> {
-        let tables = self.all(run, rate)?;
+        let tables = self.all_tables(run, rate)?;
         for (index, table) in tables.iter().enumerate() {
-            match empty_own_table(table, LOOK_FOR_REAL_MESSAGES).await {
+            match empty_own_table(table, LOG_SEARCH_TIMEOUT).await {
                 Ok(None) => {}
                 Ok(Some(left)) => tracing::warn!("{} was emptied, except for {left}", table.url()),
                 Err(error) => {
@@ -156,14 +166,16 @@ impl Transport for Tables {
 
     async fn abandon(&self, run: &RunArgs, rate: Rate) {
         let mut grace = self.grace.lock().await;
-        for table in self.all(run, rate).unwrap_or_default() {
+        for table in self.all_tables(run, rate).unwrap_or_default() {
             tidy(&table, &mut grace).await;
         }
     }
 
     async fn release(self: Box<Self>) {
         let grace = self.grace.into_inner();
-        if let Some(lock) = self.lock.into_inner().filter(|_| !grace.is_zero()) {
+        if let Some(lock) = self.lock.into_inner()
+            && !grace.is_zero()
+        {
             let _ = tokio::time::timeout(grace, lock.release()).await;
         }
         if let Some(server) = self.server {
@@ -172,33 +184,30 @@ impl Transport for Tables {
     }
 
     fn faults(&self) -> Vec<FaultCount> {
-        fired(
-            self.server
-                .as_ref()
-                .map(Server::fault_counts)
-                .unwrap_or_default(),
-        )
+        match &self.server {
+            Some(server) => fired(server.fault_counts()),
+            None => Vec::new(),
+        }
     }
 }
 
+/// Fails unless `table` holds only test messages.
 async fn refuse_real_queue(table: &Queue) -> Result<(), Failure> {
     if table.has_only_test_messages(own_stamp_us).await? {
         return Ok(());
     }
-    let place = table.url();
+    let url = table.url();
     Err(Failure::usage(format!(
-        "the bench would empty {place}, which may be a real queue; give another --prefix, or, if nobody needs that table, \
-         run `s3mq clean --lake-path {place}`"
+        "the bench would empty {url}, which may be a real queue; give another --prefix, or, if \
+         nobody needs that table, run `s3mq clean --lake-path {url}`"
     )))
 }
 
 /// Empties a table that this bench created, unless its log shows within `patience` that real
 /// messages were sent there too.
 async fn empty_own_table(table: &Queue, patience: Duration) -> Result<Option<Foreign>, Error> {
-    if matches!(
-        tokio::time::timeout(patience, table.has_real_producer()).await,
-        Ok(Ok(true))
-    ) {
+    let has_real_producer = tokio::time::timeout(patience, table.has_real_producer()).await;
+    if let Ok(Ok(true)) = has_real_producer {
         tracing::warn!(
             "{} is not emptied: another program has sent messages to it during the bench",
             table.url()
@@ -214,21 +223,23 @@ async fn tidy(table: &Queue, grace: &mut Duration) {
     let started = Instant::now();
     let emptied = tokio::time::timeout(*grace, empty_own_table(table, *grace / 4)).await;
     *grace = grace.saturating_sub(started.elapsed());
-    let place = table.url();
+
+    let url = table.url();
     match emptied {
         Ok(Ok(None)) => {}
-        Ok(Ok(Some(foreign))) => tracing::warn!("{place} was emptied, except for {foreign}"),
+        Ok(Ok(Some(foreign))) => tracing::warn!("{url} was emptied, except for {foreign}"),
         Ok(Err(error)) if error.kind() == ErrorKind::Credentials => {
             tracing::warn!(
-                "objects are left below {place}: they can't be deleted with these credentials"
+                "objects are left below {url}: they can't be deleted with these credentials"
             );
             // The lock can't be released with these credentials either.
             *grace = Duration::ZERO;
         }
-        Ok(Err(error)) => tracing::warn!("objects are left below {place}: {error}"),
+        Ok(Err(error)) => tracing::warn!("objects are left below {url}: {error}"),
         Err(_) => {
             tracing::warn!(
-                "objects are left below {place}: the store took longer than {} s; `s3mq clean --lake-path {place}` removes them",
+                "objects are left below {url}: the store took longer than {} s; \
+                 `s3mq clean --lake-path {url}` removes them",
                 TIDY_GRACE.as_secs()
             );
         }
@@ -237,20 +248,15 @@ async fn tidy(table: &Queue, grace: &mut Duration) {
 
 /// The counts of all fault rules so far, in the format of the result files.
 pub(crate) fn fired(counts: Vec<s3mq_server::FaultCount>) -> Vec<FaultCount> {
-    let count = |s3mq_server::FaultCount {
-                     position,
-                     rule,
-                     matcher,
-                     action,
-                     matched,
-                     fired,
-                 }| FaultCount {
-        position,
-        rule,
-        matcher,
-        action: action.to_owned(),
-        matched,
-        fired,
-    };
-    counts.into_iter().map(count).collect()
+    counts
+        .into_iter()
+        .map(|count| FaultCount {
+            position: count.position,
+            rule: count.rule,
+            matcher: count.matcher,
+            action: count.action.to_owned(),
+            matched: count.matched,
+            fired: count.fired,
+        })
+        .collect()
 }

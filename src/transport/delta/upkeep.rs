@@ -15,56 +15,65 @@ use crate::output::console::{say_json, warn};
 use s3mq_queue::command::MakeCheckpoint;
 use s3mq_queue::{CheckpointOptions, RetentionOptions};
 
-/// The requests for a checkpoint, and why it failed.
+/// The requests that a checkpoint took, and its outcome, as [`MakeCheckpoint`] returns them.
 type Checkpointed = (Requests, Result<(), String>);
 
 /// The command line of `command`, with the `flags` that name the table and its store.
-fn line(command: &str, flags: &[String]) -> Vec<String> {
-    [
-        &[command.to_owned(), "--exit-on-stdin-eof".to_owned()],
-        flags,
-    ]
-    .concat()
+fn command_line(command: &str, flags: &[String]) -> Vec<String> {
+    let mut arguments = vec![command.to_owned(), "--exit-on-stdin-eof".to_owned()];
+    arguments.extend_from_slice(flags);
+    arguments
 }
 
-fn write_entries(entries: &BTreeMap<u64, Bytes>) -> String {
-    let text = entries
-        .iter()
-        .filter_map(|(version, entry)| Some((version, std::str::from_utf8(entry).ok()?)));
-    serde_json::to_string(&text.collect::<BTreeMap<_, _>>()).unwrap_or_default()
+/// Encodes log entries as a JSON object, by version. An entry that isn't UTF-8 is left out.
+fn entries_as_json(entries: &BTreeMap<u64, Bytes>) -> String {
+    let mut texts = BTreeMap::new();
+    for (version, entry) in entries {
+        if let Ok(text) = std::str::from_utf8(entry) {
+            texts.insert(version, text);
+        }
+    }
+    serde_json::to_string(&texts).unwrap_or_default()
 }
 
 /// Makes each checkpoint of a producer in a process of its own.
 pub(super) fn checkpoints(flags: &[String]) -> MakeCheckpoint {
-    let arguments = line("checkpoint", flags);
-    Arc::new(
-        move |version,
-              CheckpointOptions {
-                  requests_at_once,
-                  append_to_existing,
-                  entries,
-              }| {
-            let mut arguments = arguments.clone();
-            arguments.push(format!("--at-version={version}"));
-            arguments.push(format!("--requests-at-once={requests_at_once}"));
-            arguments.extend(append_to_existing.then(|| "--append-to-existing".to_owned()));
-            Box::pin(async move {
-                start(&arguments, &entries)
-                    .await
-                    .unwrap_or_else(|error| failed(format!("it could not be run: {error}")))
-            })
-        },
-    )
+    let arguments = command_line("checkpoint", flags);
+    Arc::new(move |version, options| Box::pin(checkpoint(arguments.clone(), version, options)))
 }
 
-/// Runs the command to its end. It inherits the environment, which has the secrets.
-async fn start(
+/// Makes the checkpoint of `version`. `arguments` are those that all checkpoints have in common.
+async fn checkpoint(
+    mut arguments: Vec<String>,
+    version: u64,
+    options: CheckpointOptions,
+) -> Checkpointed {
+    let CheckpointOptions {
+        requests_at_once,
+        append_to_existing,
+        entries,
+    } = options;
+    arguments.push(format!("--at-version={version}"));
+    arguments.push(format!("--requests-at-once={requests_at_once}"));
+    if append_to_existing {
+        arguments.push("--append-to-existing".to_owned());
+    }
+
+    match run_checkpoint_process(&arguments, &entries).await {
+        Ok(checkpointed) => checkpointed,
+        Err(error) => failed(format!("it could not be run: {error}")),
+    }
+}
+
+/// Runs `s3mq checkpoint` to its end. The child inherits the environment, which has the secrets.
+async fn run_checkpoint_process(
     arguments: &[String],
     entries: &BTreeMap<u64, Bytes>,
 ) -> std::io::Result<Checkpointed> {
     // The child's log is dropped: it only has the failure, which is also reported as an event.
     let mut child = Child::start("checkpoint".to_owned(), arguments, &[], Stdio::null())?;
-    child.tell(&(write_entries(entries) + "\n")).await;
+    child.tell(&(entries_as_json(entries) + "\n")).await;
+
     let mut answer = None;
     loop {
         match child.next().await? {
@@ -91,13 +100,16 @@ fn failed(problem: String) -> Checkpointed {
 /// Maintains a table beside a producer, each round in a process of its own, until the future is
 /// dropped.
 pub(super) async fn retain(flags: Vec<String>, retention: Seconds, keep_unacknowledged: bool) {
-    let mut arguments = line("maintain", &flags);
+    let mut arguments = command_line("maintain", &flags);
     arguments.push(format!("--retention={retention}"));
-    arguments.extend(keep_unacknowledged.then(|| "--keep-unacknowledged".to_owned()));
-    let every = RetentionOptions::pause_for(retention.as_duration());
+    if keep_unacknowledged {
+        arguments.push("--keep-unacknowledged".to_owned());
+    }
+
+    let pause = RetentionOptions::pause_for(retention.as_duration());
     loop {
-        tokio::time::sleep(every).await;
-        if let Err(error) = round_of_a_process(&arguments).await {
+        tokio::time::sleep(pause).await;
+        if let Err(error) = run_retention_round(&arguments).await {
             warn(&format!("a round of --retention could not be run: {error}"));
         }
     }
@@ -105,7 +117,7 @@ pub(super) async fn retain(flags: Vec<String>, retention: Seconds, keep_unacknow
 
 /// Runs a round in a child process and passes its events and warnings on. A round fails if another
 /// process maintains the table, or if the store fails; then the next round has more to do.
-async fn round_of_a_process(arguments: &[String]) -> std::io::Result<()> {
+async fn run_retention_round(arguments: &[String]) -> std::io::Result<()> {
     let mut child = Child::start("maintain".to_owned(), arguments, &[], Stdio::piped())?;
     loop {
         match child.next().await? {
