@@ -30,6 +30,8 @@ pub enum Frozen {
 #[derive(Debug)]
 pub struct Connection<L = ()> {
     number: usize,
+    /// What this process's distance from the store adds to each request.
+    round_trip: Mutex<Duration>,
     frozen: Mutex<Frozen>,
     /// How many more requests get through; `None` for all. A gateway answers the others with 504.
     requests_left: Mutex<Option<u32>>,
@@ -48,7 +50,8 @@ impl<L: Ledger> HttpService for Connection<L> {
         } else {
             bucket.lock().other_delay
         };
-        tokio::time::sleep(delay).await;
+        let one_way = *self.round_trip.lock() / 2;
+        tokio::time::sleep(one_way + delay).await;
         let is_commit = is_put && request.uri.path().contains("/_delta_log/");
         self.pass(is_put.then_some(Frozen::BeforeAPut)).await;
         self.pass(is_commit.then_some(Frozen::BeforeACommit)).await;
@@ -87,6 +90,9 @@ impl<L: Ledger> HttpService for Connection<L> {
         answer
             .headers_mut()
             .insert("date", date(bucket.lock().now_ms).parse().unwrap());
+        if !one_way.is_zero() {
+            tokio::time::sleep(one_way).await;
+        }
         self.pass(is_put.then_some(Frozen::AfterAPut)).await;
         Ok(answer)
     }
@@ -97,6 +103,7 @@ impl<L: Ledger> Connection<L> {
         bucket.lock().connections += 1;
         Arc::new(Self {
             number: bucket.lock().connections,
+            round_trip: Mutex::default(),
             frozen: Mutex::new(Frozen::No),
             requests_left: Mutex::default(),
             changed: Notify::new(),
@@ -107,6 +114,11 @@ impl<L: Ledger> Connection<L> {
     /// Returns an endpoint whose requests take this connection. It accepts any keys.
     pub fn serve(self: &Arc<Self>) -> String {
         format!("http://{}", network::serve(self.clone()))
+    }
+
+    /// Adds this time to each request: half before the store sees it, and half afterwards.
+    pub fn set_round_trip(&self, time: Duration) {
+        *self.round_trip.lock() = time;
     }
 
     pub fn freeze(&self, how: Frozen) {

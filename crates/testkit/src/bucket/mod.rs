@@ -179,10 +179,21 @@ fn key_of(request: &Parts) -> &str {
 }
 
 impl<L: Ledger> Bucket<L> {
+    /// Stores an object at once, without a connection.
+    pub fn put(&mut self, key: &str, body: Bytes) {
+        let request = http::Request::put(format!("/s3mq/{key}")).body(body);
+        let (request, body) = request.unwrap().into_parts();
+        self.apply_now(&request, body);
+    }
+
     pub fn apply_late_put(&mut self, index: usize) {
         let (request, body) = self.late_puts.remove(index);
+        self.apply_now(&request, body);
+    }
+
+    fn apply_now(&mut self, request: &Parts, body: Bytes) {
         self.now_ms = s3mq_clock::wall_us() / 1_000 + self.ahead_ms;
-        self.serve(&request, body);
+        self.serve(request, body);
     }
 
     /// Whether the condition of a PUT doesn't hold.

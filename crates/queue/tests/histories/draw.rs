@@ -1,0 +1,290 @@
+//! Fills a history from a seed. Each seed first switches a subset of the features on, and then uses
+//! those often. If every history had a little of everything, two given features would rarely meet.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use rand::prelude::*;
+use s3mq_queue::SubscriptionType::{Exclusive, Failover, KeyShared, Shared};
+use s3mq_queue::{CloseReason, StartAt};
+
+use crate::history::*;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Feature {
+    GroupCommit,
+    BusyProducers,
+    Distance,
+    LargeMessages,
+    Expiry,
+    Compaction,
+    OtherClient,
+    Readers,
+    SeveralWorkers,
+    ChangingOptions,
+    Outage,
+    LostFile,
+}
+
+/// The share of the histories that have each feature. A feature is rare if it is slow to simulate,
+/// or if it excuses the queue from many promises.
+const FEATURES: [(Feature, f64); 12] = [
+    (Feature::GroupCommit, 0.4),
+    (Feature::BusyProducers, 0.06),
+    (Feature::Distance, 0.5),
+    (Feature::LargeMessages, 0.1),
+    (Feature::Expiry, 0.3),
+    (Feature::Compaction, 0.5),
+    (Feature::OtherClient, 0.5),
+    (Feature::Readers, 0.5),
+    (Feature::SeveralWorkers, 0.4),
+    (Feature::ChangingOptions, 0.3),
+    (Feature::Outage, 0.1),
+    (Feature::LostFile, 0.1),
+];
+
+pub(crate) fn history(seed: u64) -> History {
+    let mut draw = Draw::new(seed);
+    let mut history = History {
+        seed,
+        subscription_type: draw.one_of(&[Exclusive, Failover, Shared, KeyShared]),
+        start: draw.start(),
+        ignores_removes: draw.random.random_bool(0.3),
+        keeps_unacknowledged: draw.random.random_bool(0.3),
+        checkpoint_interval: draw.one_of(&[8, 100]),
+        processes: draw.processes(),
+        ..History::default()
+    };
+    if draw.has(Feature::Expiry) {
+        history.retention = 10 * SECOND;
+    }
+    if draw.has(Feature::BusyProducers) {
+        history.checkpoint_interval = 100;
+    }
+    history
+}
+
+struct Draw {
+    random: SmallRng,
+    features: Vec<Feature>,
+    /// The ways in which this history's handlers fail.
+    answers: Vec<Answer>,
+    /// The ways in which this history's processes end.
+    endings: Vec<Ending>,
+}
+
+impl Draw {
+    fn new(seed: u64) -> Self {
+        let mut draw = Self {
+            random: SmallRng::seed_from_u64(seed),
+            features: Vec::new(),
+            answers: Vec::new(),
+            endings: Vec::new(),
+        };
+        for (feature, share) in FEATURES {
+            if draw.random.random_bool(share) {
+                draw.features.push(feature);
+            }
+        }
+
+        let handling = draw.time(100..4_000);
+        draw.answers = draw.some_of(&[
+            Answer::Nack,
+            Answer::NackAfter(handling),
+            Answer::NackAfter(25 * SECOND),
+            Answer::NackRow,
+            Answer::BuryRow,
+            Answer::SlowAck(handling),
+            Answer::SlowAck(20 * SECOND),
+            Answer::SlowNack(handling),
+            Answer::Drop,
+            Answer::Crash,
+        ]);
+
+        let closing = draw.time(0..20).mul_f64(draw.one_of(&[1.0, 30.0]));
+        draw.endings = draw.some_of(&[
+            Ending::Close(CloseReason::Finished),
+            Ending::Close(CloseReason::Interrupted),
+            Ending::Close(CloseReason::Failed),
+        ]);
+        if draw.random.random_bool(0.4) {
+            let abrupt = [
+                Ending::Exit,
+                Ending::Kill,
+                Ending::KillWhileClosing(closing),
+            ];
+            let abrupt = draw.some_of(&abrupt);
+            draw.endings.extend(abrupt);
+        }
+        draw
+    }
+
+    fn processes(&mut self) -> Vec<Process> {
+        let mut roles = Vec::new();
+        for _ in 0..self.random.random_range(1..=5) {
+            roles.push(Role::Producer(self.producer()));
+        }
+        for _ in 0..self.count(Feature::BusyProducers, 2) {
+            roles.push(Role::Producer(self.busy_producer()));
+        }
+
+        let options = self.worker_options();
+        for _ in 0..1 + self.count(Feature::SeveralWorkers, 2) {
+            let lives = 0..self.random.random_range(1..=6);
+            roles.push(Role::Workers(lives.map(|_| self.worker(options)).collect()));
+        }
+        for _ in 0..self.count(Feature::Readers, 2) {
+            roles.push(Role::Reader(self.start()));
+        }
+
+        for _ in 0..self.count(Feature::Expiry, 4) + self.count(Feature::Compaction, 2) {
+            roles.push(Role::Maintainer(self.maintainer()));
+        }
+        let operations = self.some_of(&[
+            Operation::Append,
+            Operation::Delete,
+            Operation::DeleteAndRestore,
+            Operation::CleanLog,
+        ]);
+        for _ in 0..self.count(Feature::OtherClient, 4) {
+            roles.push(Role::OtherClient(self.one_of(&operations)));
+        }
+
+        for _ in 0..self.count(Feature::Outage, 2) {
+            roles.push(Role::Outage(self.time(500..6_000)));
+        }
+        if self.has(Feature::LostFile) {
+            roles.push(Role::LostFile);
+        }
+
+        let mut processes: Vec<_> = roles.into_iter().map(|role| self.process(role)).collect();
+        processes.sort_by_key(|process| process.starts_at);
+        processes
+    }
+
+    fn process(&mut self, role: Role) -> Process {
+        // A busy producer's commits take most of the time of a simulation, so its history is short.
+        let length_ms = if self.has(Feature::BusyProducers) {
+            6_000
+        } else {
+            20_000
+        };
+        let starts_at = match role {
+            Role::Maintainer(_) | Role::Reader(_) => self.time(0..2 * length_ms),
+            _ => self.time(0..length_ms),
+        };
+        let mut round_trip = self.time(1..10);
+        if self.has(Feature::Distance) && self.random.random() {
+            round_trip = self.time(10..201);
+        }
+        Process {
+            starts_at,
+            round_trip,
+            role,
+        }
+    }
+
+    fn producer(&mut self) -> Producer {
+        let bursts = self.one_of(&[1, 2, 4, 8]);
+        let messages_per_burst = self.one_of(&[1, 3, 20]);
+        let messages = bursts * messages_per_burst;
+
+        let mut troubles = BTreeMap::new();
+        for _ in 0..self.random.random_range(0..3) {
+            let trouble = Trouble {
+                answer: self.one_of(&self.answers.clone()),
+                times: self.one_of(&[1, 2, 1_000]),
+            };
+            troubles.insert(self.random.random_range(0..messages), trouble);
+        }
+        let has_large = self.has(Feature::LargeMessages) && self.random.random();
+        Producer {
+            group_commit: self.has(Feature::GroupCommit) && self.random.random_bool(0.8),
+            runs_retention: self.has(Feature::Expiry) && self.random.random(),
+            interval: self.one_of(&[100, 500, 2_000]) * MILLISECOND,
+            bursts: Bursts::Count(bursts),
+            messages_per_burst,
+            keys: self.one_of(&[0, 1, 3, 7]),
+            large_from: has_large.then(|| self.random.random_range(0..messages)),
+            troubles,
+            ending: self.one_of(&self.endings.clone()),
+        }
+    }
+
+    fn busy_producer(&mut self) -> Producer {
+        Producer {
+            group_commit: self.has(Feature::GroupCommit) && self.random.random(),
+            interval: self.one_of(&[20, 50, 100, 100]) * MILLISECOND,
+            bursts: Bursts::WhileOthersWrite,
+            ..Producer::default()
+        }
+    }
+
+    fn worker_options(&mut self) -> Worker {
+        let limit = self.random.random_range(0..5);
+        Worker {
+            ends_on_failure: self.random.random_bool(0.3),
+            max_batch: self.one_of(&[1, 4, 100]),
+            max_redeliveries: self.one_of(&[None, Some(limit), Some(limit)]),
+            max_backoff: self.one_of(&[None, Some(4 * SECOND)]),
+            ack_timeout: self.one_of(&[None, Some(SECOND)]),
+            ..Worker::default()
+        }
+    }
+
+    fn worker(&mut self, mut options: Worker) -> Worker {
+        if self.has(Feature::ChangingOptions) {
+            options = self.worker_options();
+        }
+        let longest_ms = self.one_of(&[1_000, 4_000, 4_000, 30_000]);
+        Worker {
+            lifetime: self.time(0..longest_ms),
+            ending: self.one_of(&self.endings.clone()),
+            ..options
+        }
+    }
+
+    fn maintainer(&mut self) -> Maintainer {
+        let mut maintainer = Maintainer::default();
+        if self.has(Feature::Compaction) {
+            maintainer.merges = Some(self.one_of(&[2, 4, 7]));
+        }
+        if self.one_of(&self.endings.clone()) == Ending::Kill {
+            maintainer.killed_after = Some(self.time(0..500));
+        }
+        maintainer
+    }
+
+    fn start(&mut self) -> StartAt {
+        self.one_of(&[StartAt::Earliest, StartAt::Snapshot])
+    }
+
+    fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+    }
+
+    /// How many processes use a feature: none if it is off, and otherwise from one to `max`.
+    fn count(&mut self, feature: Feature, max: usize) -> usize {
+        if self.has(feature) {
+            self.random.random_range(1..=max)
+        } else {
+            0
+        }
+    }
+
+    fn time(&mut self, ms: Range<u64>) -> Duration {
+        Duration::from_millis(self.random.random_range(ms))
+    }
+
+    fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
+        *choices.choose(&mut self.random).unwrap()
+    }
+
+    /// One to three of the choices.
+    fn some_of<T: Copy>(&mut self, choices: &[T]) -> Vec<T> {
+        let count = self.random.random_range(1..=3);
+        let chosen = choices.choose_multiple(&mut self.random, count);
+        chosen.copied().collect()
+    }
+}

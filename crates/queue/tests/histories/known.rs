@@ -1,0 +1,189 @@
+//! Written histories, each with a meeting of features that is easy to get wrong.
+
+use s3mq_queue::{CloseReason, SubscriptionType};
+
+use crate::history::*;
+use crate::record::Record;
+use crate::{explain, oracle, run};
+
+/// A process beside the store, which starts after this many seconds.
+fn at(seconds: u32, role: Role) -> Process {
+    Process {
+        starts_at: seconds * SECOND,
+        round_trip: 2 * MILLISECOND,
+        role,
+    }
+}
+
+fn far(seconds: u32, role: Role) -> Process {
+    Process {
+        round_trip: 200 * MILLISECOND,
+        ..at(seconds, role)
+    }
+}
+
+fn one_message() -> Role {
+    Role::Producer(Producer::default())
+}
+
+/// One data file of twenty messages. Handlers always give this answer to the first.
+fn with_bad_message(answer: Answer) -> Role {
+    let times = usize::MAX;
+    Role::Producer(Producer {
+        messages_per_burst: 20,
+        keys: 7,
+        troubles: [(0, Trouble { answer, times })].into(),
+        ..Producer::default()
+    })
+}
+
+fn compaction(files: usize) -> Role {
+    Role::Maintainer(Maintainer {
+        merges: Some(files),
+        ..Maintainer::default()
+    })
+}
+
+fn history(processes: impl Into<Vec<Process>>) -> History {
+    History {
+        processes: processes.into(),
+        ..History::default()
+    }
+}
+
+#[track_caller]
+fn assert_promises_hold(history: &History) -> Record {
+    let record = run::run(history);
+    if let Err(broken) = oracle::check(history, &record) {
+        explain(history);
+        panic!("{broken}");
+    }
+    record
+}
+
+fn merged_messages(record: &Record) -> usize {
+    let messages = record.messages.values();
+    messages.filter(|one| one.merged_at.is_some()).count()
+}
+
+fn dead_letters(record: &Record) -> usize {
+    let messages = record.messages.values();
+    messages.map(|one| one.dead_lettered_at.len()).sum()
+}
+
+#[test]
+fn a_merged_file_has_rows_that_another_client_has_cleaned_from_the_log() {
+    let record = assert_promises_hold(&history([
+        at(0, one_message()),
+        at(3, Role::OtherClient(Operation::CleanLog)),
+        at(15, one_message()),
+        at(18, compaction(2)),
+    ]));
+    assert_eq!(merged_messages(&record), 2);
+}
+
+#[test]
+fn another_client_has_appended_between_merged_files() {
+    let record = assert_promises_hold(&history([
+        at(0, one_message()),
+        at(3, Role::OtherClient(Operation::Append)),
+        at(4, one_message()),
+        at(7, compaction(2)),
+    ]));
+    assert_eq!(merged_messages(&record), 2);
+}
+
+#[test]
+fn another_client_has_restored_the_files_that_are_merged() {
+    let mut processes: Vec<_> = (0..5).map(|n| at(2 * n, one_message())).collect();
+    processes.push(at(11, Role::OtherClient(Operation::DeleteAndRestore)));
+    processes.push(at(12, compaction(5)));
+    let record = assert_promises_hold(&history(processes));
+    assert_eq!(merged_messages(&record), 5);
+}
+
+#[test]
+fn a_merged_file_has_large_messages_among_small_ones() {
+    let producer = Producer {
+        bursts: Bursts::Count(60),
+        messages_per_burst: 3,
+        large_from: Some(60),
+        ..Producer::default()
+    };
+    let record = assert_promises_hold(&history([
+        at(0, Role::Producer(producer)),
+        at(65, compaction(50)),
+    ]));
+    assert!(merged_messages(&record) >= 150);
+}
+
+#[test]
+fn workers_refuse_a_batch_and_are_interrupted() {
+    let worker = Worker {
+        ends_on_failure: true,
+        max_batch: 100,
+        max_redeliveries: Some(4),
+        ending: Ending::Close(CloseReason::Interrupted),
+        ..Worker::default()
+    };
+    let record = assert_promises_hold(&history([
+        at(0, with_bad_message(Answer::Nack)),
+        at(2, Role::Workers(vec![worker; 6])),
+    ]));
+    assert_eq!(dead_letters(&record), 1);
+}
+
+#[test]
+fn a_handler_refuses_after_the_ack_timeout() {
+    let worker = Worker {
+        lifetime: 10 * SECOND,
+        max_redeliveries: Some(5),
+        ack_timeout: Some(SECOND),
+        ..Worker::default()
+    };
+    let record = assert_promises_hold(&history([
+        at(0, with_bad_message(Answer::SlowNack(2_500 * MILLISECOND))),
+        at(2, Role::Workers(vec![worker])),
+    ]));
+    assert_eq!(dead_letters(&record), 1);
+}
+
+#[test]
+fn a_message_crashes_worker_after_worker() {
+    let worker = Worker {
+        max_batch: 100,
+        max_redeliveries: Some(1),
+        ..Worker::default()
+    };
+    let record = assert_promises_hold(&history([
+        at(0, with_bad_message(Answer::Crash)),
+        at(2, Role::Workers(vec![worker; 6])),
+    ]));
+    assert_eq!(dead_letters(&record), 1);
+}
+
+#[test]
+fn a_worker_inherits_the_backoff_of_one_key_among_several() {
+    let record = assert_promises_hold(&History {
+        subscription_type: SubscriptionType::KeyShared,
+        ..history([
+            at(0, with_bad_message(Answer::NackAfter(20 * SECOND))),
+            at(2, Role::Workers(vec![Worker::default()])),
+        ])
+    });
+    let mut warnings = record.warnings.iter();
+    assert!(warnings.any(|warning| warning.text.contains("earlier failure: 1;")));
+}
+
+#[test]
+fn distant_writers_come_to_one_or_two_busy_producers_beside_the_store() {
+    let busy = Role::Producer(Producer {
+        interval: 100 * MILLISECOND,
+        bursts: Bursts::WhileOthersWrite,
+        ..Producer::default()
+    });
+    let mut processes = vec![at(0, busy.clone()), far(1, one_message())];
+    assert_promises_hold(&history(processes.clone()));
+    processes.push(at(2, busy));
+    assert_promises_hold(&history(processes));
+}

@@ -1,0 +1,94 @@
+//! Promises about the table: commits, expiry, checkpoints, and the memory to read it.
+
+use super::{Checked, Oracle};
+use crate::history::{LARGE_BYTES, SECOND};
+use crate::record::{Id, overlap};
+use crate::run::READER_WINDOW_BYTES;
+
+/// A message is committed at most once, after its predecessor, and where its producer says.
+pub(super) fn commits(oracle: &Oracle<'_>) -> Checked {
+    let messages = &oracle.record.messages;
+    for (id, message) in messages {
+        let versions: Vec<u64> = message.commits.iter().map(|one| one.version).collect();
+        require!(versions.len() <= 1, "{id:?} is in {versions:?}");
+        if let Some(confirmed) = message.confirmed_in {
+            require!(
+                versions == [confirmed],
+                "{id:?} is confirmed in {confirmed}, and is in {versions:?}"
+            );
+        }
+        if let Some(number) = id.number.checked_sub(1) {
+            let previous = &messages[&Id { number, ..*id }];
+            require!(
+                previous.committed_at() <= message.committed_at(),
+                "{id:?} is committed before its predecessor"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// No message expires early, and a round leaves none that is too old.
+pub(super) fn expiry(oracle: &Oracle<'_>) -> Checked {
+    // The store tells its own time and that of an object in whole seconds.
+    let precision = 2 * SECOND;
+    let retention = oracle.history.retention;
+    for (id, message) in &oracle.record.messages {
+        if let Some(expired_at) = message.expired_at {
+            let age = expired_at - message.committed_at();
+            require!(age + precision >= retention, "{id:?} expires after {age:?}");
+        }
+    }
+
+    // A file that seems to be missing keeps the files around it from expiring.
+    let has_lost_file = oracle
+        .record
+        .messages
+        .values()
+        .any(|one| one.is_in_lost_file);
+    if oracle.history.keeps_unacknowledged || has_lost_file {
+        return Ok(());
+    }
+    for round in &oracle.record.rounds {
+        let mut warnings = oracle.record.warnings.iter();
+        let has_failed = warnings.any(|one| one.text.starts_with("a round of retention failed"));
+        if !round.slack.is_zero() && (has_failed || !oracle.record.outages.is_empty()) {
+            continue;
+        }
+        for (id, message) in &oracle.record.messages {
+            // A merged file is no younger than its compaction.
+            let dated_at = message.merged_at.unwrap_or(message.committed_at());
+            let is_due = dated_at + retention + precision + round.slack < round.span.start;
+            let is_gone = message
+                .absences
+                .iter()
+                .any(|gone| overlap(gone, &round.span));
+            require!(!is_due || is_gone, "{id:?} outlives {round:?}");
+        }
+    }
+    Ok(())
+}
+
+/// However short its life, a producer that closes leaves a recent checkpoint.
+pub(super) fn checkpoints(oracle: &Oracle<'_>) -> Checked {
+    let interval = oracle.history.checkpoint_interval as usize;
+    for &entries in &oracle.record.entries_to_open {
+        require!(
+            entries <= interval + 2,
+            "opening reads {entries} entries, with an interval of {interval}"
+        );
+    }
+    Ok(())
+}
+
+/// A batch is decoded as a whole, and the manual allows twice the window for decoding.
+pub(super) fn memory(oracle: &Oracle<'_>) -> Checked {
+    for reading in &oracle.record.readings {
+        let bytes = reading.largest_batch_bytes;
+        require!(
+            bytes <= 2 * READER_WINDOW_BYTES + LARGE_BYTES,
+            "a reader decodes {bytes} bytes at once"
+        );
+    }
+    Ok(())
+}

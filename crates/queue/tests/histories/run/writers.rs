@@ -1,0 +1,179 @@
+//! Producers and rounds of maintenance.
+
+use std::time::Duration;
+
+use s3mq_queue::low_level::RetentionOptions;
+use s3mq_queue::{Confirmation, Error, QueueProducer};
+use tokio::time::{sleep, timeout};
+
+use super::World;
+use super::store::version_of;
+use crate::history::{Bursts, LARGE_BYTES, Maintainer, Producer};
+use crate::record::{Id, Message, Moment, Round};
+
+/// A writer is starved if it takes this much longer than its own pauses.
+const PATIENCE: Duration = Duration::from_secs(120);
+const LARGE_MESSAGES: usize = 12;
+
+pub(super) async fn produce(world: &World, round_trip: Duration, process: usize, plan: &Producer) {
+    let patience = match plan.bursts {
+        Bursts::Count(bursts) => plan.interval * bursts as u32 + PATIENCE,
+        Bursts::WhileOthersWrite => Duration::MAX,
+    };
+    match timeout(patience, run_producer(world, round_trip, process, plan)).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) if world.has_foreign_cleanup() => {
+            world.record().note(format!("p{process} ends: {error}"));
+        }
+        Ok(Err(error)) => world.fail(format!("p{process} fails: {error}")),
+        Err(_) => world.fail(format!("p{process} never gets its turn")),
+    }
+}
+
+async fn run_producer(
+    world: &World,
+    round_trip: Duration,
+    process: usize,
+    plan: &Producer,
+) -> Result<(), Error> {
+    let began = world.record().now();
+    let client = world.connect(round_trip).await;
+    let mut builder = client
+        .queue
+        .producer()
+        .commit_interval(plan.interval)
+        .group_commit(plan.group_commit)
+        .checkpoint_interval(world.history.checkpoint_interval);
+    if plan.runs_retention {
+        builder = builder
+            .retention(world.history.retention)
+            .keep_unacknowledged(world.history.keeps_unacknowledged);
+    }
+    let producer = builder.open().await?;
+
+    let mut confirmations = Vec::new();
+    while has_more_to_send(world, plan, confirmations.len()) {
+        for _ in 0..plan.messages_per_burst {
+            let number = confirmations.len();
+            confirmations.push(send(world, &producer, plan, Id { process, number }).await?);
+        }
+        sleep(plan.interval).await;
+    }
+
+    let close = async move { producer.close().await };
+    let has_closed = client.end(plan.ending, close).await.transpose()?.is_some();
+    for (number, confirmation) in confirmations.iter().enumerate() {
+        if has_closed || confirmation.is_committed() {
+            let version = confirmation.version().await?;
+            world.record().message(Id { process, number }).confirmed_in = Some(version);
+        }
+    }
+    if has_closed {
+        record_upkeep(world, process, plan, began);
+    }
+    Ok(())
+}
+
+fn has_more_to_send(world: &World, plan: &Producer, sent: usize) -> bool {
+    match plan.bursts {
+        Bursts::Count(bursts) => sent < bursts * plan.messages_per_burst,
+        Bursts::WhileOthersWrite => world.writers_left.get() > 0,
+    }
+}
+
+async fn send(
+    world: &World,
+    producer: &QueueProducer,
+    plan: &Producer,
+    id: Id,
+) -> Result<Confirmation, Error> {
+    let mut content = format!("{id:?}").into_bytes();
+    if let Some(first) = plan.large_from
+        && (first..first + LARGE_MESSAGES).contains(&id.number)
+    {
+        content.resize(LARGE_BYTES, b' ');
+    }
+    let key = id.number.checked_rem(plan.keys).map(|key| key.to_string());
+    let message = Message {
+        key: key.clone(),
+        bytes: content.len(),
+        trouble: plan.troubles.get(&id.number).copied(),
+        sent_at: world.record().now(),
+        ..Message::default()
+    };
+    world.record().messages.insert(id, message);
+    producer.send_all([(key.as_deref(), &content[..])]).await
+}
+
+/// Records the checkpoint and the round of retention that a closed producer has to leave behind.
+fn record_upkeep(world: &World, process: usize, plan: &Producer, began: Moment) {
+    let bucket = &mut *world.bucket.lock();
+    let record = &mut bucket.ledger;
+    let span = began..record.note(format!("p{process} has closed"));
+
+    let has_rival = record
+        .messages
+        .iter()
+        .any(|(id, message)| id.process != process && span.contains(&message.committed_at()));
+    if !has_rival {
+        let log = bucket.objects.keys().filter(|key| key.starts_with("t/"));
+        let newest = log.rev().take_while(|key| !key.contains(".checkpoint."));
+        let entries = newest.filter_map(|key| version_of("t", key));
+        // Entries of retention and of the other client may follow the producer's last commit.
+        let own = record
+            .messages
+            .iter()
+            .filter(|(id, _)| id.process == process);
+        let last = own.filter_map(|(_, message)| message.confirmed_in).max();
+        let count = entries.filter(|version| Some(*version) <= last).count();
+        record.entries_to_open.push(count);
+    }
+
+    let mut processes = world.history.processes.iter().enumerate();
+    let is_held_up =
+        processes.any(|(number, other)| number != process && other.may_hold_up_rounds());
+    if plan.runs_retention && !is_held_up {
+        let slack = 2 * RetentionOptions::pause_for(world.history.retention);
+        record.rounds.push(Round { span, slack });
+    }
+}
+
+pub(super) async fn maintain(world: &World, round_trip: Duration, plan: &Maintainer) {
+    let client = world.connect(round_trip).await;
+    let is_beside_busy_producer = world.history.has_busy_producer();
+    let options = RetentionOptions {
+        retention: world.history.retention,
+        deleted_file_retention: RetentionOptions::MIN_DELETED_FILE_RETENTION,
+        compact: plan.merges.is_some(),
+        // Beside a busy producer, small groups would need dozens of turns.
+        files_a_commit: match plan.merges {
+            Some(files) if is_beside_busy_producer => 100 * files,
+            Some(files) => files,
+            None => RetentionOptions::FILES_A_COMMIT,
+        },
+        keep_unacknowledged: world.history.keeps_unacknowledged,
+        clear_append_only: false,
+    };
+
+    let began = world.record().note("a round begins");
+    let limit = plan.killed_after.unwrap_or(PATIENCE);
+    match timeout(limit, client.queue.maintain(&options)).await {
+        Ok(Ok(_)) => {
+            let span = began..world.record().note("a round ends");
+            let slack = Duration::ZERO;
+            world.record().rounds.push(Round { span, slack });
+        }
+        Ok(Err(error)) if is_conflict(&error) || world.has_foreign_cleanup() => {
+            world.record().note(format!("a round gives up: {error}"));
+        }
+        Ok(Err(error)) => world.fail(format!("a round fails: {error}")),
+        Err(_) if plan.killed_after.is_some() => {}
+        Err(_) => world.fail("a round never gets its turn"),
+    }
+}
+
+/// Whether a round has met another round, or a deletion by the other client.
+fn is_conflict(error: &Error) -> bool {
+    let text = error.to_string();
+    text.contains("already maintaining") || text.contains("may have removed files")
+}
