@@ -53,8 +53,8 @@ impl Open {
         settle(&subscription, messages);
     }
 
-    fn fail(self, failure: Failure, delay: Option<Duration>) {
-        let failure = failure.of(&self.messages);
+    fn refuse(self, delay: Option<Duration>) {
+        let failure = Failure::Refused.of(&self.messages);
         self.settle(|subscription, messages| subscription.fail(failure, messages, delay));
     }
 }
@@ -94,14 +94,14 @@ impl Receipt {
     /// See [`Message::nack`](super::Message::nack).
     pub fn nack(&self) {
         if let Some(open) = self.take() {
-            open.fail(Failure::Refused, None);
+            open.refuse(None);
         }
     }
 
     /// See [`Message::nack_after`](super::Message::nack_after).
     pub fn nack_after(&self, delay: Duration) {
         if let Some(open) = self.take() {
-            open.fail(Failure::Refused, Some(delay.min(MAX_DURATION)));
+            open.refuse(Some(delay.min(MAX_DURATION)));
         }
     }
 
@@ -175,7 +175,8 @@ impl Drop for Receipt {
         if self.0.get_mut().is_some()
             && let Some(open) = self.take()
         {
-            open.fail(Failure::Dropped, None);
+            let failure = Failure::Dropped.of(&open.messages);
+            open.settle(|subscription, messages| subscription.fail_dropped(failure, messages));
         }
     }
 }

@@ -25,9 +25,6 @@ pub struct Messages {
     /// Whether this delivery is already counted in the cursor.
     pub(super) is_counted: bool,
     pub(super) failure: Failure,
-    /// Whether a handler or an earlier owner set the delay of these messages, which an interrupted
-    /// close must not undo.
-    pub(super) keeps_backoff: bool,
     /// How often these messages were delivered before. After a crash, one delivery may be missing.
     /// With `max_redeliveries`, deliveries that ended because their consumer was closed are left
     /// out.
@@ -97,7 +94,6 @@ impl Messages {
             is_copy: false,
             is_counted: false,
             failure: Failure::default(),
-            keeps_backoff: false,
             redeliveries: 0,
             generation,
         }

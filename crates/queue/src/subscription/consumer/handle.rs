@@ -98,6 +98,12 @@ impl SubscriptionHandle {
         self.owner.changed.notify_one();
     }
 
+    /// Schedules messages for redelivery that a handler has dropped without an answer.
+    pub(crate) fn fail_dropped(&self, failure: Failure, messages: Messages) {
+        self.owner.schedule.lock().fail_dropped(failure, messages);
+        self.owner.changed.notify_one();
+    }
+
     /// Makes dead letters of messages that a handler has.
     pub(crate) fn bury(&self, messages: Messages, reason: &str) {
         let runs = self.owner.schedule.lock().bury(messages);

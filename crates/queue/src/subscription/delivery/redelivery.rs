@@ -90,14 +90,27 @@ impl DueTimes {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Due {
     pub at: Instant,
-    /// Whether the messages were given back. Otherwise a handler has them, and this is their ack
-    /// timeout.
-    pub is_refused: bool,
+    pub cause: Cause,
+}
+
+/// Why messages are to be delivered again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// A handler still has the messages, and loses them at their ack timeout.
+    AckTimeout,
+    /// A handler has refused the messages.
+    Refusal,
+    /// A handler has dropped the messages, perhaps only because its program was interrupted.
+    Drop,
 }
 
 impl Due {
+    /// How many messages of the run were given back by their handler.
     fn refused(self, run: &Messages) -> u64 {
-        if self.is_refused { run.len() as u64 } else { 0 }
+        match self.cause {
+            Cause::AckTimeout => 0,
+            Cause::Refusal | Cause::Drop => run.len() as u64,
+        }
     }
 }
 
@@ -142,9 +155,41 @@ impl RedeliveryQueue {
         self.refused
     }
 
-    /// All runs, whenever they are due.
-    pub(super) fn runs(&self) -> impl Iterator<Item = &Messages> {
-        self.runs.values().map(|(_, run)| run)
+    /// The runs with this cause, each with the time at which it is due.
+    pub(super) fn runs(&self, cause: Cause) -> impl Iterator<Item = (Instant, &Messages)> {
+        let runs = self
+            .runs
+            .values()
+            .filter(move |(due, _)| due.cause == cause);
+        runs.map(|(due, run)| (due.at, run))
+    }
+
+    /// Whether the ack timeout of this very delivery still lies ahead for any of its messages.
+    pub(super) fn is_timing(&self, delivery: &Messages) -> bool {
+        let now = Instant::now();
+        for run in delivery.runs() {
+            for (due, timed) in self.overlapping(run.slot(), &run.offsets()) {
+                let is_same_delivery =
+                    timed.redeliveries == run.redeliveries && timed.generation == run.generation;
+                if is_same_delivery && due.cause == Cause::AckTimeout && now < due.at {
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
+    /// The runs of a slot that have any of these offsets, the last run first.
+    fn overlapping(
+        &self,
+        slot: Slot,
+        offsets: &Range<Offset>,
+    ) -> impl Iterator<Item = &(Due, Messages)> {
+        // The run before the offsets may reach into them.
+        let earlier = self.runs.range((slot, 0)..(slot, offsets.end)).rev();
+        earlier
+            .map(|(_, scheduled)| scheduled)
+            .take_while(|(_, run)| run.offsets().end > offsets.start)
     }
 
     /// When the next redelivery is due.
@@ -157,10 +202,9 @@ impl RedeliveryQueue {
         if self.runs.is_empty() || offsets.is_empty() {
             return;
         }
-        // The run before the offsets may reach into them.
-        let earlier = self.runs.range((slot, 0)..(slot, offsets.end)).rev();
-        let overlapping = earlier.take_while(|(_, (_, run))| run.offsets().end > offsets.start);
-        for first in Vec::from_iter(overlapping.map(|((_, first), _)| *first)) {
+        let overlapping = self.overlapping(slot, offsets);
+        let firsts: Vec<Offset> = overlapping.map(|(_, run)| run.offsets().start).collect();
+        for first in firsts {
             let Some((due, run)) = self.take_run(slot, first) else {
                 continue;
             };

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::ages::CommitTimes;
 use super::attempts::{CloseReason, Isolation};
 use super::key_order::{KeyOrder, Turn};
-use super::redelivery::{Copies, Due, DueTimes, RedeliveryQueue, Turns};
+use super::redelivery::{Cause, Copies, Due, DueTimes, RedeliveryQueue, Turns};
 use super::slots::Slots;
 use super::suspicion::Suspicion;
 use super::unsent::{Delivery, Unsent};
@@ -220,26 +220,36 @@ impl Schedule {
         // Deliveries that closing cuts off must not bring their messages closer to the dead
         // letters.
         if self.options.max_redeliveries.is_some() {
-            let counted_ahead = chosen
-                .iter()
-                .chain(queue)
-                .filter(|messages| messages.is_counted);
-            counted_ahead.for_each(|messages| self.take_back(messages));
-            if reason != CloseReason::Failed {
-                for (slot, offsets) in Vec::from_iter(self.slots.pending()) {
-                    self.redelivery.remove(slot, &offsets);
-                    self.slots.take_back(slot, offsets);
+            for messages in chosen.iter().chain(queue) {
+                if messages.is_counted {
+                    self.take_back(messages);
                 }
             }
+            if reason != CloseReason::Failed {
+                self.take_back_unanswered();
+            }
             if reason == CloseReason::Interrupted {
-                let dropped = self
-                    .redelivery
-                    .runs()
-                    .filter(|run| run.failure != Failure::Refused && !run.keeps_backoff);
-                dropped.for_each(|run| self.slots.take_back(run.slot(), run.offsets()));
+                for (_, run) in self.redelivery.runs(Cause::Drop) {
+                    self.slots.take_back(run.slot(), run.offsets());
+                }
             }
         }
         self.slots.is_closed = true;
+    }
+
+    /// Undoes the counts of the deliveries that handlers still have, and have time left for.
+    fn take_back_unanswered(&mut self) {
+        let now = Instant::now();
+        for (timeout, run) in self.redelivery.runs(Cause::AckTimeout) {
+            if timeout <= now {
+                self.slots.release(run);
+            }
+        }
+        let pending: Vec<_> = self.slots.pending().collect();
+        for (slot, offsets) in pending {
+            self.redelivery.remove(slot, &offsets);
+            self.slots.take_back(slot, offsets);
+        }
     }
 }
 
@@ -312,14 +322,8 @@ impl Schedule {
                     }
                     self.hold_keys(&first);
                     // Waiting messages carry the count of their last delivery.
-                    self.postpone(
-                        Messages {
-                            redeliveries: first.redeliveries - 1,
-                            keeps_backoff: true,
-                            ..first
-                        },
-                        wait,
-                    );
+                    first.redeliveries -= 1;
+                    self.postpone(Cause::Refusal, first, wait);
                 }
                 None => self.chosen.push_back(first),
             }
@@ -496,13 +500,9 @@ impl Schedule {
                 self.redelivery.insert(
                     Due {
                         at,
-                        is_refused: false,
+                        cause: Cause::AckTimeout,
                     },
-                    Messages {
-                        failure,
-                        keeps_backoff: false,
-                        ..run
-                    },
+                    Messages { failure, ..run },
                 )
             });
         }

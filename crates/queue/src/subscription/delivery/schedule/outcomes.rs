@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{Due, Schedule};
+use super::{Cause, Due, Schedule};
 use crate::subscription::SubscriptionType;
 use crate::subscription::cursor::Failure;
 use crate::subscription::messages::Messages;
@@ -36,13 +36,37 @@ impl Schedule {
     /// Schedules messages for redelivery after `delay`, or as the options say. A delay and a
     /// backoff keep the order of their keys.
     pub(crate) fn fail(&mut self, failure: Failure, messages: Messages, delay: Option<Duration>) {
-        let messages = Messages {
-            failure,
-            keeps_backoff: delay.is_some(),
-            ..messages
-        };
-        let backoff = messages.backoff(delay, &self.options);
+        self.give_back(
+            Cause::Refusal,
+            Messages {
+                failure,
+                ..messages
+            },
+            delay,
+        );
+    }
+
+    /// Like [`Self::fail`], for messages that a handler has dropped without an answer.
+    pub(crate) fn fail_dropped(&mut self, failure: Failure, messages: Messages) {
+        self.give_back(
+            Cause::Drop,
+            Messages {
+                failure,
+                ..messages
+            },
+            None,
+        );
+    }
+
+    fn give_back(&mut self, cause: Cause, messages: Messages, delay: Option<Duration>) {
         self.counts.refused += messages.len() as u64;
+        // A delivery fails only once. After its ack timeout, a later delivery may have the messages.
+        if self.options.ack_timeout.is_some() && !self.redelivery.is_timing(&messages) {
+            return;
+        }
+
+        let failure = messages.failure;
+        let backoff = messages.backoff(delay, &self.options);
         if self.options.max_redeliveries.is_some() && failure != Failure::Dropped {
             self.slots.set_failure(&messages, failure);
         }
@@ -62,10 +86,10 @@ impl Schedule {
                     .for_each(|part| self.slots.back_off(part, due));
             }
         }
-        self.postpone(messages, backoff.unwrap_or(self.options.nack_delay));
+        self.postpone(cause, messages, backoff.unwrap_or(self.options.nack_delay));
     }
 
-    pub(super) fn postpone(&mut self, messages: Messages, wait: Duration) {
+    pub(super) fn postpone(&mut self, cause: Cause, messages: Messages, wait: Duration) {
         let at = Instant::now() + wait;
         // One copy for all runs, so that they can come again as one batch.
         let messages = self.copies.detach(messages);
@@ -74,13 +98,7 @@ impl Schedule {
             .runs()
             .flat_map(|run| self.slots.unacknowledged_parts(&run))
         {
-            self.redelivery.insert(
-                Due {
-                    at,
-                    is_refused: true,
-                },
-                run,
-            );
+            self.redelivery.insert(Due { at, cause }, run);
         }
     }
 
@@ -112,7 +130,8 @@ impl Schedule {
         let is_dead = |run: &&Messages| {
             self.options.max_redeliveries == Some(0) && run.failure == Failure::Refused
         };
-        let dead: Vec<_> = self.redelivery.runs().filter(is_dead).cloned().collect();
+        let refused = self.redelivery.runs(Cause::Refusal).map(|(_, run)| run);
+        let dead: Vec<_> = refused.filter(is_dead).cloned().collect();
         dead.into_iter()
             .flat_map(|run| self.give_up(&run.redelivered()))
             .collect()
