@@ -240,14 +240,6 @@ impl Cursor {
         self.due.get(offset).map(|(_, due)| *due)
     }
 
-    /// The Unix seconds until which messages back off, each with the number of messages.
-    pub(super) fn backoffs(&self) -> impl Iterator<Item = (u32, u64)> {
-        self.due
-            .iter()
-            .map(|(offsets, due)| (*due, self.count_open(offsets)))
-            .filter(|(_, count)| *count > 0)
-    }
-
     pub(super) fn has_backoffs(&self) -> bool {
         !self.due.is_empty()
     }

@@ -15,6 +15,7 @@
 
 mod ages;
 mod attempts;
+mod inherited;
 mod key_order;
 mod redelivery;
 mod schedule;

@@ -8,7 +8,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::redelivery::DueTimes;
 use crate::consume::position::Position;
 use crate::subscription::cursor::Failure;
 use crate::subscription::cursor::{Cursor, Offset, Ranges};
@@ -474,22 +473,6 @@ impl Slots {
                 .take_while(|next| *next == first && first.0 == Failure::Together)
                 .count(),
         )
-    }
-
-    /// Says how many messages back off, since a consumer that waits for them looks stuck.
-    pub(super) fn warn_of_backoffs(&self, due_times: DueTimes) {
-        let (mut messages, mut seconds) = (0, 0);
-        for (due, count) in self.held.values().flat_map(|held| held.cursor.backoffs()) {
-            if let Some(wait) = due_times.wait_until(due) {
-                messages = count.saturating_add(messages);
-                seconds = seconds.max(wait.as_secs() + 1);
-            }
-        }
-        if messages > 0 {
-            tracing::warn!(
-                "messages that back off after an earlier failure: {messages}; the last is due in {seconds} s"
-            );
-        }
     }
 
     pub(crate) fn has_backoffs(&self) -> bool {

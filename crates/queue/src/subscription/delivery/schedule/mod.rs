@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::ages::CommitTimes;
 use super::attempts::{CloseReason, Isolation};
+use super::inherited::InheritedBackoffs;
 use super::key_order::{KeyOrder, Turn};
 use super::redelivery::{Cause, Copies, Due, DueTimes, RedeliveryQueue, Turns};
 use super::slots::Slots;
@@ -78,7 +79,7 @@ pub(in crate::subscription) struct Schedule {
     /// ack timeout.
     redelivery: RedeliveryQueue,
     due_times: DueTimes,
-    has_warned_of_backoffs: bool,
+    inherited_backoffs: InheritedBackoffs,
     turns: Turns,
     key_order: KeyOrder,
     /// Whether a handler has ever put a key on hold. Its queue may have had more messages with that
@@ -118,7 +119,7 @@ impl Schedule {
             suspicion: Suspicion::default(),
             redelivery: RedeliveryQueue::default(),
             due_times: DueTimes::new(store_now_ms),
-            has_warned_of_backoffs: false,
+            inherited_backoffs: InheritedBackoffs::default(),
             turns: Turns::default(),
             key_order: KeyOrder::default(),
             has_held_keys: false,
@@ -258,6 +259,9 @@ impl Schedule {
     /// The next step towards a delivery of at most `max` messages.
     pub(crate) fn next(&mut self, max: usize) -> Step {
         let step = self.choose_step(max);
+        if self.inherited_backoffs.has_unreported() && self.slots.are_caught_up() {
+            self.inherited_backoffs.warn();
+        }
         self.is_waiting = matches!(step, Step::Wait | Step::WaitForHandlers);
         step
     }
@@ -317,9 +321,7 @@ impl Schedule {
             first.failure = failure;
             match due_seconds.and_then(|due| self.due_times.wait_until(due)) {
                 Some(wait) => {
-                    if !mem::replace(&mut self.has_warned_of_backoffs, true) {
-                        self.slots.warn_of_backoffs(self.due_times);
-                    }
+                    self.inherited_backoffs.add(first.len(), wait);
                     self.hold_keys(&first);
                     // Waiting messages carry the count of their last delivery.
                     first.redeliveries -= 1;
