@@ -8,11 +8,12 @@ use std::ops::{Range, RangeInclusive};
 use futures::{StreamExt, TryStreamExt, future, stream};
 
 use crate::error::CoreError;
+use crate::log::cleaned::has_expired_before;
 use crate::log::entries::Entries;
-use crate::log::entry::{Add, EndOfStream, Entry};
+use crate::log::entry::EndOfStream;
 use crate::log::lake::Lake;
 use crate::table::access::is_created_by_s3mq;
-use crate::table::live_files::{Survey, survey};
+use crate::table::live_files::{Survey, survey, timed_live_files};
 use crate::table::open::Opened;
 
 const HEADS_AT_ONCE: usize = 32;
@@ -34,8 +35,9 @@ pub(super) struct History {
     /// Files that a replay would fetch and VACUUM may have deleted.
     removed: Vec<String>,
     has_deletion_vectors: bool,
-    /// Whether another client has compacted files that these entries don't add.
-    has_compacted_older: bool,
+    /// Whether another client may have merged, rewritten or restored older files than these
+    /// entries add.
+    has_rewritten_older: bool,
 }
 
 impl History {
@@ -56,11 +58,12 @@ impl History {
                 match history.added.take(path) {
                     Some(path) => history.removed.push(path),
                     None => {
-                        history.has_compacted_older |=
-                            entry.commit_id.is_none() && !entry.removes_rows
+                        let keeps_rows = !entry.removes_rows || !entry.adds.is_empty();
+                        history.has_rewritten_older |= entry.commit_id.is_none() && keeps_rows;
                     }
                 }
             }
+            history.has_rewritten_older |= entry.is_restore;
             history.has_deletion_vectors |= entry.has_deletion_vectors;
             history
                 .added
@@ -77,35 +80,31 @@ impl History {
         table: &Opened,
     ) -> Result<Option<Self>, CoreError> {
         let is_ours = is_created_by_s3mq(&table.metadata);
-        let mut old = Vec::new();
+        // Retention deletes an entry only when its messages have expired. Other clients clean the
+        // log and keep the rows.
+        let may_be_cut = oldest > 0 && !(is_ours && has_expired_before(lake, oldest).await?);
+
         // A queue's log is long, and retention keeps the files of all its entries. So the log is
-        // read twice only if the table's files show that another client may have been at work.
-        if is_ours {
-            let first = if oldest > 0 {
-                first_commit(lake, oldest).await?
-            } else {
-                None
-            };
-            let (began_ms, adds) = first.unzip();
-            let mut files = survey(lake, table, began_ms).await?;
-            // Retention expires messages before it cleans their entries, so it leaves no file that
-            // is older than the log.
-            old = std::mem::take(&mut files.old);
-            old.retain(|path| adds.iter().flatten().all(|add| add.path != *path));
+        // read twice only if another client may have been at work.
+        if is_ours && !may_be_cut {
+            let files = survey(lake, table).await?;
             // If a request fails here, the replay runs into the same failure, and reports what is
             // undelivered.
             let is_vacuumed = is_first_file_gone(lake, oldest..table.version, &files);
-            if old.is_empty() && !files.has_foreign && !is_vacuumed.await.unwrap_or(false) {
+            if !files.has_foreign && !is_vacuumed.await.unwrap_or(false) {
                 return Ok(None);
             }
         }
+
         let mut history = Self::read(lake, oldest..=table.version).await?;
-        // A file may only seem old, by its writer's clock.
-        let added = std::mem::take(&mut history.added);
-        let has_older_rows =
-            history.has_compacted_older || old.iter().any(|path| !added.contains(path));
-        // Other writers clean their log and keep the rows.
-        history.is_cut = oldest > 0 && (!is_ours || has_older_rows);
+        history.is_cut = oldest > 0 && (!is_ours || history.has_rewritten_older);
+        if may_be_cut && !history.is_cut {
+            // A merged file doesn't say from which versions its rows are, and is never in `added`.
+            let files = timed_live_files(lake, table.version).await?;
+            history.is_cut = files
+                .iter()
+                .any(|(_, file)| !history.added.contains(&file.path));
+        }
         let removed = stream::iter(std::mem::take(&mut history.removed));
         let is_vacuumed = removed
             .map(|path| is_gone(lake, path))
@@ -116,24 +115,6 @@ impl History {
                 .then_some(history),
         )
     }
-}
-
-/// When the log's first version was committed, in Unix milliseconds, and the files that it adds.
-async fn first_commit(lake: &Lake, oldest: u64) -> Result<Option<(i64, Vec<Add>)>, CoreError> {
-    let Some(read) = Entries::new(lake, [oldest]).next().await? else {
-        return Ok(None);
-    };
-    // Take the later of the two times. A file that only seems old costs time, but overlooking an
-    // old file loses its rows.
-    let of_entry = |entry: Entry| {
-        (
-            entry
-                .committed_ms
-                .map_or(read.written_ms + 999, |ms| ms.max(read.written_ms)),
-            entry.adds,
-        )
-    };
-    Ok(read.parse().ok().flatten().map(of_entry))
 }
 
 /// Whether VACUUM has deleted the first file that retention would have expired, or the first that

@@ -1,7 +1,11 @@
-//! What is known of versions that retention has deleted. A consumer that has every message may
-//! still be some versions behind: ends of streams, expiries and compactions hold no messages. So
-//! before the log is cut after such versions, a note beside the table names them. The note states a
-//! fact that never changes, so an outdated note hides no loss.
+//! What is known of versions that retention has deleted. Before retention cuts the log, it writes a
+//! note beside the table, which answers two questions of consumers:
+//!
+//! - Did retention make the cut? Then the older messages have expired. Another client keeps them.
+//! - Which versions before the cut held no messages? A consumer that has every message may still be
+//!   some versions behind, because of ends of streams, expiries and compactions.
+//!
+//! The note states facts that never change, so an outdated note hides no loss.
 
 use std::ops::RangeInclusive;
 
@@ -17,6 +21,7 @@ pub(crate) const CLEANED: &str = "_s3mq/cleaned.json";
 #[serde(rename_all = "camelCase")]
 struct Note {
     table: String,
+    /// The range ends with the last deleted version, even if it is empty.
     without_messages: RangeInclusive<u64>,
 }
 
@@ -39,10 +44,21 @@ pub(crate) async fn held_no_message(
         .is_some_and(|empty| empty.contains(gone.start()) && empty.contains(gone.end())))
 }
 
+/// Whether all versions before `oldest` are known to have outlived the retention. Releases up to
+/// 0.1.6 don't note every cut.
+pub(crate) async fn has_expired_before(lake: &Lake, oldest: u64) -> Result<bool, CoreError> {
+    let noted = noted(lake).await?;
+    Ok(noted.is_some_and(|versions| oldest <= versions.end().saturating_add(1)))
+}
+
 /// Notes which versions right before `cut` hold no message. Call this before deleting the versions
 /// from `oldest` to `cut`.
 pub(crate) async fn note_before(lake: &Lake, oldest: u64, cut: u64) -> Result<(), CoreError> {
-    let (mut first, mut entries) = (cut, Entries::new(lake, (oldest..cut).rev()));
+    if cut <= oldest {
+        return Ok(());
+    }
+    let mut first = cut;
+    let mut entries = Entries::new(lake, (oldest..cut).rev());
     while let Some(read) = entries.next().await?
         && let Ok(Some(entry)) = read.parse()
         && entry.adds.is_empty()
@@ -50,7 +66,7 @@ pub(crate) async fn note_before(lake: &Lake, oldest: u64, cut: u64) -> Result<()
     {
         first = read.version;
     }
-    let Some(table) = lake.table_id().filter(|_| first < cut) else {
+    let Some(table) = lake.table_id() else {
         return Ok(());
     };
     if first == oldest

@@ -6,7 +6,6 @@ use std::error::Error;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
-use arrow_array::types::Int64Type;
 use arrow_array::{Array, RecordBatch};
 use delta_kernel::Snapshot;
 use delta_kernel::arrow::json::LineDelimitedWriter;
@@ -19,7 +18,7 @@ use serde_json::{Deserializer, Value};
 use super::key_forms::is_data_file;
 use super::open::{Opened, snapshot};
 use crate::error::CoreError;
-use crate::log::entry::{Add, AddLine, decode_path};
+use crate::log::entry::{Add, AddLine};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::RequestFailed;
@@ -163,23 +162,17 @@ pub(crate) struct Survey {
     pub has_foreign: bool,
     /// Whether any file isn't a producer's batch.
     pub has_compacted: bool,
-    /// The paths of the files that are no younger than the given time, decoded like [`Add::path`].
-    pub old: Vec<String>,
 }
 
-/// Looks at each data file of an opened table, without holding their list. `old_ms` is in Unix
-/// milliseconds. Finds none if the kernel can't read them.
-pub(crate) async fn survey(
-    lake: &Lake,
-    table: &Opened,
-    old_ms: Option<i64>,
-) -> Result<Survey, CoreError> {
+/// Looks at each data file of an opened table, without holding their list. Finds none if the
+/// kernel can't read them.
+pub(crate) async fn survey(lake: &Lake, table: &Opened) -> Result<Survey, CoreError> {
     let Some(snapshot) = table.snapshot.clone() else {
         return Ok(Survey::default());
     };
     let what = || format!("reading version {} of {}", table.version, lake.describe());
     let place = lake.clone();
-    let read = spawn_blocking(move || read_survey(&place, &snapshot, old_ms));
+    let read = spawn_blocking(move || read_survey(&place, &snapshot));
     match lake
         .store()
         .unless_stalled(what, read)
@@ -194,11 +187,7 @@ pub(crate) async fn survey(
 }
 
 /// Surveys the data files with the kernel. Blocks the thread.
-fn read_survey(
-    lake: &Lake,
-    snapshot: &Snapshot,
-    old_ms: Option<i64>,
-) -> delta_kernel::DeltaResult<Survey> {
+fn read_survey(lake: &Lake, snapshot: &Snapshot) -> delta_kernel::DeltaResult<Survey> {
     let (mut survey, mut removed) = (Survey::default(), HashSet::new());
     // The newest actions come first.
     for batch in snapshot
@@ -214,16 +203,11 @@ fn read_survey(
         let vectors = field(&actions, "add", "deletionVector");
         survey.has_foreign |= paths(&actions, "add")
             .any(|(row, _)| vectors.is_some_and(|vectors| vectors.is_valid(row)));
-        let times = field(&actions, "add", "modificationTime")
-            .and_then(|times| times.as_primitive_opt::<Int64Type>());
         let tags = field(&actions, "add", "tags").and_then(|tags| tags.as_map_opt());
         for (row, path) in paths(&actions, "add").filter(|(_, path)| !removed.contains(*path)) {
             survey.has_foreign |= !is_data_file(path);
             survey.has_compacted |=
                 tags.is_none_or(|tags| tags.is_null(row) || tags.value_length(row) == 0);
-            if times.is_some_and(|times| Some(times.value(row)) <= old_ms) {
-                survey.old.extend(decode_path(path).ok());
-            }
         }
     }
     Ok(survey)
