@@ -9,6 +9,11 @@
 //! batches. Saved positions rely on that rule. So compaction takes the batches in the order of
 //! their commits, leaves none out, and gives the results rising times. A batch that can't be merged
 //! is added again as it is, with such a time and without its origin.
+//!
+//! A snapshot places another client's file among ours by its time. So no merged file has batches
+//! from both before and after that time.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -66,15 +71,17 @@ pub(super) async fn compact(
         .iter()
         .filter(|file| file.origin.is_none() && is_data_file(&file.path));
     let latest_ms = compacted.map(|file| file.committed_ms).max().unwrap_or(0);
-    let (mut compaction, mut merged) = (
-        Compaction {
-            lake,
-            committer,
-            layout,
-            latest_ms,
-        },
-        0,
-    );
+    let foreign = files
+        .iter()
+        .filter(|file| file.origin.is_none() && !is_data_file(&file.path));
+    let mut compaction = Compaction {
+        lake,
+        committer,
+        layout,
+        latest_ms,
+        foreign_ms: foreign.map(|file| file.committed_ms).collect(),
+    };
+    let mut merged = 0;
     for group in groups(&batches, files_at_once) {
         merged += compaction.replace(group).await?;
     }
@@ -113,6 +120,8 @@ struct Compaction<'a> {
     layout: Layout,
     /// The time of the last compacted file, in Unix milliseconds.
     latest_ms: i64,
+    /// The times of other clients' files.
+    foreign_ms: BTreeSet<i64>,
 }
 
 /// The result of fetching a batch.
@@ -143,8 +152,52 @@ impl Compaction<'_> {
         if let Some(Fetched::Refused(error)) = refused.nth(tolerated) {
             return Err(error.clone());
         }
+
+        let mut fetched = fetched.into_iter();
+        let mut added = Vec::new();
+        let mut removed = Vec::new();
+        for stretch in self.between_foreign_files(batches) {
+            let fetched = fetched.by_ref().take(stretch.len()).collect();
+            added.extend(self.merge_stretch(stretch, fetched, &mut removed).await?);
+        }
+
+        let commit_id = random::id();
+        let entry = commit_of_compaction(commit_id, lake.store().now_ms(), &removed, &added);
+        let mut change = Change {
+            lake,
+            commit_id,
+            entry: Bytes::from(entry),
+        };
+        self.committer.commit_proposal(&mut change).await?;
+        Ok(removed.len() as u64)
+    }
+
+    /// Splits batches wherever a snapshot has another client's file between two of them.
+    fn between_foreign_files<'b, 'f>(
+        &self,
+        batches: &'b [&'f LiveFile],
+    ) -> Vec<&'b [&'f LiveFile]> {
+        let mut latest_ms = i64::MIN;
+        let stretches = batches.chunk_by(|batch, next| {
+            latest_ms = latest_ms.max(batch.committed_ms);
+            let next_foreign_ms = self.foreign_ms.range(latest_ms..).next();
+            next_foreign_ms.is_none_or(|foreign_ms| next.committed_ms < *foreign_ms)
+        });
+        stretches.collect()
+    }
+
+    /// Returns the files that take the place of these batches, dated after the youngest of them.
+    /// The batches that were merged are appended to `removed`.
+    async fn merge_stretch<'f>(
+        &mut self,
+        batches: &[&'f LiveFile],
+        fetched: Vec<Fetched>,
+        removed: &mut Vec<&'f LiveFile>,
+    ) -> Result<Vec<CompactedFile>, CoreError> {
+        let lake = self.lake;
         let youngest_ms = youngest_fetched_ms(lake, batches, &fetched).await?;
-        let (mut added, mut removed, mut run) = (Vec::new(), Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut run = Vec::new();
         for (&file, fetched) in batches.iter().zip(fetched) {
             let stats = match fetched {
                 Fetched::Intact(opened) => {
@@ -161,27 +214,16 @@ impl Compaction<'_> {
                     None
                 }
             };
-            added.extend(merge(lake, std::mem::take(&mut run), &mut removed).await?);
+            added.extend(merge(lake, std::mem::take(&mut run), removed).await?);
             added.push(unchanged(file, stats));
         }
-        added.extend(merge(lake, run, &mut removed).await?);
-        let (commit_id, first_ms) = (random::id(), youngest_ms.max(self.latest_ms + 1));
-        let entry = Bytes::from(commit_of_compaction(
-            commit_id,
-            lake.store().now_ms(),
-            &removed,
-            &added,
-            first_ms,
-        ));
-        self.committer
-            .commit_proposal(&mut Change {
-                lake,
-                commit_id,
-                entry,
-            })
-            .await?;
-        self.latest_ms = first_ms + added.len() as i64 - 1;
-        Ok(removed.len() as u64)
+        added.extend(merge(lake, run, removed).await?);
+
+        for file in &mut added {
+            self.latest_ms = youngest_ms.max(self.latest_ms + 1);
+            file.dated_ms = self.latest_ms;
+        }
+        Ok(added)
     }
 }
 
@@ -225,6 +267,7 @@ async fn merge<'a>(
                 is_new: true,
                 path,
                 size,
+                dated_ms: files[0].committed_ms,
                 rows: files.into_iter().map(rows).sum(),
                 stats,
             }])
@@ -248,6 +291,7 @@ fn unchanged(batch: &LiveFile, stats: Option<String>) -> CompactedFile {
         is_new: false,
         path: batch.path.clone(),
         size: batch.size,
+        dated_ms: batch.committed_ms,
         rows: rows(batch),
         stats,
     }

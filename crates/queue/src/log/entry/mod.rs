@@ -678,16 +678,16 @@ pub(crate) struct CompactedFile {
     pub size: u64,
     pub rows: u64,
     pub stats: Option<String>,
+    /// The time by which the file expires and is sorted, in Unix milliseconds.
+    pub dated_ms: i64,
 }
 
-/// The bytes of a commit that replaces files and changes no row. The added files are dated a
-/// millisecond apart, from `first_ms` on.
+/// The bytes of a commit that replaces files and changes no row.
 pub(crate) fn commit_of_compaction(
     commit_id: Uuid,
     now_ms: i64,
     removed: &[&LiveFile],
     added: &[CompactedFile],
-    first_ms: i64,
 ) -> Vec<u8> {
     // Delta's kernels take each `add` of an OPTIMIZE for one more file, and write that count into
     // checksums.
@@ -700,27 +700,10 @@ pub(crate) fn commit_of_compaction(
     info["isBlindAppend"] = json!(false);
     let mut lines = Vec::with_capacity(256 * (removed.len() + added.len() + 1));
     push_line(&mut lines, &json!({ "commitInfo": info }));
-    for (
-        ms,
-        CompactedFile {
-            path,
-            size,
-            rows,
-            stats,
-            ..
-        },
-    ) in (first_ms..).zip(added)
-    {
-        push_line(
-            &mut lines,
-            &add_action(
-                path,
-                *size,
-                stats_or_count(stats.as_deref(), *rows),
-                ms,
-                false,
-            ),
-        );
+    for file in added {
+        let stats = stats_or_count(file.stats.as_deref(), file.rows);
+        let add = add_action(&file.path, file.size, stats, file.dated_ms, false);
+        push_line(&mut lines, &add);
     }
     removed
         .iter()
