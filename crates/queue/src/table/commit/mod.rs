@@ -20,6 +20,7 @@ use uuid::Uuid;
 
 use self::late::LONG_PAUSE;
 use self::turns::Turns;
+use self::waiting::Asking;
 use super::access::Access;
 use super::checkpoint::RecentEntries;
 use super::identity::{IdentityCheck, check_entry, names_the_table};
@@ -235,7 +236,18 @@ impl Committer {
     ) -> Result<Committed, P::Error> {
         self.witness.keep_checking(&self.lake)?;
         self.turns.give_way_if_asked(&self.lake).await;
-        let mut asking = waiting::Asking::default();
+        let mut asking = Asking::begin();
+        let committed = self.compete(proposal, &mut asking).await;
+        asking.end(&self.lake).await;
+        committed
+    }
+
+    /// Tries version after version until the proposal is committed.
+    async fn compete<P: Proposal>(
+        &mut self,
+        proposal: &mut P,
+        asking: &mut Asking,
+    ) -> Result<Committed, P::Error> {
         let start = BootInstant::now();
         let store = self.lake.store().clone();
         let mut tried = store.available_time();
@@ -265,7 +277,9 @@ impl Committer {
             let put = self
                 .lake
                 .write_entry(self.next, entry.clone(), proposal.commit_id());
+            let put_began = BootInstant::now();
             let (written, sent) = put.await?;
+            let round_trip = put_began.elapsed();
             retries += sent - 1;
             // While this process was suspended, another table may have replaced ours.
             if self.tip_seen.elapsed() > self.stale_after
@@ -292,7 +306,9 @@ impl Committer {
                 0
             };
             let tried_version = self.next;
-            let found = self.read_to_tip(proposal).await;
+            let found = self
+                .read_from_next(proposal, self.expected_entries() + 1, asking)
+                .await;
             let is_taken = self.next > tried_version;
             self.lost_puts += u32::from(is_taken);
             let refused =
@@ -329,12 +345,15 @@ impl Committer {
             unsure = false;
             // Others' commits succeed, so the store works: the timeout starts again.
             tried = store.available_time();
+            Box::pin(asking.lost(&self.lake, round_trip)).await;
             if self.lost_puts > 1 {
                 // After one lost PUT, try again at once, since the log was read to its end.
                 // Producers that lose more often are competing with each other.
-                Box::pin(asking.lost(&self.lake, start, self.lost_puts)).await;
                 backoff.pause(MAX_PAUSE_AFTER_A_CONFLICT).await;
-                if let Found::Ours = self.read_to_tip(proposal).await? {
+                if let Found::Ours = self
+                    .read_from_next(proposal, self.expected_entries() + 1, asking)
+                    .await?
+                {
                     break;
                 }
             }
@@ -345,7 +364,6 @@ impl Committer {
         let committed = self.confirm_commit(start, retries).await?;
         self.own = entry;
         self.turns.committed(start.elapsed());
-        asking.committed(&self.lake).await;
         Ok(committed)
     }
 
@@ -409,7 +427,7 @@ impl Committer {
     pub(crate) async fn catch_up(&mut self) -> Result<(), CoreError> {
         // The GET that misses comes last: the later it is, the less time others have to take its
         // version.
-        self.read_from_next(&mut Fixed::default(), self.expected_entries().max(1))
+        self.read_without_commit(&mut Fixed::default(), self.expected_entries().max(1))
             .await
             .map(drop)
     }
@@ -430,8 +448,19 @@ impl Committer {
         &mut self,
         proposal: &mut P,
     ) -> Result<Found, P::Error> {
-        self.read_from_next(proposal, self.expected_entries() + 1)
+        self.read_without_commit(proposal, self.expected_entries() + 1)
             .await
+    }
+
+    async fn read_without_commit<P: Proposal>(
+        &mut self,
+        proposal: &mut P,
+        first: u64,
+    ) -> Result<Found, P::Error> {
+        let mut asking = Asking::begin();
+        let found = self.read_from_next(proposal, first, &mut asking).await;
+        asking.end(&self.lake).await;
+        found
     }
 
     /// How many unread entries others have probably committed since our last commit.
@@ -445,6 +474,7 @@ impl Committer {
         &mut self,
         proposal: &mut P,
         first: u64,
+        asking: &mut Asking,
     ) -> Result<Found, P::Error> {
         let (mut at_once, mut then) = (first.min(MAX_READS_AT_ONCE), 1);
         let mut behind_at = self.next + BEHIND;
@@ -473,6 +503,10 @@ impl Committer {
                 if let Some(found) = self.pass(&bytes, asked, proposal).await? {
                     return Ok(found);
                 }
+            }
+            if at_once == MAX_READS_AT_ONCE {
+                // The log may grow faster than a distant writer can read it.
+                Box::pin(asking.lost(&self.lake, asked.elapsed())).await;
             }
             (at_once, then) = (then, (then * 2).min(MAX_READS_AT_ONCE));
         }

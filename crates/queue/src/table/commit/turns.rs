@@ -18,7 +18,6 @@ const MIN_STREAK: u32 = 4;
 /// A loser needs about this many round trips to read the log to its end and commit.
 const ROUND_TRIPS_TO_COMMIT: u32 = 4;
 const MAX_PAUSE: Duration = Duration::from_secs(1);
-const MAX_PAUSE_ON_REQUEST: Duration = Duration::from_secs(4);
 
 #[derive(Debug)]
 pub(super) struct Turns {
@@ -53,6 +52,7 @@ impl Turns {
 
     /// Notes another writer's entry.
     pub(super) fn passed(&mut self, entry: &Entry) {
+        self.listening.count_version();
         if let Some(end) = entry.end {
             self.rivals.remove(&end.by);
         } else if let Some(origin) = entry.adds.first().and_then(|add| add.origin) {
@@ -69,6 +69,7 @@ impl Turns {
 
     /// Notes that our commit has just succeeded, and how long it `took`.
     pub(super) fn committed(&mut self, took: Duration) {
+        self.listening.count_version();
         let gap = self.last.0.elapsed().saturating_sub(took);
         self.streak = self
             .streak
@@ -85,10 +86,9 @@ impl Turns {
 
     /// Pauses if a writer that never gets through has asked for it.
     pub(super) async fn give_way_if_asked(&mut self, lake: &Lake) {
-        if self.streak > 0 && self.listening.is_asked(lake) {
-            let pause = MAX_PAUSE_AFTER_A_CONFLICT + 2 * ROUND_TRIPS_TO_COMMIT * self.last.1;
-            tokio::time::sleep(pause.min(MAX_PAUSE_ON_REQUEST)).await;
-        }
+        let leaves_gaps = self.streak == 0;
+        self.listening.pause_if_asked(lake).await;
+        self.listening.look_if_due(lake, leaves_gaps);
     }
 
     /// Pauses if our turn is over.

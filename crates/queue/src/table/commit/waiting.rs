@@ -1,16 +1,22 @@
-//! How a writer that loses version after version asks a busy producer for a pause. The log shows
-//! nothing of such a writer.
+//! How a writer that can't get a version asks the busy producers for a pause. The log shows nothing
+//! of such a writer.
+//!
+//! The request is an object that says how long a pause its writer needs, since only that writer
+//! knows how far it is from the store. Each further request asks for twice as long, so that the
+//! pauses of several producers overlap in the end. The writer deletes the request as soon as it is
+//! through, which ends the pauses.
 //!
 //! The request is a hint, so errors are ignored. Its key has the form of a preflight's object,
-//! which all releases know as temporary. If its writer is killed, it stays and does no harm, since
-//! only a recent request counts.
+//! which all releases know as temporary. If its writer is killed, it causes one pause at most.
 
 use std::time::Duration;
 
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
 use s3mq_clock::BootInstant;
+use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 use crate::log::lake::Lake;
@@ -19,8 +25,25 @@ use crate::storage::PREFLIGHT;
 /// How often a waiting writer asks, and a busy producer looks.
 const INTERVAL: Duration = Duration::from_secs(4);
 const WARN_AFTER: Duration = Duration::from_secs(20);
-/// A writer may lose this many versions by chance, or while the store has an outage.
+/// A writer may lose this many races by chance, or while the store has an outage.
 const BAD_LUCK: u32 = 3;
+/// The first request allows this many round trips to read the log to its end and to commit.
+const ROUND_TRIPS_TO_COMMIT: u32 = 12;
+const MIN_PAUSE: Duration = Duration::from_millis(500);
+/// Producers begin their pauses up to one interval apart, so the longest pause has to exceed that.
+const MAX_PAUSE: Duration = Duration::from_secs(8);
+/// How often a pausing producer looks whether the request is withdrawn.
+const POLL: Duration = Duration::from_millis(100);
+/// With fewer versions a second, even a distant writer soon finds a gap between two of them.
+const CROWDED_VERSIONS_PER_SECOND: f64 = 2.5;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Request {
+    /// Gives each request another ETag.
+    id: Uuid,
+    pause_ms: u64,
+}
 
 fn key(lake: &Lake) -> Path {
     lake.prefix()
@@ -28,39 +51,60 @@ fn key(lake: &Lake) -> Path {
         .join(&Uuid::nil().to_string())
 }
 
-/// The side of the writer that waits, for one commit.
-#[derive(Default)]
+/// The side of the writer that waits, from when it begins until it is through.
+#[derive(Debug)]
 pub(super) struct Asking {
+    began: BootInstant,
+    lost_races: u32,
     asked: Option<BootInstant>,
+    /// The pause that was last asked for.
+    pause: Duration,
     has_warned: bool,
 }
 
 impl Asking {
-    /// Asks for a pause if a commit that began at `start` has waited for long.
-    pub(super) async fn lost(&mut self, lake: &Lake, start: BootInstant, versions: u32) {
-        if versions <= BAD_LUCK || self.asked.unwrap_or(start).elapsed() < INTERVAL {
+    pub(super) fn begin() -> Self {
+        Self {
+            began: BootInstant::now(),
+            lost_races: 0,
+            asked: None,
+            pause: Duration::ZERO,
+            has_warned: false,
+        }
+    }
+
+    /// Notes that others have committed faster than this writer, whose last request took
+    /// `round_trip`. Asks for a pause if that has gone on for long.
+    pub(super) async fn lost(&mut self, lake: &Lake, round_trip: Duration) {
+        self.lost_races += 1;
+        if self.lost_races <= BAD_LUCK || self.asked.unwrap_or(self.began).elapsed() < INTERVAL {
             return;
         }
-        if self.asked.is_some()
-            && start.elapsed() > WARN_AFTER
-            && !std::mem::replace(&mut self.has_warned, true)
-        {
-            let (place, seconds) = (lake.describe(), start.elapsed().as_secs());
+        if self.asked.is_some() && self.began.elapsed() > WARN_AFTER && !self.has_warned {
+            self.has_warned = true;
             tracing::warn!(
-                "a commit to {place} has lost to other writers for {seconds} s; give them a longer commit interval"
+                "a commit to {} has lost to other writers for {} s; \
+                 give them a longer commit interval",
+                lake.describe(),
+                self.began.elapsed().as_secs()
             );
         }
-        let _ = lake
-            .store()
-            .objects()
-            .put(&key(lake), s3mq_seam::random::id().to_string().into())
-            .await;
+
+        let needed = ROUND_TRIPS_TO_COMMIT * round_trip;
+        self.pause = needed.max(2 * self.pause).clamp(MIN_PAUSE, MAX_PAUSE);
+        let request = Request {
+            id: s3mq_seam::random::id(),
+            pause_ms: self.pause.as_millis() as u64,
+        };
+        let body = serde_json::to_vec(&request).unwrap_or_default();
+        let _ = lake.store().objects().put(&key(lake), body.into()).await;
         self.asked = Some(BootInstant::now());
     }
 
-    pub(super) async fn committed(self, lake: &Lake) {
+    /// Withdraws the request, if there is one.
+    pub(super) async fn end(self, lake: &Lake) {
         if self.asked.is_some() {
-            let _ = tokio::time::timeout(INTERVAL, lake.store().objects().delete(&key(lake))).await;
+            let _ = timeout(INTERVAL, lake.store().objects().delete(&key(lake))).await;
         }
     }
 }
@@ -68,29 +112,75 @@ impl Asking {
 /// The side of the busy producer.
 #[derive(Debug, Default)]
 pub(super) struct Listening {
-    looked: Option<BootInstant>,
-    look: JoinSet<Option<String>>,
-    /// The ETag of the last request.
-    seen: Option<String>,
+    /// When the present interval began.
+    began: Option<BootInstant>,
+    /// How many versions anyone has committed in the present interval.
+    versions: u32,
+    look: JoinSet<Option<Found>>,
+    /// The ETag of the last request that was granted.
+    granted: Option<String>,
+}
+
+/// A request that a producer has found in the store.
+#[derive(Debug)]
+struct Found {
+    e_tag: Option<String>,
+    pause: Duration,
 }
 
 impl Listening {
-    /// Whether a writer has asked for a pause. It never waits for the store.
-    pub(super) fn is_asked(&mut self, lake: &Lake) -> bool {
-        if self.looked.get_or_insert_with(BootInstant::now).elapsed() >= INTERVAL
-            && self.look.is_empty()
-        {
-            self.looked = Some(BootInstant::now());
-            let (store, key) = (lake.store().clone(), key(lake));
-            self.look.spawn(async move {
-                let request = store.objects().get(&key).await.ok()?.meta;
-                let is_recent = store.age_of(&request) < Some(WARN_AFTER);
-                request.e_tag.filter(|_| is_recent)
-            });
+    pub(super) fn count_version(&mut self) {
+        self.versions = self.versions.saturating_add(1);
+    }
+
+    /// Looks for a request in the background, once in an interval. To save GETs, a producer that
+    /// leaves gaps between its commits looks only while the log is crowded.
+    pub(super) fn look_if_due(&mut self, lake: &Lake, leaves_gaps: bool) {
+        let elapsed = self.began.get_or_insert_with(BootInstant::now).elapsed();
+        if elapsed < INTERVAL || !self.look.is_empty() {
+            return;
         }
-        let Some(Ok(Some(tag))) = self.look.try_join_next() else {
-            return false;
+        let versions_per_second = f64::from(self.versions) / elapsed.as_secs_f64();
+        self.began = Some(BootInstant::now());
+        self.versions = 0;
+        if !leaves_gaps || versions_per_second >= CROWDED_VERSIONS_PER_SECOND {
+            self.look.spawn(find_request(lake.clone()));
+        }
+    }
+
+    /// Pauses if the last look has found a new request.
+    pub(super) async fn pause_if_asked(&mut self, lake: &Lake) {
+        let Some(Ok(Some(request))) = self.look.try_join_next() else {
+            return;
         };
-        self.seen.replace(tag.clone()) != Some(tag)
+        if request.e_tag != self.granted {
+            self.granted = request.e_tag;
+            let _ = timeout(request.pause, Box::pin(withdrawn(lake))).await;
+            // The producer gets a whole interval before its next pause.
+            self.began = Some(BootInstant::now());
+        }
+    }
+}
+
+/// Reads the request; `None` if there is none, or if its writer has long stopped asking.
+async fn find_request(lake: Lake) -> Option<Found> {
+    let object = lake.store().objects().get(&key(&lake)).await.ok()?;
+    if lake.store().age_of(&object.meta) >= Some(WARN_AFTER) {
+        return None;
+    }
+    let e_tag = object.meta.e_tag.clone();
+    let body = object.bytes().await.ok()?;
+    let pause = match serde_json::from_slice::<Request>(&body) {
+        Ok(request) => Duration::from_millis(request.pause_ms).min(MAX_PAUSE),
+        // A request of release 0.1.6 has only an id.
+        Err(_) => INTERVAL,
+    };
+    Some(Found { e_tag, pause })
+}
+
+/// Waits until the request is gone.
+async fn withdrawn(lake: &Lake) {
+    while find_request(lake.clone()).await.is_some() {
+        sleep(POLL).await;
     }
 }
