@@ -67,6 +67,8 @@ pub(crate) type IsDeleted = Arc<dyn Fn(u64) -> bool + Send + Sync>;
 const CHUNK_ROWS: usize = 128 * 1024;
 /// The most rows in a chunk if their decoded size is unknown: few enough for rows of a megabyte.
 const MAX_UNSIZED_ROWS: u64 = 64;
+/// A chunk may exceed its bound by this much, if the page headers don't show the sizes of rows.
+const MAX_HIDDEN_BYTES: i64 = 64 << 20;
 /// Typed rows that are decoded `MAX_UNSIZED_ROWS` at a time are joined into parts of about this
 /// many rows.
 const JOINED_ROWS: u64 = 8 * 1024;
@@ -74,7 +76,12 @@ const JOINED_ROWS: u64 = 8 * 1024;
 impl Opened {
     /// Decodes the file from row `first_row` on, in parts of about `part_bytes`.
     pub(crate) fn decoder(self, first_row: u64, part_bytes: usize) -> Decoder {
-        let max_rows = if self.decoded_bytes().is_some() {
+        let fits_one_part = self
+            .decoded_bytes()
+            .is_some_and(|bytes| bytes <= part_bytes as u64);
+        let are_sizes_known =
+            fits_one_part || (self.decoded_bytes().is_some() && !self.hides_large_rows());
+        let max_rows = if are_sizes_known {
             CHUNK_ROWS as u64
         } else {
             MAX_UNSIZED_ROWS
@@ -105,6 +112,7 @@ impl Opened {
             row_reader,
             columns,
             are_pages_checked: false,
+            fits_one_part,
             rows,
             row: first_row,
             part_bytes,
@@ -113,6 +121,23 @@ impl Opened {
             reader: None,
             is_deleted: None,
         }
+    }
+
+    /// Whether the page headers may not show where the file's large rows are. They count the values
+    /// of a list instead of its rows, and a repeated value only once.
+    fn hides_large_rows(&self) -> bool {
+        let mut hidden_bytes: i64 = 0;
+        for chunk in self.column_chunks() {
+            let stored = chunk.uncompressed_size();
+            let decoded = chunk.unencoded_byte_array_data_bytes().unwrap_or(stored);
+            let hidden = if chunk.column_descr().max_rep_level() > 0 {
+                decoded.max(chunk.num_values().saturating_mul(8))
+            } else {
+                decoded.saturating_sub(stored).max(0)
+            };
+            hidden_bytes = hidden_bytes.saturating_add(hidden);
+        }
+        hidden_bytes > MAX_HIDDEN_BYTES
     }
 }
 
@@ -126,6 +151,8 @@ pub(crate) struct Decoder {
     /// The columns to read.
     columns: ProjectionMask,
     are_pages_checked: bool,
+    /// Whether the whole file is known to decode to at most `part_bytes`.
+    fits_one_part: bool,
     /// How many rows the file has.
     rows: u64,
     /// The number of the next row.
@@ -242,11 +269,24 @@ impl Decoder {
         self.reader = None;
     }
 
+    /// Checks the pages, and fits the chunks to the largest rows in them. The file's mean says
+    /// nothing about a stretch of large rows among many small ones.
+    fn check_pages(&mut self) -> Result<(), String> {
+        let is_read = |column| self.columns.leaf_included(column);
+        let row_bytes = guard::check_pages(&self.file, self.footer.metadata(), is_read)?;
+        self.are_pages_checked = true;
+
+        let fitting_rows = (self.part_bytes / (row_bytes as usize).max(1)).max(1);
+        if !self.fits_one_part && fitting_rows < self.chunk_rows / 2 {
+            self.chunk_rows = fitting_rows;
+            self.rows_a_part = self.rows_a_part.max(JOINED_ROWS);
+        }
+        Ok(())
+    }
+
     fn reader_from_here(&mut self) -> Result<ParquetRecordBatchReader, String> {
-        if !std::mem::replace(&mut self.are_pages_checked, true) {
-            guard::check_pages(&self.file, self.footer.metadata(), |column| {
-                self.columns.leaf_included(column)
-            })?;
+        if !self.are_pages_checked {
+            self.check_pages()?;
         }
         ParquetRecordBatchReaderBuilder::new_with_metadata(self.file.clone(), self.footer.clone())
             .with_projection(self.columns.clone())

@@ -103,12 +103,16 @@ fn is_tree(elements: &mut slice::Iter<'_, i64>, depth: usize) -> bool {
 }
 
 /// Checks the pages of the columns that are to be decoded.
+///
+/// Returns how many bytes a row takes in the pages with the largest values.
 pub(super) fn check_pages(
     file: &Bytes,
     metadata: &ParquetMetaData,
     is_wanted: impl Fn(usize) -> bool,
-) -> Result<(), String> {
+) -> Result<u64, String> {
+    let mut largest_row_bytes = 0;
     for group in metadata.row_groups() {
+        let mut row_bytes: u64 = 0;
         for (_, column) in group
             .columns()
             .iter()
@@ -118,36 +122,57 @@ pub(super) fn check_pages(
             let (start, length) = column.byte_range();
             let end = start.saturating_add(length).min(file.len() as u64);
             let pages = &file[start.min(end) as usize..end as usize];
-            if check_headers(pages).ok_or("the header of a page is broken")? {
+            let headers = check_headers(pages).ok_or("the header of a page is broken")?;
+            if headers.has_counts {
                 check_counts(file, column)?;
             }
+            row_bytes = row_bytes.saturating_add(headers.largest_value_bytes);
         }
+        largest_row_bytes = largest_row_bytes.max(row_bytes);
     }
-    Ok(())
+    Ok(largest_row_bytes)
 }
 
-/// Reads the page headers of a column. Returns whether any page has values that begin with a count,
-/// or `None` if a header is broken.
+/// What the page headers of a column say.
+#[derive(Default)]
+struct Headers {
+    /// Whether any page has values that begin with a count.
+    has_counts: bool,
+    /// The highest mean size of a value in any page, dictionaries included.
+    largest_value_bytes: u64,
+}
+
+/// Reads the page headers of a column; `None` if a header is broken.
 ///
 /// For a dictionary, the crate allocates memory for as many values as its header announces: 8 GiB
 /// for 2^31 of them.
-fn check_headers(mut pages: &[u8]) -> Option<bool> {
-    let mut is_counted = false;
+fn check_headers(mut pages: &[u8]) -> Option<Headers> {
+    let mut headers = Headers::default();
     while !pages.is_empty() {
-        // The size of the page after and before decompression, and the number of values if it is a
-        // dictionary.
-        let (mut room, mut bytes, mut values) = (0, 0, 0);
+        let mut uncompressed_bytes = 0;
+        let mut stored_bytes = 0;
+        let mut data_values = 0;
+        let mut dictionary_values = 0;
         let mut see = |path: Path, value: Seen| match (path, value) {
-            ([0, 2], Seen::Integer(value)) => room = value,
-            ([0, 3], Seen::Integer(value)) => bytes = value,
-            ([7, 1], Seen::Integer(value)) => values = value,
-            ([5, 2] | [8, 4], Seen::Integer(encoding)) => is_counted |= [6, 7].contains(&encoding),
+            ([0, 2], Seen::Integer(value)) => uncompressed_bytes = value,
+            ([0, 3], Seen::Integer(value)) => stored_bytes = value,
+            ([5 | 8, 1], Seen::Integer(value)) => data_values = value,
+            ([7, 1], Seen::Integer(value)) => dictionary_values = value,
+            ([5, 2] | [8, 4], Seen::Integer(encoding)) => {
+                headers.has_counts |= [6, 7].contains(&encoding)
+            }
             _ => {}
         };
         pass(&mut pages, STRUCT, [0; 2], 0, &mut see)?;
-        pages = pages.get(usize::try_from(bytes).ok().filter(|_| values <= room)?..)?;
+        if dictionary_values > uncompressed_bytes {
+            return None;
+        }
+        pages = pages.get(usize::try_from(stored_bytes).ok()?..)?;
+
+        let value_bytes = uncompressed_bytes / data_values.max(dictionary_values).max(1);
+        headers.largest_value_bytes = headers.largest_value_bytes.max(value_bytes.unsigned_abs());
     }
-    Some(is_counted)
+    Some(headers)
 }
 
 /// Checks that the values of no page begin with a count that is higher than the page's number of
