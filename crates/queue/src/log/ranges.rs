@@ -22,7 +22,7 @@ pub fn ranges_of(size: u64, range_bytes: u64) -> u64 {
 }
 
 /// Returns `None` if the answers aren't parts of one object of this size, as when the log is wrong
-/// or the store has no ranges. A plain GET then has to decide.
+/// or the store refuses ranges. A plain GET then has to decide. Only an outage is an error.
 pub(super) async fn read_ranges(
     objects: &dyn ObjectStore,
     key: &Path,
@@ -56,7 +56,7 @@ pub(super) async fn read_ranges(
             }
             Err(error)
                 if RequestFailed::among_causes(&error)
-                    .is_some_and(|failed| failed.is_retryable) =>
+                    .is_some_and(|failed| failed.outage.is_some()) =>
             {
                 return Err(error);
             }

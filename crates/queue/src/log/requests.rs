@@ -357,7 +357,8 @@ impl Lake {
                 RANGE_BYTES
             },
         );
-        if count > 1
+        let tries_ranges = count > 1 && self.store().serves_ranges();
+        if tries_ranges
             && let Some(file) = Box::pin(read_ranges(
                 self.store().objects().as_ref(),
                 key,
@@ -375,7 +376,12 @@ impl Lake {
                 GetOptions::default(),
             )
         };
-        Ok(self.store().hedged(hedge, size, get).await?.0)
+        let (file, _) = self.store().hedged(hedge, size, get).await?;
+        if tries_ranges && file.as_ref().is_some_and(|file| file.len() as u64 == size) {
+            // Otherwise each large file would wait for the retries of its ranges.
+            self.store().note_no_ranges();
+        }
+        Ok(file)
     }
 
     /// When an object was written, in Unix milliseconds of the store's clock, rounded down to

@@ -31,6 +31,8 @@ pub(super) struct ConnectionState {
     pub(super) is_unsorted: AtomicBool,
     /// Whether a listing was seen whose first two pages were sorted by key.
     pub(super) has_sorted_pages: AtomicBool,
+    /// Whether a plain GET has fetched a file whose ranges had failed.
+    pub(super) lacks_ranges: AtomicBool,
     /// Whether listings can't begin after a given key.
     pub(super) lacks_start_after: AtomicBool,
     /// Whether an answer had the code `NoSuchKey`, so that a 404 without a code isn't the store's.

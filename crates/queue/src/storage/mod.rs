@@ -370,6 +370,15 @@ impl Store {
         !self.state.is_unsorted.load(Relaxed)
     }
 
+    /// Whether GETs of ranges work, as far as is known.
+    pub(crate) fn serves_ranges(&self) -> bool {
+        !self.state.lacks_ranges.load(Relaxed)
+    }
+
+    pub(crate) fn note_no_ranges(&self) {
+        self.state.lacks_ranges.store(true, Relaxed);
+    }
+
     /// Whether a listing can begin at any key without reading those before, as far as is known.
     pub(crate) fn lists_from_an_offset(&self) -> bool {
         self.lists_in_order() && !self.state.lacks_start_after.load(Relaxed)
