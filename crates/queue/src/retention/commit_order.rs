@@ -34,6 +34,10 @@ pub(super) async fn sort<'a>(
                 break 'log;
             };
             unread = read.version;
+            // A RESTORE adds old files again, in any order.
+            if entry.is_restore {
+                continue;
+            }
             for added in entry.adds.iter().rev().filter_map(|add| add.origin) {
                 let Some(files) = left.get_mut(&added.by) else {
                     continue;
