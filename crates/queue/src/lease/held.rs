@@ -91,6 +91,10 @@ impl<T: LeaseState> Taken<T> {
             if !is_due && next.state == record.state {
                 continue;
             }
+            debug_assert!(
+                record.holder.is_some(),
+                "a released lease is never written again"
+            );
             let (sent_ns, unanswered) = (boottime_ns(), object.store.availability().unanswered());
             // Once the lease has run out, the object may have been deleted, and some stores would
             // let the PUT bring it back.

@@ -239,7 +239,13 @@ impl<T: LeaseState> LeaseObject<T> {
                 // The PUT was applied, and its answer lost.
                 Some((current, version)) if current == *record => return Ok(Ok(version.tag)),
                 // An earlier PUT of ours was applied: try again on top of it.
-                Some((current, written)) if current.id == record.id => version = written.tag,
+                Some((current, written)) if current.id == record.id => {
+                    debug_assert_eq!(
+                        current.generation, record.generation,
+                        "a holder keeps its generation"
+                    );
+                    version = written.tag;
+                }
                 Some((current, _)) => return Ok(Err(current)),
                 None => {
                     let holder = Some(DELETER.to_owned());

@@ -192,6 +192,12 @@ impl Cursor {
     /// Records that the messages at these offsets have now been delivered this many times.
     #[inline]
     pub(super) fn deliver(&mut self, offsets: Range<Offset>, times: u32) {
+        debug_assert!(
+            self.deliveries
+                .get(offsets.start)
+                .is_none_or(|(_, before)| *before <= times),
+            "a delivery lowers the count to {times}: {self:?}"
+        );
         self.due.remove(offsets.clone());
         if self.is_open(&offsets) {
             return self.deliveries.insert(offsets, times);
@@ -291,7 +297,15 @@ impl Cursor {
         self.done.len() - usize::from(self.done.get(0).is_some())
     }
 
+    /// Whether only unacknowledged messages have a count, a backoff or a failure.
+    fn has_forgotten_the_acknowledged(&self) -> bool {
+        let notes = [&self.deliveries, &self.due, &self.alone];
+        let mut noted = notes.into_iter().flat_map(Ranges::iter);
+        noted.all(|(offsets, _)| self.is_open(offsets))
+    }
+
     pub(super) fn save(&self) -> SavedCursor {
+        debug_assert!(self.has_forgotten_the_acknowledged(), "{self:?}");
         let mark_delete = self.mark_delete();
         let start = mark_delete.offset();
         let (mut end, mut lengths) = (start, Vec::new());

@@ -138,6 +138,11 @@ impl RedeliveryQueue {
     fn add(&mut self, due: Due, run: Messages) {
         if !run.is_empty() {
             let (slot, first) = (run.slot(), run.offsets().start);
+            debug_assert!(run.is_run());
+            debug_assert!(
+                self.overlapping(slot, &run.offsets()).next().is_none(),
+                "a message waits for one redelivery at most"
+            );
             self.refused += due.refused(&run);
             self.by_time.insert((due.at, first, slot));
             self.runs.insert((slot, first), (due, run));

@@ -61,6 +61,10 @@ impl OwnedSlot {
 
     #[inline]
     fn count(&mut self, offsets: Range<Offset>, deliveries: u32) {
+        debug_assert!(
+            offsets.start < self.sent,
+            "only dispatched messages are delivered"
+        );
         self.cursor.deliver(offsets.clone(), deliveries);
         self.pending.insert(offsets, ());
     }

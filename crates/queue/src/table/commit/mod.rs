@@ -263,6 +263,10 @@ impl Committer {
                 if let Err(detail) = self.look_up_tip(unsure).await? {
                     return Err(failed(self.next, start, retries, detail).into());
                 }
+                debug_assert!(
+                    !unsure || self.next == expected,
+                    "a version that may be ours is never skipped"
+                );
                 if self.next > expected {
                     self.pass_remaining(expected, proposal).await?;
                 }
@@ -309,6 +313,7 @@ impl Committer {
             let found = self
                 .read_from_next(proposal, self.expected_entries() + 1, asking)
                 .await;
+            debug_assert!(self.next >= tried_version, "the log only grows");
             let is_taken = self.next > tried_version;
             self.lost_puts += u32::from(is_taken);
             let refused =

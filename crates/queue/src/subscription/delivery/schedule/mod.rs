@@ -493,6 +493,7 @@ impl Schedule {
                 break first;
             }
         };
+        debug_assert!(!self.slots.is_closed, "a closed consumer delivers nothing");
         self.note_last_attempt(&messages);
         // A redelivered message may have been read under a lower generation.
         messages.generation = self.slots.generation();
