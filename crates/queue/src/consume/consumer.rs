@@ -15,10 +15,10 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::beginning::Beginning;
 use super::discovery::Poll;
 use super::fetch::Fetched;
-use super::follower::{FetchTask, Followed, Follower, Next, Selection, Snapshot};
-use super::history::History;
+use super::follower::{FetchTask, Followed, Follower, Next, Selection};
 use super::inflight::{Bounds, ReadAhead};
 use super::left_out::{LeftOutWarning, warn_of_skipped};
 use super::position::Position;
@@ -26,12 +26,9 @@ use super::received::Received;
 use super::sequences::Sequences;
 use super::tail::Tail;
 use crate::error::CoreError;
-use crate::log::cleaned::held_no_message;
 use crate::log::lake::Lake;
 use crate::storage::Direction;
-use crate::table::access::Access;
-use crate::table::live_files::{Order, timed_live_files};
-use crate::table::open::open;
+use crate::table::live_files::Order;
 use crate::table::reading::Reading;
 use crate::table::replay::Replay;
 use s3mq_clock::Anchor;
@@ -156,103 +153,16 @@ impl Consumer {
         selection: Option<Selection>,
     ) -> Result<Self, CoreError> {
         let lake = &lake.bound();
-        let has_existed = lake.table_id().is_some();
-        let mut oldest = lake.oldest_version().await?;
-        if oldest.is_none() && has_existed {
-            oldest = Some(
-                lake.oldest_version()
-                    .await?
-                    .ok_or_else(|| lake.made_anew(0))?,
-            );
-        }
-        let keeping = &lake.keeping_log();
-        let opened = if oldest.is_some() {
-            Some(open(keeping).await?)
-        } else {
-            None
-        };
-        if let Some(opened) = &opened {
-            options
-                .reading
-                .clone()
-                .layout(lake, &opened.protocol, &opened.metadata)?;
-        }
-        // Opening may have shown that the store doesn't list keys in order. Then the first version
-        // listed above need not be the oldest.
-        let oldest = match lake.store().lists_in_order() {
-            true => oldest,
-            false => lake.oldest_version().await?,
-        };
-        let oldest = oldest.unwrap_or(0);
+        let beginning = Beginning::find(lake, &options).await?;
+        let next_entry = beginning.next_entry();
+        let Beginning {
+            keeping,
+            opened,
+            first,
+            snapshot,
+            missing_history,
+        } = beginning;
         let latest = opened.as_ref().map(|opened| opened.version);
-        let first_version = match (options.start, latest) {
-            (Start::Earliest, _) => oldest,
-            (Start::Latest, Some(latest)) if options.from_snapshot => latest,
-            (Start::Latest, latest) => latest.map_or(0, |latest| latest + 1),
-            (Start::Version(version), _) if version < oldest => {
-                let gone = version..=oldest - 1;
-                // Retention expires rows before it cleans the log. Another client keeps them, so
-                // they must not be skipped.
-                if let Some(table) = opened.as_ref().filter(|_| options.resumed_order.is_some())
-                    && History::unless_replayable(keeping, oldest, table)
-                        .await?
-                        .is_some_and(|history| history.is_cut)
-                {
-                    let reason = format!(
-                        "the log no longer has version {version}, whose snapshot the subscription has read only in part; \
-                         seek the subscription to `snapshot` to get all rows again"
-                    );
-                    return Err(Access::Read.refused(lake, reason));
-                }
-                // A snapshot has the rows of earlier versions.
-                if options.from_snapshot || !held_no_message(lake, &gone).await? {
-                    return Err(CoreError::CleanedAway { gone, oldest });
-                }
-                oldest
-            }
-            (Start::Version(version), latest) => {
-                if let Some(latest) = latest.filter(|latest| version > latest + 1) {
-                    tracing::warn!(
-                        "version {version} of {} isn't there yet, the latest is {latest}; the consumer waits for it, \
-                         and skips all earlier versions",
-                        lake.describe()
-                    );
-                }
-                version
-            }
-        };
-        let snapshot = match &opened {
-            Some(table) if options.start == Start::Earliest => {
-                Some(table.version).zip(History::unless_replayable(keeping, oldest, table).await?)
-            }
-            Some(_) if options.from_snapshot && !options.with_earlier_ends => {
-                Some((first_version, History::default()))
-            }
-            Some(_) if options.from_snapshot => Some((
-                first_version,
-                History::read(keeping, oldest..=first_version).await?,
-            )),
-            _ => None,
-        };
-        let (first, next_entry, snapshot) = match snapshot {
-            Some((version, history)) => {
-                let files = timed_live_files(lake, version).await?;
-                let order = options
-                    .resumed_order
-                    .unwrap_or_else(|| Order::for_new(&files));
-                (
-                    Position::of_snapshot(version, order),
-                    version + 1,
-                    Some(Snapshot {
-                        files: order.sort(files),
-                        ends: history.ends,
-                    }),
-                )
-            }
-            None => (Position::of_version(first_version), first_version, None),
-        };
-        let is_cut = options.start == Start::Earliest && oldest > 0 && snapshot.is_none();
-        let missing_history = is_cut.then(|| 0..=oldest - 1);
         let cold_open = opened.as_ref().map(|opened| opened.took);
         let (sender, coming) = mpsc::channel(MOST_AHEAD);
         let (asked, is_full) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
@@ -284,13 +194,13 @@ impl Consumer {
             coming: sender,
         };
         if let Some(opened) = &opened {
-            follower.tail.read_ahead(keeping, opened.version);
+            follower.tail.read_ahead(&keeping, opened.version);
             follower.tail.protocol = opened.protocol.clone();
             follower.tail.use_schema(&opened.metadata)?;
             follower.replay = Replay::new(opened, &follower.tail.layout);
         }
         let is_at_end = follower.tail.is_at_end.subscribe();
-        let follower = JoinSet::from_iter([follower.run(keeping.clone(), first, snapshot)]);
+        let follower = JoinSet::from_iter([follower.run(keeping, first, snapshot)]);
         Ok(Self {
             lake: lake.clone(),
             left_out: options.left_out,

@@ -1,5 +1,6 @@
 //! Consumers: they follow the log, and fetch and decode the data files that it adds.
 
+mod beginning;
 pub(crate) mod consumer;
 pub(crate) mod dead_letter;
 pub(crate) mod discovery;

@@ -1,6 +1,6 @@
 //! Written histories, each with a meeting of features that is easy to get wrong.
 
-use s3mq_queue::{CloseReason, SubscriptionType};
+use s3mq_queue::{CloseReason, StartAt, SubscriptionType};
 
 use crate::history::*;
 use crate::record::Record;
@@ -105,16 +105,16 @@ fn another_client_has_restored_the_files_that_are_merged() {
 #[test]
 fn a_merged_file_has_large_messages_among_small_ones() {
     let producer = Producer {
-        bursts: Bursts::Count(60),
+        bursts: Bursts::Count(110),
         messages_per_burst: 3,
-        large_from: Some(60),
+        large_from: Some(66),
         ..Producer::default()
     };
     let record = assert_promises_hold(&history([
         at(0, Role::Producer(producer)),
-        at(65, compaction(50)),
+        at(115, compaction(100)),
     ]));
-    assert!(merged_messages(&record) >= 150);
+    assert!(merged_messages(&record) >= 300);
 }
 
 #[test]
@@ -186,4 +186,29 @@ fn distant_writers_come_to_one_or_two_busy_producers_beside_the_store() {
     assert_promises_hold(&history(processes.clone()));
     processes.push(at(2, busy));
     assert_promises_hold(&history(processes));
+}
+
+#[test]
+fn the_log_is_cleaned_at_any_moment_while_a_worker_resumes_its_snapshot() {
+    let worker = Worker {
+        ends_on_failure: true,
+        ..Worker::default()
+    };
+    for step in 0..30 {
+        // The cleanup comes 10 s after its checkpoint.
+        let resuming = Process {
+            starts_at: 16 * SECOND - step * 200 * MILLISECOND,
+            ..far(0, Role::Workers(vec![worker]))
+        };
+        assert_promises_hold(&History {
+            start: StartAt::Snapshot,
+            ..history([
+                at(0, with_bad_message(Answer::Nack)),
+                at(2, Role::Workers(vec![worker])),
+                at(3, one_message()),
+                at(6, Role::OtherClient(Operation::CleanLog)),
+                resuming,
+            ])
+        });
+    }
 }

@@ -1,0 +1,192 @@
+//! Finds where a consumer begins: at a version of the log, or with a snapshot of the table.
+
+use std::ops::RangeInclusive;
+
+use super::consumer::{ConsumerOptions, Start};
+use super::follower::Snapshot;
+use super::history::History;
+use super::position::Position;
+use crate::error::{CoreError, ErrorKind};
+use crate::log::cleaned::held_no_message;
+use crate::log::lake::Lake;
+use crate::table::access::Access;
+use crate::table::live_files::{Order, timed_live_files};
+use crate::table::open::{Opened, open};
+
+pub(super) struct Beginning {
+    /// The table's place, with the log entries that were read to open it.
+    pub keeping: Lake,
+    /// `None` if there is no table yet.
+    pub opened: Option<Opened>,
+    pub first: Position,
+    pub snapshot: Option<Snapshot>,
+    /// The versions that a replay from the earliest one can't deliver, since they are cleaned away.
+    pub missing_history: Option<RangeInclusive<u64>>,
+}
+
+impl Beginning {
+    /// Opens the table. A cleanup may delete what is being read, and then the search begins again.
+    pub(super) async fn find(lake: &Lake, options: &ConsumerOptions) -> Result<Self, CoreError> {
+        let mut oldest = oldest_version(lake).await?;
+        loop {
+            let error = match Self::find_in_log(lake, options, oldest).await {
+                Ok(beginning) => return Ok(beginning),
+                Err(error) => error,
+            };
+            if !matches!(
+                error.kind(),
+                ErrorKind::Broken | ErrorKind::NotFound | ErrorKind::Other
+            ) {
+                return Err(error);
+            }
+            match lake.oldest_version().await {
+                Ok(now_oldest) if now_oldest > oldest => oldest = now_oldest,
+                _ => return Err(error),
+            }
+        }
+    }
+
+    /// The first log entry to deliver.
+    pub(super) fn next_entry(&self) -> u64 {
+        self.first.version + u64::from(self.snapshot.is_some())
+    }
+
+    async fn find_in_log(
+        lake: &Lake,
+        options: &ConsumerOptions,
+        mut oldest: Option<u64>,
+    ) -> Result<Self, CoreError> {
+        let mut beginning = Self {
+            keeping: lake.keeping_log(),
+            opened: None,
+            first: Position::default(),
+            snapshot: None,
+            missing_history: None,
+        };
+        if oldest.is_some() {
+            let table = open(&beginning.keeping).await?;
+            let mut reading = options.reading.clone();
+            reading.layout(lake, &table.protocol, &table.metadata)?;
+            beginning.opened = Some(table);
+        }
+        // Opening may have shown that the store doesn't list keys in order. Then the first version
+        // that was listed need not be the oldest.
+        if !lake.store().lists_in_order() {
+            oldest = lake.oldest_version().await?;
+        }
+        let oldest = oldest.unwrap_or(0);
+
+        let first_version = beginning.first_version(lake, options, oldest).await?;
+        beginning.first = Position::of_version(first_version);
+        if let Some((version, history)) = beginning.choose_snapshot(options, oldest).await? {
+            let files = timed_live_files(lake, version).await?;
+            let order = options
+                .resumed_order
+                .unwrap_or_else(|| Order::for_new(&files));
+            beginning.first = Position::of_snapshot(version, order);
+            beginning.snapshot = Some(Snapshot {
+                files: order.sort(files),
+                ends: history.ends,
+            });
+        } else if options.start == Start::Earliest && oldest > 0 {
+            beginning.missing_history = Some(0..=oldest - 1);
+        }
+        Ok(beginning)
+    }
+
+    async fn first_version(
+        &self,
+        lake: &Lake,
+        options: &ConsumerOptions,
+        oldest: u64,
+    ) -> Result<u64, CoreError> {
+        let latest = self.opened.as_ref().map(|table| table.version);
+        match (options.start, latest) {
+            (Start::Earliest, _) => Ok(oldest),
+            (Start::Latest, None) => Ok(0),
+            (Start::Latest, Some(latest)) if options.from_snapshot => Ok(latest),
+            (Start::Latest, Some(latest)) => Ok(latest + 1),
+            (Start::Version(version), _) if version < oldest => {
+                self.check_skippable(lake, options, version, oldest).await?;
+                Ok(oldest)
+            }
+            (Start::Version(version), Some(latest)) if version > latest + 1 => {
+                tracing::warn!(
+                    "version {version} of {} isn't there yet, the latest is {latest}; \
+                     the consumer waits for it, and skips all earlier versions",
+                    lake.describe()
+                );
+                Ok(version)
+            }
+            (Start::Version(version), _) => Ok(version),
+        }
+    }
+
+    /// Fails unless a consumer that wants the deleted `version` misses nothing before `oldest`.
+    async fn check_skippable(
+        &self,
+        lake: &Lake,
+        options: &ConsumerOptions,
+        version: u64,
+        oldest: u64,
+    ) -> Result<(), CoreError> {
+        // Retention expires rows before it cleans the log. Another client keeps them, so they must
+        // not be skipped.
+        if options.resumed_order.is_some()
+            && let Some(table) = &self.opened
+            && let Some(history) = History::unless_replayable(&self.keeping, oldest, table).await?
+            && history.is_cut
+        {
+            let reason = format!(
+                "the log no longer has version {version}, whose snapshot the subscription has \
+                 read only in part; seek the subscription to `snapshot` to get all rows again"
+            );
+            return Err(Access::Read.refused(lake, reason));
+        }
+        let gone = version..=oldest - 1;
+        // A snapshot has the rows of earlier versions.
+        if options.from_snapshot || !held_no_message(lake, &gone).await? {
+            return Err(CoreError::CleanedAway { gone, oldest });
+        }
+        Ok(())
+    }
+
+    /// The version of the snapshot to begin with, and the history before it; `None` for a replay.
+    async fn choose_snapshot(
+        &self,
+        options: &ConsumerOptions,
+        oldest: u64,
+    ) -> Result<Option<(u64, History)>, CoreError> {
+        let Some(table) = &self.opened else {
+            return Ok(None);
+        };
+        if options.start == Start::Earliest {
+            let history = History::unless_replayable(&self.keeping, oldest, table).await?;
+            return Ok(history.map(|history| (table.version, history)));
+        }
+        if !options.from_snapshot {
+            return Ok(None);
+        }
+        let version = self.first.version;
+        let history = if options.with_earlier_ends {
+            History::read(&self.keeping, oldest..=version).await?
+        } else {
+            History::default()
+        };
+        Ok(Some((version, history)))
+    }
+}
+
+/// The oldest version in the log; `None` if there has never been a table.
+async fn oldest_version(lake: &Lake) -> Result<Option<u64>, CoreError> {
+    let has_existed = lake.table_id().is_some();
+    let oldest = lake.oldest_version().await?;
+    if oldest.is_some() || !has_existed {
+        return Ok(oldest);
+    }
+    // One listing may lack keys, so it takes two to call the table deleted.
+    match lake.oldest_version().await? {
+        None => Err(lake.made_anew(0)),
+        oldest => Ok(oldest),
+    }
+}
