@@ -212,3 +212,19 @@ fn the_log_is_cleaned_at_any_moment_while_a_worker_resumes_its_snapshot() {
         });
     }
 }
+
+#[test]
+fn a_handler_hangs_on_its_last_attempt_while_others_wait_for_theirs() {
+    let worker = Worker {
+        lifetime: 20 * SECOND,
+        max_batch: 100,
+        max_redeliveries: Some(1),
+        ack_timeout: Some(SECOND),
+        ..Worker::default()
+    };
+    let record = assert_promises_hold(&history([
+        at(0, with_bad_message(Answer::SlowAck(60 * SECOND))),
+        at(2, Role::Workers(vec![worker])),
+    ]));
+    assert_eq!(dead_letters(&record), 1);
+}

@@ -380,10 +380,15 @@ impl Schedule {
         }
     }
 
+    /// Whether a handler has messages. A handler that hangs loses them at their ack timeout.
     fn are_handlers_busy(&self) -> bool {
         let (unacknowledged, waiting) = self.unacknowledged();
-        unacknowledged.saturating_sub(waiting)
-            > self.chosen.iter().map(|next| next.len() as u64).sum()
+        let chosen: u64 = self.chosen.iter().map(|next| next.len() as u64).sum();
+        let with_handlers = unacknowledged.saturating_sub(waiting + chosen);
+        if with_handlers == 0 || self.options.ack_timeout.is_none() {
+            return with_handlers > 0;
+        }
+        with_handlers > self.redelivery.timed_out()
     }
 
     /// The messages that are due again, unless there are new ones whose turn it is. Without a delay
