@@ -132,6 +132,7 @@ pub enum Of {
     /// Reads of objects. Listings still work.
     Reads,
     ReadsOfDataFiles,
+    ReadsOfRanges,
     /// Reads of the keys that end in this text.
     ReadsOfKey(&'static str),
 }
@@ -144,6 +145,7 @@ impl Of {
         );
         match self {
             Self::All => true,
+            Self::ReadsOfRanges => request.headers.contains_key("range"),
             Self::ReadsOfKey(end) => is_read && key.ends_with(end),
             Self::Writes => request.method == Method::PUT,
             Self::Reads => is_read && !key.is_empty(),

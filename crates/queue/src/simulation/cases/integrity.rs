@@ -246,3 +246,18 @@ fn files_that_seem_to_be_missing_neither_expire_early_nor_fail_their_producer() 
         world.collect();
     });
 }
+
+#[test]
+fn large_files_arrive_through_a_gateway_that_fails_every_range() {
+    handlers::with_queue(0, async |queue, bucket| {
+        let large = "x".repeat(13 << 20);
+        bucket.lock().outage = Some((500, "InternalError", Of::ReadsOfRanges));
+        let mut consumer = queue.consumer().open().await.unwrap();
+        // Only the first file waits for the retries of its ranges.
+        for patience in [100 * SECOND, 5 * SECOND] {
+            handlers::send(&queue, &[&large]).await;
+            let message = consumer.receive_timeout(patience).await.unwrap();
+            assert_eq!(message.unwrap().data().len(), large.len());
+        }
+    });
+}
