@@ -4,12 +4,14 @@
 //! requests changes what a seed does, so a race that a seed has found is kept as a history in
 //! `cases`, and not as the seed's number.
 //!
+//! Ordinary features meet in `tests/histories`. This simulation has what those histories can't
+//! express: tables and subscriptions that are deleted, frozen processes, and wrong clocks.
+//!
 //! `S3MQ_SIMULATION_SEEDS=FIRST..END` chooses the seeds.
 
 mod cases;
 mod columns;
 mod consumers;
-mod drawn;
 mod handlers;
 mod ledger;
 mod metrics;

@@ -50,6 +50,8 @@ pub(crate) struct Record {
     pub outages: Vec<Range<Moment>>,
     /// Whether the other client has deleted log entries.
     pub has_foreign_cleanup: bool,
+    /// When retention or the other client last removed, merged or restored files.
+    pub last_change_at: Moment,
     /// When anyone last deleted a log entry; zero if nobody has.
     pub last_cleanup_at: Moment,
     /// When the operator followed an error's advice, and moved the subscription to a new snapshot.

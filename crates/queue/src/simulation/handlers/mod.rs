@@ -3,7 +3,7 @@
 mod costs;
 mod single_calls;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::*;
 use crate::{
@@ -198,104 +198,6 @@ fn bursts_of_a_held_key_do_not_keep_their_data_files() {
         handler.close().await.unwrap();
         assert_eq!(queue.statistics("s").await.unwrap().backlog, 0);
     });
-}
-
-/// For each key, the messages that weren't acknowledged, buried or refused for the last time.
-type Open = Arc<Mutex<BTreeMap<String, BTreeSet<u32>>>>;
-
-/// Fails at random for up to `turns` deliveries, and checks that no message comes before an earlier
-/// one of its key is done.
-async fn handle(builder: SubscriptionBuilder, open: Open, mut random: SmallRng, turns: usize) {
-    let mut handler = builder.open().await.unwrap();
-    for _ in 0..turns {
-        let max = *[1, 1, 7, 100].choose(&mut random).unwrap();
-        let Ok(batch) = timeout(12 * SECOND, handler.receive_batch(max)).await else {
-            break;
-        };
-        let batch = batch.unwrap();
-        let parsed = |data| str::from_utf8(data).unwrap().split_once('.').unwrap();
-        let messages: Vec<(String, u32)> = batch
-            .data()
-            .map(parsed)
-            .map(|(key, number)| (key.to_owned(), number.parse().unwrap()))
-            .collect();
-        let mut after = open.lock().clone();
-        for (key, number) in &messages {
-            assert_eq!(
-                after.get_mut(key).unwrap().pop_first(),
-                Some(*number),
-                "of the key {key}"
-            );
-        }
-        // The limit of redeliveries is never reached.
-        match random.random_range(0..if batch.redeliveries() < 3 { 12 } else { 9 }) {
-            9 => batch.nack(),
-            10 => batch.nack_after(random.random_range(Duration::ZERO..3 * SECOND)),
-            11 => drop(batch),
-            done => {
-                if done == 0 && messages.len() == 1 {
-                    batch.bury("bad")
-                } else {
-                    batch.ack()
-                }
-                *open.lock() = after;
-            }
-        }
-        sleep(SECOND / 50).await;
-    }
-    handler.close().await.unwrap();
-}
-
-#[test]
-#[ignore = "slow"]
-fn each_key_stays_in_order_through_refusals_and_changes_of_consumers() {
-    for seed in 0..4 {
-        with_queue(seed, async |queue, bucket| {
-            let (mut random, open) = (SmallRng::seed_from_u64(seed), Open::default());
-            for file in 0..4 {
-                let mut message = |number| {
-                    let key = random.random_range(0..9).to_string();
-                    open.lock().entry(key.clone()).or_default().insert(number);
-                    format!("{key}.{number}")
-                };
-                send(
-                    &queue,
-                    &Vec::from_iter((file * 80..file * 80 + 80).map(&mut message)),
-                )
-                .await;
-            }
-            let mut handlers = tokio::task::JoinSet::new();
-            for turns in [90, 25, usize::MAX] {
-                let subscription_type = if seed % 4 == 0 { Failover } else { KeyShared };
-                let builder = subscription(&self::queue(&bucket).await, subscription_type)
-                    .max_backoff(4 * SECOND);
-                let builder = if seed % 2 == 0 {
-                    builder
-                } else {
-                    builder.max_redeliveries(20)
-                };
-                handlers.spawn(handle(
-                    builder,
-                    open.clone(),
-                    SmallRng::from_rng(&mut random),
-                    turns,
-                ));
-                sleep(SECOND / 3).await;
-            }
-            handlers.join_all().await;
-            let builder = queue.subscription("s").max_backoff(4 * SECOND);
-            handle(builder, open.clone(), random, usize::MAX).await;
-            assert!(
-                open.lock().values().all(BTreeSet::is_empty),
-                "seed {seed}: {open:?}"
-            );
-            assert_eq!(
-                queue.statistics("s").await.unwrap().backlog,
-                0,
-                "seed {seed}"
-            );
-        });
-    }
 }
 
 #[test]

@@ -148,11 +148,6 @@ impl World {
         }
     }
 
-    /// Whether the other client has cleaned the log, which may end any process that is reading it.
-    fn has_foreign_cleanup(&self) -> bool {
-        self.record().has_foreign_cleanup
-    }
-
     /// Names a received message, and checks that it is whole.
     fn identify(&self, content: &[u8]) -> Id {
         let id = Id::of(content);

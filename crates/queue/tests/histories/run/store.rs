@@ -70,7 +70,10 @@ impl Record {
             changed.push(messages.clone());
             self.live_files.insert(path, DataFile { add, messages });
         }
-        self.note(format!("version {version}: {operation} {changed:?}"));
+        let now = self.note(format!("version {version}: {operation} {changed:?}"));
+        if !["WRITE", "END OF STREAM"].contains(&operation) {
+            self.last_change_at = now;
+        }
     }
 
     fn messages_of_lost_file(&self) -> Vec<Id> {

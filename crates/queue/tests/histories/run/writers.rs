@@ -22,9 +22,6 @@ pub(super) async fn produce(world: &World, round_trip: Duration, process: usize,
     };
     match timeout(patience, run_producer(world, round_trip, process, plan)).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) if world.has_foreign_cleanup() => {
-            world.record().note(format!("p{process} ends: {error}"));
-        }
         Ok(Err(error)) => world.fail(format!("p{process} fails: {error}")),
         Err(_) => world.fail(format!("p{process} never gets its turn")),
     }
@@ -115,18 +112,12 @@ fn record_upkeep(world: &World, process: usize, plan: &Producer, began: Moment) 
         .messages
         .iter()
         .any(|(id, message)| id.process != process && span.contains(&message.committed_at()));
-    if !has_rival {
+    // A checkpoint is left to the writer of the version at which it is due.
+    if !has_rival && record.last_change_at < began {
         let log = bucket.objects.keys().filter(|key| key.starts_with("t/"));
         let newest = log.rev().take_while(|key| !key.contains(".checkpoint."));
         let entries = newest.filter_map(|key| version_of("t", key));
-        // Entries of retention and of the other client may follow the producer's last commit.
-        let own = record
-            .messages
-            .iter()
-            .filter(|(id, _)| id.process == process);
-        let last = own.filter_map(|(_, message)| message.confirmed_in).max();
-        let count = entries.filter(|version| Some(*version) <= last).count();
-        record.entries_to_open.push(count);
+        record.entries_to_open.push(entries.count());
     }
 
     let mut processes = world.history.processes.iter().enumerate();
@@ -163,7 +154,7 @@ pub(super) async fn maintain(world: &World, round_trip: Duration, plan: &Maintai
             let slack = Duration::ZERO;
             world.record().rounds.push(Round { span, slack });
         }
-        Ok(Err(error)) if is_conflict(&error) || world.has_foreign_cleanup() => {
+        Ok(Err(error)) if is_conflict(&error) => {
             world.record().note(format!("a round gives up: {error}"));
         }
         Ok(Err(error)) => world.fail(format!("a round fails: {error}")),
