@@ -122,6 +122,10 @@ impl Proposal for Append {
     }
 
     fn entry(&self) -> Bytes {
+        for [file, next] in self.files.array_windows() {
+            let end = file.origin.first_seq + file.origin.rows;
+            debug_assert_eq!(end, next.origin.first_seq, "a commit leaves no gap");
+        }
         Bytes::from(commit_of_files(self.commit_id, self.sent_us, &self.files))
     }
 

@@ -549,13 +549,6 @@ pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]
     let mut lines = Vec::with_capacity(1024 * (files.len() + 1));
     push_line(&mut lines, &json!({ "commitInfo": info }));
     for of_one in files.chunk_by(|a, b| a.origin.by == b.origin.by) {
-        debug_assert!(
-            of_one
-                .array_windows()
-                .all(|[file, next]| file.origin.first_seq + file.origin.rows
-                    == next.origin.first_seq),
-            "the files of an epoch follow each other without a gap"
-        );
         let Some(Origin {
             by,
             first_seq,
