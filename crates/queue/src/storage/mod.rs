@@ -376,7 +376,12 @@ impl Store {
     }
 
     pub(crate) fn note_no_ranges(&self) {
-        self.state.lacks_ranges.store(true, Relaxed);
+        if !self.state.lacks_ranges.swap(true, Relaxed) {
+            tracing::warn!(
+                "the store has failed the ranged GETs of a file that it serves whole; large files \
+                 are now fetched in one piece, which is slower; check its gateway"
+            );
+        }
     }
 
     /// Whether a listing can begin at any key without reading those before, as far as is known.

@@ -249,7 +249,9 @@ fn files_that_seem_to_be_missing_neither_expire_early_nor_fail_their_producer() 
 
 #[test]
 fn large_files_arrive_through_a_gateway_that_fails_every_range() {
-    handlers::with_queue(0, async |queue, bucket| {
+    handlers::with_queue(0, async |_, bucket| {
+        let (_, lake) = table_with_timeouts(&bucket, 30 * SECOND).await;
+        let queue = Queue::from_checked(lake);
         let large = "x".repeat(13 << 20);
         bucket.lock().outage = Some((500, "InternalError", Of::ReadsOfRanges));
         let mut consumer = queue.consumer().open().await.unwrap();
