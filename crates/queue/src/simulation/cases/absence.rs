@@ -104,3 +104,21 @@ fn clean_deletes_a_first_entry_that_a_listing_lacks() {
         );
     });
 }
+
+#[test]
+fn a_producer_stops_pausing_for_a_writer_that_never_gets_through() {
+    handlers::with_queue(0, async |queue, bucket| {
+        let producer = queue.producer().commit_interval(SECOND / 10);
+        let producer = producer.open().await.unwrap();
+        let key = format!("t/{}/{}", crate::storage::PREFLIGHT, uuid::Uuid::nil());
+        let mut pauses = 0;
+        for _ in 0..300 {
+            let request = format!(r#"{{"id":"{}","pauseMs":8000}}"#, random::id());
+            bucket.lock().put(&key, request.into());
+            let sent = Instant::now();
+            producer.send("a").await.unwrap().await.unwrap();
+            pauses += u32::from(sent.elapsed() > SECOND);
+        }
+        assert_eq!(pauses, 2);
+    });
+}

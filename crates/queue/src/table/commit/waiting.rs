@@ -32,6 +32,10 @@ const ROUND_TRIPS_TO_COMMIT: u32 = 12;
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 /// Producers begin their pauses up to one interval apart, so the longest pause has to exceed that.
 const MAX_PAUSE: Duration = Duration::from_secs(8);
+/// Pauses can't help beside a busy writer that never pauses, such as another Delta client. After
+/// this many of the longest pauses in vain, a producer looks only once in [`RARE_INTERVAL`].
+const MAX_FUTILE_PAUSES: u32 = 2;
+const RARE_INTERVAL: Duration = Duration::from_secs(300);
 /// How often a pausing producer looks whether the request is withdrawn.
 const POLL: Duration = Duration::from_millis(100);
 /// With fewer versions a second, even a distant writer soon finds a gap between two of them.
@@ -116,14 +120,16 @@ pub(super) struct Listening {
     began: Option<BootInstant>,
     /// How many versions anyone has committed in the present interval.
     versions: u32,
-    look: JoinSet<Option<Found>>,
+    look: JoinSet<Option<StoredRequest>>,
     /// The ETag of the last request that was granted.
     granted: Option<String>,
+    /// How many of the longest pauses have run out since a request was last seen to be gone.
+    futile_pauses: u32,
 }
 
 /// A request that a producer has found in the store.
 #[derive(Debug)]
-struct Found {
+struct StoredRequest {
     e_tag: Option<String>,
     pause: Duration,
 }
@@ -137,7 +143,12 @@ impl Listening {
     /// leaves gaps between its commits looks only while the log is crowded.
     pub(super) fn look_if_due(&mut self, lake: &Lake, leaves_gaps: bool) {
         let elapsed = self.began.get_or_insert_with(BootInstant::now).elapsed();
-        if elapsed < INTERVAL || !self.look.is_empty() {
+        let interval = if self.futile_pauses < MAX_FUTILE_PAUSES {
+            INTERVAL
+        } else {
+            RARE_INTERVAL
+        };
+        if elapsed < interval || !self.look.is_empty() {
             return;
         }
         let versions_per_second = f64::from(self.versions) / elapsed.as_secs_f64();
@@ -150,20 +161,32 @@ impl Listening {
 
     /// Pauses if the last look has found a new request.
     pub(super) async fn pause_if_asked(&mut self, lake: &Lake) {
-        let Some(Ok(Some(request))) = self.look.try_join_next() else {
+        let Some(Ok(found)) = self.look.try_join_next() else {
             return;
         };
-        if request.e_tag != self.granted {
-            self.granted = request.e_tag;
-            let _ = timeout(request.pause, Box::pin(withdrawn(lake))).await;
-            // The producer gets a whole interval before its next pause.
-            self.began = Some(BootInstant::now());
+        let Some(request) = found else {
+            self.futile_pauses = 0;
+            return;
+        };
+        if request.e_tag == self.granted {
+            return;
         }
+        self.granted = request.e_tag;
+        let has_helped = timeout(request.pause, Box::pin(withdrawn(lake)))
+            .await
+            .is_ok();
+        if has_helped {
+            self.futile_pauses = 0;
+        } else if request.pause == MAX_PAUSE {
+            self.futile_pauses += 1;
+        }
+        // The producer gets a whole interval before its next pause.
+        self.began = Some(BootInstant::now());
     }
 }
 
 /// Reads the request; `None` if there is none, or if its writer has long stopped asking.
-async fn find_request(lake: Lake) -> Option<Found> {
+async fn find_request(lake: Lake) -> Option<StoredRequest> {
     let object = lake.store().objects().get(&key(&lake)).await.ok()?;
     if lake.store().age_of(&object.meta) >= Some(WARN_AFTER) {
         return None;
@@ -173,9 +196,9 @@ async fn find_request(lake: Lake) -> Option<Found> {
     let pause = match serde_json::from_slice::<Request>(&body) {
         Ok(request) => Duration::from_millis(request.pause_ms).min(MAX_PAUSE),
         // A request of release 0.1.6 has only an id.
-        Err(_) => INTERVAL,
+        Err(_) => MAX_PAUSE,
     };
-    Some(Found { e_tag, pause })
+    Some(StoredRequest { e_tag, pause })
 }
 
 /// Waits until the request is gone.
