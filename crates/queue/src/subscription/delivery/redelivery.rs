@@ -169,15 +169,17 @@ impl RedeliveryQueue {
         runs.map(|(due, run)| (due.at, run))
     }
 
-    /// How many messages have passed their ack timeout, and aren't taken for redelivery yet.
-    pub(super) fn timed_out(&self) -> u64 {
+    /// The runs that have passed their ack timeout, and aren't taken for redelivery yet.
+    pub(super) fn timed_out(&self) -> impl Iterator<Item = &Messages> {
         let now = Instant::now();
-        let timed_out = self.runs(Cause::AckTimeout).filter(|(at, _)| *at <= now);
-        timed_out.map(|(_, run)| run.len() as u64).sum()
+        let timed_out = self
+            .runs(Cause::AckTimeout)
+            .filter(move |(at, _)| *at <= now);
+        timed_out.map(|(_, run)| run)
     }
 
     /// Whether the ack timeout of this very delivery still lies ahead for any of its messages.
-    pub(super) fn is_timing(&self, delivery: &Messages) -> bool {
+    pub(super) fn is_before_ack_timeout(&self, delivery: &Messages) -> bool {
         let now = Instant::now();
         for run in delivery.runs() {
             for (due, timed) in self.overlapping(run.slot(), &run.offsets()) {

@@ -197,6 +197,19 @@ async fn a_handler_that_hangs_does_not_keep_a_slot_from_its_next_owner() {
     assert_eq!(owners(&schedule, &[3]), [None]);
 }
 
+#[s3mq_testkit::test]
+async fn a_revoked_slot_is_given_back_when_the_ack_timeout_of_its_delivery_passes() {
+    let mut schedule = with_ack_timeout(Some(Duration::from_secs(60)));
+    let all = messages(1, &[3]);
+    assert!(schedule.slots.mark_sent(&all));
+    deliver(&mut schedule, &mut VecDeque::from([all]), 1).unwrap();
+    for (seconds, owner) in [(59, Some(ME)), (2, None)] {
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        schedule.follow(&assignment(ME, 1, Some(OTHER)), ME);
+        assert_eq!(owners(&schedule, &[3]), [owner]);
+    }
+}
+
 #[test]
 fn reading_goes_on_from_what_was_not_sent_and_not_from_what_is_refused() {
     let mut schedule = held();

@@ -160,6 +160,7 @@ impl Schedule {
         }
         self.slots
             .revoke(&assignment.slots, self.options.ack_timeout);
+        self.release_timed_out();
         // A revoked slot keeps its keys, since messages that were counted in advance would still be
         // delivered.
         self.key_order.retain(|slot| self.slots.owns(slot));
@@ -238,14 +239,18 @@ impl Schedule {
         self.slots.is_closed = true;
     }
 
-    /// Undoes the counts of the deliveries that handlers still have, and have time left for.
-    fn take_back_unanswered(&mut self) {
-        let now = Instant::now();
-        for (timeout, run) in self.redelivery.runs(Cause::AckTimeout) {
-            if timeout <= now {
+    /// Notes that handlers have lost the messages whose ack timeout has passed.
+    fn release_timed_out(&mut self) {
+        if self.options.ack_timeout.is_some() {
+            for run in self.redelivery.timed_out() {
                 self.slots.release(run);
             }
         }
+    }
+
+    /// Undoes the counts of the deliveries that handlers still have, and have time left for.
+    fn take_back_unanswered(&mut self) {
+        self.release_timed_out();
         let pending: Vec<_> = self.slots.pending().collect();
         for (slot, offsets) in pending {
             self.redelivery.remove(slot, &offsets);
@@ -388,7 +393,8 @@ impl Schedule {
         if with_handlers == 0 || self.options.ack_timeout.is_none() {
             return with_handlers > 0;
         }
-        with_handlers > self.redelivery.timed_out()
+        let timed_out: usize = self.redelivery.timed_out().map(Messages::len).sum();
+        with_handlers > timed_out as u64
     }
 
     /// The messages that are due again, unless there are new ones whose turn it is. Without a delay

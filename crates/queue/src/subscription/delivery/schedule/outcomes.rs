@@ -61,7 +61,7 @@ impl Schedule {
     fn give_back(&mut self, cause: Cause, messages: Messages, delay: Option<Duration>) {
         self.counts.refused += messages.len() as u64;
         // A delivery fails only once. After its ack timeout, a later delivery may have the messages.
-        if self.options.ack_timeout.is_some() && !self.redelivery.is_timing(&messages) {
+        if self.options.ack_timeout.is_some() && !self.redelivery.is_before_ack_timeout(&messages) {
             return;
         }
 
