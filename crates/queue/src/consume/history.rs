@@ -28,7 +28,7 @@ const MAX_COMPACTED_BYTES: u64 = 4 << 20;
 pub(super) struct History {
     /// Streams that ended. A snapshot doesn't have these.
     pub ends: Vec<EndOfStream>,
-    /// Whether the table has rows that are older than its log.
+    /// Whether the table may have rows that are older than its log.
     pub is_cut: bool,
     /// Files that the entries add and don't remove.
     added: HashSet<String>,
@@ -82,11 +82,12 @@ impl History {
         let is_ours = is_created_by_s3mq(&table.metadata);
         // Retention deletes an entry only when its messages have expired. Other clients clean the
         // log and keep the rows.
-        let may_be_cut = oldest > 0 && !(is_ours && has_expired_before(lake, oldest).await?);
+        let has_all_unexpired =
+            oldest == 0 || (is_ours && has_expired_before(lake, oldest).await?);
 
         // A queue's log is long, and retention keeps the files of all its entries. So the log is
         // read twice only if another client may have been at work.
-        if is_ours && !may_be_cut {
+        if is_ours && has_all_unexpired {
             let files = survey(lake, table).await?;
             // If a request fails here, the replay runs into the same failure, and reports what is
             // undelivered.
@@ -98,7 +99,7 @@ impl History {
 
         let mut history = Self::read(lake, oldest..=table.version).await?;
         history.is_cut = oldest > 0 && (!is_ours || history.has_rewritten_older);
-        if may_be_cut && !history.is_cut {
+        if !has_all_unexpired && !history.is_cut {
             // A merged file doesn't say from which versions its rows are, and is never in `added`.
             let files = timed_live_files(lake, table.version).await?;
             history.is_cut = files

@@ -41,6 +41,8 @@ const MAX_SMALL_BYTES: u64 = 4 << 20;
 /// The most bytes that are merged into one file. It is held in memory.
 const MAX_BYTES: u64 = 64 << 20;
 const GETS_AT_ONCE: usize = 64;
+/// The time of a file until all files of its stretch are known.
+const UNDATED: i64 = 0;
 
 /// Merges small files, `files_at_once` at a time or fewer if they reach [`MAX_BYTES`]. Returns how
 /// many were merged.
@@ -177,13 +179,19 @@ impl Compaction<'_> {
         &self,
         batches: &'b [&'f LiveFile],
     ) -> Vec<&'b [&'f LiveFile]> {
+        let mut stretches = Vec::new();
+        let mut first = 0;
         let mut latest_ms = i64::MIN;
-        let stretches = batches.chunk_by(|batch, next| {
+        for (index, [batch, next]) in batches.array_windows().enumerate() {
             latest_ms = latest_ms.max(batch.committed_ms);
             let next_foreign_ms = self.foreign_ms.range(latest_ms..).next();
-            next_foreign_ms.is_none_or(|foreign_ms| next.committed_ms < *foreign_ms)
-        });
-        stretches.collect()
+            if next_foreign_ms.is_some_and(|foreign_ms| *foreign_ms <= next.committed_ms) {
+                stretches.push(&batches[first..=index]);
+                first = index + 1;
+            }
+        }
+        stretches.push(&batches[first..]);
+        stretches
     }
 
     /// Returns the files that take the place of these batches, dated after the youngest of them.
@@ -267,7 +275,7 @@ async fn merge<'a>(
                 is_new: true,
                 path,
                 size,
-                dated_ms: files[0].committed_ms,
+                dated_ms: UNDATED,
                 rows: files.into_iter().map(rows).sum(),
                 stats,
             }])
@@ -291,7 +299,7 @@ fn unchanged(batch: &LiveFile, stats: Option<String>) -> CompactedFile {
         is_new: false,
         path: batch.path.clone(),
         size: batch.size,
-        dated_ms: batch.committed_ms,
+        dated_ms: UNDATED,
         rows: rows(batch),
         stats,
     }

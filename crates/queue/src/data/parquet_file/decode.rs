@@ -271,7 +271,7 @@ impl Decoder {
 
     /// Checks the pages, and fits the chunks to the largest rows in them. The file's mean says
     /// nothing about a stretch of large rows among many small ones.
-    fn check_pages(&mut self) -> Result<(), String> {
+    fn check_pages_and_fit_chunks(&mut self) -> Result<(), String> {
         let is_read = |column| self.columns.leaf_included(column);
         let row_bytes = guard::check_pages(&self.file, self.footer.metadata(), is_read)?;
         self.are_pages_checked = true;
@@ -286,7 +286,7 @@ impl Decoder {
 
     fn reader_from_here(&mut self) -> Result<ParquetRecordBatchReader, String> {
         if !self.are_pages_checked {
-            self.check_pages()?;
+            self.check_pages_and_fit_chunks()?;
         }
         ParquetRecordBatchReaderBuilder::new_with_metadata(self.file.clone(), self.footer.clone())
             .with_projection(self.columns.clone())
