@@ -49,7 +49,7 @@ pub(crate) fn history(seed: u64) -> History {
     let mut history = History {
         seed,
         subscription_type: draw.one_of(&[Exclusive, Failover, Shared, KeyShared]),
-        start: draw.start(),
+        start: draw.one_of(&[StartAt::Earliest, StartAt::Snapshot]),
         ignores_removes: draw.random.random_bool(0.3),
         keeps_unacknowledged: draw.random.random_bool(0.3),
         checkpoint_interval: draw.one_of(&[8, 100]),
@@ -135,7 +135,8 @@ impl Draw {
             roles.push(Role::Workers(lives.map(|_| self.worker(options)).collect()));
         }
         for _ in 0..self.count(Feature::Readers, 2) {
-            roles.push(Role::Reader(self.start()));
+            let start = self.one_of(&[StartAt::Earliest, StartAt::Snapshot, StartAt::Version(0)]);
+            roles.push(Role::Reader(start));
         }
 
         for _ in 0..self.count(Feature::Expiry, 4) + self.count(Feature::Compaction, 2) {
@@ -254,10 +255,6 @@ impl Draw {
             maintainer.killed_after = Some(self.time(0..500));
         }
         maintainer
-    }
-
-    fn start(&mut self) -> StartAt {
-        self.one_of(&[StartAt::Earliest, StartAt::Snapshot])
     }
 
     fn has(&self, feature: Feature) -> bool {

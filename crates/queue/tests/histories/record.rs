@@ -52,8 +52,8 @@ pub(crate) struct Record {
     pub has_foreign_cleanup: bool,
     /// When retention or the other client last removed, merged or restored files.
     pub last_change_at: Moment,
-    /// When anyone last deleted a log entry; zero if nobody has.
-    pub last_cleanup_at: Moment,
+    /// When each deleted log entry was deleted, by its version.
+    pub cleaned_entries: BTreeMap<u64, Moment>,
     /// When the operator followed an error's advice, and moved the subscription to a new snapshot.
     pub sought_at: Option<Moment>,
     /// How many log entries followed the last checkpoint, each time a sole writer had closed.
@@ -93,6 +93,9 @@ pub(crate) struct Message {
     /// Whether the store has lost a data file with the message.
     pub is_in_lost_file: bool,
     pub dead_lettered_at: Vec<Moment>,
+    /// Whether the last worker has got the message after the seek. Such deliveries start from
+    /// nothing, so they are kept apart from the others.
+    pub is_received_after_seek: bool,
     /// Indexes into [`Record::deliveries`].
     pub deliveries: Vec<usize>,
 }
@@ -139,6 +142,8 @@ pub(crate) struct Life {
 #[derive(Debug, Default)]
 pub(crate) struct Reading {
     pub opening: Range<Moment>,
+    /// A cleanup from this moment on may take versions that the reader needs.
+    pub needs_log_since: Moment,
     pub messages: Vec<(Id, Position)>,
     pub largest_batch_bytes: usize,
     pub losses: Vec<Loss>,
@@ -177,6 +182,10 @@ impl Record {
 
     pub(crate) fn message(&mut self, id: Id) -> &mut Message {
         self.messages.get_mut(&id).expect("nobody has sent it")
+    }
+
+    pub(crate) fn has_cleanup_in(&self, span: &Range<Moment>) -> bool {
+        self.cleaned_entries.values().any(|at| span.contains(at))
     }
 
     pub(crate) fn deliveries_of(&self, message: &Message) -> Vec<&Delivery> {

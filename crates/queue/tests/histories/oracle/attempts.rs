@@ -1,10 +1,8 @@
 //! Redeliveries, their count and their limit.
 
-use std::time::Duration;
-
 use super::{Checked, Oracle};
 use crate::history::Answer;
-use crate::record::Delivery;
+use crate::record::{Delivery, overlap};
 
 /// A crash loses the latest deliveries, so this many may be needed whatever the limit is.
 const CRASHES_TO_FIND_A_MESSAGE: u32 = 4;
@@ -38,7 +36,7 @@ pub(super) fn counts(oracle: &Oracle<'_>) -> Checked {
                 redeliveries, at, ..
             } = *delivery;
             // Around a crash, deliveries are counted in advance or on suspicion.
-            let is_exact = !oracle.has_crash_in(&(Duration::ZERO..at));
+            let is_exact = !oracle.has_crash_in(&(message.committed_at()..at));
             require!(
                 redeliveries >= least && (redeliveries <= most || !is_exact),
                 "{id:?} has {redeliveries} redeliveries at {at:?}, instead of {least} to {most}"
@@ -102,9 +100,10 @@ pub(super) fn dead_letters(oracle: &Oracle<'_>) -> Checked {
             is_last && delivery.is_alone() && delivery.answer != Answer::Ack
         });
         // A process that is killed from outside looks as if its message had crashed it.
+        let lifetime = message.committed_at()..message.dead_lettered_at[0];
         let is_blamed = oracle.record.lives.iter().any(|life| {
             let is_killed = !oracle.has_saved(life) && !life.has_crashed_on_message;
-            is_killed && life.worker.max_redeliveries.is_some()
+            is_killed && overlap(&life.span, &lifetime) && life.worker.max_redeliveries.is_some()
         });
         require!(
             has_failed_last_attempt || is_blamed,

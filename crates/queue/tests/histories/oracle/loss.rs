@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use s3mq_queue::Loss;
 
 use super::{Checked, Oracle};
-use crate::record::{Message, NEVER};
+use crate::record::{Message, NEVER, Reading};
 
 /// A reader gets each message once that was in the table when it started.
 pub(super) fn readers(oracle: &Oracle<'_>) -> Checked {
@@ -20,7 +20,9 @@ pub(super) fn readers(oracle: &Oracle<'_>) -> Checked {
             );
         }
         if reading.has_fallen_behind {
-            let was_overtaken = oracle.record.last_cleanup_at > reading.opening.start;
+            let was_overtaken = oracle
+                .record
+                .has_cleanup_in(&(reading.needs_log_since..NEVER));
             require!(was_overtaken, "a reader misses versions that it needs");
             continue;
         }
@@ -39,11 +41,15 @@ pub(super) fn readers(oracle: &Oracle<'_>) -> Checked {
 
 /// In the end, each message is acknowledged, a dead letter, or reported as lost.
 pub(super) fn subscription(oracle: &Oracle<'_>) -> Checked {
-    let opening = oracle.subscription_opening();
+    let opening = match oracle.record.sought_at {
+        Some(sought_at) => sought_at..NEVER,
+        None => oracle.subscription_opening(),
+    };
     let lives = oracle.record.lives.iter();
     let losses: Vec<Loss> = lives.flat_map(|life| life.losses.clone()).collect();
     for (id, message) in &oracle.record.messages {
-        if !oracle.is_owed(message, &opening) || oracle.is_done(message, NEVER) {
+        let is_handled = oracle.is_done(message, NEVER) || message.is_received_after_seek;
+        if is_handled || !oracle.is_owed(message, &opening) {
             continue;
         }
         require!(is_reported(message, &losses), "{id:?} is skipped silently");
@@ -75,9 +81,24 @@ pub(super) fn reports(oracle: &Oracle<'_>) -> Checked {
     for loss in of_workers.chain(of_readers) {
         let is_real = match loss {
             Loss::File { messages } => (1..=lost).contains(&messages.unwrap_or(lost)),
-            _ => !record.last_cleanup_at.is_zero(),
+            Loss::Versions(count) => (1..=record.cleaned_entries.len() as u64).contains(count),
         };
         require!(is_real, "{loss:?} is reported");
+    }
+
+    // A reader meets the lost file once, and knows its number of messages.
+    let is_added_again = record
+        .messages
+        .values()
+        .any(|one| oracle.has_two_positions(one));
+    for Reading { losses, .. } in &record.readings {
+        let is_exact = losses
+            .iter()
+            .all(|loss| matches!(loss, Loss::File { messages } if *messages == Some(lost)));
+        require!(
+            is_exact && (losses.len() <= 1 || is_added_again),
+            "{lost} messages are reported as {losses:?}"
+        );
     }
     Ok(())
 }

@@ -95,7 +95,7 @@ impl Oracle<'_> {
 
     fn is_tracked(&self, message: &Message) -> bool {
         let is_committed = !message.commits.is_empty();
-        is_committed && self.record.sought_at.is_none() && !self.has_two_positions(message)
+        is_committed && !self.has_two_positions(message)
     }
 
     /// Whether a worker has saved all that it knew.
@@ -117,9 +117,6 @@ impl Oracle<'_> {
 
     /// The time in which the subscription has chosen its first position.
     fn subscription_opening(&self) -> Range<Moment> {
-        if let Some(sought_at) = self.record.sought_at {
-            return sought_at..NEVER;
-        }
         let first_delivery = self.record.deliveries.first();
         self.record.lives[0].span.start..first_delivery.map_or(NEVER, |delivery| delivery.at)
     }

@@ -106,12 +106,19 @@ pub(super) fn backoffs(oracle: &Oracle<'_>) -> Checked {
         if !holds_key || !oracle.is_tracked(message) || message.may_be_lost() {
             continue;
         }
-        let mut own = record.deliveries_of(message).into_iter();
-        let retried_at = own
-            .find(|one| one.at > refused.at)
-            .map_or(NEVER, |one| one.at);
+        let own = record.deliveries_of(message);
+        // The worker that has refused the message holds its key during the retry too.
+        let held_until = match own.iter().find(|one| one.at > refused.at) {
+            Some(retry) if oracle.sole_life(&(refused.at..retry.at)).is_some() => {
+                oracle.end_of(retry)
+            }
+            Some(retry) => retry.at,
+            None => NEVER,
+        };
         for other in &record.deliveries {
-            let passes = (refused.answered_at..retried_at).contains(&other.at)
+            let is_taken_along = own.iter().any(|one| one.at == other.at);
+            let passes = (refused.answered_at..held_until).contains(&other.at)
+                && !is_taken_along
                 && other.position > refused.position
                 && record.messages[&other.id].key == message.key;
             require!(

@@ -53,7 +53,7 @@ pub(super) fn free_messages(oracle: &Oracle<'_>) -> Checked {
         let is_disturbed = oracle.has_takeover_in(&recently)
             || oracle.has_outage_in(&recently)
             || oracle.may_isolate_in(silence)
-            || record.last_cleanup_at > opening.start;
+            || record.has_cleanup_in(&(opening.start..silence.end));
         if is_disturbed || oracle.sole_life(silence).is_none() {
             continue;
         }
@@ -118,7 +118,7 @@ pub(super) fn warnings(oracle: &Oracle<'_>) -> Checked {
 
 impl Oracle<'_> {
     /// The worker that lives in this time, if there is exactly one.
-    fn sole_life(&self, span: &Range<Moment>) -> Option<&Life> {
+    pub(super) fn sole_life(&self, span: &Range<Moment>) -> Option<&Life> {
         let mut lives = self
             .record
             .lives

@@ -16,6 +16,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub(super) async fn read(world: &World, round_trip: Duration, start: StartAt) {
     let mut reading = Reading::default();
     reading.opening.start = world.record().note(format!("a reader starts at {start:?}"));
+    if !matches!(start, StartAt::Version(_)) {
+        reading.needs_log_since = reading.opening.start;
+    }
     match timeout(PATIENCE, read_into(&mut reading, world, round_trip, start)).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) if error.kind() == ErrorKind::Lost => {

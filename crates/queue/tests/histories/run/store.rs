@@ -94,7 +94,7 @@ impl Record {
     /// Records that a log entry is deleted. Returns the messages that it had added.
     pub(super) fn clean_entry(&mut self, version: u64) -> Vec<Id> {
         let now = self.note(format!("the entry of version {version} is deleted"));
-        self.last_cleanup_at = now;
+        self.cleaned_entries.entry(version).or_insert(now);
         let mut cleaned = Vec::new();
         for (id, message) in &mut self.messages {
             let is_added = message.commits.iter().any(|one| one.version == version);

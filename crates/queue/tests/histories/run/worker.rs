@@ -162,7 +162,8 @@ impl<'a> Running<'a> {
             .subscription(NAME)
             .subscription_type(history.subscription_type)
             .start(history.start)
-            .ignore_removes(history.ignores_removes)
+            // With both options, skipping wins.
+            .ignore_removes(true)
             .skip_change_commits(!history.ignores_removes)
             .poll_interval(POLL_INTERVAL)
             .nack_delay(NACK_DELAY);
@@ -233,6 +234,13 @@ impl<'a> Running<'a> {
         ));
 
         let mut record = self.world.record();
+        if record.sought_at.is_some() {
+            for id in ids {
+                record.message(id).is_received_after_seek = true;
+            }
+            batch.ack();
+            return at;
+        }
         let first = record.deliveries.len();
         for (index, position) in batch.positions().enumerate() {
             let is_spared = matches!(answer, Answer::NackRow | Answer::BuryRow) && index != row;
