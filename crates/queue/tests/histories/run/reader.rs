@@ -21,7 +21,7 @@ pub(super) async fn read(world: &World, round_trip: Duration, start: StartAt) {
     }
     match timeout(PATIENCE, read_into(&mut reading, world, round_trip, start)).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) if error.kind() == ErrorKind::Lost => {
+        Ok(Err(error)) if is_cleaned_away(&error) => {
             world.record().note(format!("a reader ends: {error}"));
             reading.has_fallen_behind = true;
         }
@@ -31,6 +31,10 @@ pub(super) async fn read(world: &World, round_trip: Duration, start: StartAt) {
     let ids: Vec<Id> = reading.messages.iter().map(|(id, _)| *id).collect();
     world.record().note(format!("a reader has got {ids:?}"));
     world.record().readings.push(reading);
+}
+
+fn is_cleaned_away(error: &Error) -> bool {
+    error.kind() == ErrorKind::Broken && error.to_string().contains("the oldest that is left")
 }
 
 async fn read_into(
