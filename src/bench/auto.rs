@@ -5,27 +5,28 @@ use crate::measure::{Sections, Trend};
 use crate::model::units::Rate;
 
 /// The time of the first look, in seconds after the start.
-const FIRST_SECONDS: f64 = 10.0;
-/// Each look is another chance to be wrong. So looks become rarer by this factor, and use a higher
-/// confidence than the result does.
+const FIRST_LOOK_SECONDS: f64 = 10.0;
+/// Looks become rarer by this factor, because each look is another chance to be wrong.
 const SPACING: f64 = 1.2;
+/// A look uses a higher confidence than the result does, for the same reason.
 const CONFIDENCE: f64 = 0.99;
 
+/// Decides when a rate has run for long enough.
 pub(super) struct StoppingRule {
     objective: Vec<Assertion>,
-    next_seconds: f64,
+    next_look_seconds: f64,
 }
 
 impl StoppingRule {
     pub(super) fn new(objective: &[Assertion], rate: Rate) -> Self {
         let objective = objective
             .iter()
-            .filter(|one| one.applies_to(Some(rate)))
+            .filter(|assertion| assertion.applies_to(Some(rate)))
             .cloned()
             .collect();
         Self {
             objective,
-            next_seconds: FIRST_SECONDS,
+            next_look_seconds: FIRST_LOOK_SECONDS,
         }
     }
 
@@ -36,33 +37,43 @@ impl StoppingRule {
         sections: &Sections,
         trend: impl FnOnce() -> Trend,
     ) -> bool {
-        if seconds < self.next_seconds {
+        if seconds < self.next_look_seconds {
             return false;
         }
-        self.next_seconds = seconds * SPACING;
-        let limits = || {
-            self.objective
-                .iter()
-                .filter(|one| one.bounded_percentile().is_some())
-        };
-        let bounds = sections.bounds(
-            limits()
-                .filter_map(Assertion::bounded_percentile)
-                .chain([99.0]),
-            CONFIDENCE,
-        );
-        let sure: Vec<_> = limits()
-            .map(|one| one.is_surely_met(&bounds, 0.0))
-            .collect();
+        self.next_look_seconds = seconds * SPACING;
+
+        let percentiles = self
+            .objective
+            .iter()
+            .filter_map(Assertion::bounded_percentile)
+            .chain([99.0]);
+        let bounds = sections.bounds(percentiles, CONFIDENCE);
+
+        let mut is_any_missed = false;
+        let mut is_any_undecided = false;
+        for limit in self.percentile_limits() {
+            match limit.is_surely_met(&bounds, 0.0) {
+                Some(true) => {}
+                Some(false) => is_any_missed = true,
+                None => is_any_undecided = true,
+            }
+        }
+
         match trend() {
             Trend::Growing { .. } => true,
-            _ if sure.contains(&Some(false)) => true,
-            Trend::Unknown => false,
-            // Without an objective, the question is what the p99 is.
+            Trend::Unknown => is_any_missed,
+            // Without an objective, the run lasts until the p99 has an upper bound.
             Trend::Level if self.objective.is_empty() => {
                 bounds.iter().any(|p99| p99.high_us.is_some())
             }
-            Trend::Level => !sure.contains(&None),
+            Trend::Level => is_any_missed || !is_any_undecided,
         }
+    }
+
+    /// The assertions of the objective that limit a percentile of the latency.
+    fn percentile_limits(&self) -> impl Iterator<Item = &Assertion> {
+        self.objective
+            .iter()
+            .filter(|assertion| assertion.bounded_percentile().is_some())
     }
 }

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use tokio::time::Instant;
 
-use super::duration::{check, flag, needed};
+use super::conclusion::Completion;
 use super::earlier::{check_sweep, refuse_foreign};
-use super::runs::refuse_lossy;
-use super::{BenchError, Config, PreviousResults, Session};
+use super::runs::{is_lossy, refuse_any_lossy};
+use super::{BenchError, PreviousResults, Session, duration};
 use crate::analysis::{Assertion, Attempt, Found, RunContext, Search, in_words, unmet};
 use crate::exit::{Exit, Failure};
 use crate::model::config::RunArgs;
@@ -17,16 +17,21 @@ use crate::output::PartialFile;
 use crate::output::console::warn;
 
 /// A run that confirms a rate is this many times as long as the others.
-const CONFIRMATION: f64 = 3.0;
+const CONFIRMATION_FACTOR: f64 = 3.0;
 /// The first rate that is tried, in messages a second.
-const FIRST: f64 = 1_000.0;
+const FIRST_RATE: f64 = 1_000.0;
 
 /// The bounds of a search.
 pub(crate) struct Capacity {
+    /// The rate that the search begins with.
     pub(crate) first: Rate,
+    /// The highest rate that may be tried.
     max: Rate,
+    /// The duration of a run that tries a rate.
     short: Seconds,
+    /// The duration of a run that confirms a rate.
     long: Seconds,
+    /// How long the whole search may take.
     max_time: Seconds,
 }
 
@@ -38,14 +43,16 @@ impl Capacity {
         max_rate: impl FnOnce(Seconds) -> Option<Rate>,
     ) -> Result<Self, Failure> {
         let short = run.seconds_to_stream;
-        let long = Seconds::try_from(short.as_f64() * CONFIRMATION).map_err(Failure::usage)?;
+        let long =
+            Seconds::try_from(short.as_f64() * CONFIRMATION_FACTOR).map_err(Failure::usage)?;
         if max_seconds < short {
             return Err(Failure::usage(format!(
-                "--max-seconds {max_seconds} is too short for even one run of --duration {short}; raise it"
+                "--max-seconds {max_seconds} is too short for even one run of --duration {short}; \
+                 raise it"
             )));
         }
         let max = max_rate(long).unwrap_or(Rate::MAX);
-        let first = Rate::try_from(FIRST).map_err(Failure::usage)?.min(max);
+        let first = Rate::try_from(FIRST_RATE).map_err(Failure::usage)?.min(max);
         Ok(Self {
             first,
             max,
@@ -60,38 +67,44 @@ impl Capacity {
         let interval = run.commit.interval();
         let Some(limit) = objective
             .iter()
-            .find(|one| one.is_below_commit_wait(interval))
+            .find(|assertion| assertion.is_below_commit_wait(interval))
         else {
             return Ok(());
         };
         Err(Failure::usage(format!(
-            "'{limit}' (--slo, --assert): a message may wait {} ms for its commit alone; give a shorter \
-             --commit-interval",
+            "'{limit}' (--slo, --assert): a message may wait {} ms for its commit alone; give a \
+             shorter --commit-interval",
             interval.as_millis()
         )))
     }
 
-    /// Searches the capacity of the only transport, passes it to `found`, and gives the answer.
+    /// Searches the capacity of the only transport, passes it to `on_found`, and gives the answer.
     pub(crate) async fn run(
         &self,
         session: &mut Session,
         objective: &[Assertion],
-        found: impl Fn(TransportKind, Found),
+        on_found: impl Fn(TransportKind, Found),
     ) -> Result<(), Failure> {
         session.earlier = PreviousResults::all(&session.output_dir, &[])?;
-        let searched = self
-            .find(session, objective)
-            .await
-            .map(|capacity| found(session.config().info.transport(), capacity));
-        let is_over =
-            |failure: &Failure| matches!(failure.exit, Exit::AssertionFailed | Exit::Lossy);
-        session.conclude_or_warn(
-            objective,
-            searched.as_ref().is_err_and(|failure| !is_over(failure)),
-        );
-        searched
+        match self.find(session, objective).await {
+            Ok(capacity) => {
+                on_found(session.config().info.transport(), capacity);
+                session.conclude_or_warn(objective, Completion::Finished);
+                Ok(())
+            }
+            Err(failure) => {
+                let completion = match failure.exit {
+                    Exit::AssertionFailed | Exit::Lossy => Completion::Finished,
+                    _ => Completion::EndedEarly,
+                };
+                session.conclude_or_warn(objective, completion);
+                Err(failure)
+            }
+        }
     }
 
+    /// Searches the capacity of the current transport. Fails if a rate is lossy, or if no rate
+    /// meets the objective.
     pub(super) async fn find(
         &self,
         session: &mut Session,
@@ -103,9 +116,14 @@ impl Capacity {
             "looking for the highest rate that is {}",
             in_words(objective)
         ));
+
         let mut steps = Vec::new();
         let found = self.search(session, objective, &mut steps).await?;
-        steps.iter().try_for_each(refuse_lossy)?;
+        refuse_any_lossy(&steps)?;
+        if let Some(capacity) = found {
+            return Ok(capacity);
+        }
+
         let goal = if objective.is_empty() {
             "is sustained"
         } else {
@@ -115,70 +133,72 @@ impl Capacity {
             "no rate that was tried {goal}; the results are in {}",
             output_dir.display()
         );
-        found.ok_or(Failure {
+        Err(Failure {
             exit: Exit::AssertionFailed,
             message,
         })
     }
 
-    /// Advises longer runs, and enough time for as many of them.
-    fn options_for(&self, length: Seconds) -> String {
-        let seconds = (self.max_time.as_f64() * length.as_f64() / self.short.as_f64())
-            .min(Seconds::MAX.as_f64());
-        format!("; give {} --max-seconds {seconds:.0}", flag(length))
+    /// Warns that the search stops at `rate`. Advises longer runs, and enough time for as many runs
+    /// as before.
+    fn warn_of_too_few_messages(&self, objective: &[Assertion], rate: Rate, run: &RunArgs) {
+        let mut warning = format!(
+            "the search stops, since a run at {} messages/s would have too few messages",
+            rate.grouped()
+        );
+        if let Some(needed) = duration::needed(objective, &[rate], run) {
+            let scaled_seconds = self.max_time.as_f64() * needed.as_f64() / self.short.as_f64();
+            let max_seconds = scaled_seconds.min(Seconds::MAX.as_f64());
+            let flag = duration::flag(needed);
+            warning += &format!("; give {flag} --max-seconds {max_seconds:.0}");
+        }
+        warn(&warning);
     }
 
+    /// Runs rates until the search is over or has to stop, and adds their results to `steps`.
     async fn search(
         &self,
         session: &mut Session,
         objective: &[Assertion],
         steps: &mut Vec<StepReport>,
     ) -> Result<Option<Found>, Failure> {
-        let (mut search, mut attempts) = (Search::new(self.first, self.max), Vec::new());
-        let until = Instant::now() + self.max_time.as_duration();
+        let mut search = Search::new(self.first, self.max);
+        let mut attempts = Vec::new();
+        let deadline = Instant::now() + self.max_time.as_duration();
         while let Some(probe) = search.next() {
+            let rate = probe.rate;
             let length = if probe.is_long { self.long } else { self.short };
-            let (run, rate) = (&session.config().info.run, probe.rate.grouped());
-            if check("", objective, &[probe.rate], run).is_err() {
-                let advice = needed(objective, &[probe.rate], run)
-                    .map(|length| self.options_for(length))
-                    .unwrap_or_default();
-                warn(&format!(
-                    "the search stops, since a run at {rate} messages/s would have too few messages{advice}"
-                ));
+            let run = &session.config().info.run;
+            if duration::check("--slo", objective, &[rate], run).is_err() {
+                self.warn_of_too_few_messages(objective, rate, run);
                 break;
             }
-            if Instant::now() + length.as_duration() > until {
+            if Instant::now() + length.as_duration() > deadline {
                 if Search::replay(&attempts).is_none() {
-                    warn(&format!(
-                        "the search stops before {rate} messages/s, since its time is up; raise --max-seconds"
-                    ));
+                    warn_that_time_is_up(rate);
                 }
                 break;
             }
-            let config = Config {
-                rates: vec![probe.rate],
-                ..session.config_with(|run| run.seconds_to_stream = length)?
-            };
+
+            let mut config = session.config_with(|run| run.seconds_to_stream = length)?;
+            config.rates = vec![rate];
             check_sweep(&config)?;
             session.sweep(&config, steps).await?;
-            let Some(step) = steps.iter().find(|step| step.rate == probe.rate) else {
+            let Some(step) = steps.iter().find(|step| step.rate == rate) else {
                 break;
             };
-            let unmet = unmet(objective, step);
-            unmet
-                .iter()
-                .for_each(|why| session.console.note(&format!("rate {}: {why}", probe.rate)));
-            search.record(probe, unmet.is_none());
-            attempts.push(Attempt::new(
-                step,
-                length.as_f64(),
-                unmet,
-                &RunContext::new(&config.info),
-            ));
+
+            let why_unmet = unmet(objective, step);
+            if let Some(reason) = &why_unmet {
+                session.console.note(&format!("rate {rate}: {reason}"));
+            }
+            search.record(probe, why_unmet.is_none());
+            let context = RunContext::new(&config.info);
+            attempts.push(Attempt::new(step, length.as_f64(), why_unmet, &context));
             write_attempts(&config.output.output_dir, &attempts).map_err(BenchError::Results)?;
-            // Messages were lost, duplicated or reordered. A lower rate would not make up for that.
-            if refuse_lossy(step).is_err() {
+
+            // A lossy rate ends the search, because a lower rate would not make up for the loss.
+            if is_lossy(step) {
                 break;
             }
         }
@@ -186,11 +206,19 @@ impl Capacity {
     }
 }
 
+fn warn_that_time_is_up(next_rate: Rate) {
+    warn(&format!(
+        "the search stops before {} messages/s, since its time is up; raise --max-seconds",
+        next_rate.grouped()
+    ));
+}
+
+/// Writes the CSV file that lists the runs of the search so far.
 fn write_attempts(output_dir: &Path, attempts: &[Attempt]) -> std::io::Result<()> {
     let mut writer = csv::Writer::from_writer(Vec::new());
-    attempts
-        .iter()
-        .try_for_each(|attempt| writer.serialize(attempt))?;
+    for attempt in attempts {
+        writer.serialize(attempt)?;
+    }
     let text = writer.into_inner().map_err(|error| error.into_error())?;
     PartialFile::write_whole(&output_dir.join(Attempt::FILE), &text)
 }

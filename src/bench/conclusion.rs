@@ -2,71 +2,102 @@
 //! however far it got.
 
 use std::fmt::Display;
+use std::io;
 use std::path::PathBuf;
 
 use super::Session;
 use crate::analysis::{Answer, Assertion, ResultSet};
+use crate::exit::Failure;
 use crate::output::console::{say, warn};
 use crate::output::{PartialFile, page, short_answer};
 
+/// Whether a command has run everything that it meant to run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Completion {
+    Finished,
+    /// The command failed or was interrupted, so its results are partial.
+    EndedEarly,
+}
+
+impl Completion {
+    /// The completion of a command whose runs had this result.
+    pub(super) fn of(result: &Result<(), Failure>) -> Self {
+        match result {
+            Ok(()) => Self::Finished,
+            Err(_) => Self::EndedEarly,
+        }
+    }
+}
+
 impl Session {
-    /// Reads what the command has measured; `None` if nothing. It `is_partial` if the command ended
-    /// early.
-    pub(super) fn study(
+    /// Reads what the command has measured. Returns `None` if it has measured nothing.
+    pub(super) fn read_results(
         &self,
         objective: &[Assertion],
-        is_partial: bool,
-    ) -> Result<Option<ResultSet>, String> {
+        completion: Completion,
+    ) -> Result<Option<ResultSet>, Failure> {
         if self.directories.is_empty() {
             return Ok(None);
         }
-        let mut study = ResultSet::from_command(
+        let is_partial = completion == Completion::EndedEarly;
+        let mut results = ResultSet::from_command(
             &self.output_dir,
             &self.directories,
             self.upgrade,
             is_partial,
-        )?;
+        )
+        .map_err(Failure::runtime)?;
+
         // Rates that were kept may have been run with another objective.
-        study
-            .sweeps
-            .iter_mut()
-            .for_each(|sweep| sweep.context.objective = objective.to_vec());
-        Ok(Some(study))
+        for sweep in &mut results.sweeps {
+            sweep.context.objective = objective.to_vec();
+        }
+        Ok(Some(results))
     }
 
-    /// Writes the report of a study, and prints its answer.
-    pub(super) fn conclude(&self, study: &ResultSet) -> Result<(), String> {
-        let answer = study.answer()?;
-        let report = self.write_report(study, &answer);
+    /// Writes the report of the results, and prints their answer.
+    pub(super) fn conclude(&self, results: &ResultSet) -> Result<(), Failure> {
+        let answer = results.answer().map_err(Failure::runtime)?;
+        let report = match self.write_report(results, &answer) {
+            Ok(file) => Some(file),
+            Err(error) => {
+                // This is only a warning, because the results are whole without their report.
+                self.warn_of_report(results.is_partial, &error);
+                None
+            }
+        };
         say(&format!("\n{}", short_answer(&answer, report.as_deref())));
         Ok(())
     }
 
-    /// Calls `study` and `conclude`, and only warns if they fail.
-    pub(super) fn conclude_or_warn(&self, objective: &[Assertion], is_partial: bool) {
-        let study = self.study(objective, is_partial);
-        let concluded = study.and_then(|study| study.map_or(Ok(()), |study| self.conclude(&study)));
-        concluded.unwrap_or_else(|error| self.warn_of_report(is_partial, &error));
+    /// Calls `read_results` and `conclude`, and only warns if they fail.
+    pub(super) fn conclude_or_warn(&self, objective: &[Assertion], completion: Completion) {
+        let concluded = match self.read_results(objective, completion) {
+            Ok(Some(results)) => self.conclude(&results),
+            Ok(None) => Ok(()),
+            Err(failure) => Err(failure),
+        };
+        if let Err(failure) = concluded {
+            let is_partial = completion == Completion::EndedEarly;
+            self.warn_of_report(is_partial, &failure.message);
+        }
     }
 
-    /// The results are whole without their report, so a failure is only a warning.
-    fn write_report(&self, study: &ResultSet, answer: &Answer) -> Option<PathBuf> {
-        let name = if study.is_partial && self.earlier.is_kept() {
+    /// Writes the HTML report, and returns its path.
+    fn write_report(&self, results: &ResultSet, answer: &Answer) -> io::Result<PathBuf> {
+        let name = if results.is_partial && self.earlier.is_kept() {
             page::PARTIAL_FILE
         } else {
             page::FILE
         };
         let file = self.output_dir.join(name);
-        let page = page::page(study, answer).map_err(std::io::Error::other);
-        let written = page.and_then(|page| PartialFile::write_whole(&file, page.as_bytes()));
-        written
-            .inspect_err(|error| self.warn_of_report(study.is_partial, error))
-            .is_ok()
-            .then_some(file)
+        let html = page::page(results, answer).map_err(io::Error::other)?;
+        PartialFile::write_whole(&file, html.as_bytes())?;
+        Ok(file)
     }
 
     fn warn_of_report(&self, is_partial: bool, error: &dyn Display) {
-        // The error of a command that has failed says more.
+        // A command that has failed gives no warning, because its own error says more.
         if !is_partial || self.stop.is_cancelled() {
             warn(&format!("no report: {error}"));
         }

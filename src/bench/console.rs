@@ -1,5 +1,5 @@
-//! The progress of a bench, on standard error: that of the current rate, and a line for each
-//! finished one.
+//! Shows the progress of a bench on standard error: a bar for the current rate, and a line for each
+//! finished rate.
 
 use std::time::Duration;
 
@@ -26,10 +26,11 @@ pub(crate) struct Console {
 /// What is left of the sweep, for estimating the remaining time.
 #[derive(Default)]
 struct Remaining {
+    /// How many messages the current rate sends in all.
     messages: u64,
     /// How long each rate streams, in seconds.
-    seconds_a_rate: f64,
-    /// Rates after the current one.
+    seconds_per_rate: f64,
+    /// How many rates follow the current rate.
     rates: usize,
     /// When the current rate began.
     began: Option<Instant>,
@@ -38,18 +39,23 @@ struct Remaining {
 impl Remaining {
     /// The remaining time of the current rate and of the sweep, as text.
     fn time_left(&self) -> String {
-        let passed = self
+        let elapsed_seconds = self
             .began
             .map_or(0.0, |began| began.elapsed().as_secs_f64());
-        let left = (self.seconds_a_rate - passed).max(0.0);
-        let whole = left + self.rates as f64 * self.seconds_a_rate;
-        let words =
-            |seconds: f64| format!("{:#}", HumanDuration(Duration::from_secs(seconds as u64)));
-        match self.rates {
-            0 => format!("{} left", words(left)),
-            _ => format!("{} left, {} for all rates", words(left), words(whole)),
+        let rate_seconds = (self.seconds_per_rate - elapsed_seconds).max(0.0);
+        let for_rate = human_duration(rate_seconds);
+        if self.rates == 0 {
+            return format!("{for_rate} left");
         }
+
+        let for_sweep = human_duration(rate_seconds + self.rates as f64 * self.seconds_per_rate);
+        format!("{for_rate} left, {for_sweep} for all rates")
     }
+}
+
+/// A rounded duration in its short form, such as `3m`.
+fn human_duration(seconds: f64) -> String {
+    format!("{:#}", HumanDuration(Duration::from_secs(seconds as u64)))
 }
 
 impl Console {
@@ -64,39 +70,40 @@ impl Console {
         }
     }
 
-    /// Says for how long a command sends at most, if that is minutes. `how` may complete the
-    /// sentence.
-    pub(crate) fn announce(&self, seconds: f64, how: &str) {
+    /// Says for how long a command sends at most, if that is more than a minute. `explanation` is
+    /// appended to the sentence, and may be empty.
+    pub(crate) fn announce(&self, seconds: f64, explanation: &str) {
         if seconds > 60.0 && !self.quiet {
+            let minutes = (seconds / 60.0).ceil();
             log(&format!(
-                "the runs send for at most {} minutes{how}",
-                (seconds / 60.0).ceil()
+                "the runs send for at most {minutes} minutes{explanation}"
             ));
         }
     }
 
-    /// Notes a step of the progress. On a terminal, it is gone when the answer comes.
+    /// Shows a line about the progress. On a terminal, the line is gone when the answer comes.
     pub(crate) fn note(&mut self, line: &str) {
-        const SHOWN: usize = 12;
+        const MAX_NOTES: usize = 12;
         if has_terminal() {
             self.notes.push(line.to_owned());
-            self.notes.drain(..self.notes.len().saturating_sub(SHOWN));
+            let excess = self.notes.len().saturating_sub(MAX_NOTES);
+            self.notes.drain(..excess);
         } else if !self.quiet {
             log(line);
         }
     }
 
-    /// A sweep of `rates` rates begins, each of which streams for `seconds_a_rate`.
-    pub(super) fn sweep_started(&mut self, rates: usize, seconds_a_rate: f64) {
+    /// A sweep of `rates` rates begins, each of which streams for `seconds_per_rate`.
+    pub(super) fn sweep_started(&mut self, rates: usize, seconds_per_rate: f64) {
         self.remaining = Remaining {
             rates,
-            seconds_a_rate,
+            seconds_per_rate,
             ..Remaining::default()
         };
     }
 
-    /// Roles are started for `label`. They will handle `planned` messages or versions (`unit`).
-    pub(super) fn started(&mut self, label: &str, planned: u64, unit: &'static str) {
+    /// Shows a new progress bar, which counts up to `planned` messages or versions (`unit`).
+    pub(super) fn start_progress(&mut self, label: &str, planned: u64, unit: &'static str) {
         self.progress = Some(Progress::below(
             &self.notes,
             label,
@@ -111,7 +118,7 @@ impl Console {
         self.remaining.rates = self.remaining.rates.saturating_sub(1);
         self.remaining.messages = messages;
         self.remaining.began = Some(Instant::now());
-        self.started(&format!("rate {rate}"), messages, "messages");
+        self.start_progress(&format!("rate {rate}"), messages, "messages");
     }
 
     pub(super) fn preload_progress(&mut self, versions: u64) {
@@ -143,7 +150,7 @@ impl Console {
         };
         progress.set_time_left(&self.remaining.time_left());
         let text = match last {
-            Some(row) => pace(row, interval_seconds),
+            Some(row) => describe_interval(row, interval_seconds),
             None => format!(
                 "{} of {} messages",
                 grouped(received),
@@ -156,21 +163,16 @@ impl Console {
     /// Notes the result of a finished rate, with a sparkline of its `timeline`.
     pub(super) fn step_ended(&mut self, step: &StepReport, timeline: &[TimelineRow]) {
         self.progress = None;
-        let transport = self
-            .transport
-            .map(|transport| format!(" on {transport}"))
-            .unwrap_or_default();
-        let latencies = step.consumer.latency.as_ref().map(|all| {
-            let p50 = marked_latency(step, 50.0, all.p50_us as f64 / 1e6);
-            let p99 = marked_latency(step, 99.0, all.p99_us as f64 / 1e6);
-            format!(", p50 {p50}, p99 {p99} {}", sparkline(timeline))
-        });
-        let line = format!(
-            "rate {}{transport}: {}{}",
-            step.rate,
-            step.verdict,
-            latencies.unwrap_or_default()
-        );
+
+        let mut line = match self.transport {
+            Some(transport) => format!("rate {} on {transport}: {}", step.rate, step.verdict),
+            None => format!("rate {}: {}", step.rate, step.verdict),
+        };
+        if let Some(latency) = &step.consumer.latency {
+            let p50 = marked_latency(step, 50.0, latency.p50_us as f64 / 1e6);
+            let p99 = marked_latency(step, 99.0, latency.p99_us as f64 / 1e6);
+            line += &format!(", p50 {p50}, p99 {p99} {}", sparkline(timeline));
+        }
         self.note(line.trim_end());
         say_faults(&format!("rate {}: ", step.rate), &step.faults);
     }
@@ -182,39 +184,51 @@ impl Console {
 }
 
 /// The send rate, latency and lag of an interval, as text.
-fn pace(row: &TimelineRow, interval_seconds: f64) -> String {
-    let sent = grouped((row.sent as f64 / interval_seconds) as u64);
-    let latency = row.latency.as_ref().map_or_else(String::new, |latency| {
-        format!(
-            ", p50 {:.1} ms, p99 {:.1} ms",
-            latency.p50_us as f64 / 1e3,
-            latency.p99_us as f64 / 1e3
-        )
-    });
-    let lag = row
-        .lag_us
-        .map_or_else(String::new, |us| format!(", lag {:.2} s", us as f64 / 1e6));
-    format!("{sent}/s{latency}{lag}")
+fn describe_interval(row: &TimelineRow, interval_seconds: f64) -> String {
+    let sent_per_second = grouped((row.sent as f64 / interval_seconds) as u64);
+    let mut text = format!("{sent_per_second}/s");
+    if let Some(latency) = &row.latency {
+        let p50_ms = latency.p50_us as f64 / 1e3;
+        let p99_ms = latency.p99_us as f64 / 1e3;
+        text += &format!(", p50 {p50_ms:.1} ms, p99 {p99_ms:.1} ms");
+    }
+    if let Some(lag_us) = row.lag_us {
+        text += &format!(", lag {:.2} s", lag_us as f64 / 1e6);
+    }
+    text
 }
 
 /// The maximum length of a sparkline, in characters.
-const SPARKS: usize = 10;
+const MAX_SPARKLINE_WIDTH: usize = 10;
 
 /// The p99 latency over time, scaled from 0 to its maximum. It is blank where nothing was measured.
 fn sparkline(timeline: &[TimelineRow]) -> String {
-    const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-    let p99_us = |row: &TimelineRow| row.latency.as_ref().map_or(0, |latency| latency.p99_us);
-    let measured = timeline
-        .iter()
-        .position(|row| row.latency.is_some())
-        .map_or(&[][..], |first| &timeline[first..]);
-    let highest = measured.iter().map(p99_us).max().unwrap_or(0).max(1);
-    let spans = measured.chunks(measured.len().div_ceil(SPARKS).max(1));
-    let spark = |span: &[TimelineRow]| match span.iter().map(p99_us).max().unwrap_or(0) {
-        0 => ' ',
-        us => BLOCKS[((us * BLOCKS.len() as u64).div_ceil(highest) - 1) as usize],
+    let Some(first_measured) = timeline.iter().position(|row| row.latency.is_some()) else {
+        return String::new();
     };
-    spans.map(spark).collect()
+    let measured = &timeline[first_measured..];
+    let highest_us = highest_p99_us(measured);
+    let rows_per_bar = measured.len().div_ceil(MAX_SPARKLINE_WIDTH);
+    measured
+        .chunks(rows_per_bar)
+        .map(|rows| bar(highest_p99_us(rows), highest_us))
+        .collect()
+}
+
+/// The highest p99 latency of these rows, or 0 if they measured nothing.
+fn highest_p99_us(rows: &[TimelineRow]) -> u64 {
+    let latencies = rows.iter().filter_map(|row| row.latency.as_ref());
+    latencies.map(|latency| latency.p99_us).max().unwrap_or(0)
+}
+
+/// The character of a sparkline for `value`, on a scale that ends at `highest`.
+fn bar(value: u64, highest: u64) -> char {
+    const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+    if value == 0 {
+        return ' ';
+    }
+    let height = (value * BARS.len() as u64).div_ceil(highest);
+    BARS[height as usize - 1]
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ pub(super) struct Ticks {
 }
 
 /// A tick that is later than this means that the bench stood still.
-const LATE: Duration = Duration::from_millis(500);
+const MIN_PAUSE: Duration = Duration::from_millis(500);
 
 impl Ticks {
     pub(super) fn begin() -> Self {
@@ -30,7 +30,7 @@ impl Ticks {
     pub(super) async fn next(&mut self) -> Duration {
         let due = self.seconds.tick().await;
         let late = Instant::now() - due;
-        if late < LATE {
+        if late < MIN_PAUSE {
             return Duration::ZERO;
         }
         self.longest_pause = self.longest_pause.max(late);
@@ -52,7 +52,7 @@ impl IdleTimeout {
         }
     }
 
-    /// The role reported something.
+    /// Starts counting again, because the role has reported something.
     pub(super) fn reset(&mut self) {
         self.seconds = 0;
     }

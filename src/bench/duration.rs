@@ -8,90 +8,116 @@ use crate::model::config::RunArgs;
 use crate::model::units::{Rate, Seconds};
 
 /// Refuses rates with too few messages, and assertions that no run of the rates can meet. `option`
-/// is the one that has the assertions.
+/// names the flag that gave the assertions, for the error message.
 pub(crate) fn check(
     option: &str,
     assertions: &[Assertion],
     rates: &[Rate],
     run: &RunArgs,
 ) -> Result<(), Failure> {
-    let advice = || match needed(assertions, rates, run) {
-        Some(needed) => format!("give {}", flag(needed)),
-        None => "no run is long enough".to_owned(),
-    };
-    let (producers, seconds) = (u64::from(run.processes.producers), run.seconds_to_stream);
-    if let Some(rate) = rates
-        .iter()
-        .find(|rate| rate.messages_in(seconds) < producers)
-    {
-        let each = if producers == 1 {
-            ""
-        } else {
-            "of each producer "
-        };
-        return Err(Failure::usage(format!(
-            "at {rate} a second, not one message {each}is due in {seconds} s; {}",
-            advice()
-        )));
-    }
-    for one in assertions {
-        one.check(rates, run.percentiles())
-            .map_err(|error| Failure::usage(format!("{option} {error}")))?;
-        let measured = |rate| (deliveries_a_second(rate, run) * run.measured_seconds) as u64;
-        if let Some((rate, _)) =
-            limits(one, rates).find(|&(rate, percentile)| !is_supported(percentile, measured(rate)))
-        {
+    let producers = u64::from(run.processes.producers);
+    let seconds = run.seconds_to_stream;
+    for rate in rates {
+        if rate.messages_in(seconds) < producers {
+            let of_each = if producers == 1 {
+                ""
+            } else {
+                "of each producer "
+            };
+            let advice = duration_advice(assertions, rates, run);
             return Err(Failure::usage(format!(
-                "{option} '{one}': at {rate} a second, fewer than ten messages would lie beyond that percentile in {seconds} s; {}",
-                advice()
+                "at {rate} a second, not one message {of_each}is due in {seconds} s; {advice}"
+            )));
+        }
+    }
+
+    for assertion in assertions {
+        assertion
+            .check(rates, run.percentiles())
+            .map_err(|error| Failure::usage(format!("{option} {error}")))?;
+        if let Some(rate) = rate_with_too_few_messages(assertion, rates, run) {
+            let advice = duration_advice(assertions, rates, run);
+            return Err(Failure::usage(format!(
+                "{option} '{assertion}': at {rate} a second, fewer than ten messages would lie \
+                 beyond that percentile in {seconds} s; {advice}"
             )));
         }
     }
     Ok(())
 }
 
+/// The first of the `rates` that measures too few messages for the assertion's percentile.
+fn rate_with_too_few_messages(
+    assertion: &Assertion,
+    rates: &[Rate],
+    run: &RunArgs,
+) -> Option<Rate> {
+    let percentile = assertion.bounded_percentile()?;
+    applicable_rates(assertion, rates).find(|&rate| {
+        let measured = deliveries_per_second(rate, run) * run.measured_seconds;
+        !is_supported(percentile, measured as u64)
+    })
+}
+
+/// The end of a refusal, which says what duration would be accepted.
+fn duration_advice(assertions: &[Assertion], rates: &[Rate], run: &RunArgs) -> String {
+    match needed(assertions, rates, run) {
+        Some(duration) => format!("give {}", flag(duration)),
+        None => "no run is long enough".to_owned(),
+    }
+}
+
 /// A round duration in which all `rates` have enough messages; `None` if no run can be that long.
 pub(crate) fn needed(assertions: &[Assertion], rates: &[Rate], run: &RunArgs) -> Option<Seconds> {
-    let measured = assertions.iter().flat_map(|one| limits(one, rates));
-    let with_warmup = measured.map(|(rate, percentile)| {
-        // At either end, up to a commit interval isn't measured.
-        let seconds = values_to_support(percentile) / deliveries_a_second(rate, run)
-            + 2.0 * run.commit.interval().as_secs_f64();
-        // The default warm-up is a tenth of the run, and at most 30 s.
-        seconds
-            + run
-                .warmup_seconds
-                .unwrap_or(0.0)
-                .max((seconds / 9.0).min(30.0))
-    });
-    let one_each = rates
-        .iter()
-        .map(|rate| f64::from(run.processes.producers) / rate.per_second());
-    let seconds = with_warmup.chain(one_each).fold(0.0, f64::max);
+    let mut seconds = 0.0_f64;
+    for assertion in assertions {
+        let Some(percentile) = assertion.bounded_percentile() else {
+            continue;
+        };
+        for rate in applicable_rates(assertion, rates) {
+            seconds = seconds.max(seconds_to_support(percentile, rate, run));
+        }
+    }
+
+    // Each producer has to send at least one message.
+    for rate in rates {
+        seconds = seconds.max(f64::from(run.processes.producers) / rate.per_second());
+    }
+
     let unit = if seconds > 120.0 { 60.0 } else { 10.0 };
     Seconds::try_from((seconds / unit).ceil() * unit).ok()
 }
 
+/// How long a rate has to run, including its warm-up, until ten messages lie beyond `percentile`.
+fn seconds_to_support(percentile: f64, rate: Rate, run: &RunArgs) -> f64 {
+    let measured = values_to_support(percentile) / deliveries_per_second(rate, run);
+    // At either end, up to a commit interval isn't measured.
+    let after_warmup = measured + 2.0 * run.commit.interval().as_secs_f64();
+    // The default warm-up is a tenth of the run, and at most 30 s.
+    let default_warmup = (after_warmup / 9.0).min(30.0);
+    let warmup = run.warmup_seconds.unwrap_or(0.0).max(default_warmup);
+    after_warmup + warmup
+}
+
 /// The flag for a duration that [`needed`] gives.
 pub(crate) fn flag(duration: Seconds) -> String {
-    match duration.as_f64() {
-        seconds @ ..120.0 => format!("--duration {seconds}s"),
-        seconds => format!("--duration {}m", seconds / 60.0),
+    let seconds = duration.as_f64();
+    if seconds < 120.0 {
+        format!("--duration {seconds}s")
+    } else {
+        format!("--duration {}m", seconds / 60.0)
     }
 }
 
-/// Each of the `rates` at which an assertion limits a percentile, with that percentile.
-fn limits<'a>(
-    assertion: &'a Assertion,
-    rates: &'a [Rate],
-) -> impl Iterator<Item = (Rate, f64)> + 'a {
-    let concerned = rates
+/// The `rates` that an assertion applies to.
+fn applicable_rates(assertion: &Assertion, rates: &[Rate]) -> impl Iterator<Item = Rate> {
+    rates
         .iter()
-        .filter(|&&rate| assertion.applies_to(Some(rate)));
-    concerned.filter_map(|&rate| Some((rate, assertion.bounded_percentile()?)))
+        .copied()
+        .filter(|&rate| assertion.applies_to(Some(rate)))
 }
 
-fn deliveries_a_second(rate: Rate, run: &RunArgs) -> f64 {
+fn deliveries_per_second(rate: Rate, run: &RunArgs) -> f64 {
     rate.per_second() * f64::from(run.consumer_groups())
 }
 

@@ -17,6 +17,7 @@ use crate::output::{self, PartialFile, page};
 
 const REPORTS: [&str; 2] = [page::FILE, page::PARTIAL_FILE];
 
+/// The files of earlier benches that this bench replaces once it has finished a rate.
 #[derive(Default)]
 pub(crate) struct PreviousResults {
     /// The directories whose reports are replaced.
@@ -53,16 +54,14 @@ impl PreviousResults {
     /// Also replaces the results in `output_dir`, in the directories of `sweeps`, and in further
     /// subdirectories that the same kind of command made.
     pub(super) fn all(output_dir: &Path, sweeps: &[Config]) -> Result<Self, Failure> {
-        let mut reports = Self::reports(output_dir, sweeps)?.reports;
-        reports.extend(
-            reports
-                .get(1)
-                .map(|subdirectory| made_beside(subdirectory))
-                .unwrap_or_default(),
-        );
+        let mut directories = Self::reports(output_dir, sweeps)?.reports;
+        if let [_output_dir, first_subdirectory, ..] = directories.as_slice() {
+            let siblings = made_beside(first_subdirectory);
+            directories.extend(siblings);
+        }
         Ok(Self {
-            results: reports.clone(),
-            reports,
+            results: directories.clone(),
+            reports: directories,
         })
     }
 
@@ -71,6 +70,7 @@ impl PreviousResults {
         !self.reports.is_empty()
     }
 
+    /// Deletes the earlier files. Further calls do nothing.
     pub(super) fn discard(&mut self) -> io::Result<()> {
         let Self { reports, results } = std::mem::take(self);
         for directory in &reports {
@@ -78,11 +78,8 @@ impl PreviousResults {
             remove_ours([directory.join(UNFINISHED)])?;
         }
         for directory in results {
-            let files = RateFile::all_in(&directory);
-            let finished = files
-                .iter()
-                .filter(|file| file.is_json && !file.is_partial && is_removable(&file.path));
-            discard_whole(&directory, &Vec::from_iter(finished.map(|file| file.rate)))?;
+            let rates = rates_with_our_json(&directory, FileState::Finished);
+            discard_finished(&directory, &rates)?;
             remove_ours([SUMMARY, Attempt::FILE].map(|name| directory.join(name)))?;
             // This fails if the directory has other files, which then stay.
             let _ = std::fs::remove_dir(&directory);
@@ -113,36 +110,39 @@ impl OutdatedMark {
         })
     }
 
-    /// Takes the mark back. A command that was refused has measured nothing, and its user knows that.
-    pub(super) fn take_back(self) {
+    /// Removes the mark after a command was refused. The user knows that such a command has
+    /// measured nothing.
+    pub(super) fn take_back(&mut self) {
         // If this fails, the results only stay marked.
-        let _ = remove_ours(self.written);
+        let _ = remove_ours(self.written.take());
     }
 }
 
 /// Fails if a sweep would write over a file of the user.
 pub(super) fn check_sweep(sweep: &Config) -> Result<(), Failure> {
     let directory = &sweep.output.output_dir;
-    refuse_foreign(files_of(directory, &sweep.rates, false).chain([directory.join(SUMMARY)]))
+    refuse_foreign(files_of(directory, &sweep.rates, FileState::Finished))?;
+    refuse_foreign([directory.join(SUMMARY)])
 }
 
 /// Fails if one of these files has content that s3mq didn't write.
 pub(super) fn refuse_foreign(files: impl IntoIterator<Item = PathBuf>) -> Result<(), Failure> {
-    let has_content = |file: &Path| {
-        file.metadata()
-            .is_ok_and(|file| file.is_file() && file.len() > 0)
-    };
-    let foreign = files
-        .into_iter()
-        .find(|file| has_content(file) && !is_ours(file));
-    foreign.map_or(Ok(()), |file| {
-        Err(in_the_way(
-            &file,
-            "is damaged or wasn't written by s3mq, and results would replace it",
-        ))
-    })
+    for file in files {
+        if has_content(&file) && !is_ours(&file) {
+            let problem = "is damaged or wasn't written by s3mq, and results would replace it";
+            return Err(in_the_way(&file, problem));
+        }
+    }
+    Ok(())
 }
 
+/// Whether `path` is a file that isn't empty.
+fn has_content(path: &Path) -> bool {
+    path.metadata()
+        .is_ok_and(|metadata| metadata.is_file() && metadata.len() > 0)
+}
+
+/// The error for a `path` that results must not replace.
 fn in_the_way(path: &Path, problem: &str) -> Failure {
     Failure::usage(format!(
         "{} {problem}; move it, or give another --output-dir",
@@ -151,29 +151,56 @@ fn in_the_way(path: &Path, problem: &str) -> Failure {
 }
 
 /// Removes the files of an earlier run that finished these rates.
-pub(super) fn discard_whole(directory: &Path, rates: &[Rate]) -> io::Result<()> {
-    remove_ours(files_of(directory, rates, false))
+pub(super) fn discard_finished(directory: &Path, rates: &[Rate]) -> io::Result<()> {
+    remove_ours(files_of(directory, rates, FileState::Finished))
 }
 
 /// Removes the partial files of these rates. A partial file may end anywhere, so its name alone
 /// decides.
 pub(super) fn discard_partial(directory: &Path, rates: &[Rate]) -> io::Result<()> {
-    files_of(directory, rates, true).try_for_each(|file| output::remove(&file))
+    for file in files_of(directory, rates, FileState::Partial) {
+        output::remove(&file)?;
+    }
+    Ok(())
 }
 
 /// Removes the figures of the rates that an interruption cut short.
 pub(super) fn discard_interrupted(directory: &Path) -> io::Result<()> {
-    let files = RateFile::all_in(directory);
-    let cut = files
-        .iter()
-        .filter(|file| file.is_json && file.is_partial && is_removable(&file.path));
-    discard_partial(directory, &Vec::from_iter(cut.map(|file| file.rate)))
+    let rates = rates_with_our_json(directory, FileState::Partial);
+    discard_partial(directory, &rates)
 }
 
-fn files_of(directory: &Path, rates: &[Rate], are_partial: bool) -> impl Iterator<Item = PathBuf> {
-    let files = RateFile::all_in(directory).into_iter();
-    files
-        .filter(move |file| file.is_partial == are_partial && rates.contains(&file.rate))
+/// Whether a rate's file has its final name yet.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FileState {
+    Partial,
+    Finished,
+}
+
+impl FileState {
+    fn of(file: &RateFile) -> Self {
+        if file.is_partial {
+            Self::Partial
+        } else {
+            Self::Finished
+        }
+    }
+}
+
+/// The rates whose JSON file is in this `state`, and was written by s3mq.
+fn rates_with_our_json(directory: &Path, state: FileState) -> Vec<Rate> {
+    RateFile::all_in(directory)
+        .iter()
+        .filter(|file| file.is_json && FileState::of(file) == state && is_removable(&file.path))
+        .map(|file| file.rate)
+        .collect()
+}
+
+/// The files of these `rates` that are in this `state`, whoever wrote them.
+fn files_of(directory: &Path, rates: &[Rate], state: FileState) -> impl Iterator<Item = PathBuf> {
+    RateFile::all_in(directory)
+        .into_iter()
+        .filter(move |file| FileState::of(file) == state && rates.contains(&file.rate))
         .map(|file| file.path)
 }
 
@@ -181,9 +208,12 @@ fn is_removable(file: &Path) -> bool {
     !file.is_symlink() && is_ours(file)
 }
 
+/// Removes each of the `files` that s3mq wrote, unless it is a link.
 fn remove_ours(files: impl IntoIterator<Item = PathBuf>) -> io::Result<()> {
-    files
-        .into_iter()
-        .filter(|file| is_removable(file))
-        .try_for_each(|file| output::remove(&file))
+    for file in files {
+        if is_removable(&file) {
+            output::remove(&file)?;
+        }
+    }
+    Ok(())
 }

@@ -28,8 +28,15 @@ impl ConsumerPaths {
         }
     }
 
-    fn all(&self) -> [&PathBuf; 3] {
-        [&self.rows, &self.hlog, &self.raw]
+    fn open_partial_hlog(&self) -> io::Result<BufReader<File>> {
+        File::open(partial_name(&self.hlog)).map(BufReader::new)
+    }
+
+    /// Gives the files their final names.
+    fn promote(&self) -> io::Result<()> {
+        output::promote(&self.rows)?;
+        output::promote(&self.hlog)?;
+        output::promote(&self.raw)
     }
 }
 
@@ -38,22 +45,20 @@ pub(super) struct Files {
     /// The files of each consumer. A single consumer writes the rate's files directly.
     pub(super) consumers: Vec<ConsumerPaths>,
     /// The files of the rate, with the figures of all consumers.
-    whole: ConsumerPaths,
+    merged: ConsumerPaths,
     intervals: PathBuf,
     json: PathBuf,
 }
 
 impl Files {
     pub(super) fn new(directory: &Path, rate: Rate, consumers: u16) -> Self {
-        let name = |number| match consumers {
-            1 => rate.to_string(),
-            _ => format!("{rate}.consumer-{number}"),
-        };
         Self {
             consumers: (1..=consumers)
-                .map(|number| ConsumerPaths::new(directory, &name(number)))
+                .map(|number| {
+                    ConsumerPaths::new(directory, &consumer_file_stem(rate, number, consumers))
+                })
                 .collect(),
-            whole: ConsumerPaths::new(directory, &rate.to_string()),
+            merged: ConsumerPaths::new(directory, &rate.to_string()),
             intervals: directory.join(format!("{rate}.intervals.csv")),
             json: directory.join(format!("{rate}.json")),
         }
@@ -66,50 +71,63 @@ impl Files {
         step: &StepReport,
         timeline: &WholeTimeline,
     ) -> io::Result<()> {
-        let write = |target: &Path, bytes: &[u8]| {
-            let mut file = PartialFile::create(target)?;
-            file.write_all(bytes).and_then(|()| file.flush())
-        };
-        write(
-            &self.intervals,
-            &output::intervals_csv(info.run.percentiles(), &timeline.rows),
-        )?;
+        let intervals = output::intervals_csv(info.run.percentiles(), &timeline.rows);
+        write_partial(&self.intervals, &intervals)?;
         if self.consumers.len() > 1 {
-            self.add_up(&timeline.cumulative)?;
+            self.write_merged_rows(&timeline.cumulative)?;
+            self.write_merged_hlog()?;
         }
-        write(&self.json, &output::rate_json(info, step))
+        write_partial(&self.json, &output::rate_json(info, step))
     }
 
-    /// Writes the files of the rate from the files of several consumers: the sum of their interval
-    /// logs, and the rate's `cumulative` percentiles.
-    fn add_up(&self, cumulative: &[PercentileRow]) -> io::Result<()> {
-        let mut rows = RateCsv::new(PartialFile::create(&self.whole.rows)?)?;
-        cumulative.iter().try_for_each(|row| rows.row(row))?;
-        rows.into_inner()?.flush()?;
-        let open =
-            |consumer: &ConsumerPaths| File::open(partial_name(&consumer.hlog)).map(BufReader::new);
-        let run = self
+    /// Writes the CSV of a rate with several consumers, from their `cumulative` percentiles.
+    fn write_merged_rows(&self, cumulative: &[PercentileRow]) -> io::Result<()> {
+        let mut csv = RateCsv::new(PartialFile::create(&self.merged.rows)?)?;
+        for row in cumulative {
+            csv.row(row)?;
+        }
+        csv.into_inner()?.flush()
+    }
+
+    /// Writes the sum of several consumers' interval logs.
+    fn write_merged_hlog(&self) -> io::Result<()> {
+        let run_line = match self.consumers.first() {
+            Some(first) => output::run_line(first.open_partial_hlog()?)?,
+            None => None,
+        };
+        let logs = self
             .consumers
-            .first()
-            .map(|first| output::run_line(open(first)?))
-            .transpose()?
-            .flatten();
-        let logs = self.consumers.iter().map(open).collect::<io::Result<_>>()?;
-        Hlog::new(PartialFile::create(&self.whole.hlog)?)?
-            .add_up(run.as_deref(), logs)?
-            .flush()
+            .iter()
+            .map(ConsumerPaths::open_partial_hlog)
+            .collect::<io::Result<_>>()?;
+        let merged = Hlog::new(PartialFile::create(&self.merged.hlog)?)?;
+        merged.add_up(run_line.as_deref(), logs)?.flush()
     }
 
     /// Gives the files their final names. The JSON file comes last, since readers take a rate for
     /// finished once it is there.
     pub(super) fn promote(&self) -> io::Result<()> {
-        let received = self
-            .consumers
-            .iter()
-            .chain([&self.whole])
-            .flat_map(ConsumerPaths::all);
-        received
-            .chain([&self.intervals, &self.json])
-            .try_for_each(|file| output::promote(file))
+        for consumer in &self.consumers {
+            consumer.promote()?;
+        }
+        self.merged.promote()?;
+        output::promote(&self.intervals)?;
+        output::promote(&self.json)
     }
+}
+
+/// The name of a consumer's files, without their endings.
+fn consumer_file_stem(rate: Rate, number: u16, consumers: u16) -> String {
+    if consumers == 1 {
+        rate.to_string()
+    } else {
+        format!("{rate}.consumer-{number}")
+    }
+}
+
+/// Writes `bytes` under the partial name of `target`.
+fn write_partial(target: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut file = PartialFile::create(target)?;
+    file.write_all(bytes)?;
+    file.flush()
 }

@@ -5,32 +5,31 @@ use crate::analysis::timeline::TimelineRow;
 /// With fewer intervals than this, no growth is computed.
 const MIN_INTERVALS: usize = 10;
 
-/// The growth of a role's peak memory from the first tenth of the sending after the warm-up to the
-/// last tenth: 0.05 is 5 % more. `None` if the run was too short, or the system doesn't report
-/// memory.
+/// How much a role's peak memory has grown: 0.05 is 5 % more. This compares the first and the last
+/// tenth of the time between the warm-up and the end of sending.
+///
+/// Returns `None` if the run was too short, or the system doesn't report memory.
 pub(super) fn growth(
     timeline: &[TimelineRow],
     interval_seconds: f64,
     warmup_seconds: f64,
     rss_bytes: fn(&TimelineRow) -> u64,
 ) -> Option<f64> {
-    let held: Vec<_> = timeline
+    let samples: Vec<_> = timeline
         .iter()
-        .filter(|row| {
-            row.sent > 0 && row.time_from_start_seconds - interval_seconds >= warmup_seconds
-        })
+        .filter(|row| row.sent > 0)
+        .filter(|row| row.time_from_start_seconds - interval_seconds >= warmup_seconds)
         .map(rss_bytes)
         .filter(|&bytes| bytes > 0)
         .collect();
-    if held.len() < MIN_INTERVALS {
+    if samples.len() < MIN_INTERVALS {
         return None;
     }
-    let tenth = held.len() / 10;
-    let (early, late) = (
-        held[..tenth].iter().max()?,
-        held[held.len() - tenth..].iter().max()?,
-    );
-    Some(*late as f64 / *early as f64 - 1.0)
+
+    let tenth = samples.len() / 10;
+    let early_peak = *samples[..tenth].iter().max()?;
+    let late_peak = *samples[samples.len() - tenth..].iter().max()?;
+    Some(late_peak as f64 / early_peak as f64 - 1.0)
 }
 
 #[cfg(test)]

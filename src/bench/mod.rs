@@ -12,15 +12,16 @@ mod earlier;
 mod files;
 mod growth;
 mod problem;
+mod resume;
 mod roles;
 pub(crate) mod runs;
 mod session;
 #[cfg(test)]
 pub(crate) mod simulation;
 mod step;
+mod totals;
 pub(crate) mod tune;
 mod verdict;
-mod whole;
 
 use std::path::{Path, PathBuf};
 
@@ -39,7 +40,7 @@ use files::Files;
 pub(crate) use console::Console;
 pub(crate) use earlier::{OutdatedMark, PreviousResults};
 pub(crate) use session::{Session, Side, now};
-use step::Step;
+use step::{Measurement, Step};
 
 /// The file that lists the rates of a sweep.
 const SUMMARY: &str = "summary.csv";
@@ -62,14 +63,8 @@ pub(crate) struct Config {
 impl Config {
     /// This configuration with its results in a subdirectory.
     fn in_directory(&self, name: &str) -> Self {
-        let output = OutputArgs {
-            output_dir: self.output.output_dir.join(name),
-            ..self.output.clone()
-        };
-        let mut config = Self {
-            output,
-            ..self.clone()
-        };
+        let mut config = self.clone();
+        config.output.output_dir.push(name);
         if let Some(invocation) = &mut config.info.invocation {
             invocation.subdirectory = Some(name.to_owned());
         }
@@ -108,7 +103,8 @@ impl Session {
     /// Runs the rates of `config`, and adds the finished ones to `steps`, which holds the results
     /// in the same directory.
     async fn sweep(&mut self, config: &Config, steps: &mut Vec<StepReport>) -> Result<(), Failure> {
-        self.console.transport = (self.sides.len() > 1).then(|| config.info.transport());
+        let has_several_transports = self.sides.len() > 1;
+        self.console.transport = has_several_transports.then(|| config.info.transport());
         let mut sweep = Sweep {
             config,
             transport: &*self.sides[0].transport,
@@ -155,7 +151,7 @@ pub(crate) struct Sweep<'a> {
     /// The finished rates whose files are in the output directory, lowest first. The sweep adds its
     /// own, even if it fails later.
     pub(crate) steps: &'a mut Vec<StepReport>,
-    /// What the first finished rate replaces.
+    /// The results of earlier benches, which the first finished rate replaces.
     pub(crate) earlier: &'a mut PreviousResults,
 }
 
@@ -163,102 +159,106 @@ impl Sweep<'_> {
     /// Runs the sweep.
     pub(crate) async fn run(&mut self) -> Result<(), BenchError> {
         let transport = self.transport;
-        unless_stopped(
-            self.stop,
-            transport.check(&self.config.info.run, &self.config.rates),
-        )
-        .await?;
+        let checking = transport.check(&self.config.info.run, &self.config.rates);
+        unless_stopped(self.stop, checking).await?;
+
         tokio::select! {
-            swept = self.rates() => swept,
+            swept = self.run_rates() => swept,
             failure = transport.superseded() => Err(BenchError::Failed(failure)),
         }
     }
 
-    async fn rates(&mut self) -> Result<(), BenchError> {
+    /// Runs the rates in order. The results are stored after each rate, so that a later failure
+    /// loses none of them.
+    async fn run_rates(&mut self) -> Result<(), BenchError> {
         output::prepare_directory(&self.config.output.output_dir)?;
-        let seconds_a_rate = self.config.info.run.seconds_to_stream.as_f64();
+        let seconds_per_rate = self.config.info.run.seconds_to_stream.as_f64();
         self.console
-            .sweep_started(self.config.rates.len(), seconds_a_rate);
+            .sweep_started(self.config.rates.len(), seconds_per_rate);
         if !self.steps.is_empty() {
             self.write_summary()?;
         }
+
         for &rate in &self.config.rates {
-            let run = &self.config.info.run;
-            let topics = unless_stopped(self.stop, self.transport.prepare(run, rate)).await?;
-            if self.config.output.keep_data && self.config.info.kafka.is_some() {
-                // The user needs the topics' names, since they are random.
-                say(&format!(
-                    "rate {rate}: keeping topic/run {}",
-                    topics.join(", ")
-                ));
-            }
-            let step = self.rate(rate, topics).await?;
-            self.steps.retain(|earlier| earlier.rate != rate);
-            self.steps.push(step);
-            self.steps.sort_by_key(|step| step.rate);
+            let topics = self.prepare_topics(rate).await?;
+            let step = self.run_rate(rate, topics).await?;
+            self.add_step(step);
             self.write_summary()?;
             if !self.config.output.keep_data {
-                let cleaned = unless_stopped(self.stop, self.transport.clean_up(run, rate)).await;
-                if matches!(cleaned, Err(BenchError::Interrupted)) {
-                    self.transport.abandon(run, rate).await;
-                }
-                cleaned?;
+                self.clean_up_topics(rate).await?;
             }
             unless_stopped(self.stop, self.launcher.publish(self.output_dir)).await?;
         }
         Ok(())
     }
 
+    /// Prepares the empty tables or Kafka topics of a rate, and returns their names.
+    async fn prepare_topics(&self, rate: Rate) -> Result<Vec<String>, BenchError> {
+        let run = &self.config.info.run;
+        let topics = unless_stopped(self.stop, self.transport.prepare(run, rate)).await?;
+        if self.config.output.keep_data && self.config.info.kafka.is_some() {
+            // The user needs the topics' names, since they are random.
+            let names = topics.join(", ");
+            say(&format!("rate {rate}: keeping topic/run {names}"));
+        }
+        Ok(topics)
+    }
+
+    /// Deletes the data of a finished rate.
+    async fn clean_up_topics(&self, rate: Rate) -> Result<(), BenchError> {
+        let run = &self.config.info.run;
+        let cleaned = unless_stopped(self.stop, self.transport.clean_up(run, rate)).await;
+        if matches!(cleaned, Err(BenchError::Interrupted)) {
+            self.transport.abandon(run, rate).await;
+        }
+        cleaned
+    }
+
+    /// Adds a finished rate, which replaces an earlier result of the same rate.
+    fn add_step(&mut self, step: StepReport) {
+        self.steps.retain(|earlier| earlier.rate != step.rate);
+        self.steps.push(step);
+        self.steps.sort_by_key(|step| step.rate);
+    }
+
     /// Writes the summary of the finished rates.
     fn write_summary(&self) -> std::io::Result<()> {
-        let summary = self.config.output.output_dir.join(SUMMARY);
-        PartialFile::write_whole(
-            &summary,
-            &output::summary_csv(&self.config.info, self.steps),
-        )
+        let path = self.config.output.output_dir.join(SUMMARY);
+        let csv = output::summary_csv(&self.config.info, self.steps);
+        PartialFile::write_whole(&path, &csv)
     }
 
     /// Runs one rate over its empty tables and writes its files.
-    async fn rate(&mut self, rate: Rate, topics: Vec<String>) -> Result<StepReport, BenchError> {
+    async fn run_rate(
+        &mut self,
+        rate: Rate,
+        topics: Vec<String>,
+    ) -> Result<StepReport, BenchError> {
         let config = self.config;
-        let files = Files::new(
-            &config.output.output_dir,
-            rate,
-            config.info.run.all_consumers(),
-        );
-        earlier::discard_partial(&config.output.output_dir, &[rate])?;
+        let directory = &config.output.output_dir;
+        let files = Files::new(directory, rate, config.info.run.all_consumers());
+        earlier::discard_partial(directory, &[rate])?;
+
         let faults_before = self.transport.faults();
         let mut step = Step {
             config,
             rate,
             topics,
             launcher: self.launcher,
-            files,
+            files: &files,
             stop: self.stop,
             console: self.console,
         };
-        let stepped = step.run().await;
-        let files = step.files;
+        let measured = step.run().await;
         let faults = FaultCount::since(self.transport.faults(), &faults_before);
-        let written = stepped.and_then(|(step, timeline)| {
-            let step = StepReport {
-                faults: faults.clone(),
-                ..step
-            };
-            files.write(&config.info, &step, &timeline)?;
-            if step.producer.interrupted {
-                self.console.step_ended(&step, &timeline.rows);
-                return Err(BenchError::CutShort);
+
+        let written = match measured {
+            Ok(mut measurement) => {
+                measurement.report.faults = faults.clone();
+                self.write_results(&files, measurement)
             }
-            self.earlier.discard()?;
-            earlier::discard_whole(&config.output.output_dir, &[rate])?;
-            files.promote()?;
-            self.console.step_ended(&step, &timeline.rows);
-            if config.output.json {
-                say_json(&output::summary_json(&config.info, &step));
-            }
-            Ok(step)
-        });
+            Err(error) => Err(error),
+        };
         if let Err(error) = &written {
             if !matches!(error, BenchError::CutShort) {
                 self.console.step_failed(rate, &faults);
@@ -269,14 +269,41 @@ impl Sweep<'_> {
         }
         written
     }
+
+    /// Writes the files of a rate, and prints its result. The files of an interrupted rate stay
+    /// partial, and replace no earlier results.
+    fn write_results(
+        &mut self,
+        files: &Files,
+        measurement: Measurement,
+    ) -> Result<StepReport, BenchError> {
+        let config = self.config;
+        let Measurement { report, timeline } = measurement;
+        files.write(&config.info, &report, &timeline)?;
+        if report.producer.interrupted {
+            self.console.step_ended(&report, &timeline.rows);
+            return Err(BenchError::CutShort);
+        }
+
+        self.earlier.discard()?;
+        earlier::discard_finished(&config.output.output_dir, &[report.rate])?;
+        files.promote()?;
+
+        self.console.step_ended(&report, &timeline.rows);
+        if config.output.json {
+            say_json(&output::summary_json(&config.info, &report));
+        }
+        Ok(report)
+    }
 }
 
+/// Waits for `work`, or drops it as soon as `stop` is cancelled.
 async fn unless_stopped<T>(
     stop: &CancellationToken,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, BenchError> {
-    stop.run_until_cancelled(work)
-        .await
-        .ok_or(BenchError::Interrupted)?
-        .map_err(BenchError::Failed)
+    match stop.run_until_cancelled(work).await {
+        Some(result) => result.map_err(BenchError::Failed),
+        None => Err(BenchError::Interrupted),
+    }
 }

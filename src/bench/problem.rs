@@ -2,6 +2,7 @@
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
+use std::time::Duration;
 
 use rustix::process::Signal;
 
@@ -16,31 +17,43 @@ pub(crate) enum Problem {
         "ended while another producer was sending; nobody else may write to the tables of a bench"
     )]
     NotAlone,
-    #[error("{0}")]
-    Other(String),
+    #[error("could not be started: {0}")]
+    NotStarted(std::io::Error),
+    #[error("was not ready within {} s", .0.as_secs())]
+    NotReady(Duration),
+    #[error("has said nothing for {} s; is it stopped (SIGSTOP) or frozen?", .0.as_secs())]
+    Silent(Duration),
+    #[error("failed: {0}")]
+    Failed(String),
+    #[error("ended early ({0})")]
+    EndedEarly(ExitStatus),
+    #[error("ended without a result")]
+    NoResult,
+    #[error("did not end when asked to")]
+    DidNotEnd,
 }
 
-impl From<String> for Problem {
-    fn from(text: String) -> Self {
-        Self::Other(text)
+impl Problem {
+    /// The problem of a child that reported a failure.
+    pub(super) fn from_failure(error: String, exit_code: u8) -> Self {
+        if exit_code == Exit::Interrupted.code() {
+            Self::Interrupted
+        } else {
+            Self::Failed(error)
+        }
     }
-}
 
-/// The problem of a child that reported a failure.
-pub(super) fn failure(error: &str, exit_code: u8) -> Problem {
-    if exit_code == Exit::Interrupted.code() {
-        Problem::Interrupted
-    } else {
-        format!("failed: {error}").into()
+    /// The problem of a child that exited before it had finished its work.
+    pub(super) fn from_early_exit(status: ExitStatus) -> Self {
+        let has_handled_signal = status.code() == Some(i32::from(Exit::Interrupted.code()));
+        // A signal may have killed the child before it had installed its handlers.
+        let was_killed = [Signal::INT, Signal::TERM, Signal::HUP]
+            .iter()
+            .any(|signal| status.signal() == Some(signal.as_raw()));
+        if has_handled_signal || was_killed {
+            Self::Interrupted
+        } else {
+            Self::EndedEarly(status)
+        }
     }
-}
-
-pub(super) fn ended_early(status: ExitStatus) -> Problem {
-    // A signal may have killed the child before it had installed its handlers.
-    let signals = [Signal::INT, Signal::TERM, Signal::HUP].map(|signal| Some(signal.as_raw()));
-    let is_interrupted = status.code() == Some(i32::from(Exit::Interrupted.code()));
-    if is_interrupted || signals.contains(&status.signal()) {
-        return Problem::Interrupted;
-    }
-    format!("ended early ({status})").into()
 }

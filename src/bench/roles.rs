@@ -8,13 +8,13 @@ use futures::future::{join_all, select_all};
 use tokio::time::Instant;
 
 use super::deadlines::IdleTimeout;
-use super::problem::{Problem, ended_early};
+use super::problem::Problem;
 use crate::launch::{Worker, WorkerEvent};
 use crate::measure::{Commit, Lateness};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction, Transfers};
 use crate::model::bill::{Loads, RoleLoads};
 use crate::model::config::RunArgs;
-use crate::model::events::{Consumed, Ended, Produced};
+use crate::model::events::{Consumed, Ended, Produced, ProducerSummary};
 use crate::model::groups::{Assignment, received_by_all};
 use crate::model::lease::{LeaseLoss, LostLease};
 use crate::model::result::Process;
@@ -29,6 +29,20 @@ pub(super) enum FinalReport {
     Consumed(Box<Consumed>),
 }
 
+/// The final reports of all processes that have given one.
+#[derive(Default)]
+pub(super) struct FinalReports {
+    pub(super) producers: Vec<Process<Produced>>,
+    pub(super) consumers: Vec<Process<Consumed>>,
+}
+
+/// An event or the end of a process.
+pub(super) struct ProcessEvent {
+    /// The position of the process in [`Roles::processes`].
+    pub(super) index: usize,
+    pub(super) received: std::io::Result<WorkerEvent>,
+}
+
 /// A process that was started.
 pub(super) struct RoleProcess {
     pub(super) worker: Box<dyn Worker>,
@@ -41,7 +55,7 @@ pub(super) struct RoleProcess {
     pub(super) assignment: Assignment,
     pub(super) is_ready: bool,
     pub(super) idle: IdleTimeout,
-    /// Messages handed over or delivered.
+    /// How many messages a producer has handed over, or a consumer has received.
     pub(super) messages: u64,
     /// The last interval of the timeline that the process reported.
     pub(super) interval: Option<i64>,
@@ -57,7 +71,7 @@ pub(super) struct RoleProcess {
     pub(super) commits: Vec<Commit>,
     pub(super) loads: Option<Box<RoleLoads>>,
     pub(super) transfers: Transfers,
-    pub(super) account: Option<FinalReport>,
+    pub(super) final_report: Option<FinalReport>,
 }
 
 impl RoleProcess {
@@ -80,79 +94,123 @@ impl RoleProcess {
             commits: Vec::new(),
             loads: None,
             transfers: Transfers::default(),
-            account: None,
+            final_report: None,
         }
     }
 
     /// When the process's timeout for catching up, or for ending, passes.
-    pub(super) fn drain_ends(&self) -> Option<Instant> {
+    pub(super) fn drain_deadline(&self) -> Option<Instant> {
         self.drain.as_ref().map(|drain| drain.ends(self.unanswered))
     }
 
+    pub(super) fn ask_to_end(&mut self) {
+        self.is_asked_to_end = true;
+        self.worker.ask_to_end();
+    }
+
+    /// The summary of a producer that has given its final report.
+    fn producer_summary(&self) -> Option<&ProducerSummary> {
+        match &self.final_report {
+            Some(FinalReport::Produced(produced)) => Some(&produced.summary),
+            _ => None,
+        }
+    }
+
+    /// Whether the process's window of transfers held it back for more than a third of its time.
+    fn was_held_back(&self) -> bool {
+        self.transfers.held_back_seconds > self.transfers.seconds / 3.0
+    }
+
     /// Records the end of the process. Fails if it didn't end as expected.
-    pub(super) fn ended(&mut self, status: ExitStatus) -> Result<(), Problem> {
+    pub(super) fn record_exit(&mut self, status: ExitStatus) -> Result<(), Problem> {
         self.has_ended = true;
-        match &self.account {
-            _ if self.lost_lease.is_some() => Ok(()),
+        if self.lost_lease.is_some() {
+            return Ok(());
+        }
+        match &self.final_report {
             Some(FinalReport::Produced(_)) if status.success() || self.is_asked_to_end => Ok(()),
             Some(FinalReport::Consumed(consumed)) => match consumed.summary.ended {
                 Ended::Interrupted if !self.is_asked_to_end => Err(Problem::Interrupted),
                 Ended::StillSending => Err(Problem::NotAlone),
                 _ => Ok(()),
             },
-            _ => Err(ended_early(status)),
+            _ => Err(Problem::from_early_exit(status)),
         }
     }
 }
 
 /// All processes of a rate.
 #[derive(Default)]
-pub(super) struct Roles(pub(super) Vec<RoleProcess>);
+pub(super) struct Roles {
+    pub(super) processes: Vec<RoleProcess>,
+}
 
 impl Roles {
     pub(super) fn with_kind(&self, kind: Kind) -> impl Iterator<Item = &RoleProcess> {
-        self.0.iter().filter(move |process| process.kind == kind)
+        self.processes
+            .iter()
+            .filter(move |process| process.kind == kind)
     }
 
     /// The processes that have not ended.
     pub(super) fn running(&mut self) -> impl Iterator<Item = &mut RoleProcess> {
-        self.0.iter_mut().filter(|process| !process.has_ended)
+        self.processes
+            .iter_mut()
+            .filter(|process| !process.has_ended)
+    }
+
+    /// Whether all processes that were started are ready.
+    pub(super) fn are_ready(&self) -> bool {
+        self.processes.iter().all(|process| process.is_ready)
+    }
+
+    pub(super) fn is_any_asked_to_end(&self) -> bool {
+        self.processes.iter().any(|process| process.is_asked_to_end)
+    }
+
+    /// Whether the producers were started.
+    pub(super) fn have_producers(&self) -> bool {
+        self.with_kind(Kind::Producer).next().is_some()
     }
 
     /// Whether producers were started, and all of them have ended.
     pub(super) fn have_sent(&self) -> bool {
-        let mut producers = self.with_kind(Kind::Producer).peekable();
-        producers.peek().is_some() && producers.all(|producer| producer.has_ended)
+        let mut producers = self.with_kind(Kind::Producer);
+        self.have_producers() && producers.all(|producer| producer.has_ended)
     }
 
     /// Whether all processes have ended.
     pub(super) fn have_ended(&self) -> bool {
-        self.have_sent() && self.0.iter().all(|process| process.has_ended)
+        self.have_sent() && self.processes.iter().all(|process| process.has_ended)
     }
 
-    /// Waits for the next event, or the end, of a running process. Returns it with the index of the
-    /// process. Cancel safe.
-    pub(super) async fn next(&mut self) -> (usize, std::io::Result<WorkerEvent>) {
-        let running = self
-            .0
-            .iter_mut()
-            .enumerate()
-            .filter(|(_, process)| !process.has_ended);
-        let next = running
-            .map(|(index, process)| Box::pin(async move { (index, process.worker.next().await) }));
-        select_all(next).await.0
+    /// Waits for the next event, or the end, of a running process. Cancel safe.
+    pub(super) async fn next(&mut self) -> ProcessEvent {
+        let mut next_events = Vec::new();
+        for (index, process) in self.processes.iter_mut().enumerate() {
+            if process.has_ended {
+                continue;
+            }
+            next_events.push(Box::pin(async move {
+                let received = process.worker.next().await;
+                ProcessEvent { index, received }
+            }));
+        }
+        let (first, _, _) = select_all(next_events).await;
+        first
     }
 
     /// When the first timeout of a consumer for catching up, or for ending, passes.
-    pub(super) fn drain_ends(&mut self) -> Option<Instant> {
+    pub(super) fn drain_deadline(&mut self) -> Option<Instant> {
         self.running()
-            .filter_map(|process| process.drain_ends())
+            .filter_map(|process| process.drain_deadline())
             .min()
     }
 
     /// The last interval that all running processes have reported.
     pub(super) fn reported_by_all(&self) -> Option<i64> {
-        let running = self.0.iter().filter(|process| !process.has_ended);
+        let running = self.processes.iter().filter(|process| !process.has_ended);
+        // `None` is less than any interval, so it wins while a process has reported nothing.
         running.map(|process| process.interval).min().flatten()
     }
 
@@ -166,28 +224,30 @@ impl Roles {
 
     /// The lateness of each table's commits for each group.
     pub(super) fn lateness(&self, run: &RunArgs) -> Vec<Lateness> {
-        let new = || Lateness::new(run.commit.interval(), run.arrival() != Arrival::Uniform);
-        let mut all = BTreeMap::new();
+        let has_uneven_arrivals = run.arrival() != Arrival::Uniform;
+        let mut by_assignment = BTreeMap::new();
         for consumer in self.with_kind(Kind::Consumer) {
-            let lateness = all.entry(consumer.assignment).or_insert_with(new);
-            consumer
-                .commits
-                .iter()
-                .for_each(|&commit| lateness.add(commit));
+            let lateness = by_assignment
+                .entry(consumer.assignment)
+                .or_insert_with(|| Lateness::new(run.commit.interval(), has_uneven_arrivals));
+            for &commit in &consumer.commits {
+                lateness.add(commit);
+            }
         }
-        all.into_values().collect()
+        by_assignment.into_values().collect()
     }
 
     pub(super) fn lost_leases(&self) -> Vec<LostLease> {
-        self.0
-            .iter()
-            .filter_map(|one| {
-                Some(LostLease {
-                    consumer: one.number,
-                    loss: one.lost_lease?,
-                })
-            })
-            .collect()
+        let mut lost_leases = Vec::new();
+        for process in &self.processes {
+            if let Some(loss) = process.lost_lease {
+                lost_leases.push(LostLease {
+                    consumer: process.number,
+                    loss,
+                });
+            }
+        }
+        lost_leases
     }
 
     /// The requests a second of all processes, if they use a store.
@@ -203,95 +263,103 @@ impl Roles {
         Some([in_third(0)?, in_third(1)?, in_third(2)?])
     }
 
+    /// Sums a `part` of each process's loads; `None` if a process has reported no loads.
     fn summed_loads(&self, part: impl Fn(&RoleLoads) -> Loads) -> Option<Loads> {
         let of_process = |process: &RoleProcess| process.loads.as_deref().map(&part);
-        self.0.iter().map(of_process).sum()
+        self.processes.iter().map(of_process).sum()
     }
 
     /// How long the slowest producer was sending.
     fn sending_seconds(&self) -> f64 {
-        let mut longest = 0.0_f64;
-        for process in &self.0 {
-            if let Some(FinalReport::Produced(produced)) = &process.account {
-                longest = longest.max(produced.summary.sending_seconds);
-            }
-        }
-        longest
+        self.producer_summaries()
+            .map(|summary| summary.sending_seconds)
+            .fold(0.0, f64::max)
+    }
+
+    fn producer_summaries(&self) -> impl Iterator<Item = &ProducerSummary> {
+        self.processes
+            .iter()
+            .filter_map(RoleProcess::producer_summary)
     }
 
     /// The window that held a role back for much of its time, if any did.
     pub(super) fn window_limit(&self) -> Option<ClientLimit> {
-        let is_held_back = |kind| {
-            self.with_kind(kind)
-                .any(|one| one.transfers.held_back_seconds > one.transfers.seconds / 3.0)
-        };
-        let windows = [
-            (Kind::Producer, ClientLimit::UploadWindow),
-            (Kind::Consumer, ClientLimit::DownloadWindow),
-        ];
-        windows
-            .into_iter()
-            .find_map(|(kind, limit)| is_held_back(kind).then_some(limit))
+        let was_held_back = |kind| self.with_kind(kind).any(RoleProcess::was_held_back);
+        if was_held_back(Kind::Producer) {
+            Some(ClientLimit::UploadWindow)
+        } else if was_held_back(Kind::Consumer) {
+            Some(ClientLimit::DownloadWindow)
+        } else {
+            None
+        }
     }
 
     /// The transfers that were too slow for `rate`, the uploads first.
     pub(super) fn bandwidth_limits(&self, rate: Rate) -> Vec<BandwidthLimit> {
-        let [up, down] = [Kind::Producer, Kind::Consumer]
-            .map(|kind| Vec::from_iter(self.with_kind(kind).map(|one| one.transfers)));
-        let sent = self.0.iter().filter_map(|process| match &process.account {
-            Some(FinalReport::Produced(produced)) => Some(produced.summary.committed),
-            _ => None,
-        });
-        let seconds = sent.sum::<u64>() as f64 / rate.per_second();
-        let uploads = BandwidthLimit::find(Direction::Uploads, &up, seconds);
-        let downloads = BandwidthLimit::find(Direction::Downloads, &down, seconds);
-        uploads.into_iter().chain(downloads).collect()
+        let committed: u64 = self
+            .producer_summaries()
+            .map(|summary| summary.committed)
+            .sum();
+        let scheduled_seconds = committed as f64 / rate.per_second();
+
+        let mut limits = Vec::new();
+        for (kind, direction) in [
+            (Kind::Producer, Direction::Uploads),
+            (Kind::Consumer, Direction::Downloads),
+        ] {
+            let transfers: Vec<_> = self
+                .with_kind(kind)
+                .map(|process| process.transfers)
+                .collect();
+            limits.extend(BandwidthLimit::find(
+                direction,
+                &transfers,
+                scheduled_seconds,
+            ));
+        }
+        limits
     }
 
     /// Asks the running processes of a kind to end.
     pub(super) fn ask_to_end(&mut self, kind: Kind) {
         for process in self.running().filter(|process| process.kind == kind) {
-            process.is_asked_to_end = true;
-            process.worker.ask_to_end();
+            process.ask_to_end();
         }
     }
 
     /// Ends all processes that have not ended.
     pub(super) async fn end(self) {
-        join_all(self.0.into_iter().map(|process| process.worker.end())).await;
+        join_all(
+            self.processes
+                .into_iter()
+                .map(|process| process.worker.end()),
+        )
+        .await;
     }
 
-    /// The final reports of the producers and of the consumers.
-    pub(super) fn accounts(self) -> (Vec<Process<Produced>>, Vec<Process<Consumed>>) {
-        let (mut producers, mut consumers) = (Vec::new(), Vec::new());
-        for RoleProcess {
-            name,
-            number,
-            assignment: Assignment { table, .. },
-            account,
-            ..
-        } in self.0
-        {
-            match account {
-                Some(FinalReport::Produced(account)) => {
-                    producers.push(Process {
-                        name,
-                        number,
-                        table,
-                        account: *account,
-                    });
-                }
-                Some(FinalReport::Consumed(account)) => {
-                    consumers.push(Process {
-                        name,
-                        number,
-                        table,
-                        account: *account,
-                    });
-                }
+    /// Drops the processes, and keeps only their final reports.
+    pub(super) fn into_final_reports(self) -> FinalReports {
+        let mut reports = FinalReports::default();
+        for process in self.processes {
+            let name = process.name;
+            let number = process.number;
+            let table = process.assignment.table;
+            match process.final_report {
+                Some(FinalReport::Produced(produced)) => reports.producers.push(Process {
+                    name,
+                    number,
+                    table,
+                    account: *produced,
+                }),
+                Some(FinalReport::Consumed(consumed)) => reports.consumers.push(Process {
+                    name,
+                    number,
+                    table,
+                    account: *consumed,
+                }),
                 None => {}
             }
         }
-        (producers, consumers)
+        reports
     }
 }

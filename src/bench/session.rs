@@ -20,6 +20,7 @@ use crate::transport::Transport;
 /// How long an interrupted bench goes on storing its results.
 const PUBLISH_GRACE: Duration = Duration::from_secs(5);
 
+/// The resources of one command, which all of its sweeps share.
 pub(crate) struct Session {
     /// The transports. The one whose turn it is comes first.
     pub(crate) sides: Vec<Side>,
@@ -38,6 +39,7 @@ pub(crate) struct Session {
     pub(crate) outdated: OutdatedMark,
     pub(crate) stop: CancellationToken,
     pub(crate) console: Console,
+    /// Keeps other benches out of the output directory.
     pub(crate) _output_lock: File,
     /// Keeps the copy of a payload that came through a pipe.
     pub(crate) _payload: Option<Rereadable>,
@@ -88,37 +90,51 @@ impl Session {
         }
     }
 
-    /// Stores the results and releases everything, whatever the `outcome` was, which it returns.
-    pub(crate) async fn end<T>(self, outcome: Result<T, Failure>) -> Result<T, Failure> {
-        if outcome
-            .as_ref()
-            .is_err_and(|failure| failure.exit == Exit::Usage)
+    /// Stores the results and releases everything, even if the command has failed. Returns the
+    /// command's `outcome`, or the error of storing if only the storing has failed.
+    pub(crate) async fn end<T>(mut self, outcome: Result<T, Failure>) -> Result<T, Failure> {
+        if let Err(failure) = &outcome
+            && failure.exit == Exit::Usage
         {
             self.outdated.take_back();
         }
-        let given_up = async {
-            self.stop.cancelled().await;
-            tokio::time::sleep(PUBLISH_GRACE).await;
-        };
-        let published = tokio::select! {
-            biased;
-            // The directory may have results of an earlier bench.
-            () = std::future::ready(()), if !self.has_results => Ok(()),
-            published = self.launcher.publish(&self.output_dir) => published,
-            () = given_up => Err(interrupted()),
-        };
+
+        let published = self.publish().await;
         self.launcher.end().await;
         for side in self.sides {
             side.transport.release().await;
         }
-        if let (Err(_), Err(failure)) = (&outcome, &published) {
+
+        if outcome.is_err()
+            && let Err(failure) = &published
+        {
             tracing::warn!(
                 "the results are only in {}: {}",
                 self.output_dir.display(),
                 failure.message
             );
         }
-        outcome.and_then(|value| published.map(|()| value))
+        let value = outcome?;
+        published?;
+        Ok(value)
+    }
+
+    /// Has the launcher store the output directory. Gives up soon after an interruption.
+    async fn publish(&self) -> Result<(), Failure> {
+        // A command without results stores nothing, because the directory may have the results of
+        // an earlier bench.
+        if !self.has_results {
+            return Ok(());
+        }
+        let grace_is_over = async {
+            self.stop.cancelled().await;
+            tokio::time::sleep(PUBLISH_GRACE).await;
+        };
+        tokio::select! {
+            biased;
+            published = self.launcher.publish(&self.output_dir) => published,
+            () = grace_is_over => Err(interrupted()),
+        }
     }
 }
 

@@ -3,10 +3,11 @@
 
 use std::cmp::Ordering;
 
-use super::runs::refuse_lossy;
+use super::conclusion::Completion;
+use super::runs::{is_lossy, refuse_any_lossy};
 use super::{Config, PreviousResults, Session};
 use crate::analysis::{
-    Decision, Deployment, Kind, ResultSet, RunContext, cheapest, decision, expense, interval_name,
+    Assertion, Decision, Deployment, Kind, RunContext, cheapest, decision, expense, interval_name,
 };
 use crate::exit::{Exit, Failure};
 use crate::model::config::{CommitInterval, GroupCommitArgs};
@@ -14,117 +15,172 @@ use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::{Rate, Seconds};
 
 /// Finds the cheapest run that is sustained and meets the objective of the session's configuration,
-/// and passes its settings to `found`. A run that confirms an interval lasts for `max` at most.
+/// and passes its settings to `on_found`. A run that confirms an interval lasts for `max_duration`
+/// at most.
 pub(crate) async fn run(
     session: &mut Session,
     rate: Rate,
     intervals: &[CommitInterval],
-    max: Seconds,
-    found: impl FnOnce(&RunContext),
+    max_duration: Seconds,
+    on_found: impl FnOnce(&RunContext),
 ) -> Result<(), Failure> {
     // An interval that the other options rule out is refused before anything is run.
-    let mut tried = Vec::<Candidate>::new();
-    for &interval in intervals {
-        for config in candidates(session, rate, interval)? {
-            if tried
-                .iter()
-                .all(|one| one.config.output.output_dir != config.output.output_dir)
-            {
-                tried.push(Candidate { config, step: None });
-            }
-        }
-    }
-    let configs = Vec::from_iter(tried.iter().map(|one| one.config.clone()));
+    let configs = distinct_configs(session, rate, intervals)?;
     session.earlier = PreviousResults::all(&session.output_dir, &configs)?;
-    announce(session, &configs, max);
-    let ran = async {
-        for one in &mut tried {
-            one.run(session).await?;
-        }
-        confirm(session, &mut tried, max).await
-    }
-    .await;
-    let steps = Vec::from_iter(tried.into_iter().filter_map(|one| one.step));
+    announce(session, &configs, max_duration);
+
+    let mut candidates: Vec<_> = configs.into_iter().map(Candidate::new).collect();
+    let ran = run_candidates(session, &mut candidates, max_duration).await;
+    let steps: Vec<_> = candidates
+        .into_iter()
+        .filter_map(|candidate| candidate.step)
+        .collect();
+
     let objective = RunContext::new(&session.config().info).objective;
-    let concluded = session.study(&objective, ran.is_err()).and_then(|study| {
-        let Some(study) = study else { return Ok(false) };
-        let best = cheapest(&study.sweeps)
-            .filter(|_| ran.is_ok() && steps.iter().all(|step| refuse_lossy(step).is_ok()));
-        let has_best = best.inspect(|best| found(&best.context)).is_some();
-        session
-            .conclude(&ResultSet {
-                kind: Kind::Tuning,
-                ..study
-            })
-            .map(|()| has_best)
-    });
+    let concluded = conclude(session, &objective, Completion::of(&ran), &steps, on_found);
     ran?;
-    let has_best = concluded.map_err(Failure::runtime)?;
-    steps.iter().try_for_each(refuse_lossy)?;
+    let has_chosen = concluded?;
+    refuse_any_lossy(&steps)?;
+    if has_chosen {
+        return Ok(());
+    }
+
     let goal = if objective.is_empty() {
         "sustains the rate"
     } else {
         "meets the objective"
     };
-    let message = format!("no commit interval {goal}; try other --commit-intervals");
-    if has_best {
-        Ok(())
-    } else {
-        Err(Failure {
-            exit: Exit::AssertionFailed,
-            message,
-        })
+    Err(Failure {
+        exit: Exit::AssertionFailed,
+        message: format!("no commit interval {goal}; try other --commit-intervals"),
+    })
+}
+
+/// Gives each candidate a trial, and then confirms the cheapest.
+async fn run_candidates(
+    session: &mut Session,
+    candidates: &mut [Candidate],
+    max_duration: Seconds,
+) -> Result<(), Failure> {
+    for candidate in &mut *candidates {
+        candidate.run(session).await?;
     }
+    confirm(session, candidates, max_duration).await
+}
+
+/// Chooses the cheapest candidate that passed, hands it to `on_found`, and gives the answer.
+/// Returns whether a candidate was chosen. None is chosen after an early end or a lossy run.
+fn conclude(
+    session: &Session,
+    objective: &[Assertion],
+    completion: Completion,
+    steps: &[StepReport],
+    on_found: impl FnOnce(&RunContext),
+) -> Result<bool, Failure> {
+    let Some(mut results) = session.read_results(objective, completion)? else {
+        return Ok(false);
+    };
+    results.kind = Kind::Tuning;
+
+    let may_choose = completion == Completion::Finished && !steps.iter().any(is_lossy);
+    let chosen = if may_choose {
+        cheapest(&results.sweeps)
+    } else {
+        None
+    };
+    if let Some(chosen) = chosen {
+        on_found(&chosen.context);
+    }
+    session.conclude(&results)?;
+    Ok(chosen.is_some())
 }
 
 /// Says how long tuning takes if every interval needs a longer run.
-fn announce(session: &Session, configs: &[Config], max: Seconds) {
+fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
     let objective = RunContext::new(&session.config().info).objective;
-    let trials: f64 = configs
-        .iter()
-        .map(|config| config.info.run.seconds_to_stream.as_f64())
-        .sum();
-    let may_run_longer =
-        |config: &&Config| !objective.is_empty() && max > config.info.run.seconds_to_stream;
-    let longer = configs.iter().filter(may_run_longer).count() as f64 * max.as_f64();
-    let how =
-        format!(": {trials:.0} s of trials, and the rest only while the objective is undecided");
-    session
-        .console
-        .announce(trials + longer, if longer > 0.0 { &how } else { "" });
+    let mut trial_seconds = 0.0;
+    let mut longer_runs = 0;
+    for config in configs {
+        let trial = config.info.run.seconds_to_stream;
+        trial_seconds += trial.as_f64();
+        if !objective.is_empty() && max_duration > trial {
+            longer_runs += 1;
+        }
+    }
+
+    let explanation = if longer_runs > 0 {
+        format!(
+            ": {trial_seconds:.0} s of trials, and the rest only while the objective is undecided"
+        )
+    } else {
+        String::new()
+    };
+    let seconds = trial_seconds + f64::from(longer_runs) * max_duration.as_f64();
+    session.console.announce(seconds, &explanation);
+}
+
+/// The runs to try for all `intervals`. An interval that is given twice is tried once.
+fn distinct_configs(
+    session: &Session,
+    rate: Rate,
+    intervals: &[CommitInterval],
+) -> Result<Vec<Config>, Failure> {
+    let mut configs: Vec<Config> = Vec::new();
+    for &interval in intervals {
+        for config in configs_for_interval(session, rate, interval)? {
+            let is_duplicate = configs
+                .iter()
+                .any(|known| known.output.output_dir == config.output.output_dir);
+            if !is_duplicate {
+                configs.push(config);
+            }
+        }
+    }
+    Ok(configs)
 }
 
 /// The runs to try for an interval: one with the given options, and one with group commit toggled
 /// if that may do better. Group commit saves requests where producers keep a table busy, and is
 /// slow where they send now and then.
-fn candidates(
+fn configs_for_interval(
     session: &Session,
     rate: Rate,
     interval: CommitInterval,
 ) -> Result<Vec<Config>, Failure> {
-    let with = |group_commit, ending: &str| {
-        let config = session.config_with(|run| {
-            (run.commit.autocommit_duration_ms, run.group_commit) = (interval, group_commit)
-        })?;
-        let name = interval_name(interval).replace(' ', "") + ending;
-        Ok::<_, Failure>(Config {
-            rates: vec![rate],
-            ..config.in_directory(&name)
-        })
-    };
-    let given = session.given_run.group_commit;
-    let plain = with(given, "")?;
-    let run = &plain.info.run;
-    let other = match run.group_commit.is_on() {
-        true if !given.is_set() && run.processes.producers > run.processes.tables => {
-            Some(with(GroupCommitArgs::OFF, "-no-group")?)
+    let name = interval_name(interval).replace(' ', "");
+    let group_commit = session.given_run.group_commit;
+    let as_given = trial_config(session, rate, interval, group_commit)?;
+    let mut configs = vec![as_given.in_directory(&name)];
+    if group_commit.is_set() {
+        return Ok(configs);
+    }
+
+    let run = &as_given.info.run;
+    if run.group_commit.is_on() {
+        if run.processes.producers > run.processes.tables {
+            let ungrouped = trial_config(session, rate, interval, GroupCommitArgs::OFF)?;
+            configs.push(ungrouped.in_directory(&format!("{name}-no-group")));
         }
-        false if !given.is_set() && Deployment::new(&plain.info).suits_group_commit(rate) => {
-            Some(with(GroupCommitArgs::ON, "-group")?)
-        }
-        _ => None,
-    };
-    Ok([plain].into_iter().chain(other).collect())
+    } else if Deployment::new(&as_given.info).suits_group_commit(rate) {
+        let grouped = trial_config(session, rate, interval, GroupCommitArgs::ON)?;
+        configs.push(grouped.in_directory(&format!("{name}-group")));
+    }
+    Ok(configs)
+}
+
+/// The user's configuration, with one rate and these commit settings.
+fn trial_config(
+    session: &Session,
+    rate: Rate,
+    interval: CommitInterval,
+    group_commit: GroupCommitArgs,
+) -> Result<Config, Failure> {
+    let mut config = session.config_with(|run| {
+        run.commit.autocommit_duration_ms = interval;
+        run.group_commit = group_commit;
+    })?;
+    config.rates = vec![rate];
+    Ok(config)
 }
 
 /// A commit interval, and the result of its last run.
@@ -134,6 +190,11 @@ struct Candidate {
 }
 
 impl Candidate {
+    fn new(config: Config) -> Self {
+        Self { config, step: None }
+    }
+
+    /// Runs the candidate. If the run gives no result, the previous result stays.
     async fn run(&mut self, session: &mut Session) -> Result<(), Failure> {
         let info = &self.config.info;
         let length = if info.until_decided {
@@ -141,63 +202,91 @@ impl Candidate {
         } else {
             ""
         };
-        session.console.note(&format!(
-            "commit interval {}{length}",
-            RunContext::new(info).commits_name()
-        ));
+        let commits = RunContext::new(info).commits_name();
+        session
+            .console
+            .note(&format!("commit interval {commits}{length}"));
+
         let mut finished = Vec::new();
         let ran = session.sweep(&self.config, &mut finished).await;
-        self.step = finished.pop().or(self.step.take());
+        if let Some(step) = finished.pop() {
+            self.step = Some(step);
+        }
         ran
+    }
+
+    /// Orders candidates from the cheapest to the most expensive.
+    fn compare_expense(&self, other: &Self) -> Ordering {
+        let own_expense = self.step.as_ref().map(expense);
+        let other_expense = other.step.as_ref().map(expense);
+        own_expense
+            .partial_cmp(&other_expense)
+            .unwrap_or(Ordering::Equal)
+    }
+
+    /// Whether the trial left the objective undecided, and a longer run can decide it.
+    fn needs_longer_run(&self, context: &RunContext, max_duration: Seconds) -> bool {
+        let Some(step) = &self.step else {
+            return false;
+        };
+        decision(&context.objective, step) == Decision::Undecided
+            && context.can_be_decided(step, max_duration)
+            && !self.config.info.until_decided
+    }
+
+    /// Runs the candidate again, until the objective is decided or `max_duration` has passed.
+    async fn run_until_decided(
+        &mut self,
+        session: &mut Session,
+        max_duration: Seconds,
+    ) -> Result<(), Failure> {
+        let trial = &self.config.info.run;
+        let longer = session.config_with(|run| {
+            run.commit = trial.commit.clone();
+            run.group_commit = trial.group_commit;
+            run.limit_duration(max_duration);
+        })?;
+        let invocation = self.config.info.invocation.take();
+        self.config.info = RunInfo {
+            until_decided: true,
+            invocation,
+            ..longer.info
+        };
+        self.run(session).await
     }
 }
 
-/// Runs the cheapest interval that may meet the objective until that is decided, and the next if it
-/// doesn't.
+/// Goes through the candidates, cheapest first, until one meets the objective. An undecided
+/// candidate gets a longer run.
 async fn confirm(
     session: &mut Session,
-    tried: &mut [Candidate],
-    max: Seconds,
+    candidates: &mut [Candidate],
+    max_duration: Seconds,
 ) -> Result<(), Failure> {
-    let (context, run) = (
-        RunContext::new(&session.config().info),
-        &session.config().info.run,
-    );
-    // A lossy run outweighs any choice, and its files must stay.
-    let is_lossy = tried
-        .iter()
-        .flat_map(|one| &one.step)
-        .any(|step| refuse_lossy(step).is_err());
+    let context = RunContext::new(&session.config().info);
+    let run = &session.config().info.run;
     if context.objective.is_empty()
-        || max <= run.seconds_to_stream
+        || max_duration <= run.seconds_to_stream
         || run.consumer_pause.is_some()
-        || is_lossy
     {
         return Ok(());
     }
-    let mut by_expense = Vec::from_iter(tried);
-    let of = |one: &Candidate| one.step.as_ref().map(expense);
-    by_expense.sort_by(|a, b| of(a).partial_cmp(&of(b)).unwrap_or(Ordering::Equal));
-    for one in by_expense {
-        let is_worth_it = |step: &StepReport| {
-            decision(&context.objective, step) == Decision::Undecided
-                && context.can_be_decided(step, max)
-        };
-        if one.step.as_ref().is_some_and(is_worth_it) && !one.config.info.until_decided {
-            let longer = session.config_with(|run| {
-                run.commit = one.config.info.run.commit.clone();
-                run.group_commit = one.config.info.run.group_commit;
-                run.limit_duration(max);
-            })?;
-            let invocation = one.config.info.invocation.take();
-            one.config.info = RunInfo {
-                until_decided: true,
-                invocation,
-                ..longer.info
-            };
-            one.run(session).await?;
+    // Nothing is run again after a lossy run: the loss outweighs any choice, and the files that
+    // show it must stay.
+    let mut steps = candidates.iter().flat_map(|candidate| &candidate.step);
+    if steps.any(is_lossy) {
+        return Ok(());
+    }
+
+    let mut cheapest_first: Vec<_> = candidates.iter_mut().collect();
+    cheapest_first.sort_by(|a, b| a.compare_expense(b));
+    for candidate in cheapest_first {
+        if candidate.needs_longer_run(&context, max_duration) {
+            candidate.run_until_decided(session, max_duration).await?;
         }
-        if one.step.as_ref().is_some_and(|step| context.is_met(step)) {
+        if let Some(step) = &candidate.step
+            && context.is_met(step)
+        {
             break;
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::whole;
+use super::totals;
 use crate::analysis::machine_limits;
 use crate::analysis::timeline::TimelineRow;
 use crate::measure::Trend;
@@ -18,7 +18,7 @@ pub(super) struct Evidence<'a> {
     pub(crate) trend: Trend,
     pub(crate) commit_interval: Duration,
     pub(crate) interval_seconds: f64,
-    /// The longest time that the bench stood still, and an embedded store with it.
+    /// The longest time that the bench stood still. An embedded store stands still with it.
     pub(crate) bench_pause_seconds: f64,
     pub(crate) producers: &'a [Process<Produced>],
     pub(crate) consumers: &'a [Process<Consumed>],
@@ -33,178 +33,238 @@ pub(super) struct Evidence<'a> {
 
 /// One late wake-up may delay a producer by this much.
 const MAX_LATE_WAKE_UP_SECONDS: f64 = 0.2;
+/// At the end of sending, a consumer may lag by this many commit intervals, plus its usual latency.
 const MAX_LAG_INTERVALS: f64 = 3.0;
 
-/// Returns the verdict, with the reasons against `sustained`, and whether it is tentative.
-pub(super) fn verdict(evidence: &Evidence<'_>) -> (Verdict, bool) {
-    let is_whole = evidence.consumer.is_whole();
-    let lost_lease = |consumer: &Process<Consumed>| {
-        evidence
-            .lost_leases
-            .iter()
-            .find(|lost| lost.consumer == consumer.number)
-    };
-    let of_lease = |consumer: &Process<Consumed>| {
-        Some(format!(
-            "the {} {}",
-            consumer.name,
-            lost_lease(consumer)?.loss
-        ))
-    };
-    let mut reasons: Vec<_> = evidence.consumers.iter().filter_map(of_lease).collect();
+/// A verdict, and how certain it is.
+pub(super) struct Judgement {
+    pub(super) verdict: Verdict,
+    /// Whether the verdict depends on a trend that the run didn't show.
+    pub(super) is_tentative: bool,
+}
+
+/// Judges a rate. The verdict lists all reasons against `sustained`.
+pub(super) fn judge(evidence: &Evidence<'_>) -> Judgement {
+    let mut reasons = evidence.lost_lease_reasons();
     reasons.extend(evidence.never_caught_up());
-    let ProducerSummary {
-        planned, committed, ..
-    } = evidence.producer;
-    let is_open = evidence.trend == Trend::Unknown && reasons.is_empty() && committed >= planned;
-    if is_whole {
-        reasons.extend(evidence.falling_behind());
-    } else {
-        // This isn't just a consumer that had not caught up: messages that it had not read yet
-        // don't count as lost.
+    let depends_on_trend = reasons.is_empty() && evidence.has_committed_all();
+
+    // Messages that a slow consumer has not read yet don't count as lost.
+    let is_lossy = !evidence.consumer.is_whole();
+    if is_lossy {
         reasons.push(loss_reason(evidence.subscriptions));
+    } else {
+        reasons.extend(evidence.falling_behind());
     }
-    let is_behind = |consumer: &&Process<Consumed>| {
-        // An interruption doesn't wait for the drain deadline.
-        whole::is_behind(consumer, evidence.group_of(consumer), evidence.lost_leases)
-            && !evidence.producer.interrupted
-    };
-    let behind: Vec<_> = evidence
-        .consumers
-        .iter()
-        .filter(is_behind)
-        .map(|consumer| consumer.name.as_str())
-        .collect();
-    if !behind.is_empty() {
+
+    let undrained = evidence.undrained_consumers();
+    if !undrained.is_empty() {
+        let names = undrained.join(", the ");
         reasons.push(format!(
-            "the {} had not caught up within --drain-timeout-seconds",
-            behind.join(", the ")
+            "the {names} had not caught up within --drain-timeout-seconds"
         ));
     }
-    let outcome = match (is_whole, !behind.is_empty()) {
-        (false, _) => Outcome::Lossy,
-        (true, true) => Outcome::Collapsed,
-        (true, false) if reasons.is_empty() => Outcome::Sustained,
-        (true, false) => Outcome::Degrading,
+
+    let outcome = if is_lossy {
+        Outcome::Lossy
+    } else if !undrained.is_empty() {
+        Outcome::Collapsed
+    } else if reasons.is_empty() {
+        Outcome::Sustained
+    } else {
+        Outcome::Degrading
     };
-    let bounds = machine_limits(
+
+    let limits = machine_limits(
         evidence.producers,
         evidence.consumers,
         evidence.bench_pause_seconds,
         outcome,
     );
-    let harness_bound = !bounds.is_empty()
-        || evidence
-            .lost_leases
-            .iter()
-            .any(|lost| lost.loss.cause == LeaseLossCause::NotScheduled);
-    reasons.extend(bounds);
-    let is_tentative = is_open && matches!(outcome, Outcome::Sustained | Outcome::Degrading);
-    (
-        Verdict {
+    let harness_bound = !limits.is_empty() || evidence.has_lost_lease_to_scheduler();
+    reasons.extend(limits);
+
+    let is_tentative = depends_on_trend
+        && evidence.trend == Trend::Unknown
+        && matches!(outcome, Outcome::Sustained | Outcome::Degrading);
+    Judgement {
+        verdict: Verdict {
             outcome,
             harness_bound,
             reasons,
         },
         is_tentative,
+    }
+}
+
+/// The reason to give for a latency that rises by `slope` ± `margin` seconds a second.
+fn backlog_growth(slope: f64, margin: Option<f64>) -> String {
+    let rise_ms = 1e3 * slope;
+    let percent = 100.0 / (1.0 + slope);
+    let margin = match margin {
+        Some(margin) => format!(" ± {:.0}", 1e3 * margin),
+        None => String::new(),
+    };
+    format!(
+        "the backlog grows: the latency rises by {rise_ms:.0}{margin} ms a second, so messages \
+         arrive at {percent:.0} % of the rate"
     )
 }
 
 impl Evidence<'_> {
-    fn group_of(&self, consumer: &Process<Consumed>) -> impl Iterator<Item = &Process<Consumed>> {
-        let own = self
-            .subscriptions
-            .iter()
-            .find(|one| one.consumers.contains(&consumer.number));
-        self.consumers
-            .iter()
-            .filter(move |other| own.is_none_or(|own| own.consumers.contains(&other.number)))
+    fn has_committed_all(&self) -> bool {
+        self.producer.committed >= self.producer.planned
     }
 
-    /// The trend decides. Where it can't, a rate is sustained unless it is plainly behind.
-    fn falling_behind(&self) -> Vec<String> {
-        let reasons = match self.trend {
-            Trend::Growing { slope, margin } => {
-                let [ms, percent] = [1e3 * slope, 100.0 / (1.0 + slope)];
-                let margin = margin
-                    .map(|margin| format!(" ± {:.0}", 1e3 * margin))
-                    .unwrap_or_default();
-                let growth = format!(
-                    "the backlog grows: the latency rises by {ms:.0}{margin} ms a second, so messages arrive at {percent:.0} % of the rate"
-                );
-                vec![self.shortfall(), Some(growth)]
+    /// A reason for each consumer that lost its lease.
+    fn lost_lease_reasons(&self) -> Vec<String> {
+        let mut reasons = Vec::new();
+        for consumer in self.consumers {
+            let lost_lease = self
+                .lost_leases
+                .iter()
+                .find(|lost| lost.consumer == consumer.number);
+            if let Some(lost) = lost_lease {
+                reasons.push(format!("the {} {}", consumer.name, lost.loss));
             }
-            Trend::Level if self.producer.committed >= self.producer.planned => Vec::new(),
-            _ => vec![self.shortfall(), self.lag(), self.too_short()],
-        };
-        reasons.into_iter().flatten().collect()
+        }
+        reasons
+    }
+
+    /// Whether a consumer lost its lease because its process wasn't scheduled in time.
+    fn has_lost_lease_to_scheduler(&self) -> bool {
+        self.lost_leases
+            .iter()
+            .any(|lost| lost.loss.cause == LeaseLossCause::NotScheduled)
+    }
+
+    /// The names of the consumers that had not caught up by the drain deadline.
+    fn undrained_consumers(&self) -> Vec<&str> {
+        // An interruption doesn't wait for the drain deadline, so no consumer can have missed it.
+        if self.producer.interrupted {
+            return Vec::new();
+        }
+        let mut names = Vec::new();
+        for consumer in self.consumers {
+            if totals::is_behind(consumer, self.group_of(consumer), self.lost_leases) {
+                names.push(consumer.name.as_str());
+            }
+        }
+        names
+    }
+
+    /// The members of a consumer's subscription, or all consumers if it has no subscription.
+    fn group_of(&self, consumer: &Process<Consumed>) -> impl Iterator<Item = &Process<Consumed>> {
+        let subscription = self
+            .subscriptions
+            .iter()
+            .find(|subscription| subscription.consumers.contains(&consumer.number));
+        self.consumers
+            .iter()
+            .filter(move |other| match subscription {
+                Some(subscription) => subscription.consumers.contains(&other.number),
+                None => true,
+            })
+    }
+
+    /// The reasons to think that the queue falls behind. The trend of the latency decides. Without
+    /// a trend, a rate is sustained unless it is plainly behind.
+    fn falling_behind(&self) -> Vec<String> {
+        let mut reasons = Vec::new();
+        match self.trend {
+            Trend::Growing { slope, margin } => {
+                reasons.extend(self.shortfall());
+                reasons.push(backlog_growth(slope, margin));
+            }
+            Trend::Level if self.has_committed_all() => {}
+            Trend::Level | Trend::Unknown => {
+                reasons.extend(self.shortfall());
+                reasons.extend(self.lag());
+                reasons.extend(self.too_short());
+            }
+        }
+        reasons
     }
 
     /// The reason to give if the paused consumer never caught up. What it receives while it is
     /// behind counts neither in the latencies nor in the trend.
     fn never_caught_up(&self) -> Option<String> {
-        let pause = self
-            .consumer
-            .pause
-            .as_ref()
-            .filter(|pause| pause.caught_up_seconds.is_none())?;
-        (!self.producer.interrupted).then(|| {
-            format!(
-                "the paused consumer never caught up, so the latencies leave out its last {} messages",
-                grouped(pause.messages)
-            )
-        })
+        let pause = self.consumer.pause.as_ref()?;
+        if pause.caught_up_seconds.is_some() || self.producer.interrupted {
+            return None;
+        }
+        Some(format!(
+            "the paused consumer never caught up, so the latencies leave out its last {} messages",
+            grouped(pause.messages)
+        ))
     }
 
-    fn last_sending(&self) -> Option<&TimelineRow> {
+    fn last_sending_row(&self) -> Option<&TimelineRow> {
         self.timeline.iter().rfind(|row| row.sent > 0)
     }
 
-    /// Whether the producers ended behind the schedule that was drawn, by a hundredth of the run.
+    /// The reason to give if the producers left messages unsent, or ended more than a hundredth of
+    /// the run behind their schedule.
     fn shortfall(&self) -> Option<String> {
-        let late_seconds = self.last_sending()?.send_delay.as_ref()?.max_us as f64 / 1e6;
-        let is_late =
-            late_seconds > MAX_LATE_WAKE_UP_SECONDS.max(self.producer.sending_seconds / 100.0);
-        let (achieved, target) = (self.producer.achieved_rate?, self.rate.per_second());
-        (self.producer.committed < self.producer.planned || (is_late && achieved < 0.99 * target))
-            .then(|| {
-                format!(
-                    "achieved {achieved:.1} a second, {:.1} % of the target",
-                    100.0 * achieved / target
-                )
-            })
+        let send_delay = self.last_sending_row()?.send_delay.as_ref()?;
+        let late_seconds = send_delay.max_us as f64 / 1e6;
+        let max_late_seconds = MAX_LATE_WAKE_UP_SECONDS.max(self.producer.sending_seconds / 100.0);
+        let achieved = self.producer.achieved_rate?;
+        let target = self.rate.per_second();
+
+        // A low rate alone proves nothing, because a random schedule may be below the target.
+        let is_behind = late_seconds > max_late_seconds && achieved < 0.99 * target;
+        if self.has_committed_all() && !is_behind {
+            return None;
+        }
+        let percent = 100.0 * achieved / target;
+        Some(format!(
+            "achieved {achieved:.1} a second, {percent:.1} % of the target"
+        ))
     }
 
+    /// The reason to give if the consumer was far behind when the producers ended.
     fn lag(&self) -> Option<String> {
-        let at_end = self.last_sending()?;
-        // A table with rare keys has a lag where nothing was due, but no backlog.
-        let lag_seconds =
-            (at_end.lag_us? as f64 / 1e6).min(at_end.backlog as f64 / self.rate.per_second());
+        let at_end = self.last_sending_row()?;
+        // The lag only counts as far as there is a backlog, because a table with rare keys has a
+        // lag even while nothing is due.
+        let backlog_seconds = at_end.backlog as f64 / self.rate.per_second();
+        let lag_seconds = (at_end.lag_us? as f64 / 1e6).min(backlog_seconds);
+
         let p99_seconds = self
             .consumer
             .latency
             .as_ref()
             .map_or(0.0, |latency| latency.p99_us as f64 / 1e6);
-        // A stall that lasts to the end is in the p99 itself.
+        // The usual latency is capped, because a stall that lasts to the end raises the p99 too.
         let usual_seconds = p99_seconds.min((self.producer.sending_seconds / 4.0).max(1.0));
         // The row has the lag at the end of its interval, which is up to one interval after the
         // last message was due.
         let max_seconds = MAX_LAG_INTERVALS * self.commit_interval.as_secs_f64()
             + usual_seconds
             + self.interval_seconds;
-        (lag_seconds > max_seconds)
-            .then(|| format!("at the end of sending the consumer was {lag_seconds:.2} s behind, more than {max_seconds:.2} s"))
+        if lag_seconds <= max_seconds {
+            return None;
+        }
+        Some(format!(
+            "at the end of sending the consumer was {lag_seconds:.2} s behind, more than \
+             {max_seconds:.2} s"
+        ))
     }
 
-    /// If messages are under way for most of the run, the run can't tell a slow store from one that
-    /// falls behind.
+    /// The reason to give if messages are under way for most of the run. Such a run can't tell a
+    /// slow store from one that falls behind.
     fn too_short(&self) -> Option<String> {
         let p50_seconds = self.consumer.latency.as_ref()?.p50_us as f64 / 1e6;
         let seconds = self.producer.sending_seconds;
         let max_seconds = self.commit_interval.as_secs_f64() + (seconds / 2.0).max(1.0);
-        (p50_seconds > max_seconds).then(|| {
-            format!("with a p50 of {p50_seconds:.1} s, a run of {seconds:.1} s doesn't show that the rate is sustained; raise --duration")
-        })
+        if p50_seconds <= max_seconds {
+            return None;
+        }
+        Some(format!(
+            "with a p50 of {p50_seconds:.1} s, a run of {seconds:.1} s doesn't show that the rate \
+             is sustained; raise --duration"
+        ))
     }
 }
 
@@ -220,11 +280,68 @@ mod tests {
     };
 
     fn latency(p99_us: u64) -> Value {
-        json!({ "count": 1000, "min_us": 1, "mean_us": 50.0, "p50_us": 50, "p75_us": 75, "p85_us": 85, "p95_us": 95,
-                "p99_us": p99_us, "max_us": p99_us, "unsupported_percentiles": [] })
+        json!({
+            "count": 1000, "min_us": 1, "mean_us": 50.0, "p50_us": 50, "p75_us": 75, "p85_us": 85,
+            "p95_us": 95, "p99_us": p99_us, "max_us": p99_us, "unsupported_percentiles": [],
+        })
     }
 
-    /// A run of 20 s at 1,000 a second, all well; tests change one thing.
+    const EPOCH: &str = "67e55044-10b1-426f-9247-bb680e5fe0c8";
+
+    fn healthy_resources() -> Value {
+        json!({
+            "cpu_seconds": 2.0, "peak_rss_bytes": 30_000_000, "longest_pause_seconds": 0.01,
+            "cpu_quota": null, "throttled_share": null,
+        })
+    }
+
+    fn healthy_producer() -> Value {
+        json!({
+            "producer": 0, "epoch": EPOCH, "planned": 20_000, "committed": 20_000,
+            "sending_seconds": 20.0, "achieved_rate": 999.9, "send_delay": latency(900),
+            "held_up_seconds": 0.0, "files": 200, "data_bytes": 340_000, "file_bytes": 400_000,
+            "commits": 201, "commit_retries": 0, "conflicts": 0, "wasted_data_puts": 0,
+            "wasted_commit_puts": 0, "commit_time": null, "cold_open_seconds": 0.02,
+            "checkpoints": { "made": 0, "failed": 0, "skipped": 0, "abandoned": 0 },
+            "checkpoint_requests": [], "resources": healthy_resources(), "interrupted": false,
+            "store_server": null, "wall_clock_step_us": 0, "store_clock": null,
+            "store_stalls": { "count": 0, "longest_seconds": 0.0, "total_seconds": 0.0 },
+            "requests": [], "running_requests": [],
+        })
+    }
+
+    fn healthy_consumer() -> Value {
+        let stream = json!({
+            "stream": { "producer": 0, "epoch": EPOCH }, "received": 20_000, "ended_with": 20_000,
+            "lost": 0, "first_lost": [], "duplicated": 0, "out_of_order": 0, "beyond_end": 0,
+        });
+        json!({
+            "ended": "end_of_stream", "received": 20_000, "warmup": 2_000, "beyond_window": 0,
+            "latency": latency(110_000), "percentiles": [], "latency_since_handed_over": null,
+            "stages": [], "negative_latencies": 0, "unreadable": 0, "unstamped": 0,
+            "open_streams": [], "lost_untracked": 0, "lost_files": 0, "retractions": 0,
+            "integrity": { "streams": [stream] }, "cold_open_seconds": null,
+            "first_version": 0, "last_version": 200, "receiving_seconds": 20.0,
+            "wall_clock_step_us": 0, "store_clock": null,
+            "store_stalls": { "count": 0, "longest_seconds": 0.0, "total_seconds": 0.0 },
+            "recovery_seconds": null, "pause": null, "resources": healthy_resources(),
+            "requests": [], "running_requests": [],
+        })
+    }
+
+    fn healthy_row(second: u32) -> TimelineRow {
+        TimelineRow {
+            time_from_start_seconds: f64::from(second),
+            sent: if second <= 20 { 1_000 } else { 0 },
+            received: 1_000,
+            backlog: 500 + u64::from(second % 3),
+            lag_us: Some(150_000),
+            send_delay: serde_json::from_value(latency(900)).unwrap(),
+            ..TimelineRow::default()
+        }
+    }
+
+    /// A run of 20 s at 1,000 messages a second. Each test changes one thing about a healthy run.
     struct Run {
         producer: Value,
         consumer: Value,
@@ -235,40 +352,12 @@ mod tests {
     }
 
     impl Run {
-        fn well() -> Self {
-            let by = json!({ "producer": 0, "epoch": "67e55044-10b1-426f-9247-bb680e5fe0c8" });
-            let stream = json!({ "stream": by, "received": 20_000, "ended_with": 20_000, "lost": 0, "first_lost": [],
-                                 "duplicated": 0, "out_of_order": 0, "beyond_end": 0 });
-            let resources = json!({ "cpu_seconds": 2.0, "peak_rss_bytes": 30_000_000, "longest_pause_seconds": 0.01, "cpu_quota": null, "throttled_share": null });
-            let row = |second: u32| TimelineRow {
-                time_from_start_seconds: f64::from(second),
-                sent: if second <= 20 { 1_000 } else { 0 },
-                received: 1_000,
-                backlog: 500 + u64::from(second % 3),
-                lag_us: Some(150_000),
-                send_delay: serde_json::from_value(latency(900)).unwrap(),
-                ..TimelineRow::default()
-            };
+        fn healthy() -> Self {
             Self {
-                producer: json!({
-                    "producer": 0, "epoch": "67e55044-10b1-426f-9247-bb680e5fe0c8", "planned": 20_000,
-                    "committed": 20_000, "sending_seconds": 20.0, "achieved_rate": 999.9, "send_delay": latency(900),
-                    "held_up_seconds": 0.0, "files": 200, "data_bytes": 340_000, "file_bytes": 400_000, "commits": 201, "commit_retries": 0,
-                    "conflicts": 0, "wasted_data_puts": 0, "wasted_commit_puts": 0, "commit_time": null, "cold_open_seconds": 0.02,
-                    "checkpoints": { "made": 0, "failed": 0, "skipped": 0, "abandoned": 0 }, "checkpoint_requests": [], "resources": resources, "interrupted": false, "store_server": null, "wall_clock_step_us": 0, "store_clock": null,
-                    "store_stalls": { "count": 0, "longest_seconds": 0.0, "total_seconds": 0.0 }, "requests": [],
-                    "running_requests": [],
-                }),
-                consumer: json!({
-                    "ended": "end_of_stream", "received": 20_000, "warmup": 2_000, "beyond_window": 0, "latency": latency(110_000),
-                    "percentiles": [], "latency_since_handed_over": null, "stages": [], "negative_latencies": 0, "unreadable": 0, "unstamped": 0, "open_streams": [], "lost_untracked": 0, "lost_files": 0,
-                    "retractions": 0, "integrity": { "streams": [stream] }, "cold_open_seconds": null, "first_version": 0, "last_version": 200,
-                    "receiving_seconds": 20.0, "wall_clock_step_us": 0, "store_clock": null,
-                    "store_stalls": { "count": 0, "longest_seconds": 0.0, "total_seconds": 0.0 }, "recovery_seconds": null, "pause": null, "resources": resources, "requests": [],
-                    "running_requests": [],
-                }),
+                producer: healthy_producer(),
+                consumer: healthy_consumer(),
                 other_consumers: Vec::new(),
-                timeline: (1..=21).map(row).collect(),
+                timeline: (1..=21).map(healthy_row).collect(),
                 bench_pause_seconds: 0.0,
                 trend: Trend::Level,
             }
@@ -280,10 +369,10 @@ mod tests {
         }
 
         fn verdict(&self) -> Verdict {
-            self.judged().0
+            self.judged().verdict
         }
 
-        fn judged(&self) -> (Verdict, bool) {
+        fn judged(&self) -> Judgement {
             let account: Produced = serde_json::from_value(self.producer.clone()).unwrap();
             let producers = [Process {
                 name: "producer".to_owned(),
@@ -299,7 +388,7 @@ mod tests {
                 account: serde_json::from_value::<Consumed>(account.clone()).unwrap(),
             });
             let consumers: Vec<_> = consumers.collect();
-            verdict(&Evidence {
+            judge(&Evidence {
                 rate: "1000".parse().unwrap(),
                 trend: self.trend,
                 commit_interval: Duration::from_millis(100),
@@ -318,7 +407,7 @@ mod tests {
 
     #[test]
     fn a_healthy_rate_is_sustained() {
-        let verdict = Run::well().verdict();
+        let verdict = Run::healthy().verdict();
         assert_eq!(
             (verdict.outcome, verdict.reasons.as_slice()),
             (Outcome::Sustained, [].as_slice())
@@ -328,7 +417,7 @@ mod tests {
 
     #[test]
     fn the_trend_decides_despite_random_arrivals() {
-        let mut run = Run::well();
+        let mut run = Run::healthy();
         run.producer["achieved_rate"] = json!(900.0);
         for (trend, outcome, is_tentative) in [
             (Trend::Level, Outcome::Sustained, false),
@@ -337,7 +426,7 @@ mod tests {
         ] {
             run.trend = trend;
             assert_eq!(
-                (run.verdict().outcome, run.judged().1),
+                (run.verdict().outcome, run.judged().is_tentative),
                 (outcome, is_tentative)
             );
         }
@@ -365,11 +454,14 @@ mod tests {
                 "raise --duration",
             ),
         ] {
-            let mut run = Run::well();
+            let mut run = Run::healthy();
             change(&mut run);
             assert_eq!(run.verdict().outcome, Outcome::Sustained, "{reason}");
             run.trend = Trend::Unknown;
-            let (verdict, is_tentative) = run.judged();
+            let Judgement {
+                verdict,
+                is_tentative,
+            } = run.judged();
             assert!(
                 is_tentative && verdict.outcome == Outcome::Degrading,
                 "{verdict:?}"
@@ -380,24 +472,24 @@ mod tests {
 
     #[test]
     fn a_table_whose_keys_are_rare_is_not_behind_where_nothing_was_due() {
-        let mut run = Run::well();
+        let mut run = Run::healthy();
         (run.trend, run.timeline[19].lag_us) = (Trend::Unknown, Some(8_000_000));
         assert_eq!(run.verdict().outcome, Outcome::Sustained);
     }
 
     #[test]
     fn messages_that_were_never_sent_degrade_a_rate_for_sure() {
-        let mut run = Run::well();
+        let mut run = Run::healthy();
         run.producer["committed"] = json!(19_400);
         assert_eq!(
-            (run.verdict().outcome, run.judged().1),
+            (run.verdict().outcome, run.judged().is_tentative),
             (Outcome::Degrading, false)
         );
     }
 
     #[test]
     fn an_undrained_rate_is_collapsed_or_with_gaps_lossy() {
-        let mut run = Run::well();
+        let mut run = Run::healthy();
         run.collapse();
         run.consumer["integrity"]["streams"][0]["received"] = json!(15_000);
         run.consumer["integrity"]["streams"][0]["ended_with"] = json!(null);
@@ -422,7 +514,7 @@ mod tests {
             ("/unreadable", 1),
             ("/lost_files", 1),
         ] {
-            let mut run = Run::well();
+            let mut run = Run::healthy();
             *run.consumer.pointer_mut(pointer).unwrap() = json!(value);
             assert_eq!(run.verdict().outcome, Outcome::Lossy, "{pointer}");
         }
@@ -430,7 +522,7 @@ mod tests {
 
     #[test]
     fn reasons_name_the_responsible_processes() {
-        let mut run = Run::well();
+        let mut run = Run::healthy();
         run.other_consumers = vec![run.consumer.clone(), run.consumer.clone()];
         assert_eq!(run.verdict().to_string(), "sustained");
         run.other_consumers[1]["resources"]["cpu_seconds"] = json!(19.0);
@@ -449,7 +541,7 @@ mod tests {
 
     #[test]
     fn cpu_throttling_is_reported_at_sustained_rates_too() {
-        let mut run = Run::well();
+        let mut run = Run::healthy();
         run.consumer["resources"]["cpu_quota"] = json!(0.1);
         run.consumer["resources"]["throttled_share"] = json!(0.04);
         assert_eq!(run.verdict().to_string(), "sustained");
@@ -463,13 +555,13 @@ mod tests {
 
     #[test]
     fn cpu_load_marks_failing_verdicts_and_a_pause_marks_all() {
-        let mut busy = Run::well();
+        let mut busy = Run::healthy();
         busy.consumer["resources"]["cpu_seconds"] = json!(19.0);
         assert!(!busy.verdict().harness_bound);
         busy.trend = GROWING;
         assert_eq!(busy.verdict().to_string(), "degrading (slow client)");
 
-        let mut stood_still = Run::well();
+        let mut stood_still = Run::healthy();
         stood_still.bench_pause_seconds = 12.0;
         assert_eq!(stood_still.verdict().to_string(), "sustained (slow client)");
         stood_still.collapse();
@@ -482,7 +574,7 @@ mod tests {
                     .any(|why| why.contains("the bench itself stood still for 12.0 s"))
         );
 
-        let mut stopped = Run::well();
+        let mut stopped = Run::healthy();
         stopped.consumer["resources"]["longest_pause_seconds"] = json!(5.0);
         assert_eq!(stopped.verdict().to_string(), "sustained (slow client)");
         stopped.collapse();
@@ -496,7 +588,7 @@ mod tests {
             "{verdict:?}"
         );
 
-        let mut late = Run::well();
+        let mut late = Run::healthy();
         late.trend = GROWING;
         late.producer["send_delay"] = latency(300_000);
         assert!(late.verdict().harness_bound);

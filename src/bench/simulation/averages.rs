@@ -8,18 +8,18 @@ fn run(rate: u32, average: u32, flags: &str) -> Finished {
     bench.run()
 }
 
-/// Returns the run of the peak, whose requests may be off by a share of `tolerance`.
+/// Checks that a run at the peak rate has the bill of a run at the average rate. The cost of the
+/// requests may be off by the share `tolerance`. Returns the run at the peak rate.
 #[track_caller]
 fn check(peak: u32, average: u32, flags: &str, tolerance: f64) -> Finished {
-    let [peak, average] = [peak, average].map(|rate| run(rate, average, flags));
-    for (field, tolerance) in [
-        ("/cost/requests_usd_per_month", tolerance),
-        ("/cost/storage_usd_per_month", 0.05),
-    ] {
-        let usd = average.number(field);
-        peak.has(field, (1.0 - tolerance) * usd..=(1.0 + tolerance) * usd);
-    }
-    peak
+    const REQUESTS: &str = "/cost/requests_usd_per_month";
+    const STORAGE: &str = "/cost/storage_usd_per_month";
+
+    let at_peak = run(peak, average, flags);
+    let at_average = run(average, average, flags);
+    at_peak.has_about(REQUESTS, at_average.number(REQUESTS), tolerance);
+    at_peak.has_about(STORAGE, at_average.number(STORAGE), 0.05);
+    at_peak
 }
 
 #[test]

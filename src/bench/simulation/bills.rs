@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use s3mq_queue::command::ConsumerSettings;
-use s3mq_queue::{Delivery, Queue};
+use s3mq_queue::{Delivery, Queue, storage};
 
-use super::tables::{Bench, Finished};
+use super::tables::Bench;
 use super::*;
 use crate::analysis::Deployment;
 use crate::model::cost::Load;
@@ -16,14 +16,18 @@ use crate::transport::delta::connect_store;
 const PUT: f64 = 13.14;
 const GET: f64 = 1.0512;
 
-impl Finished {
-    #[track_caller]
-    fn has_about(&self, pointer: &str, expected: f64, tolerance: f64) {
-        self.has(
-            pointer,
-            (1.0 - tolerance) * expected..=(1.0 + tolerance) * expected,
-        );
-    }
+/// Opens the queue with a connection of its own, which counts its requests.
+async fn connect(config: &storage::Config) -> Queue {
+    let store = connect_store(config.clone()).await.unwrap();
+    Queue::at(&store, "t".parse().unwrap()).unwrap()
+}
+
+/// All requests that these queues have sent so far, divided by the length of `period`.
+fn load_over(queues: &[Queue], period: Duration) -> Load {
+    queues
+        .iter()
+        .map(|queue| Load::per_second(&queue.store().requests(), period.as_secs_f64()))
+        .sum()
 }
 
 #[test]
@@ -65,23 +69,18 @@ fn a_gate_on_the_cost_includes_retention_although_no_round_ran() {
 /// The requests a second of a bench's consumers, after they have had a message and then none for a
 /// while.
 async fn idle_load(bench: &Bench) -> Load {
-    let ((_server, config), run) = (bench.serve().await, &bench.info.run);
-    let connect = async || {
-        Queue::at(
-            &connect_store(config.clone()).await.unwrap(),
-            "t".parse().unwrap(),
-        )
-        .unwrap()
-    };
-    let producer = Box::pin(connect().await.producer().keys(false).open())
+    let (_server, config) = bench.serve().await;
+    let run = &bench.info.run;
+    let producer = Box::pin(connect(&config).await.producer().keys(false).open())
         .await
         .unwrap();
     producer.send("a").await.unwrap();
     producer.flush().await.unwrap();
+
     let mut reading = ConsumerSettings::default();
     reading.poll = bench.info.poll.policy(&run.commit).unwrap();
     let subscribed = Arc::new(run.subscription.settings(reading).unwrap());
-    let queues = join_all((0..run.processes.consumers).map(|_| connect())).await;
+    let queues = join_all((0..run.processes.consumers).map(|_| connect(&config))).await;
     for queue in queues.clone() {
         let subscribed = subscribed.clone();
         tokio::spawn(async move {
@@ -99,16 +98,13 @@ async fn idle_load(bench: &Bench) -> Load {
             }
         });
     }
-    let sent = || {
-        queues
-            .iter()
-            .map(|queue| Load::per_second(&queue.store().requests(), 120.0))
-            .sum::<Load>()
-    };
-    sleep(Duration::from_secs(120)).await;
-    let before = sent();
-    sleep(Duration::from_secs(120)).await;
-    sent().combine(before, |now, then| now - then)
+
+    // The consumers settle during the first period, and only the second is measured.
+    let period = Duration::from_secs(120);
+    sleep(period).await;
+    let before = load_over(&queues, period);
+    sleep(period).await;
+    load_over(&queues, period).combine(before, |now, then| now - then)
 }
 
 #[track_caller]

@@ -20,20 +20,20 @@ fn bench() -> Bench {
     Bench::at(100, flags).unhedged()
 }
 
-/// The name and the mean of each stage, in milliseconds.
+/// The name and the mean of each stage, in milliseconds. Checks that they add up to the latency.
 fn stages(finished: &Finished) -> Vec<(&str, f64)> {
     let consumer = &finished.result["consumer"];
-    let stages = consumer["stages"].as_array().unwrap().iter().map(|stage| {
+    let mut stages = Vec::new();
+    for stage in consumer["stages"].as_array().unwrap() {
         assert_eq!(
             (&stage["count"], stage["negative"].as_u64()),
             (&consumer["latency"]["count"], Some(0))
         );
-        (
-            stage["stage"].as_str().unwrap(),
-            stage["mean_us"].as_f64().unwrap() / 1e3,
-        )
-    });
-    let stages: Vec<_> = stages.collect();
+        let name = stage["stage"].as_str().unwrap();
+        let mean_ms = stage["mean_us"].as_f64().unwrap() / 1e3;
+        stages.push((name, mean_ms));
+    }
+
     let sum_us = stages.iter().map(|(_, ms)| ms * 1e3).sum::<f64>();
     finished.has("/consumer/latency/mean_us", sum_us - 1.0..=sum_us + 1.0);
     assert_eq!(stages.len(), 10);

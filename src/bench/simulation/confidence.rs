@@ -24,29 +24,59 @@ const SEEDS: u64 = 100;
 const RATE: f64 = 100.0;
 const WARMUP_SECONDS: f64 = 3.0;
 
-/// The p50 and p99 of a store's requests, in milliseconds. Their times are log-normal, as in a
-/// store model.
+/// How long one kind of request takes. The times are log-normal, as in a store model.
+#[derive(Clone, Copy)]
+struct RequestTimes {
+    p50_ms: f64,
+    p99_ms: f64,
+}
+
+impl RequestTimes {
+    /// The time at this standard normal deviate, in seconds.
+    fn at(self, deviate: f64) -> f64 {
+        self.p50_ms / 1e3 * (self.p99_ms / self.p50_ms).powf(deviate / P99)
+    }
+}
+
 #[derive(Clone, Copy)]
 struct Store {
     name: &'static str,
-    get: [f64; 2],
-    put: [f64; 2],
+    get: RequestTimes,
+    put: RequestTimes,
 }
 
 const LIGHT: Store = Store {
     name: "light",
-    get: [26.8, 113.0],
-    put: [30.0, 88.0],
+    get: RequestTimes {
+        p50_ms: 26.8,
+        p99_ms: 113.0,
+    },
+    put: RequestTimes {
+        p50_ms: 30.0,
+        p99_ms: 88.0,
+    },
 };
 const MEDIUM: Store = Store {
     name: "medium",
-    get: [26.8, 80.0],
-    put: [70.0, 200.0],
+    get: RequestTimes {
+        p50_ms: 26.8,
+        p99_ms: 80.0,
+    },
+    put: RequestTimes {
+        p50_ms: 70.0,
+        p99_ms: 200.0,
+    },
 };
 const HEAVY: Store = Store {
     name: "heavy",
-    get: [30.0, 250.0],
-    put: [60.0, 600.0],
+    get: RequestTimes {
+        p50_ms: 30.0,
+        p99_ms: 250.0,
+    },
+    put: RequestTimes {
+        p50_ms: 60.0,
+        p99_ms: 600.0,
+    },
 };
 
 /// One producer and one consumer. A batch is closed when its interval is over and the one before is
@@ -81,15 +111,17 @@ impl Pipeline {
         }
     }
 
-    fn request(&mut self, times: [f64; 2]) -> f64 {
-        at(
-            times,
-            Normal::standard().inverse_cdf(self.random.random_range(0.0001..0.9999)),
-        )
+    /// Draws the duration of a request.
+    fn request(&mut self, times: RequestTimes) -> f64 {
+        let quantile = self.random.random_range(0.0001..0.9999);
+        times.at(Normal::standard().inverse_cdf(quantile))
     }
 
-    fn hedged(&mut self, times: [f64; 2], after: f64) -> f64 {
-        self.request(times).min(after + self.request(times))
+    /// Draws the duration of a request that is sent again after `delay`. The faster copy counts.
+    fn hedged(&mut self, times: RequestTimes, delay: f64) -> f64 {
+        let first = self.request(times);
+        let second = delay + self.request(times);
+        first.min(second)
     }
 
     fn end_of_interval(&self, time: f64) -> f64 {
@@ -113,35 +145,41 @@ impl Pipeline {
         } else {
             self.closed.min(self.end_of_interval(newest))
         };
-        let (Store { get, put, .. }, messages) = (self.store, due.len() as f64);
-        let upload = self.hedged(put, (2.0 * at(put, P90)).max(0.1));
-        self.committing = (ready.max(self.committing) + upload).max(self.committed);
+        self.commit_batch(ready);
+        self.deliver_batch();
+
+        let commit = Commit {
+            messages: due.len() as f64,
+            ready,
+            delivered: self.delivered,
+            received: self.arrivals.past as f64,
+        };
+        Some((due, commit))
+    }
+
+    /// Uploads the data file of a batch that is complete at the time `ready`, and commits it.
+    fn commit_batch(&mut self, ready: f64) {
+        let put = self.store.put;
+        let hedge_delay = (2.0 * put.at(P90)).max(0.1);
+        let uploaded = ready.max(self.committing) + self.hedged(put, hedge_delay);
+        self.committing = uploaded.max(self.committed);
         self.committed = self.committing + self.request(put);
-        let hedge_get = at(get, P90).clamp(3.0 * at(get, 0.0), 5.0 * at(get, 0.0));
-        self.found = self.found.max(self.committed) + self.hedged(get, hedge_get);
-        self.delivered = self
-            .delivered
-            .max(self.found)
-            .max(self.committed + self.hedged(get, hedge_get));
-        Some((
-            due,
-            Commit {
-                messages,
-                ready,
-                delivered: self.delivered,
-                received: self.arrivals.past as f64,
-            },
-        ))
+    }
+
+    /// Fetches the log entry and the data file of the last commit.
+    fn deliver_batch(&mut self) {
+        let get = self.store.get;
+        let hedge_delay = get.at(P90).clamp(3.0 * get.at(P50), 5.0 * get.at(P50));
+        self.found = self.found.max(self.committed) + self.hedged(get, hedge_delay);
+        let fetched = self.committed + self.hedged(get, hedge_delay);
+        self.delivered = self.delivered.max(self.found).max(fetched);
     }
 }
 
-/// The standard normal deviates of the 90th and the 99th percentile.
+/// The standard normal deviates of the 50th, the 90th and the 99th percentile.
+const P50: f64 = 0.0;
 const P90: f64 = 1.281_552;
 const P99: f64 = 2.326_348;
-
-fn at([p50_ms, p99_ms]: [f64; 2], deviate: f64) -> f64 {
-    p50_ms / 1e3 * (p99_ms / p50_ms).powf(deviate / P99)
-}
 
 fn rate() -> Rate {
     Rate::try_from(RATE).unwrap()
@@ -173,74 +211,98 @@ impl Run {
 
     /// Takes the next commit. Returns whether there was one.
     fn step(&mut self) -> bool {
-        let next = self.pipeline.next();
-        let second = next
-            .as_ref()
-            .map_or(u64::MAX, |(_, commit)| commit.delivered as u64);
-        if second != self.second && !self.open.is_empty() {
-            let interval = self
-                .sections
-                .interval(Duration::from_secs(self.second), Duration::from_secs(1));
-            for us in self.open.drain(..) {
-                interval.record(us, 1);
-                self.all.record(us, 1);
-            }
-        }
-        let Some((due, commit)) = next else {
+        let Some((due_times, commit)) = self.pipeline.next() else {
+            self.close_second();
             return false;
         };
-        self.second = second;
-        self.open.extend(
-            due.iter()
-                .filter(|&&due| due >= WARMUP_SECONDS)
-                .map(|due| ((commit.delivered - due) * 1e6) as i64),
-        );
+        let second = commit.delivered as u64;
+        if second != self.second {
+            self.close_second();
+            self.second = second;
+        }
+
+        for due in due_times {
+            if due >= WARMUP_SECONDS {
+                self.open.push(((commit.delivered - due) * 1e6) as i64);
+            }
+        }
         self.lateness.add(commit);
         true
     }
 
-    fn finish(&mut self) -> (u64, Bounds) {
+    /// Records the latencies of the open second.
+    fn close_second(&mut self) {
+        if self.open.is_empty() {
+            return;
+        }
+        let start = Duration::from_secs(self.second);
+        let interval = self.sections.interval(start, Duration::from_secs(1));
+        for us in self.open.drain(..) {
+            interval.record(us, 1);
+            self.all.record(us, 1);
+        }
+    }
+
+    /// Takes all remaining commits, and returns the p99 of the run.
+    fn finish(&mut self) -> Estimate {
         while self.step() {}
-        (
-            self.all.percentile_us(99.0).unwrap(),
-            self.sections.bounds([99.0], CONFIDENCE)[0],
-        )
+        Estimate {
+            p99_us: self.all.percentile_us(99.0).unwrap(),
+            bounds: self.sections.bounds([99.0], CONFIDENCE)[0],
+        }
     }
 }
 
-fn file() -> Option<std::ffi::OsString> {
+/// A measured p99, and its confidence interval.
+struct Estimate {
+    p99_us: u64,
+    bounds: Bounds,
+}
+
+fn calibration_file() -> Option<std::ffi::OsString> {
     std::env::var_os("S3MQ_CALIBRATION")
 }
 
-/// All stores at both commit intervals or, in a quick run, only `quick` at the shorter interval.
-/// Each setting comes with its true p99 in microseconds.
-fn settings(quick: Store) -> Vec<(Store, f64, u64)> {
-    let all = [LIGHT, MEDIUM, HEAVY]
-        .into_iter()
-        .flat_map(|store| [(store, 0.1), (store, 0.5)]);
-    let chosen = all.filter(|&(store, interval)| {
-        file().is_some() || (store.name, interval) == (quick.name, 0.1)
-    });
-    let commits = if file().is_some() {
-        300_000.0
-    } else {
-        50_000.0
-    };
-    let with_truth = |(store, interval)| {
-        (
-            store,
-            interval,
-            Run::new(store, interval, commits * interval, u64::MAX)
-                .finish()
-                .0,
-        )
-    };
-    chosen.map(with_truth).collect()
+fn is_full_calibration() -> bool {
+    calibration_file().is_some()
 }
 
-/// Keeps a row, and fails unless it meets its goal.
+/// A store and a commit interval in seconds, with the true p99 of their pipeline.
+struct Setting {
+    store: Store,
+    interval: f64,
+    truth_us: u64,
+}
+
+impl Setting {
+    /// Takes the p99 of a very long run, with this many `commits`, as the truth.
+    fn measure(store: Store, interval: f64, commits: f64) -> Self {
+        let mut run = Run::new(store, interval, commits * interval, u64::MAX);
+        Self {
+            store,
+            interval,
+            truth_us: run.finish().p99_us,
+        }
+    }
+}
+
+/// All stores at both commit intervals or, in a quick run, only `quick` at the shorter interval.
+fn settings(quick: Store) -> Vec<Setting> {
+    if !is_full_calibration() {
+        return vec![Setting::measure(quick, 0.1, 50_000.0)];
+    }
+    let mut settings = Vec::new();
+    for store in [LIGHT, MEDIUM, HEAVY] {
+        for interval in [0.1, 0.5] {
+            settings.push(Setting::measure(store, interval, 300_000.0));
+        }
+    }
+    settings
+}
+
+/// Appends a row to the calibration file, if there is one. Fails unless the row meets its goal.
 fn keep(row: &Value, is_met: bool) {
-    if let Some(file) = file() {
+    if let Some(file) = calibration_file() {
         let mut file = std::fs::File::options()
             .create(true)
             .append(true)
@@ -254,10 +316,15 @@ fn keep(row: &Value, is_met: bool) {
 #[test]
 #[ignore = "slow"]
 fn the_confidence_interval_covers_the_true_p99() {
-    for (store, interval, truth_us) in settings(HEAVY) {
+    for Setting {
+        store,
+        interval,
+        truth_us,
+    } in settings(HEAVY)
+    {
         for commits in [200, 600, 3_000]
             .into_iter()
-            .filter(|&commits| file().is_some() || commits == 600)
+            .filter(|&commits| is_full_calibration() || commits == 600)
         {
             let run =
                 |seed| Run::new(store, interval, f64::from(commits) * interval, seed).finish();
@@ -265,10 +332,10 @@ fn the_confidence_interval_covers_the_true_p99() {
             let holds = |bounds: &Bounds| {
                 (bounds.low_us..=bounds.high_us.unwrap_or(u64::MAX)).contains(&truth_us)
             };
-            let held = runs.iter().filter(|(_, bounds)| holds(bounds)).count();
+            let held = runs.iter().filter(|run| holds(&run.bounds)).count();
             let mut above: Vec<_> = runs
                 .iter()
-                .filter_map(|(us, bounds)| Some(100 * bounds.high_us? / us - 100))
+                .filter_map(|run| Some(100 * run.bounds.high_us? / run.p99_us - 100))
                 .collect();
             above.sort_unstable();
             let row = json!({ "table": "intervals", "store": store.name, "interval_ms": interval * 1e3, "commits": commits,
@@ -284,9 +351,15 @@ fn the_confidence_interval_covers_the_true_p99() {
     }
 }
 
-/// Runs until the stopping rule ends the run. Returns whether `limit` is met (`None` if undecided),
-/// and how long the run took.
-fn run_until_decided(mut run: Run, limit: &Assertion) -> (Option<bool>, u64) {
+/// The result of a run with `--duration auto`.
+struct AutoResult {
+    /// Whether the limit is met; `None` if that is undecided.
+    is_met: Option<bool>,
+    seconds: u64,
+}
+
+/// Runs until the stopping rule ends the run, and judges the run by `limit`.
+fn run_until_decided(mut run: Run, limit: &Assertion) -> AutoResult {
     let mut stopping_rule = StoppingRule::new(std::slice::from_ref(limit), rate());
     while run.step() {
         let trend = || Lateness::trend(std::slice::from_ref(&run.lateness), WARMUP_SECONDS);
@@ -297,20 +370,34 @@ fn run_until_decided(mut run: Run, limit: &Assertion) -> (Option<bool>, u64) {
             break;
         }
     }
-    let is_met = limit.is_surely_met(&[run.finish().1], 0.0);
-    let said = match Lateness::trend(&[run.lateness], WARMUP_SECONDS) {
+
+    let by_bounds = limit.is_surely_met(&[run.finish().bounds], 0.0);
+    let is_met = match Lateness::trend(&[run.lateness], WARMUP_SECONDS) {
         Trend::Growing { .. } => Some(false),
-        Trend::Unknown => is_met.filter(|is_met| !is_met),
-        Trend::Level => is_met,
+        // Without a trend, a run can miss the limit, but it can't meet it.
+        Trend::Unknown if by_bounds == Some(true) => None,
+        Trend::Unknown | Trend::Level => by_bounds,
     };
-    (said, run.pipeline.delivered as u64)
+    AutoResult {
+        is_met,
+        seconds: run.pipeline.delivered as u64,
+    }
 }
 
 #[test]
 #[ignore = "slow"]
 fn auto_decides_rightly() {
-    let seeds = if file().is_some() { SEEDS } else { SEEDS / 10 };
-    for (store, interval, truth_us) in settings(LIGHT) {
+    let seeds = if is_full_calibration() {
+        SEEDS
+    } else {
+        SEEDS / 10
+    };
+    for Setting {
+        store,
+        interval,
+        truth_us,
+    } in settings(LIGHT)
+    {
         for (truth_of_limit, is_met) in [(0.85, true), (1.15, false)] {
             let limit = format!("p99<{:.1}ms", truth_us as f64 / truth_of_limit / 1e3)
                 .parse()
@@ -326,12 +413,13 @@ fn auto_decides_rightly() {
             let mut runs: Vec<_> = (0..seeds)
                 .map(|seed| run_until_decided(run(seed), &limit))
                 .collect();
-            runs.sort_by_key(|(_, seconds)| *seconds);
-            let percent =
-                |said| 100 * runs.iter().filter(|run| run.0 == Some(said)).count() / runs.len();
+            runs.sort_by_key(|run| run.seconds);
+            let percent = |said| {
+                100 * runs.iter().filter(|run| run.is_met == Some(said)).count() / runs.len()
+            };
             let (right, wrong) = (percent(is_met), percent(!is_met));
             let row = json!({ "table": "auto", "store": store.name, "interval_ms": interval * 1e3, "is_met": is_met,
-                "right": right, "wrong": wrong, "median_seconds": runs[runs.len() / 2].1 });
+                "right": right, "wrong": wrong, "median_seconds": runs[runs.len() / 2].seconds });
             keep(
                 &row,
                 wrong <= 5 && (store.name != LIGHT.name || right >= 90),

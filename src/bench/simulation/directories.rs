@@ -30,18 +30,21 @@ fn command_in(
     command: impl AsyncFnOnce(&mut Session, &Memory) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     fs::create_dir_all(directory).unwrap();
-    let (mut config, memory) = (config_of("", directory), Memory::default());
+    let memory = Memory::default();
+    let mut config = config_of("", directory);
     config.info.begun = format!("{year}-01-01T00:00:00Z");
     config.info.invocation = Some(next_invocation(directory, &config.info.begun));
     s3mq_testkit::run(async {
-        let of_roles = memory.clone();
+        let memory_of_roles = memory.clone();
         let mut session = Session {
             given_run: config.info.run.clone(),
             sides: vec![Side {
                 config,
                 transport: Box::new(memory.clone()),
             }],
-            launcher: Box::new(Fake(move |actor: Actor| actor.play(of_roles.clone()))),
+            launcher: Box::new(Fake(move |actor: Actor| {
+                actor.play(memory_of_roles.clone())
+            })),
             output_dir: directory.to_owned(),
             upgrade,
             has_results: false,
@@ -80,18 +83,16 @@ fn counted(directory: &Path) -> Vec<String> {
 /// The rates of the report, which must be those of the summary.
 #[track_caller]
 fn reported(directory: &Path) -> Vec<String> {
-    let study = ResultSet::read(&[directory.to_owned()], upgrade).unwrap();
-    let rates = Vec::from_iter(study.sweeps[0].steps().map(|step| step.rate.to_string()));
+    let results = ResultSet::read(&[directory.to_owned()], upgrade).unwrap();
+    let rates: Vec<_> = results.sweeps[0]
+        .steps()
+        .map(|step| step.rate.to_string())
+        .collect();
+
     let summary = fs::read_to_string(directory.join(SUMMARY)).unwrap();
-    assert_eq!(
-        rates,
-        Vec::from_iter(
-            summary
-                .lines()
-                .skip(1)
-                .map(|row| row.split(',').next().unwrap())
-        )
-    );
+    let rows = summary.lines().skip(1);
+    let summary_rates: Vec<_> = rows.map(|row| row.split(',').next().unwrap()).collect();
+    assert_eq!(rates, summary_rates);
     rates
 }
 

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::tables::Bench;
 use super::*;
 use crate::analysis::Interval;
-use crate::bench::runs::refuse_lossy;
+use crate::bench::runs::refuse_any_lossy;
 use crate::exit::Exit;
 use crate::model::events::Consumed;
 use crate::model::events::ConsumerSummary;
@@ -61,7 +61,7 @@ fn a_loss_in_one_subscription_is_not_masked_by_another() {
         (lost, lost, 0)
     );
 
-    let failure = refuse_lossy(step).unwrap_err();
+    let failure = refuse_any_lossy([step]).unwrap_err();
     assert_eq!(failure.exit, Exit::Lossy);
     for said in [&failure.message, &step.verdict.reasons[0]] {
         assert!(
@@ -69,7 +69,7 @@ fn a_loss_in_one_subscription_is_not_masked_by_another() {
             "{said}"
         );
     }
-    let text = everything(&info_of(TWO), &steps);
+    let text = findings_text(&info_of(TWO), &steps);
     assert!(
         text.contains(&format!(
             "subscription `search`: {lost} committed messages were lost"
@@ -87,7 +87,7 @@ fn the_backlog_is_that_of_the_slowest_subscription() {
         async move {
             if actor.role.number == 2 {
                 actor.say(Event::Ready);
-                linger(&actor, 5, false).await;
+                linger(&actor, 5, StoreState::Up).await;
             }
             actor.play(memory).await;
         }

@@ -23,7 +23,8 @@ fn interrupt<Play: Future<Output = ()> + Send + 'static>(
         info,
         ..config_of("", directory)
     };
-    let (memory, stop) = (Memory::default(), CancellationToken::new());
+    let memory = Memory::default();
+    let stop = CancellationToken::new();
     let launcher = Fake(|actor| script(actor, memory.clone()));
     s3mq_testkit::run(async {
         let interrupting = async {

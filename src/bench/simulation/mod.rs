@@ -1,5 +1,5 @@
-//! Sweeps on a paused clock, with roles that are tasks: here over a transport in memory, in the
-//! modules over Delta tables.
+//! Runs sweeps on a paused clock, with tasks in place of processes. The tests in this file use a
+//! transport in memory. Most of the modules use Delta tables, through [`tables::Bench`].
 
 mod averages;
 mod bills;
@@ -51,8 +51,9 @@ pub(crate) fn config_of(flags: &str, directory: &Path) -> Config {
 }
 
 /// All findings and tables of these rates.
-fn everything(info: &RunInfo, steps: &[StepReport]) -> String {
-    let answer = Answer::from_steps(&Vec::from_iter(steps), &RunContext::new(info));
+fn findings_text(info: &RunInfo, steps: &[StepReport]) -> String {
+    let all_steps: Vec<_> = steps.iter().collect();
+    let answer = Answer::from_steps(&all_steps, &RunContext::new(info));
     format!("{answer}\n{}", output::findings::render_sweep(info, steps))
 }
 
@@ -63,29 +64,26 @@ pub(crate) async fn run_sweep(
     launcher: &dyn Launcher,
     stop: &CancellationToken,
 ) -> (Vec<StepReport>, String) {
-    let (console, mut steps) = (&mut Console::new(true), Vec::new());
-    let swept = Sweep {
+    let quiet = true;
+    let mut steps = Vec::new();
+    let mut sweep = Sweep {
         config,
         transport,
         launcher,
         output_dir: &config.output.output_dir,
         stop,
-        console,
+        console: &mut Console::new(quiet),
         steps: &mut steps,
         earlier: &mut PreviousResults::default(),
-    }
-    .run()
-    .await;
-    (
-        steps,
-        swept
-            .err()
-            .map(|error| error.to_string())
-            .unwrap_or_default(),
-    )
+    };
+    let error = match sweep.run().await {
+        Ok(()) => String::new(),
+        Err(error) => error.to_string(),
+    };
+    (steps, error)
 }
 
-/// Runs each role with `script`, and checks that nothing is left.
+/// Runs a sweep whose roles follow `script`, and checks that no topic and no role is left behind.
 async fn sweep<Play: Future<Output = ()> + Send + 'static>(
     flags: &str,
     memory: Memory,
@@ -93,13 +91,9 @@ async fn sweep<Play: Future<Output = ()> + Send + 'static>(
 ) -> (Vec<StepReport>, String) {
     let directory = tempfile::tempdir().unwrap();
     let launcher = &Fake(|actor| script(actor, memory.clone()));
-    let (steps, error) = run_sweep(
-        &config_of(flags, directory.path()),
-        &memory,
-        launcher,
-        &CancellationToken::new(),
-    )
-    .await;
+    let config = config_of(flags, directory.path());
+    let (steps, error) = run_sweep(&config, &memory, launcher, &CancellationToken::new()).await;
+
     assert!(memory.topics.lock().unwrap().is_empty(), "topics are left");
     assert_eq!(Arc::strong_count(&memory.topics), 1, "roles are left");
     assert_eq!(
@@ -109,13 +103,24 @@ async fn sweep<Play: Future<Output = ()> + Send + 'static>(
     (steps, error)
 }
 
+/// Whether the store answers a role, according to that role's reports.
+#[derive(Clone, Copy)]
+enum StoreState {
+    Up,
+    Down,
+}
+
 /// Reports progress for `seconds`, or until the role is asked to end.
-async fn linger(actor: &Actor, seconds: u64, is_unanswered: bool) {
-    for second in (0..seconds).take_while(|_| !actor.stop.is_cancelled()) {
-        actor.say(Event::progress(
-            0,
-            Duration::from_secs(if is_unanswered { second } else { 0 }),
-        ));
+async fn linger(actor: &Actor, seconds: u64, store: StoreState) {
+    for second in 0..seconds {
+        if actor.stop.is_cancelled() {
+            return;
+        }
+        let unanswered = match store {
+            StoreState::Up => Duration::ZERO,
+            StoreState::Down => Duration::from_secs(second),
+        };
+        actor.say(Event::progress(0, unanswered));
         sleep(Duration::from_secs(1)).await;
     }
 }
@@ -184,7 +189,7 @@ async fn a_silent_role_is_named_and_finished_rates_stay() {
                 actor.say(Event::Ready);
             }
             if actor.role.kind != silent {
-                linger(&actor, u64::MAX, false).await;
+                linger(&actor, u64::MAX, StoreState::Up).await;
             }
             std::future::pending().await
         })
@@ -198,7 +203,7 @@ async fn a_producer_that_reports_may_take_an_hour() {
     let began = Instant::now();
     let (steps, error) = sweep("", Memory::default(), |actor, memory| async move {
         actor.say(Event::Ready);
-        linger(&actor, 3_600, false).await;
+        linger(&actor, 3_600, StoreState::Up).await;
         actor.starting_now().play(memory).await;
     })
     .await;
@@ -208,11 +213,11 @@ async fn a_producer_that_reports_may_take_an_hour() {
 
 #[s3mq_testkit::test]
 async fn a_consumer_that_misses_the_drain_deadline_collapses_its_rate_unless_the_store_was_down() {
-    for (seconds, is_unanswered, collapses) in [
-        (50, false, false),
-        (70, false, true),
-        (170, true, false),
-        (190, true, true),
+    for (seconds, store, collapses) in [
+        (50, StoreState::Up, false),
+        (70, StoreState::Up, true),
+        (170, StoreState::Down, false),
+        (190, StoreState::Down, true),
     ] {
         let (steps, error) = sweep(
             "--consumers 2",
@@ -220,7 +225,7 @@ async fn a_consumer_that_misses_the_drain_deadline_collapses_its_rate_unless_the
             |actor, mut memory| async move {
                 if actor.role.number == 2 {
                     actor.say(Event::Ready);
-                    linger(&actor, seconds, is_unanswered).await;
+                    linger(&actor, seconds, store).await;
                 }
                 if actor.stop.is_cancelled() {
                     // The consumer has received nothing.

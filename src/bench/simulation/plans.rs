@@ -9,56 +9,70 @@ fn check(rate: u32, flags: &str) {
     check_bench(&Bench::at(rate, flags), None, flags);
 }
 
-/// Returns the plan, and the result that agrees with it.
+/// Plans and runs a bench, and checks that both agree. `flags` only labels a failure.
 pub(super) fn check_bench(
     bench: &Bench,
     records: Option<&Records>,
     flags: &str,
 ) -> (RatePlan, Finished) {
-    let plan = Plan::new(&bench.info, records, &[bench.rate], 1, &defaults(), true)
-        .unwrap()
-        .rates
-        .remove(0);
+    let plan = plan_of(bench, records);
     let finished = bench.run();
-    let sum = |names: &[&str]| {
-        names
-            .iter()
-            .map(|name| finished.summary[name].as_u64().unwrap())
-            .sum::<u64>()
-    };
-    for (name, planned, counted) in [
-        ("PUTs", plan.puts, sum(&["data_puts", "commit_puts"]) as f64),
-        (
-            "bytes",
-            plan.file_bytes,
-            finished.number("/producer/file_bytes"),
-        ),
-    ] {
+
+    let puts = sum_of(&finished, &["data_puts", "commit_puts"]) as f64;
+    let bytes = finished.number("/producer/file_bytes");
+    for (name, planned, counted) in [("PUTs", plan.puts, puts), ("bytes", plan.file_bytes, bytes)] {
         assert!(
             (planned as f64 / counted - 1.0).abs() <= 0.05,
             "{flags}: {counted} {name}, {plan:?}"
         );
     }
-    // The summary has only the consumers' GETs.
-    let of_producers = finished.result["producer"]["requests"].as_array().unwrap();
-    let gets = of_producers
-        .iter()
-        .filter(|row| row["purpose"].as_str().unwrap().contains("_get"));
-    let producer_gets: u64 = gets.map(|row| row["attempts"].as_u64().unwrap()).sum();
-    for (name, [least, most], counted) in [
-        (
-            "GETs",
-            plan.gets,
-            sum(&["commit_gets_hit", "commit_gets_miss", "data_gets"]) + producer_gets,
-        ),
-        ("LISTs", plan.lists, sum(&["lists"])),
-    ] {
+
+    let consumer_gets = sum_of(
+        &finished,
+        &["commit_gets_hit", "commit_gets_miss", "data_gets"],
+    );
+    let gets = consumer_gets + producer_gets(&finished);
+    let lists = sum_of(&finished, &["lists"]);
+    for (name, [least, most], counted) in [("GETs", plan.gets, gets), ("LISTs", plan.lists, lists)]
+    {
         assert!(
             (least..=most).contains(&counted),
             "{flags}: {counted} {name}, {plan:?}"
         );
     }
     (plan, finished)
+}
+
+/// The plan for one run of a bench.
+fn plan_of(bench: &Bench, records: Option<&Records>) -> RatePlan {
+    let is_embedded = true;
+    let plan = Plan::new(
+        &bench.info,
+        records,
+        &[bench.rate],
+        1,
+        &defaults(),
+        is_embedded,
+    );
+    plan.unwrap().rates.remove(0)
+}
+
+/// The sum of these fields of the summary.
+fn sum_of(finished: &Finished, fields: &[&str]) -> u64 {
+    fields
+        .iter()
+        .map(|field| finished.summary[field].as_u64().unwrap())
+        .sum()
+}
+
+/// The number of the producers' GETs, which the summary leaves out.
+fn producer_gets(finished: &Finished) -> u64 {
+    let requests = finished.result["producer"]["requests"].as_array().unwrap();
+    requests
+        .iter()
+        .filter(|row| row["purpose"].as_str().unwrap().contains("_get"))
+        .map(|row| row["attempts"].as_u64().unwrap())
+        .sum()
 }
 
 #[test]

@@ -16,20 +16,23 @@ struct Orders {
     records: Records,
 }
 
+/// One line of the payload file, padded with `blanks` spaces.
+fn order_line(number: usize, blanks: usize) -> String {
+    let padding = " ".repeat(blanks);
+    let amounts: String = (0..8)
+        .map(|index| format!(r#","amount_{index}":{}"#, number + index))
+        .collect();
+    format!("{{{padding}\"note\":\"order {number:04}\"{amounts}}}\n")
+}
+
 impl Orders {
     /// Each record has `blanks` of white space that its row lacks.
     fn new(count: usize, blanks: usize) -> Self {
-        let order = |number: usize| {
-            let amounts = String::from_iter(
-                (0..8).map(|index| format!(r#","amount_{index}":{}"#, number + index)),
-            );
-            format!(
-                "{{{}\"note\":\"order {number:04}\"{amounts}}}\n",
-                " ".repeat(blanks)
-            )
-        };
+        let lines: String = (0..count)
+            .map(|number| order_line(number, blanks))
+            .collect();
         let file = NamedTempFile::new().unwrap();
-        std::fs::write(&file, String::from_iter((0..count).map(order))).unwrap();
+        std::fs::write(&file, lines).unwrap();
         Self {
             records: Records::read(file.path(), PayloadFormat::Lines, 8 << 20).unwrap(),
             file,
@@ -47,23 +50,23 @@ impl Orders {
             false,
         )
         .unwrap();
-        let (Self { file, records }, mut bench) = (self, Bench::at(rate, flags));
+
+        let Self { file, records } = self;
+        let mut bench = Bench::at(rate, flags);
         bench.info.payload_file = Some(PayloadFile {
             file: file.path().into(),
             format: PayloadFormat::Lines,
             records: records.count(),
             mean_bytes: records.mean_bytes(),
         });
-        (bench.info.rows, bench.payload_path) = (
-            Some(table.check(records).unwrap()),
-            Some(file.path().into()),
-        );
+        bench.info.rows = Some(table.check(records).unwrap());
+        bench.payload_path = Some(file.path().into());
         bench
     }
 }
 
 #[track_caller]
-fn is_near(calculated: f64, counted: f64, tolerance: f64) {
+fn assert_near(calculated: f64, counted: f64, tolerance: f64) {
     assert!(
         (calculated / counted - 1.0).abs() <= tolerance,
         "calculated {calculated}, counted {counted}"
@@ -89,7 +92,7 @@ fn a_plan_knows_of_statistics() {
     let (plan, finished) = check_bench(&orders.bench(100, flags), Some(&orders.records), flags);
     // The leader reads the statistics of three files for each commit.
     finished.has("/loads/uploads/gets", 2.9..=3.1);
-    is_near(
+    assert_near(
         plan.bill[0].parts.data,
         finished.number("/bill/parts/data"),
         0.01,
@@ -98,7 +101,7 @@ fn a_plan_knows_of_statistics() {
         finished.number("/loads/uploads/bytes_sent") + finished.number("/loads/commits/bytes_sent");
     // The rest of an entry is only estimated. Without the statistics, the plan would be a fifth
     // short.
-    is_near(plan.per_second[0].bytes_sent, sent, 0.1);
+    assert_near(plan.per_second[0].bytes_sent, sent, 0.1);
 }
 
 #[test]
@@ -109,7 +112,7 @@ fn footers_do_not_shrink_at_the_average_rate() {
     let average = orders.bench(5, "--seconds-to-stream 8");
     let [calculated, counted] =
         [peak, average].map(|bench| bench.run().number("/bill/floor/storage"));
-    is_near(calculated, counted, 0.1);
+    assert_near(calculated, counted, 0.1);
 }
 
 #[test]
@@ -127,7 +130,7 @@ fn kafka_is_estimated_from_the_json() {
     )
     .unwrap();
     let planned = json!(plan.rates[0].kafka);
-    is_near(
+    assert_near(
         planned["ingress_bytes_per_second"].as_f64().unwrap(),
         100.0 * orders.records.mean_bytes(),
         1e-9,

@@ -35,21 +35,22 @@ fn check(
         .iter()
         .find(|saving| saving.options().starts_with(option))
         .unwrap();
+
     let changed = after(&saving.options()).run();
     changed.is("sustained");
     assert_ne!(changed.summary["objective"], "missed");
     let saved = ran.number("/bill/usd_per_month") - changed.number("/bill/usd_per_month");
+
     let plan = Plan::new(&before.info, records, &[before.rate], 1, &defaults(), true).unwrap();
     let planned = plan.rates[0].saving.unwrap();
-    for said in [saving, planned]
-        .into_iter()
-        .filter(|said| said.change == saving.change)
-    {
-        let [least, most] = said.usd_per_month;
-        assert!(
-            ((1.0 - TOLERANCE) * least..=(1.0 + TOLERANCE) * most).contains(&saved),
-            "${saved}: {said}"
-        );
+    for predicted in [saving, planned] {
+        // The plan may recommend another change than the one that was run.
+        if predicted.change != saving.change {
+            continue;
+        }
+        let [least, most] = predicted.usd_per_month;
+        let accepted = (1.0 - TOLERANCE) * least..=(1.0 + TOLERANCE) * most;
+        assert!(accepted.contains(&saved), "${saved}: {predicted}");
     }
     saving.change
 }

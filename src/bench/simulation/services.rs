@@ -33,24 +33,20 @@ async fn connect(config: &storage::Config) -> (Store, Queue) {
 
 /// Starts three producers at once. Each sends at random times, `rate` messages a second.
 async fn start_producers(queue: &Queue, rate: f64) {
-    let open = |_| {
-        Box::pin(
-            queue
-                .producer()
-                .commit_interval(Duration::from_millis(500))
-                .open(),
-        )
-    };
-    for (seed, producer) in (0..).zip(join_all((0..3).map(open)).await) {
-        let (producer, mut random) = (producer.unwrap(), SmallRng::seed_from_u64(seed));
+    let interval = Duration::from_millis(500);
+    let opening = (0..3).map(|_| Box::pin(queue.producer().commit_interval(interval).open()));
+    let producers = join_all(opening).await;
+
+    for (seed, producer) in (0..).zip(producers) {
+        let producer = producer.unwrap();
+        let mut random = SmallRng::seed_from_u64(seed);
         tokio::spawn(async move {
             loop {
                 let key = random.random_range(0..1_000).to_string();
                 drop(producer.send_keyed(&key, [0; 400]).await.unwrap());
-                sleep(Duration::from_secs_f64(
-                    -(1.0 - random.random::<f64>()).ln() / rate,
-                ))
-                .await;
+                // The gaps are exponentially distributed, as in a Poisson process.
+                let gap_seconds = -(1.0 - random.random::<f64>()).ln() / rate;
+                sleep(Duration::from_secs_f64(gap_seconds)).await;
             }
         });
     }

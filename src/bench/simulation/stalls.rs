@@ -15,10 +15,8 @@ fn bench(seconds: u32) -> Bench {
 /// seconds.
 fn impatient(mut bench: Bench) -> Bench {
     let timeouts = &mut bench.info.deadlines.requests;
-    (
-        timeouts.request_timeout_seconds,
-        timeouts.retry_timeout_seconds,
-    ) = (Seconds::whole(1), Seconds::whole(2));
+    timeouts.request_timeout_seconds = Seconds::whole(1);
+    timeouts.retry_timeout_seconds = Seconds::whole(2);
     bench
 }
 

@@ -23,7 +23,7 @@ pub(super) struct Bench {
 
 impl Bench {
     pub(super) fn at(rate: u32, flags: &str) -> Self {
-        // Checkpoints are made by processes.
+        // Checkpoints are off, because they need a child process.
         let info = info_of(&format!("--checkpoint-interval 0 {flags}"));
         let rate = rate.to_string().parse().unwrap();
         Self {
@@ -70,7 +70,11 @@ impl Bench {
 
     /// Runs the bench to its end, which it must reach.
     pub(super) fn run(&self) -> Finished {
-        let (steps, error, failures) = run_seeded(self.seed, self.sweep());
+        let SweepEnd {
+            steps,
+            error,
+            failures,
+        } = run_seeded(self.seed, self.sweep());
         assert!(error.is_empty(), "{error}: {failures:?}");
         let file: Value =
             serde_json::from_slice(&output::rate_json(&self.info, &steps[0])).unwrap();
@@ -78,20 +82,21 @@ impl Bench {
             result: file["result"].clone(),
             summary: output::summary_json(&self.info, &steps[0]).into(),
             savings: RunContext::new(&self.info).savings(&steps[0]),
-            text: everything(&self.info, &steps),
+            text: findings_text(&self.info, &steps),
         }
     }
 
     /// Runs the bench until all roles have ended. Returns the roles that failed.
     pub(super) fn failures(&self) -> Vec<Failed> {
-        run_seeded(self.seed, self.sweep()).2
+        run_seeded(self.seed, self.sweep()).failures
     }
 
     /// Starts the store.
     pub(super) async fn serve(&self) -> (Server, storage::Config) {
         set_round_trip(Duration::ZERO);
         let server = self.store.start().await;
-        let (keys, timeouts) = (server.credentials(), self.info.deadlines.requests);
+        let keys = server.credentials();
+        let timeouts = self.info.deadlines.requests;
         let store = storage::Config::of_server(
             &server.endpoint(),
             "s3mq",
@@ -106,36 +111,19 @@ impl Bench {
         (server, store)
     }
 
-    async fn sweep(&self) -> (Vec<StepReport>, String, Vec<Failed>) {
+    async fn sweep(&self) -> SweepEnd {
         let (server, store) = self.serve().await;
         let tables = Tables::new(
             connect_store(store.clone()).await.unwrap(),
             "t".parse().unwrap(),
             Some(server),
         );
-        let (began, failures) = (Instant::now(), Arc::new(Mutex::new(Vec::new())));
-        let launcher = Fake(|actor: Actor| {
-            let (store, failures) = (store.clone(), failures.clone());
-            async move {
-                let (kind, path) = (actor.role.kind, actor.role.topic.parse().unwrap());
-                let store = connect_store(store)
-                    .await
-                    .unwrap()
-                    .with_hedging(actor.role.info.hedging);
-                let table = Table::new(&store, &path, Vec::new()).unwrap();
-                // The bench would end the other roles as soon as it noticed.
-                let _unnoticed = actor.connection();
-                if let Err(failure) = Box::pin(actor.play_on(&table)).await {
-                    let seconds = began.elapsed().as_secs_f64();
-                    failures.lock().unwrap().push(Failed {
-                        kind,
-                        seconds,
-                        message: failure.message,
-                    });
-                    sleep(Duration::from_secs(5)).await;
-                }
-            }
-        });
+
+        let began = Instant::now();
+        let failures = Arc::new(Mutex::new(Vec::new()));
+        let launcher =
+            Fake(|actor: Actor| play_role(actor, store.clone(), began, failures.clone()));
+
         let directory = tempfile::tempdir().unwrap();
         let mut config = Config {
             rates: vec![self.rate],
@@ -147,8 +135,50 @@ impl Bench {
         config.output.keep_data = true;
         let (steps, error) =
             run_sweep(&config, &tables, &launcher, &CancellationToken::new()).await;
-        (steps, error, std::mem::take(&mut failures.lock().unwrap()))
+        let failures = std::mem::take(&mut *failures.lock().unwrap());
+        SweepEnd {
+            steps,
+            error,
+            failures,
+        }
     }
+}
+
+/// Runs a role on its table. If the role fails, it is added to `failures`.
+async fn play_role(
+    actor: Actor,
+    config: storage::Config,
+    began: Instant,
+    failures: Arc<Mutex<Vec<Failed>>>,
+) {
+    let kind = actor.role.kind;
+    let path = actor.role.topic.parse().unwrap();
+    let store = connect_store(config)
+        .await
+        .unwrap()
+        .with_hedging(actor.role.info.hedging);
+    let table = Table::new(&store, &path, Vec::new()).unwrap();
+
+    // The connection stays open for a while after a failure, because the bench would end the other
+    // roles as soon as it noticed.
+    let _connection = actor.connection();
+    if let Err(failure) = Box::pin(actor.play_on(&table)).await {
+        let seconds = began.elapsed().as_secs_f64();
+        failures.lock().unwrap().push(Failed {
+            kind,
+            seconds,
+            message: failure.message,
+        });
+        sleep(Duration::from_secs(5)).await;
+    }
+}
+
+/// How a simulated sweep has ended.
+struct SweepEnd {
+    steps: Vec<StepReport>,
+    /// The error of the sweep, which is empty after a success.
+    error: String,
+    failures: Vec<Failed>,
 }
 
 #[derive(Debug)]
@@ -187,6 +217,15 @@ impl Finished {
             "{pointer} is {number}, not {range:?}\n{}",
             self.text
         );
+    }
+
+    /// Checks that the number at `pointer` differs from `expected` by at most the share
+    /// `tolerance`.
+    #[track_caller]
+    pub(super) fn has_about(&self, pointer: &str, expected: f64, tolerance: f64) {
+        let least = (1.0 - tolerance) * expected;
+        let most = (1.0 + tolerance) * expected;
+        self.has(pointer, least..=most);
     }
 
     #[track_caller]

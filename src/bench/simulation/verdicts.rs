@@ -48,24 +48,34 @@ const DOUBLED: Case = Case {
     ..HEALTHY
 };
 
+/// The verdict of a run. Those with `Maybe` are tentative.
+#[derive(Clone, Copy, PartialEq)]
+enum Judged {
+    Sustained,
+    MaybeSustained,
+    MaybeOverloaded,
+    Overloaded,
+}
+
 impl Case {
-    /// Returns whether the rate is sustained, and whether that is tentative.
-    fn run(self, seed: usize) -> (bool, bool) {
+    /// The bench of this case, with the settings and the faults that `seed` selects.
+    fn bench(self, seed: usize) -> Bench {
         let Self {
             load,
             seconds,
             message_bytes,
             stalls,
         } = self;
-        let (interval_ms, arrival) = (INTERVALS_MS[seed % 5], ARRIVALS[seed % 3]);
+        let interval_ms = INTERVALS_MS[seed % INTERVALS_MS.len()];
+        let arrival = ARRIVALS[seed % ARRIVALS.len()];
         let flags = format!(
-            "--seconds-to-stream {seconds} --autocommit-duration-ms {interval_ms} --arrival {arrival} --seed {seed} \
-             --message-size {message_bytes}"
+            "--seconds-to-stream {seconds} --autocommit-duration-ms {interval_ms} \
+             --arrival {arrival} --seed {seed} --message-size {message_bytes}"
         );
         let mut bench = Bench::at(RATE, &flags).seeded(seed).drain_seconds(200);
         // At twice the capacity, an upload takes a minute.
         bench.info.deadlines.requests.request_timeout_seconds = Seconds::whole(100);
-        for (ms, probability) in TAILS[seed % 2] {
+        for (ms, probability) in TAILS[seed % TAILS.len()] {
             bench = bench.rule(&format!(
                 "after = 2\nprobability = {probability}\naction = 'delay'\ndelay_ms = {ms}"
             ));
@@ -85,29 +95,46 @@ impl Case {
                 after + 5
             ));
         }
-        let finished = bench.run();
-        finished.received(u64::from(RATE * seconds));
+        bench
+    }
+
+    fn run(self, seed: usize) -> Judged {
+        let finished = self.bench(seed).run();
+        finished.received(u64::from(RATE * self.seconds));
         let is_tentative = finished.summary["tentative"] == true;
         if is_tentative {
             finished.says("Undecided: ");
         }
-        (finished.summary["verdict"] == "sustained", is_tentative)
+
+        let is_sustained = finished.summary["verdict"] == "sustained";
+        match (is_sustained, is_tentative) {
+            (true, false) => Judged::Sustained,
+            (true, true) => Judged::MaybeSustained,
+            (false, true) => Judged::MaybeOverloaded,
+            (false, false) => Judged::Overloaded,
+        }
     }
 
     /// Returns whether the verdicts of these runs are wrong once in a hundred at most. Only an
     /// overload of a minute has to be decided.
     fn is_judged_rightly(self, runs: usize) -> bool {
-        let verdicts = Vec::from_iter((0..runs).map(|seed| self.run(seed)));
-        let [sustained, maybe_sustained, maybe_overloaded, overloaded] =
-            [(true, false), (true, true), (false, true), (false, false)]
-                .map(|verdict| verdicts.iter().filter(|one| **one == verdict).count());
+        let verdicts: Vec<_> = (0..runs).map(|seed| self.run(seed)).collect();
+        let count = |wanted| verdicts.iter().filter(|&&judged| judged == wanted).count();
+        let sustained = count(Judged::Sustained);
+        let maybe_sustained = count(Judged::MaybeSustained);
+        let maybe_overloaded = count(Judged::MaybeOverloaded);
+        let overloaded = count(Judged::Overloaded);
         println!(
             "{self:?}: | {sustained} | {maybe_sustained} | {maybe_overloaded} | {overloaded} |"
         );
-        let wrong = match self.load > Some(1.0) {
-            true if self.seconds >= 60 => runs - overloaded,
-            true => sustained,
-            false => maybe_overloaded + overloaded,
+
+        let is_overload = self.load.is_some_and(|load| load > 1.0);
+        let wrong = if !is_overload {
+            maybe_overloaded + overloaded
+        } else if self.seconds >= 60 {
+            runs - overloaded
+        } else {
+            sustained
         };
         100 * wrong <= runs
     }

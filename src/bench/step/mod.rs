@@ -1,6 +1,7 @@
 //! One rate: starts the consumers, the producers once the consumers are ready, and the schedule
 //! once the producers are ready. Then waits until all have ended.
 
+mod interruption;
 mod preload;
 mod report;
 mod state;
@@ -13,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::auto::StoppingRule;
 use super::deadlines::{IdleTimeout, Ticks};
 use super::problem::Problem;
-use super::roles::{RoleProcess, Roles};
+use super::roles::{ProcessEvent, RoleProcess, Roles};
 use super::{BenchError, Config, Console, Files, unless_stopped};
 use crate::analysis::RunContext;
 use crate::analysis::timeline::WholeTimeline;
@@ -34,9 +35,15 @@ pub(super) struct Step<'a> {
     pub(super) rate: Rate,
     pub(super) topics: Vec<String>,
     pub(super) launcher: &'a dyn Launcher,
-    pub(super) files: Files,
+    pub(super) files: &'a Files,
     pub(super) stop: &'a CancellationToken,
     pub(super) console: &'a mut Console,
+}
+
+/// What a rate has measured.
+pub(super) struct Measurement {
+    pub(super) report: StepReport,
+    pub(super) timeline: WholeTimeline,
 }
 
 /// How much later than its children a bench may receive a signal that was sent to all of them.
@@ -45,110 +52,95 @@ const SIGNAL_SKEW: Duration = Duration::from_secs(1);
 /// How long a consumer may take to end when it is asked to.
 const END_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// After an interruption, the schedule runs to the end of its commit interval. Longer intervals
-/// count as this long.
-const LAST_INTERVAL: Duration = Duration::from_secs(1);
-/// The three waits after an interruption: for producers to commit what is due, for consumers to get
-/// it, and for both to end when asked to.
-const LAST_WAITS: [Duration; 3] = [
-    Duration::from_secs(1),
-    Duration::from_secs(2),
-    Duration::from_secs(3),
-];
-/// How long fetching the consumers' files from workers may take after an interruption.
-const COLLECT_GRACE: Duration = Duration::from_secs(10);
-
 /// How long a role may report nothing: the time until it is ready, plus the retry timeout of one
 /// request.
 fn idle_timeout(config: &Config) -> Duration {
-    ready_timeout(&config.info)
-        + config
-            .info
-            .deadlines
-            .requests
-            .retry_timeout_seconds
-            .as_duration()
+    let retry_timeout = config.info.deadlines.requests.retry_timeout_seconds;
+    ready_timeout(&config.info) + retry_timeout.as_duration()
 }
 
-fn idle_message(limit: Duration) -> String {
-    format!(
-        "has said nothing for {} s; is it stopped (SIGSTOP) or frozen?",
-        limit.as_secs()
-    )
+/// Whether a consumer saw the end of a stream that none of the rate's producers wrote.
+fn has_foreign_stream_ended(report: &StepReport) -> bool {
+    for stream in &report.consumer.integrity.streams {
+        let is_ours = report
+            .producers
+            .iter()
+            .any(|producer| producer.account.by == stream.stream);
+        if stream.ended_with.is_some() && !is_ours {
+            return true;
+        }
+    }
+    false
+}
+
+/// Sleeps until `deadline`, or forever if there is none.
+async fn sleep_until_deadline(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline).await,
+        None => std::future::pending().await,
+    }
 }
 
 impl Step<'_> {
     /// Runs the rate, and returns its report and its timeline. After an interruption, they cover
     /// what was measured by then. The sweep adds the fault counts to the report.
-    pub(super) async fn run(&mut self) -> Result<(StepReport, WholeTimeline), BenchError> {
-        match self.run_to_its_end().await {
-            // A signal that is sent to all processes may reach the children first.
-            Err(BenchError::Role {
-                problem: Problem::Interrupted,
-                ..
-            }) if timeout(SIGNAL_SKEW, self.stop.cancelled()).await.is_ok() => {
-                Err(BenchError::Interrupted)
+    pub(super) async fn run(&mut self) -> Result<Measurement, BenchError> {
+        let measured = self.measure().await;
+        if let Err(BenchError::Role { problem, .. }) = &measured
+            && matches!(problem, Problem::Interrupted)
+        {
+            // A signal that is sent to all processes may reach the children first, so the bench
+            // waits briefly for its own.
+            let own_signal = timeout(SIGNAL_SKEW, self.stop.cancelled()).await;
+            if own_signal.is_ok() {
+                return Err(BenchError::Interrupted);
             }
-            ended => ended,
         }
+        measured
     }
 
-    async fn run_to_its_end(&mut self) -> Result<(StepReport, WholeTimeline), BenchError> {
+    /// Preloads the tables, runs the roles, and makes the report.
+    async fn measure(&mut self) -> Result<Measurement, BenchError> {
         let first_versions = self.preload().await?;
+
         let anchor = Anchor::now();
         unless_stopped(self.stop, self.launcher.begin_rate(&anchor)).await?;
         let meter = self.launcher.load_meter();
         let state = self.run_roles(&anchor, &first_versions).await?;
-        let fleet = match state.is_interrupted {
-            true => timeout(COLLECT_GRACE, self.launcher.end_rate())
-                .await
-                .ok()
-                .and_then(Result::ok)
-                .ok_or(BenchError::Interrupted)?,
-            false => unless_stopped(self.stop, self.launcher.end_rate()).await?,
+        let fleet = if state.is_interrupted {
+            self.end_interrupted_rate().await?
+        } else {
+            unless_stopped(self.stop, self.launcher.end_rate()).await?
         };
-        let nobody = || self.failed("producer", "ended without a result".to_owned());
-        let (step, timeline) = self
-            .report(state, &anchor, fleet, meter)
-            .ok_or_else(nobody)?;
+
+        let Some(measurement) = self.report(state, &anchor, fleet, meter) else {
+            return Err(self.failed("producer", Problem::NoResult));
+        };
+        let report = &measurement.report;
         // Consumers count the ends of streams, so the end of another program's stream makes them
         // end early.
-        let mut ended = step
-            .consumer
-            .integrity
-            .streams
-            .iter()
-            .filter(|stream| stream.ended_with.is_some());
-        if step.has_store()
-            && ended.any(|stream| {
-                step.producers
-                    .iter()
-                    .all(|ours| ours.account.by != stream.stream)
-            })
-        {
+        if report.has_store() && has_foreign_stream_ended(report) {
             return Err(self.failed("consumer", Problem::NotAlone));
         }
-        if step.producer.interrupted && step.consumer.latency.is_none() {
+        if report.producer.interrupted && report.consumer.latency.is_none() {
             return Err(BenchError::Interrupted);
         }
-
-        Ok((step, timeline))
+        Ok(measurement)
     }
 
     /// Starts all roles and reads their events until they have ended.
     async fn run_roles(
         &mut self,
         anchor: &Anchor,
-        first_versions: &[Option<u64>],
+        first_versions: &[u64],
     ) -> Result<StepState, BenchError> {
         let run = &self.config.info.run;
-        let roles = |kind, count| {
-            (1..=count)
-                .map(|number| self.role(kind, number, anchor, first_versions))
-                .collect::<Vec<_>>()
-        };
-        let producers = roles(Kind::Producer, run.processes.producers);
-        let consumers = roles(Kind::Consumer, run.all_consumers());
+        let producers: Vec<_> = (1..=run.processes.producers)
+            .map(|number| self.role(Kind::Producer, number, anchor, first_versions))
+            .collect();
+        let consumers: Vec<_> = (1..=run.all_consumers())
+            .map(|number| self.role(Kind::Consumer, number, anchor, first_versions))
+            .collect();
         self.console
             .step_started(self.rate, self.rate.messages_in(run.seconds_to_stream));
 
@@ -164,50 +156,47 @@ impl Step<'_> {
         Ok(state)
     }
 
-    fn role(
-        &self,
-        kind: Kind,
-        number: u16,
-        anchor: &Anchor,
-        first_versions: &[Option<u64>],
-    ) -> Role {
-        let Config {
-            info,
-            output,
-            payload_path,
-            ..
-        } = self.config;
-        let table = usize::from(info.run.processes.table_of(number)) - 1;
-        let files = self
-            .files
-            .consumers
-            .get(usize::from(number) - 1)
-            .filter(|_| kind == Kind::Consumer);
-        let results = ConsumerFiles {
-            output_path: files.map(|files| files.rows.clone()),
-            raw_output_path: files
-                .filter(|_| output.raw_output)
-                .map(|files| files.raw.clone()),
-            hlog_output_path: files.map(|files| files.hlog.clone()),
-        };
+    /// Describes the work of one process. `first_versions` is the result of [`Self::preload`].
+    fn role(&self, kind: Kind, number: u16, anchor: &Anchor, first_versions: &[u64]) -> Role {
+        let info = &self.config.info;
+        let table_index = usize::from(info.run.processes.table_of(number)) - 1;
         Role {
             kind,
             number,
             rate: self.rate,
             info: info.clone(),
-            topic: self.topics[table].clone(),
-            first_version: first_versions.get(table).copied().flatten(),
+            topic: self.topics[table_index].clone(),
+            first_version: first_versions.get(table_index).copied(),
             anchor: anchor.clone(),
             paths: Paths {
-                payload: payload_path.clone(),
-                results,
+                payload: self.config.payload_path.clone(),
+                results: self.result_files(kind, number),
             },
         }
     }
 
-    fn start_all(&self, new: &[Role], roles: &mut Roles) -> Result<(), BenchError> {
-        for role in new {
-            roles.0.push(RoleProcess::new(self.start(role)?, role));
+    /// The result files that a process writes. Only consumers write any.
+    fn result_files(&self, kind: Kind, number: u16) -> ConsumerFiles {
+        if kind != Kind::Consumer {
+            return ConsumerFiles {
+                output_path: None,
+                raw_output_path: None,
+                hlog_output_path: None,
+            };
+        }
+        let paths = &self.files.consumers[usize::from(number) - 1];
+        ConsumerFiles {
+            output_path: Some(paths.rows.clone()),
+            raw_output_path: self.config.output.raw_output.then(|| paths.raw.clone()),
+            hlog_output_path: Some(paths.hlog.clone()),
+        }
+    }
+
+    /// Starts a process for each of the `roles`, and adds it to `started`.
+    fn start_all(&self, roles: &[Role], started: &mut Roles) -> Result<(), BenchError> {
+        for role in roles {
+            let worker = self.start(role)?;
+            started.processes.push(RoleProcess::new(worker, role));
         }
         Ok(())
     }
@@ -215,95 +204,127 @@ impl Step<'_> {
     fn start(&self, role: &Role) -> Result<Box<dyn Worker>, BenchError> {
         self.launcher
             .start(role)
-            .map_err(|error| self.failed(&role.name(), format!("could not be started: {error}")))
+            .map_err(|error| self.failed(&role.name(), Problem::NotStarted(error)))
     }
 
     /// The error for a `problem` of the process called `name`.
-    fn failed(&self, name: &str, problem: impl Into<Problem>) -> BenchError {
+    fn failed(&self, name: &str, problem: Problem) -> BenchError {
         BenchError::Role {
             rate: self.rate,
             role: name.to_owned(),
-            problem: problem.into(),
+            problem,
         }
     }
 
     /// Reads the events of all processes until they have ended, and starts the producers meanwhile.
-    /// Asks consumers to end that miss the drain deadline.
+    /// A consumer that misses the drain deadline is asked to end.
     async fn watch(
         &mut self,
         state: &mut StepState,
         anchor: &Anchor,
         producers: &[Role],
     ) -> Result<(), BenchError> {
-        let (mut ticks, limit) = (Ticks::begin(), idle_timeout(self.config));
-        let info = &self.config.info;
-        let mut stopping_rule = info
-            .until_decided
-            .then(|| StoppingRule::new(&RunContext::new(info).objective, self.rate));
+        let mut ticks = Ticks::begin();
+        let mut stopping_rule = self.stopping_rule();
         while !state.roles.have_ended() {
-            let drain_ends = state.roles.drain_ends();
-            let (index, event) = tokio::select! {
-                // Events, and ticks that extend the deadlines after a pause of the bench, go before
-                // expired deadlines.
+            let drain_deadline = state.roles.drain_deadline();
+            tokio::select! {
+                // The deadline comes last. After a pause of the bench, the waiting events and the
+                // tick that extends the deadline must be seen first.
                 biased;
                 () = self.stop.cancelled() => {
                     state.longest_pause = ticks.longest_pause;
-                    return self.finish_interrupted(state, anchor).await.ok_or(BenchError::Interrupted);
+                    return self.finish_interrupted(state, anchor).await;
                 }
-                event = state.roles.next() => event,
-                late = ticks.next() => {
-                    for process in state.roles.running() {
-                        if let Some(drain) = &mut process.drain {
-                            drain.extend(late);
-                        }
-                        if process.idle.tick() {
-                            let problem = match process.is_ready {
-                                true => idle_message(limit),
-                                false => format!("was not ready within {} s", ready_timeout(&self.config.info).as_secs()),
-                            };
-                            return Err(self.failed(&process.name, problem));
-                        }
-                    }
+                event = state.roles.next() => {
+                    self.on_event(event, state, anchor, producers).await?;
+                    self.begin_drain(&mut state.roles);
+                    self.show_progress(state, anchor);
+                }
+                bench_pause = ticks.next() => {
+                    self.on_tick(&mut state.roles, bench_pause)?;
                     self.end_if_decided(&mut stopping_rule, state, anchor).await;
-                    continue;
                 }
-                () = sleep_until(drain_ends.unwrap_or_else(Instant::now)), if drain_ends.is_some() => {
+                () = sleep_until_deadline(drain_deadline) => {
                     self.end_lagging_consumers(&mut state.roles)?;
-                    continue;
                 }
-            };
-            let process = &mut state.roles.0[index];
-            process.idle.reset();
-            let taken = match event {
-                Ok(WorkerEvent::Event(Event::Ready)) => {
-                    process.is_ready = true;
-                    process.idle = IdleTimeout::new(limit);
-                    if state.roles.0.iter().all(|process| process.is_ready) {
-                        self.on_all_ready(state, anchor, producers).await?;
-                    }
-                    Ok(())
-                }
-                Ok(WorkerEvent::Event(event)) => state.event(index, event),
-                Ok(WorkerEvent::Ended(status)) => process.ended(status),
-                Err(error) => Err(format!("failed: {error}").into()),
-            };
-            taken.map_err(|problem| self.failed(&state.roles.0[index].name, problem))?;
-            self.begin_drain(&mut state.roles);
-            let interval_seconds = self.config.info.run.timeline.interval_seconds.as_f64();
-            // After the end of the schedule, the timeline's last row is stale, and the count shows
-            // the progress.
-            let is_on_schedule = state.seconds(anchor)
-                < Some(info.run.seconds_to_stream.as_f64() + interval_seconds);
-            self.console.step_progress(
-                state.roles.received(),
-                state.timeline.last().filter(|_| is_on_schedule),
-                interval_seconds,
-            );
+            }
         }
-        // After a pause, all remaining events may have come before the tick that shows it.
+
+        // An overdue tick is still counted, because after a pause of the bench all remaining events
+        // may have come before the tick that shows the pause.
         let _ = timeout(Duration::from_millis(1), ticks.next()).await;
         state.longest_pause = ticks.longest_pause;
         Ok(())
+    }
+
+    /// The rule that ends a run with `--duration auto`. Other runs have none.
+    fn stopping_rule(&self) -> Option<StoppingRule> {
+        let info = &self.config.info;
+        if !info.until_decided {
+            return None;
+        }
+        let objective = RunContext::new(info).objective;
+        Some(StoppingRule::new(&objective, self.rate))
+    }
+
+    /// Handles an event or the end of a process. Fails if that process has failed.
+    async fn on_event(
+        &self,
+        event: ProcessEvent,
+        state: &mut StepState,
+        anchor: &Anchor,
+        producers: &[Role],
+    ) -> Result<(), BenchError> {
+        let index = event.index;
+        let process = &mut state.roles.processes[index];
+        process.idle.reset();
+
+        if matches!(event.received, Ok(WorkerEvent::Event(Event::Ready))) {
+            process.is_ready = true;
+            process.idle = IdleTimeout::new(idle_timeout(self.config));
+            if state.roles.are_ready() {
+                self.on_all_ready(state, anchor, producers).await?;
+            }
+            return Ok(());
+        }
+        state
+            .record(event)
+            .map_err(|problem| self.failed(&state.roles.processes[index].name, problem))
+    }
+
+    /// Extends the drain deadlines by the time that the bench stood still. Fails if a process has
+    /// been silent for too long.
+    fn on_tick(&self, roles: &mut Roles, bench_pause: Duration) -> Result<(), BenchError> {
+        for process in roles.running() {
+            if let Some(drain) = &mut process.drain {
+                drain.extend(bench_pause);
+            }
+            let has_timed_out = process.idle.tick();
+            if has_timed_out {
+                let problem = if process.is_ready {
+                    Problem::Silent(idle_timeout(self.config))
+                } else {
+                    Problem::NotReady(ready_timeout(&self.config.info))
+                };
+                return Err(self.failed(&process.name, problem));
+            }
+        }
+        Ok(())
+    }
+
+    fn show_progress(&mut self, state: &StepState, anchor: &Anchor) {
+        let run = &self.config.info.run;
+        let interval_seconds = run.timeline.interval_seconds.as_f64();
+        // After the end of the schedule, only the count of messages shows the progress, because the
+        // timeline's last row is stale.
+        let stale_after = run.seconds_to_stream.as_f64() + interval_seconds;
+        let last_row = match state.elapsed_seconds(anchor) {
+            Some(seconds) if seconds >= stale_after => None,
+            _ => state.timeline.last(),
+        };
+        self.console
+            .step_progress(state.roles.received(), last_row, interval_seconds);
     }
 
     /// Called when all processes that were started are ready. The first time, these are the
@@ -316,26 +337,12 @@ impl Step<'_> {
         producers: &[Role],
     ) -> Result<(), BenchError> {
         let roles = &mut state.roles;
-        if roles.with_kind(Kind::Producer).next().is_none() {
+        if !roles.have_producers() {
             return self.start_all(producers, roles);
         }
-        let mut start_us = anchor.now_us() + self.launcher.start_lead().as_micros() as i64;
-        let run = &self.config.info.run;
-        if run.group_commit.is_on() && run.commit.interval() <= run.seconds_to_stream.as_duration()
-        {
-            // Start at a boundary of the producers' shared commit intervals, so that whole commit
-            // intervals are measured.
-            start_us += (-start_us).rem_euclid(run.commit.interval().as_micros() as i64);
-        }
-        let first = Arrivals::new(
-            self.rate,
-            self.rate.messages_in(run.seconds_to_stream).max(1),
-            run.arrival(),
-            run.arrival.seed,
-            Share::WHOLE,
-        )
-        .next;
-        let first_due_us = start_us + first.us;
+
+        let start_us = self.schedule_start_us(anchor);
+        let first_due_us = start_us + self.first_arrival_us();
         for process in roles.running() {
             let unix_us = if process.kind == Kind::Consumer {
                 first_due_us
@@ -352,6 +359,35 @@ impl Step<'_> {
         Ok(())
     }
 
+    /// Chooses when the schedule starts, in Unix microseconds.
+    fn schedule_start_us(&self, anchor: &Anchor) -> i64 {
+        let earliest_us = anchor.now_us() + self.launcher.start_lead().as_micros() as i64;
+        let run = &self.config.info.run;
+        let interval = run.commit.interval();
+        if !run.group_commit.is_on() || interval > run.seconds_to_stream.as_duration() {
+            return earliest_us;
+        }
+
+        // The schedule starts at a boundary of the producers' shared commit intervals, so that
+        // whole commit intervals are measured.
+        let until_boundary_us = (-earliest_us).rem_euclid(interval.as_micros() as i64);
+        earliest_us + until_boundary_us
+    }
+
+    /// When the first message is due, in microseconds since the start of the schedule.
+    fn first_arrival_us(&self) -> i64 {
+        let run = &self.config.info.run;
+        let messages = self.rate.messages_in(run.seconds_to_stream).max(1);
+        let arrivals = Arrivals::new(
+            self.rate,
+            messages,
+            run.arrival(),
+            run.arrival.seed,
+            Share::WHOLE,
+        );
+        arrivals.next.us
+    }
+
     /// Once the `stopping_rule` finds the rate decided, ends the schedule with the first commit
     /// interval that all producers can still be told of.
     async fn end_if_decided(
@@ -360,56 +396,33 @@ impl Step<'_> {
         state: &mut StepState,
         anchor: &Anchor,
     ) {
-        let (Some(seconds), run) = (state.seconds(anchor), &self.config.info.run) else {
+        let Some(seconds) = state.elapsed_seconds(anchor) else {
             return;
         };
-        if stopping_rule
-            .take_if(|stopping_rule| {
-                stopping_rule.is_decided(seconds, &state.timeline.sections, || state.trend(run))
-            })
-            .is_none()
-        {
+        let Some(rule) = stopping_rule else {
+            return;
+        };
+        let run = &self.config.info.run;
+        if !rule.is_decided(seconds, &state.timeline.sections, || state.trend(run)) {
             return;
         }
+        *stopping_rule = None;
+
         let interval = run.commit.interval().as_secs_f64();
-        let told = (seconds + self.launcher.start_lead().as_secs_f64()).ceil() + 1.0;
-        self.end_schedule(&mut state.roles, (told / interval).ceil() * interval)
-            .await;
+        let earliest_end = (seconds + self.launcher.start_lead().as_secs_f64()).ceil() + 1.0;
+        let end = (earliest_end / interval).ceil() * interval;
+        self.end_schedule(&mut state.roles, end).await;
     }
 
     /// Tells the producers to end their schedule `seconds` after its start.
     async fn end_schedule(&self, roles: &mut Roles, seconds: f64) {
         let messages = (seconds * self.rate.per_second()).round() as u64;
-        for process in roles
-            .running()
-            .filter(|process| process.kind == Kind::Producer)
-        {
-            process
-                .worker
-                .instruct(Instruction::EndAfter { messages })
-                .await;
+        for process in roles.running() {
+            if process.kind == Kind::Producer {
+                let instruction = Instruction::EndAfter { messages };
+                process.worker.instruct(instruction).await;
+            }
         }
-    }
-
-    /// Ends an interrupted rate within seconds, as if it had been that short, so that the messages
-    /// under way count too. `None` if nothing was measured yet, or a process gives no final report.
-    async fn finish_interrupted(&self, state: &mut StepState, anchor: &Anchor) -> Option<()> {
-        let (run, lead) = (&self.config.info.run, self.launcher.start_lead());
-        let seconds = state
-            .seconds(anchor)
-            .filter(|&seconds| seconds > run.warmup_seconds.unwrap_or(0.0))?;
-        state.is_interrupted = true;
-        let interval = run.commit.interval().min(LAST_INTERVAL).as_secs_f64();
-        let end = ((seconds + lead.as_secs_f64()) / interval).ceil() * interval;
-        self.end_schedule(&mut state.roles, end).await;
-        let [commit, receive, account] = LAST_WAITS.map(|wait| wait + lead);
-        let left = Duration::try_from_secs_f64(end - seconds).unwrap_or_default();
-        state.listen(left + commit, Roles::have_sent).await?;
-        state.roles.ask_to_end(Kind::Producer);
-        state.listen(receive, Roles::have_ended).await?;
-        state.roles.ask_to_end(Kind::Consumer);
-        state.listen(account, Roles::have_ended).await?;
-        state.roles.have_ended().then_some(())
     }
 
     /// Starts the drain timeout of each consumer once the last producer has ended.
@@ -421,9 +434,9 @@ impl Step<'_> {
         let limit = deadlines.drain_timeout_seconds.as_duration();
         let max_excluded = deadlines.requests.stall_timeout_seconds.as_duration();
         for consumer in roles.running() {
-            consumer
-                .drain
-                .get_or_insert_with(|| Timeout::begin(limit, max_excluded, consumer.unanswered));
+            if consumer.drain.is_none() {
+                consumer.drain = Some(Timeout::begin(limit, max_excluded, consumer.unanswered));
+            }
         }
     }
 
@@ -431,15 +444,16 @@ impl Step<'_> {
     /// some time after that.
     fn end_lagging_consumers(&self, roles: &mut Roles) -> Result<(), BenchError> {
         let now = Instant::now();
-        for consumer in roles
-            .running()
-            .filter(|consumer| consumer.drain_ends().is_some_and(|end| end <= now))
-        {
-            if consumer.is_asked_to_end {
-                return Err(self.failed(&consumer.name, "did not end when asked to".to_owned()));
+        for consumer in roles.running() {
+            let is_overdue = consumer.drain_deadline().is_some_and(|end| end <= now);
+            if !is_overdue {
+                continue;
             }
-            consumer.is_asked_to_end = true;
-            consumer.worker.ask_to_end();
+            if consumer.is_asked_to_end {
+                return Err(self.failed(&consumer.name, Problem::DidNotEnd));
+            }
+
+            consumer.ask_to_end();
             consumer.drain = Some(Timeout::begin(
                 END_TIMEOUT,
                 Duration::ZERO,

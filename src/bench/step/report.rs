@@ -2,72 +2,99 @@
 
 use std::time::Duration;
 
-use super::Step;
 use super::state::StepState;
+use super::{Measurement, Step};
 use crate::analysis::cost::steady_cost;
 use crate::analysis::timeline::WholeTimeline;
 use crate::analysis::{Deployment, RunContext};
 use crate::bench::growth::growth;
-use crate::bench::verdict::{Evidence, verdict};
-use crate::bench::whole;
-use crate::measure::CONFIDENCE;
-use crate::measure::Stage;
+use crate::bench::totals::{self, ConsumerTotals};
+use crate::bench::verdict::{Evidence, judge};
+use crate::measure::{Bounds, CONFIDENCE, Stage};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction};
+use crate::model::bill::Loads;
+use crate::model::config::RunArgs;
 use crate::model::cost::Cost;
-use crate::model::events::CheckpointOutcome;
-use crate::model::events::{ConsumerSummary, ProducerSummary};
+use crate::model::events::{CheckpointOutcome, ConsumerSummary, Mark, ProducerSummary};
 use crate::model::fleet::FleetReport;
-use crate::model::result::{Outcome, RssGrowth, StepReport};
+use crate::model::result::{Outcome, RssGrowth, RunInfo, StepReport};
 use crate::system::machine::LoadMeter;
 use s3mq_clock::Anchor;
 
 impl Step<'_> {
+    /// Sums up and judges the rate. Returns `None` if no producer, or no consumer, has given a
+    /// final report.
     pub(super) fn report(
         &self,
         state: StepState,
         anchor: &Anchor,
         fleet: Option<FleetReport>,
         meter: Option<LoadMeter>,
-    ) -> Option<(StepReport, WholeTimeline)> {
-        let (rate, info) = (self.rate, &self.config.info);
-        let (run, trend) = (&info.run, state.trend(&info.run));
+    ) -> Option<Measurement> {
+        let info = &self.config.info;
+        let run = &info.run;
+        // These figures are taken first, because `sum_up` consumes the state.
         let latency_shift = state.latency_shift(run);
-        let StepState {
-            roles,
+        let loads_in_thirds = state.roles.loads_in_thirds();
+        let bandwidth_limits = state.roles.bandwidth_limits(self.rate);
+        let window_limit = state.roles.window_limit();
+
+        let Measurement {
+            mut report,
             timeline,
-            marks,
-            retention,
-            kafka_limits,
-            longest_pause,
-            is_interrupted,
-            ..
-        } = state;
-        let (lost_leases, loads) = (roles.lost_leases(), roles.loads());
-        let loads_in_thirds = roles.loads_in_thirds();
-        let bandwidth_limits = roles.bandwidth_limits(rate);
-        let window = roles.window_limit();
-        let (mut producers, mut consumers) = roles.accounts();
-        let mut producer = whole::producer(&mut producers)?;
-        producer.interrupted = is_interrupted;
-        let (consumer, subscriptions) = whole::consumer(&mut consumers, run, &lost_leases)?;
-        let (bench_pause_seconds, warmup_seconds) = (
-            longest_pause.as_secs_f64(),
-            run.warmup_seconds.unwrap_or(0.0),
-        );
-        let interval_seconds = run.timeline.interval_seconds.as_f64();
-        // Skipped checkpoints had no effect on the timeline.
-        let begun = marks
-            .iter()
-            .filter(|mark| mark.outcome != CheckpointOutcome::Skipped);
-        let timeline = timeline.end(begun.map(|mark| anchor.since_us(mark.started_us)));
-        let (verdict, tentative) = verdict(&Evidence {
-            rate,
+        } = self.sum_up(state, anchor)?;
+        report.fleet = fleet;
+        if report.verdict.outcome == Outcome::Sustained {
+            report.latency_shift = latency_shift;
+            report.confidence_intervals = confidence_intervals(&timeline, run);
+        }
+        report.verdict = report.kafka_limits.mark(report.verdict);
+
+        if let Some(meter) = meter {
+            report.machine_load = meter.stop(report.cpu_seconds());
+        }
+        if matches!(
+            report.verdict.outcome,
+            Outcome::Degrading | Outcome::Collapsed
+        ) {
+            name_limit(
+                &mut report,
+                run.commit.interval(),
+                &bandwidth_limits,
+                window_limit,
+            );
+        }
+        add_costs(&mut report, info, loads_in_thirds);
+        Some(Measurement { report, timeline })
+    }
+
+    /// Makes a report with the totals of all processes, and with the verdict.
+    fn sum_up(&self, state: StepState, anchor: &Anchor) -> Option<Measurement> {
+        let run = &self.config.info.run;
+        let trend = state.trend(run);
+        let lost_leases = state.roles.lost_leases();
+        let loads = state.roles.loads();
+        let bench_pause_seconds = state.longest_pause.as_secs_f64();
+
+        let mut processes = state.roles.into_final_reports();
+        let mut producer = totals::producer(&mut processes.producers)?;
+        producer.interrupted = state.is_interrupted;
+        let ConsumerTotals {
+            consumer,
+            subscriptions,
+        } = totals::consumer(&mut processes.consumers, run, &lost_leases)?;
+        let timeline = state
+            .timeline
+            .end(checkpoint_starts_us(&state.marks, anchor));
+
+        let judgement = judge(&Evidence {
+            rate: self.rate,
             trend,
             commit_interval: run.commit.interval(),
-            interval_seconds,
+            interval_seconds: run.timeline.interval_seconds.as_f64(),
             bench_pause_seconds,
-            producers: &producers,
-            consumers: &consumers,
+            producers: &processes.producers,
+            consumers: &processes.consumers,
             producer: &producer,
             consumer: &consumer,
             subscriptions: &subscriptions,
@@ -75,32 +102,12 @@ impl Step<'_> {
             timeline: &timeline.rows,
         });
 
-        let grown = |rss_bytes| growth(&timeline.rows, interval_seconds, warmup_seconds, rss_bytes);
-        let rss_growth = RssGrowth {
-            producer: grown(|row| row.producer_rss_bytes),
-            consumer: grown(|row| row.consumer_rss_bytes),
-        };
-        let confidence_intervals = match verdict.outcome {
-            Outcome::Sustained => timeline
-                .sections
-                .bounds(run.percentiles().and_usual().iter(), CONFIDENCE),
-            _ => Vec::new(),
-        };
-        let mut step = StepReport {
-            rate,
-            transport: info.transport(),
-            fleet,
-            latency_shift: latency_shift.filter(|_| verdict.outcome == Outcome::Sustained),
-            verdict: kafka_limits.mark(verdict),
-            bandwidth_limit: None,
-            client_limit: None,
-            tentative,
-            confidence_intervals,
-            kafka_limits,
-            cost: Cost::default(),
-            bill: None,
-            polling_usd_per_month: None,
-            thirds_usd_per_month: None,
+        let report = StepReport {
+            rate: self.rate,
+            transport: self.config.info.transport(),
+            verdict: judgement.verdict,
+            tentative: judgement.is_tentative,
+            kafka_limits: state.kafka_limits,
             loads,
             round_trips_us: self.config.round_trips_us,
             unsent: producer.planned.saturating_sub(producer.committed),
@@ -108,35 +115,70 @@ impl Step<'_> {
             timeline_start_us: timeline
                 .start_us
                 .map(|start_us| anchor.origin_us() + start_us),
-            marks,
-            retention,
-            faults: Vec::new(),
+            marks: state.marks,
+            retention: state.retention,
             bench_pause_seconds,
-            machine_load: None,
-            rss_growth,
+            rss_growth: rss_growth(&timeline, run),
             pause_effect: timeline.pause_effect.clone(),
             lost_leases,
             producer,
             consumer,
             subscriptions,
-            producers,
-            consumers,
+            producers: processes.producers,
+            consumers: processes.consumers,
+
+            // The sweep fills in the faults, and `report` fills in the rest.
+            faults: Vec::new(),
+            fleet: None,
+            latency_shift: None,
+            confidence_intervals: Vec::new(),
+            machine_load: None,
+            bandwidth_limit: None,
+            client_limit: None,
+            cost: Cost::default(),
+            bill: None,
+            polling_usd_per_month: None,
+            thirds_usd_per_month: None,
         };
-        step.machine_load = meter.and_then(|meter| meter.stop(step.cpu_seconds()));
-        if matches!(
-            step.verdict.outcome,
-            Outcome::Degrading | Outcome::Collapsed
-        ) {
-            name_limit(&mut step, run.commit.interval(), &bandwidth_limits, window);
-        }
-        let deployment = Deployment::new(info);
-        step.cost = steady_cost(info, &step);
-        step.bill = deployment.measured_bill(&step);
-        step.thirds_usd_per_month =
-            loads_in_thirds.map(|thirds| thirds.map(|loads| deployment.usd_with(&step, loads)));
-        step.polling_usd_per_month = RunContext::new(info).polling_usd(&step);
-        Some((step, timeline))
+        Some(Measurement { report, timeline })
     }
+}
+
+/// When each checkpoint began, in microseconds since the anchor. Skipped checkpoints are left out,
+/// because they had no effect on the timeline.
+fn checkpoint_starts_us(marks: &[Mark], anchor: &Anchor) -> impl Iterator<Item = i64> {
+    marks
+        .iter()
+        .filter(|mark| mark.outcome != CheckpointOutcome::Skipped)
+        .map(|mark| anchor.since_us(mark.started_us))
+}
+
+/// How much the memory of the producers and of the consumers has grown during the run.
+fn rss_growth(timeline: &WholeTimeline, run: &RunArgs) -> RssGrowth {
+    let rows = &timeline.rows;
+    let interval = run.timeline.interval_seconds.as_f64();
+    let warmup = run.warmup_seconds.unwrap_or(0.0);
+    RssGrowth {
+        producer: growth(rows, interval, warmup, |row| row.producer_rss_bytes),
+        consumer: growth(rows, interval, warmup, |row| row.consumer_rss_bytes),
+    }
+}
+
+/// The confidence intervals of the user's percentiles and of the usual ones.
+fn confidence_intervals(timeline: &WholeTimeline, run: &RunArgs) -> Vec<Bounds> {
+    let percentiles = run.percentiles().and_usual();
+    timeline.sections.bounds(percentiles.iter(), CONFIDENCE)
+}
+
+/// Adds what the rate would cost in a month.
+fn add_costs(step: &mut StepReport, info: &RunInfo, loads_in_thirds: Option<[Loads; 3]>) {
+    let deployment = Deployment::new(info);
+    step.cost = steady_cost(info, step);
+    step.bill = deployment.measured_bill(step);
+    if let Some(thirds) = loads_in_thirds {
+        step.thirds_usd_per_month = Some(thirds.map(|loads| deployment.usd_with(step, loads)));
+    }
+    step.polling_usd_per_month = RunContext::new(info).polling_usd(step);
 }
 
 /// Says what kept a rate from being sustained. Our own limits come first, since they make transfers
@@ -145,50 +187,64 @@ fn name_limit(
     step: &mut StepReport,
     commit_interval: Duration,
     bandwidth_limits: &[BandwidthLimit],
-    window: Option<ClientLimit>,
+    window_limit: Option<ClientLimit>,
 ) {
     let is_busy = step
         .machine_load
         .is_some_and(|load| load.is_overloaded_by_us());
-    step.client_limit = is_busy.then_some(ClientLimit::Processors).or(window);
-    step.verdict.harness_bound |= step.client_limit.is_some();
+    step.client_limit = if is_busy {
+        Some(ClientLimit::Processors)
+    } else {
+        window_limit
+    };
+    if let Some(limit) = step.client_limit {
+        step.verdict.harness_bound = true;
+        step.verdict.reasons.push(limit.to_string());
+        return;
+    }
+
     // Uploads that each take longer than a commit interval are always under way, whatever the
     // bandwidth is. So being busy doesn't make them the limit.
     let may_be_uploads = !are_all_puts_slow(&step.producer, &step.consumer)
         && waits_most_before_the_commit(&step.consumer, commit_interval);
-    let is_plausible = |limit: &&BandwidthLimit| match limit.direction {
-        Direction::Uploads => may_be_uploads,
-        Direction::Downloads => true,
-    };
-    if step.client_limit.is_none() {
-        step.bandwidth_limit = bandwidth_limits.iter().find(is_plausible).copied();
+    step.bandwidth_limit = bandwidth_limits
+        .iter()
+        .copied()
+        .find(|limit| match limit.direction {
+            Direction::Uploads => may_be_uploads,
+            Direction::Downloads => true,
+        });
+    if let Some(limit) = step.bandwidth_limit {
+        step.verdict.reasons.insert(0, limit.to_string());
     }
-    step.verdict
-        .reasons
-        .splice(..0, step.bandwidth_limit.map(|limit| limit.to_string()));
-    step.verdict
-        .reasons
-        .extend(step.client_limit.map(|limit| limit.to_string()));
 }
 
 /// Whether slow messages were held up longer before their data file was stored than after a
 /// consumer had their log entry. The commit interval doesn't count as being held up.
 fn waits_most_before_the_commit(consumer: &ConsumerSummary, commit_interval: Duration) -> bool {
-    let p99_us = |stages: &[Stage]| -> u64 {
-        let rows = consumer.stages.iter();
-        rows.filter(|row| stages.contains(&row.stage))
-            .map(|row| row.p99_us)
-            .sum()
-    };
-    let before_us = p99_us(&[
+    // Without a measured message, nothing speaks against the uploads.
+    if consumer.stages.is_empty() {
+        return true;
+    }
+    let until_stored = [
         Stage::HandedOver,
         Stage::Sealed,
         Stage::Queued,
         Stage::Stored,
-    ]);
-    let after_us = p99_us(&[Stage::Fetched, Stage::Delivered]);
-    // Without a measured message, nothing speaks against the uploads.
-    consumer.stages.is_empty() || before_us > after_us + commit_interval.as_micros() as u64
+    ];
+    let before_us = summed_p99_us(consumer, &until_stored);
+    let after_us = summed_p99_us(consumer, &[Stage::Fetched, Stage::Delivered]);
+    before_us > after_us + commit_interval.as_micros() as u64
+}
+
+/// The sum of the p99 durations of these `stages`.
+fn summed_p99_us(consumer: &ConsumerSummary, stages: &[Stage]) -> u64 {
+    consumer
+        .stages
+        .iter()
+        .filter(|row| stages.contains(&row.stage))
+        .map(|row| row.p99_us)
+        .sum()
 }
 
 /// Whether storing a data file took about as long as a commit. Then the store's latency is the
@@ -198,7 +254,8 @@ fn are_all_puts_slow(producer: &ProducerSummary, consumer: &ConsumerSummary) -> 
         .stages
         .iter()
         .find(|row| row.stage == Stage::Stored);
-    stored
-        .zip(producer.commit_time.as_ref())
-        .is_some_and(|(stored, commit)| stored.p50_us < 2 * commit.p50_us)
+    match (stored, &producer.commit_time) {
+        (Some(stored), Some(commit)) => stored.p50_us < 2 * commit.p50_us,
+        _ => false,
+    }
 }

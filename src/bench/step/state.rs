@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use tokio::time::timeout;
-
 use crate::analysis::timeline::Timeline;
-use crate::bench::problem::{Problem, failure};
-use crate::bench::roles::{FinalReport, Roles};
+use crate::bench::problem::Problem;
+use crate::bench::roles::{FinalReport, ProcessEvent, Roles};
 use crate::launch::WorkerEvent;
 use crate::measure::{Lateness, Sections, Trend};
 use crate::model::config::RunArgs;
@@ -35,17 +33,15 @@ pub(super) struct StepState {
 
 impl StepState {
     pub(super) fn new(run: &RunArgs, rate: Rate) -> Self {
-        // At a low rate, not every interval has a commit. Several consumers' copies of a message
-        // would hide that.
-        let spacing = run
-            .commit
-            .interval()
-            .max(Duration::from_secs_f64(rate.per_second().recip()));
+        // At a low rate, commits are as far apart as the messages. The sections are told so, since
+        // several consumers' copies of a message would hide that not every interval has a commit.
+        let message_spacing = Duration::from_secs_f64(rate.per_second().recip());
+        let commit_spacing = run.commit.interval().max(message_spacing);
         let timeline = Timeline::new(
             run.timeline.interval_seconds.as_duration(),
             run.percentiles().clone(),
             (1..=run.all_consumers()).map(|number| run.assignment_of(number)),
-            Sections::new(spacing, run.arrival() == Arrival::Burst),
+            Sections::new(commit_spacing, run.arrival() == Arrival::Burst),
         );
         Self {
             roles: Roles::default(),
@@ -60,52 +56,39 @@ impl StepState {
         }
     }
 
-    /// The time since the start of the schedule.
-    pub(super) fn seconds(&self, anchor: &Anchor) -> Option<f64> {
-        Some((anchor.since_us(anchor.now_us()) - self.start_us?) as f64 / 1e6)
+    /// The time since the start of the schedule; `None` until that start has been chosen.
+    pub(super) fn elapsed_seconds(&self, anchor: &Anchor) -> Option<f64> {
+        let now_us = anchor.since_us(anchor.now_us());
+        let start_us = self.start_us?;
+        Some((now_us - start_us) as f64 / 1e6)
     }
 
-    /// Reads events until the processes are `done`, for `limit` at most. `None` if one of them
-    /// fails.
-    pub(super) async fn listen(&mut self, limit: Duration, done: fn(&Roles) -> bool) -> Option<()> {
-        let listening = async {
-            while !done(&self.roles) {
-                match self.roles.next().await {
-                    (index, Ok(WorkerEvent::Event(event))) => self.event(index, event).ok()?,
-                    (index, Ok(WorkerEvent::Ended(status))) => {
-                        self.roles.0[index].ended(status).ok()?
-                    }
-                    (_, Err(_)) => return None,
-                }
-            }
-            Some(())
-        };
-        timeout(limit, listening).await.unwrap_or(Some(()))
-    }
-
+    /// Whether the latency has been growing since the warm-up.
     pub(super) fn trend(&self, run: &RunArgs) -> Trend {
         // The commits of a consumer that is still behind after its pause are left out, so the rest
         // says too little.
         if self.timeline.is_paused_while_sending() {
             return Trend::Unknown;
         }
-        let all = self.roles.lateness(run);
-        match Lateness::trend(&all, self.warmup_end(run)) {
-            // The commits that an interruption didn't wait for are the late ones.
-            Trend::Level
-                if self.is_interrupted && self.roles.0.iter().any(|one| one.is_asked_to_end) =>
-            {
-                Trend::Unknown
-            }
-            trend => trend,
+        let trend = Lateness::trend(&self.roles.lateness(run), self.warmup_end(run));
+
+        // A level trend proves nothing if an interruption cut a process off, because the missing
+        // commits are the late ones.
+        let was_cut_off = self.is_interrupted && self.roles.is_any_asked_to_end();
+        if trend == Trend::Level && was_cut_off {
+            return Trend::Unknown;
         }
+        trend
     }
 
     /// A lasting change of the latency during the run, if there certainly was one.
     pub(super) fn latency_shift(&self, run: &RunArgs) -> Option<LatencyShift> {
-        let all = self.roles.lateness(run);
-        let mut shifts = all.iter().filter_map(|one| one.shift(self.warmup_end(run)));
-        let shift = shifts.find(|shift| shift.is_certain)?;
+        let shift = self
+            .roles
+            .lateness(run)
+            .iter()
+            .filter_map(|lateness| lateness.shift(self.warmup_end(run)))
+            .find(|shift| shift.is_certain)?;
         Some(LatencyShift {
             after_seconds: shift.at - self.start_seconds(),
             by_seconds: shift.height,
@@ -122,27 +105,41 @@ impl StepState {
         self.start_seconds() + run.warmup_seconds.unwrap_or(0.0)
     }
 
-    pub(super) fn event(&mut self, index: usize, event: Event) -> Result<(), Problem> {
-        let process = &mut self.roles.0[index];
+    /// Records an event or the end of a process. Fails if that process has failed.
+    pub(super) fn record(&mut self, event: ProcessEvent) -> Result<(), Problem> {
+        let ProcessEvent { index, received } = event;
+        match received {
+            Ok(WorkerEvent::Event(event)) => self.record_event(index, event),
+            Ok(WorkerEvent::Ended(status)) => self.roles.processes[index].record_exit(status),
+            Err(error) => Err(Problem::Failed(error.to_string())),
+        }
+    }
+
+    /// Records an event of the process at `index`, and closes the intervals of the timeline that
+    /// all processes have reported.
+    fn record_event(&mut self, index: usize, event: Event) -> Result<(), Problem> {
+        let process = &mut self.roles.processes[index];
         match event {
             Event::Progress {
                 messages,
                 unanswered_seconds,
             } => {
                 process.messages = messages;
-                process.unanswered =
-                    Duration::try_from_secs_f64(unanswered_seconds).unwrap_or(process.unanswered);
+                if let Ok(unanswered) = Duration::try_from_secs_f64(unanswered_seconds) {
+                    process.unanswered = unanswered;
+                }
             }
-            Event::Produced(account) => process.account = Some(FinalReport::Produced(account)),
-            Event::Consumed(account) => process.account = Some(FinalReport::Consumed(account)),
+            Event::Produced(report) => process.final_report = Some(FinalReport::Produced(report)),
+            Event::Consumed(report) => process.final_report = Some(FinalReport::Consumed(report)),
             Event::LostLease { loss, consumed } => {
-                (process.lost_lease, process.account) =
-                    (Some(loss), Some(FinalReport::Consumed(consumed)));
+                process.lost_lease = Some(loss);
+                process.final_report = Some(FinalReport::Consumed(consumed));
             }
+            // A lost lease doesn't fail the bench. It counts against the rate's verdict.
             Event::Failed { .. } if process.lost_lease.is_some() => {}
             Event::Failed {
                 error, exit_code, ..
-            } => return Err(failure(&error, exit_code)),
+            } => return Err(Problem::from_failure(error, exit_code)),
             Event::Sent(interval) => {
                 process.interval = Some(interval.index);
                 self.timeline.sent(*interval);

@@ -21,40 +21,47 @@ pub(super) fn producer(processes: &mut [Process<Produced>]) -> Option<ProducerSu
             times.commit_time.merge(&own.commit_time);
         }
     }
-    let whole = processes
+    let total = processes
         .iter()
         .map(|process| process.account.summary.clone())
         .reduce(add_producers)?;
     Some(ProducerSummary {
         send_delay: times.send_delay.summary(),
         commit_time: times.commit_time.summary(),
-        ..whole
+        ..total
     })
 }
 
-/// The summary of all consumers, and a summary of each subscription; `None` if there are none.
+/// The summaries of a rate's consumers.
+pub(super) struct ConsumerTotals {
+    /// The summary of all consumers together.
+    pub(super) consumer: ConsumerSummary,
+    pub(super) subscriptions: Vec<SubscriptionReport>,
+}
+
+/// Sums up all consumers, and the members of each subscription; `None` if there are no consumers.
 /// Takes the histograms out of `processes`.
 pub(super) fn consumer(
     processes: &mut [Process<Consumed>],
     run: &RunArgs,
     lost_leases: &[LostLease],
-) -> Option<(ConsumerSummary, Vec<SubscriptionReport>)> {
-    let (percentiles, mut names) = (run.percentiles(), run.subscription.names());
-    let (mut all, mut groups, mut subscriptions) = (Sample::default(), Vec::new(), Vec::new());
-    for members in processes
-        .chunk_by_mut(|a, b| run.assignment_of(a.number).group == run.assignment_of(b.number).group)
-    {
-        let mut sample = Sample::default();
-        members
-            .iter_mut()
-            .filter_map(|member| member.account.sample.take())
-            .for_each(|own| sample.merge(&own));
-        all.merge(&sample);
+) -> Option<ConsumerTotals> {
+    let percentiles = run.percentiles();
+    let mut subscription_names = run.subscription.names();
+    let mut total_sample = Sample::default();
+    let mut groups = Vec::new();
+    let mut subscriptions = Vec::new();
+
+    let group_of = |process: &Process<Consumed>| run.assignment_of(process.number).group;
+    for members in processes.chunk_by_mut(|a, b| group_of(a) == group_of(b)) {
+        let sample = take_merged_sample(members);
+        total_sample.merge(&sample);
+
         let mut group = members
             .iter()
             .map(|member| member.account.summary.clone())
             .reduce(add_consumers)?;
-        if let Some(name) = names.next() {
+        if let Some(name) = subscription_names.next() {
             let has_drained = members
                 .iter()
                 .all(|member| !is_behind(member, &*members, lost_leases));
@@ -67,8 +74,23 @@ pub(super) fn consumer(
         }
         groups.push(group);
     }
-    let whole = groups.into_iter().reduce(add_consumers)?;
-    Some((with_latencies(whole, &all, percentiles), subscriptions))
+
+    let total = groups.into_iter().reduce(add_consumers)?;
+    Some(ConsumerTotals {
+        consumer: with_latencies(total, &total_sample, percentiles),
+        subscriptions,
+    })
+}
+
+/// Takes the histograms out of `consumers`, and merges them.
+fn take_merged_sample(consumers: &mut [Process<Consumed>]) -> Sample {
+    let mut merged = Sample::default();
+    for consumer in consumers {
+        if let Some(sample) = consumer.account.sample.take() {
+            merged.merge(&sample);
+        }
+    }
+    merged
 }
 
 /// Whether a consumer has left messages unread. If it lost its lease, another member of its `group`
@@ -78,18 +100,21 @@ pub(super) fn is_behind<'a>(
     group: impl IntoIterator<Item = &'a Process<Consumed>>,
     lost_leases: &[LostLease],
 ) -> bool {
-    let has_all = |one: &Process<Consumed>| one.account.summary.ended.has_all();
-    match lost_leases
+    let has_read_all = |process: &Process<Consumed>| process.account.summary.ended.has_all();
+    let has_lost_lease = lost_leases
         .iter()
-        .any(|lost| lost.consumer == consumer.number)
-    {
-        true => !group
-            .into_iter()
-            .any(|other| other.table == consumer.table && has_all(other)),
-        false => !has_all(consumer),
+        .any(|lost| lost.consumer == consumer.number);
+    if !has_lost_lease {
+        return !has_read_all(consumer);
     }
+
+    let is_table_drained = group
+        .into_iter()
+        .any(|member| member.table == consumer.table && has_read_all(member));
+    !is_table_drained
 }
 
+/// Completes a summary with the figures that are computed from histograms.
 fn with_latencies(
     summary: ConsumerSummary,
     sample: &Sample,
@@ -110,7 +135,7 @@ fn add_producers(a: ProducerSummary, b: ProducerSummary) -> ProducerSummary {
         planned: a.planned + b.planned,
         committed: a.committed + b.committed,
         sending_seconds: a.sending_seconds.max(b.sending_seconds),
-        achieved_rate: a.achieved_rate.zip(b.achieved_rate).map(|(a, b)| a + b),
+        achieved_rate: sum_if_both(a.achieved_rate, b.achieved_rate),
         held_up_seconds: a.held_up_seconds.max(b.held_up_seconds),
         files: a.files + b.files,
         data_bytes: a.data_bytes + b.data_bytes,
@@ -136,7 +161,7 @@ fn add_producers(a: ProducerSummary, b: ProducerSummary) -> ProducerSummary {
         store_stalls: longer_stalls(a.store_stalls, b.store_stalls),
         requests: add_requests(a.requests, &b.requests),
         running_requests: add_requests(a.running_requests, &b.running_requests),
-        steady_load: a.steady_load.zip(b.steady_load).map(|(a, b)| a + b),
+        steady_load: sum_if_both(a.steady_load, b.steady_load),
         send_delay: None,
         commit_time: None,
     }
@@ -144,13 +169,10 @@ fn add_producers(a: ProducerSummary, b: ProducerSummary) -> ProducerSummary {
 
 /// The summary of two consumers, without the figures that are computed from histograms.
 fn add_consumers(a: ConsumerSummary, b: ConsumerSummary) -> ConsumerSummary {
-    // A standby consumer that got no messages has no backlog to recover from.
-    let has_not_recovered = |one: &ConsumerSummary| {
-        one.received > 0 && one.store_stalls.count > 0 && one.recovery_seconds.is_none()
-    };
-    let recovery_seconds = match has_not_recovered(&a) || has_not_recovered(&b) {
-        true => None,
-        false => longer(a.recovery_seconds, b.recovery_seconds),
+    let recovery_seconds = if never_recovered(&a) || never_recovered(&b) {
+        None
+    } else {
+        max_of_known(a.recovery_seconds, b.recovery_seconds)
     };
     ConsumerSummary {
         ended: if a.ended.has_all() { b.ended } else { a.ended },
@@ -167,12 +189,8 @@ fn add_consumers(a: ConsumerSummary, b: ConsumerSummary) -> ConsumerSummary {
         integrity: Integrity {
             streams: [a.integrity.streams, b.integrity.streams].concat(),
         },
-        cold_open_seconds: longer(a.cold_open_seconds, b.cold_open_seconds),
-        discovery: a.discovery.zip(b.discovery).map(|(a, b)| Discovery {
-            notified: a.notified + b.notified,
-            polled: a.polled + b.polled,
-            why_no_notifications: a.why_no_notifications.or(b.why_no_notifications),
-        }),
+        cold_open_seconds: max_of_known(a.cold_open_seconds, b.cold_open_seconds),
+        discovery: add_discoveries(a.discovery, b.discovery),
         first_version: a.first_version.min(b.first_version),
         last_version: a.last_version.max(b.last_version),
         receiving_seconds: a.receiving_seconds.max(b.receiving_seconds),
@@ -188,12 +206,34 @@ fn add_consumers(a: ConsumerSummary, b: ConsumerSummary) -> ConsumerSummary {
         resources: add_resources(a.resources, b.resources),
         requests: add_requests(a.requests, &b.requests),
         running_requests: add_requests(a.running_requests, &b.running_requests),
-        steady_load: a.steady_load.zip(b.steady_load).map(|(a, b)| a + b),
+        steady_load: sum_if_both(a.steady_load, b.steady_load),
         latency: None,
         percentiles: Vec::new(),
         latency_since_handed_over: None,
         stages: Vec::new(),
     }
+}
+
+/// Whether a consumer never caught up after a stall of the store.
+fn never_recovered(consumer: &ConsumerSummary) -> bool {
+    // A standby consumer that got no messages has no backlog to recover from.
+    consumer.received > 0 && consumer.store_stalls.count > 0 && consumer.recovery_seconds.is_none()
+}
+
+/// How two consumers found their commits, if both have reported it.
+fn add_discoveries(a: Option<Discovery>, b: Option<Discovery>) -> Option<Discovery> {
+    let a = a?;
+    let b = b?;
+    Some(Discovery {
+        notified: a.notified + b.notified,
+        polled: a.polled + b.polled,
+        why_no_notifications: a.why_no_notifications.or(b.why_no_notifications),
+    })
+}
+
+/// The sum of two figures, which is unknown if either figure is.
+fn sum_if_both<T: std::ops::Add<Output = T>>(a: Option<T>, b: Option<T>) -> Option<T> {
+    Some(a? + b?)
 }
 
 fn add_requests(mut a: Requests, b: &Requests) -> Requests {
@@ -207,13 +247,17 @@ fn add_resources(a: ResourceUsage, b: ResourceUsage) -> ResourceUsage {
         cpu_seconds: a.cpu_seconds + b.cpu_seconds,
         peak_rss_bytes: a.peak_rss_bytes.max(b.peak_rss_bytes),
         longest_pause_seconds: a.longest_pause_seconds.max(b.longest_pause_seconds),
-        cpu_quota: longer(a.cpu_quota, b.cpu_quota),
-        throttled_share: longer(a.throttled_share, b.throttled_share),
+        cpu_quota: max_of_known(a.cpu_quota, b.cpu_quota),
+        throttled_share: max_of_known(a.throttled_share, b.throttled_share),
     }
 }
 
-fn longer(a: Option<f64>, b: Option<f64>) -> Option<f64> {
-    a.zip(b).map(|(a, b)| a.max(b)).or(a).or(b)
+/// The larger of two figures, or the only one that is known.
+fn max_of_known(a: Option<f64>, b: Option<f64>) -> Option<f64> {
+    match (a, b) {
+        (Some(a), Some(b)) => Some(a.max(b)),
+        _ => a.or(b),
+    }
 }
 
 fn larger_step(a_us: i64, b_us: i64) -> i64 {

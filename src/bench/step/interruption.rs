@@ -1,0 +1,85 @@
+//! Ends an interrupted rate within seconds, as if it had been that short, so that the messages
+//! under way count too.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::Step;
+use super::state::StepState;
+use crate::bench::BenchError;
+use crate::bench::roles::Roles;
+use crate::model::fleet::FleetReport;
+use crate::model::role::Kind;
+use s3mq_clock::Anchor;
+
+/// The schedule runs to the end of its commit interval. Longer intervals count as this long.
+const MAX_LAST_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the producers may take to commit the messages that are due.
+const COMMIT_GRACE: Duration = Duration::from_secs(1);
+/// How long the consumers may then take to receive those messages.
+const RECEIVE_GRACE: Duration = Duration::from_secs(2);
+/// How long the processes may take to end once all of them were asked to.
+const END_GRACE: Duration = Duration::from_secs(3);
+/// How long fetching the consumers' files from workers may take.
+const COLLECT_GRACE: Duration = Duration::from_secs(10);
+
+impl Step<'_> {
+    /// Shortens the schedule, and waits for the final reports. Fails with
+    /// [`BenchError::Interrupted`] if nothing was measured yet, or a process gives no final report.
+    pub(super) async fn finish_interrupted(
+        &self,
+        state: &mut StepState,
+        anchor: &Anchor,
+    ) -> Result<(), BenchError> {
+        let run = &self.config.info.run;
+        let lead = self.launcher.start_lead();
+        let Some(seconds) = state.elapsed_seconds(anchor) else {
+            return Err(BenchError::Interrupted);
+        };
+        if seconds <= run.warmup_seconds.unwrap_or(0.0) {
+            return Err(BenchError::Interrupted);
+        }
+        state.is_interrupted = true;
+
+        let interval = run.commit.interval().min(MAX_LAST_INTERVAL).as_secs_f64();
+        let end = ((seconds + lead.as_secs_f64()) / interval).ceil() * interval;
+        self.end_schedule(&mut state.roles, end).await;
+        let until_end = Duration::try_from_secs_f64(end - seconds).unwrap_or_default();
+        listen_until(state, Roles::have_sent, until_end + COMMIT_GRACE + lead).await?;
+
+        state.roles.ask_to_end(Kind::Producer);
+        listen_until(state, Roles::have_ended, RECEIVE_GRACE + lead).await?;
+
+        state.roles.ask_to_end(Kind::Consumer);
+        listen_until(state, Roles::have_ended, END_GRACE + lead).await?;
+        if !state.roles.have_ended() {
+            return Err(BenchError::Interrupted);
+        }
+        Ok(())
+    }
+
+    /// Gives the launcher a short time to end the rate and to fetch the consumers' files.
+    pub(super) async fn end_interrupted_rate(&self) -> Result<Option<FleetReport>, BenchError> {
+        match timeout(COLLECT_GRACE, self.launcher.end_rate()).await {
+            Ok(Ok(fleet)) => Ok(fleet),
+            _ => Err(BenchError::Interrupted),
+        }
+    }
+}
+
+/// Records events until `is_done` holds or `limit` has passed. Fails only if a process fails.
+async fn listen_until(
+    state: &mut StepState,
+    is_done: fn(&Roles) -> bool,
+    limit: Duration,
+) -> Result<(), BenchError> {
+    let listening = async {
+        while !is_done(&state.roles) {
+            let event = state.roles.next().await;
+            state.record(event).map_err(|_| BenchError::Interrupted)?;
+        }
+        Ok(())
+    };
+    timeout(limit, listening).await.unwrap_or(Ok(()))
+}
