@@ -12,11 +12,17 @@ use crate::subscription::cursor::Offset;
 /// last time.
 const MIN_FILES: usize = 64;
 
-/// Maps the first offset of each batch that was read to its end offset and commit time.
+/// The commit times of the batches that were read, by the first offset of each.
 #[derive(Debug, Default)]
 pub(super) struct CommitTimes {
-    files: BTreeMap<Offset, (Offset, SystemTime)>,
+    files: BTreeMap<Offset, File>,
     prune_at: usize,
+}
+
+#[derive(Debug)]
+struct File {
+    end: Offset,
+    committed: SystemTime,
 }
 
 impl CommitTimes {
@@ -24,17 +30,19 @@ impl CommitTimes {
     pub(super) fn insert(&mut self, offsets: Range<Offset>, time: SystemTime, slots: &Slots) {
         if self.files.len() >= MIN_FILES.max(self.prune_at) {
             self.files
-                .retain(|first, (end, _)| !slots.are_acknowledged(&(*first..*end)));
+                .retain(|first, file| !slots.are_acknowledged(&(*first..file.end)));
             self.prune_at = 2 * self.files.len();
         }
-        self.files.insert(offsets.start, (offsets.end, time));
+        let file = File {
+            end: offsets.end,
+            committed: time,
+        };
+        self.files.insert(offsets.start, file);
     }
 
     /// When the message at this offset was committed.
     pub(super) fn of(&self, offset: Offset) -> Option<SystemTime> {
-        self.files
-            .range(..=offset)
-            .next_back()
-            .map(|(_, (_, committed))| *committed)
+        let (_, file) = self.files.range(..=offset).next_back()?;
+        Some(file.committed)
     }
 }

@@ -18,6 +18,8 @@ const LONGEST_ISOLATION: Duration = Duration::from_secs(300);
 
 /// Why a consumer of a subscription is closed. With `max_redeliveries`, that decides which
 /// deliveries count as attempts.
+///
+/// See the example of [`QueueSubscription::close_with`](crate::QueueSubscription::close_with).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CloseReason {
@@ -40,20 +42,22 @@ impl Messages {
         delay: Option<Duration>,
         options: &SubscriptionOptions,
     ) -> Option<Duration> {
-        let doubled = || {
-            options
-                .nack_delay
-                .saturating_mul(2u32.saturating_pow(self.redeliveries))
+        let backoff = match delay {
+            Some(delay) => delay,
+            None => {
+                let max_backoff = options.max_backoff?;
+                let factor = 2u32.saturating_pow(self.redeliveries);
+                options.nack_delay.saturating_mul(factor).min(max_backoff)
+            }
         };
-        let backoff =
-            delay.or_else(|| options.max_backoff.map(|longest| doubled().min(longest)))?;
+
         // A dead letter has no further attempt to wait for.
-        let is_dead = |limit| self.clone().redelivered().are_exhausted(limit);
-        Some(if options.max_redeliveries.is_some_and(is_dead) {
-            Duration::ZERO
-        } else {
-            backoff
-        })
+        if let Some(limit) = options.max_redeliveries
+            && self.clone().redelivered().are_exhausted(limit)
+        {
+            return Some(Duration::ZERO);
+        }
+        Some(backoff)
     }
 
     /// Whether these messages are dead letters. Only a message that has failed by itself is one,
@@ -102,9 +106,12 @@ impl Isolation {
     /// Whether to keep waiting. The wait has a limit, since a handler may let go of a message only
     /// when it gets the next.
     pub(super) fn waits(&mut self, are_handlers_busy: bool) -> bool {
-        self.waits_since = are_handlers_busy.then(|| self.waits_since.unwrap_or_else(Instant::now));
-        self.waits_since
-            .is_some_and(|since| since.elapsed() <= LONGEST_ISOLATION)
+        if !are_handlers_busy {
+            self.waits_since = None;
+            return false;
+        }
+        let since = self.waits_since.get_or_insert_with(Instant::now);
+        since.elapsed() <= LONGEST_ISOLATION
     }
 
     pub(super) fn delivered(&mut self, messages: &Messages, max_redeliveries: u32) {

@@ -43,7 +43,9 @@ struct HeldKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Turn {
     Now,
+    /// The messages wait for earlier ones that were parked and are now released.
     AfterReleased,
+    /// The messages wait until a refused message with their key is acknowledged.
     AfterRefused,
 }
 
@@ -78,9 +80,9 @@ impl KeyOrder {
 
     pub(super) fn acknowledged(&mut self, messages: &Messages) {
         if !self.refused.is_empty() {
-            messages
-                .positions()
-                .for_each(|position| self.release(position.offset()));
+            for position in messages.positions() {
+                self.release(position.offset());
+            }
         }
     }
 
@@ -93,18 +95,19 @@ impl KeyOrder {
     /// Releases the keys of the slots that this consumer has lost, even if it has got them back.
     pub(super) fn retain(&mut self, has: impl Fn(Slot) -> bool) {
         let lost = self.refused.iter().filter(|(_, (slot, _))| !has(*slot));
-        Vec::from_iter(lost.map(|(offset, _)| *offset))
-            .into_iter()
-            .for_each(|offset| self.release(offset));
+        let offsets: Vec<Offset> = lost.map(|(offset, _)| *offset).collect();
+        for offset in offsets {
+            self.release(offset);
+        }
     }
 
     fn release(&mut self, offset: Offset) {
         let Some((_, Some(key))) = self.refused.remove(&offset) else {
             return;
         };
-        self.keys
-            .entry(key)
-            .and_modify(|held| _ = held.refused.remove(&offset));
+        if let Some(held) = self.keys.get_mut(&key) {
+            held.refused.remove(&offset);
+        }
         self.release_next(key);
     }
 
@@ -114,11 +117,8 @@ impl KeyOrder {
             return;
         };
         let until = held.refused.first().copied().unwrap_or(Offset::MAX);
-        while let Some(id) = held
-            .parked
-            .first()
-            .copied()
-            .filter(|(first, _)| *first <= until)
+        while let Some(&id @ (first, _)) = held.parked.first()
+            && first <= until
         {
             held.parked.remove(&id);
             // An id is gone if another of its keys was released before.
@@ -139,33 +139,40 @@ impl KeyOrder {
             .released
             .first_key_value()
             .map_or(Offset::MAX, |((first, _), _)| *first);
-        // A refused message that comes again takes later ones of its key along.
         let mut reopened = HashSet::new();
         let mut turns = keyed(messages).map(|(offset, key)| {
-            match key.and_then(|key| Some((key, *self.keys.get(&key)?.refused.first()?))) {
-                _ if offset > first_released => Turn::AfterReleased,
-                Some((key, refused)) if refused < offset && !reopened.contains(&key) => {
-                    Turn::AfterRefused
-                }
-                held => {
-                    reopened.extend(
-                        held.filter(|(_, refused)| *refused == offset)
-                            .map(|(key, _)| key),
-                    );
-                    Turn::Now
-                }
+            if offset > first_released {
+                return Turn::AfterReleased;
+            }
+            match key {
+                Some(key) => self.turn_in_key(key, offset, &mut reopened),
+                None => Turn::Now,
             }
         });
+
         let turn = turns.next().unwrap_or(Turn::Now);
         let more = if turn == Turn::Now {
             max.saturating_sub(1)
         } else {
             usize::MAX
         };
-        (
-            turn,
-            1 + turns.take(more).take_while(|next| *next == turn).count(),
-        )
+        let followers = turns.take(more).take_while(|next| *next == turn).count();
+        (turn, 1 + followers)
+    }
+
+    /// The turn of a message among the messages of its key. A refused message that comes again
+    /// takes later ones of its key along, so its key is added to `reopened`.
+    fn turn_in_key(&self, key: u64, offset: Offset, reopened: &mut HashSet<u64>) -> Turn {
+        let Some(&first_refused) = self.keys.get(&key).and_then(|held| held.refused.first()) else {
+            return Turn::Now;
+        };
+        if first_refused < offset && !reopened.contains(&key) {
+            return Turn::AfterRefused;
+        }
+        if first_refused == offset {
+            reopened.insert(key);
+        }
+        Turn::Now
     }
 
     /// Keeps messages until this turn.
@@ -178,9 +185,9 @@ impl KeyOrder {
         let id = (first.offset(), self.serial);
         if turn == Turn::AfterRefused {
             for key in keyed(&messages).filter_map(|(_, key)| key) {
-                self.keys
-                    .entry(key)
-                    .and_modify(|held| _ = held.parked.insert(id));
+                if let Some(held) = self.keys.get_mut(&key) {
+                    held.parked.insert(id);
+                }
             }
             self.parked.insert(id, messages);
         } else {

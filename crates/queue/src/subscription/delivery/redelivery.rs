@@ -42,12 +42,14 @@ impl Copies {
         let keys: usize = part.keys().flatten().map(str::len).sum();
         let arrays = part.rows().map_or(0, |(rows, _)| rows.overhead_bytes());
         let bytes = BYTES_A_COPY + arrays + messages.len() * BYTES_A_MESSAGE + part.size() + keys;
-        let permit = u32::try_from(bytes)
-            .ok()
-            .and_then(|bytes| self.0.clone().try_acquire_many_owned(bytes).ok());
-        permit
-            .and_then(|permit| messages.copy(permit).ok())
-            .unwrap_or(messages)
+
+        if let Ok(bytes) = u32::try_from(bytes)
+            && let Ok(permit) = self.0.clone().try_acquire_many_owned(bytes)
+            && let Ok(copy) = messages.copy(permit)
+        {
+            return copy;
+        }
+        messages
     }
 }
 
@@ -137,7 +139,8 @@ impl RedeliveryQueue {
 
     fn add(&mut self, due: Due, run: Messages) {
         if !run.is_empty() {
-            let (slot, first) = (run.slot(), run.offsets().start);
+            let slot = run.slot();
+            let first = run.offsets().start;
             debug_assert!(run.is_run());
             debug_assert!(
                 self.overlapping(slot, &run.offsets()).next().is_none(),
@@ -244,22 +247,26 @@ impl RedeliveryQueue {
     ) -> Option<Messages> {
         while self.first()? <= Instant::now() {
             let (at, first, slot) = self.by_time.pop_first()?;
-            if is_dispatched(slot) {
-                let (due, mut all) = self.take_run(slot, first)?;
-                // In `key_shared`, each message of a batch is a run.
-                while all.len() < max
-                    && let Some(&(next_at, first, slot)) = self.by_time.first()
-                    && next_at == at
-                    && is_dispatched(slot)
-                    && let Some((_, next)) = self.runs.get(&(slot, first))
-                    && all.failed_together_with(next)
-                {
-                    all.range.end = self.take_run(slot, first)?.1.range.end;
-                }
-                let (taken, rest) = all.split_at(max.max(1));
-                self.add(due, rest);
-                return Some(taken);
+            if !is_dispatched(slot) {
+                continue;
             }
+            let (due, mut batch) = self.take_run(slot, first)?;
+
+            // In `key_shared`, each message is a run, so join the runs that failed as one batch.
+            while batch.len() < max
+                && let Some(&(next_at, first, slot)) = self.by_time.first()
+                && next_at == at
+                && is_dispatched(slot)
+                && let Some((_, next)) = self.runs.get(&(slot, first))
+                && batch.failed_together_with(next)
+            {
+                let (_, next) = self.take_run(slot, first)?;
+                batch.range.end = next.range.end;
+            }
+
+            let (taken, rest) = batch.split_at(max.max(1));
+            self.add(due, rest);
+            return Some(taken);
         }
         None
     }
@@ -280,21 +287,29 @@ pub(super) struct Turns {
 }
 
 impl Turns {
-    /// Notes whether a redelivery was due.
-    pub(super) fn note(&mut self, was_due: bool) {
-        self.redeliveries_since =
-            was_due.then(|| self.redeliveries_since.unwrap_or_else(Instant::now));
+    /// Notes that a redelivery was due.
+    pub(super) fn note_redelivery(&mut self) {
+        self.redeliveries_since.get_or_insert_with(Instant::now);
     }
 
+    /// Notes that no redelivery was due.
+    pub(super) fn note_pause(&mut self) {
+        self.redeliveries_since = None;
+    }
+
+    /// Whether new messages go first now. Begins and ends their turn when the time has come.
     pub(super) fn is_of_new_messages(&mut self) -> bool {
-        if let Some(since) = self
-            .redeliveries_since
-            .take_if(|since| since.elapsed() >= MIN_TURN)
+        if let Some(since) = self.redeliveries_since
+            && since.elapsed() >= MIN_TURN
         {
+            self.redeliveries_since = None;
             self.new_messages_until = Some(Instant::now() + since.elapsed().min(MAX_TURN));
         }
-        self.new_messages_until
-            .take_if(|until| *until <= Instant::now());
+        if let Some(until) = self.new_messages_until
+            && until <= Instant::now()
+        {
+            self.new_messages_until = None;
+        }
         self.new_messages_until.is_some()
     }
 }

@@ -9,8 +9,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::consume::position::Position;
-use crate::subscription::cursor::Failure;
-use crate::subscription::cursor::{Cursor, Offset, Ranges};
+use crate::subscription::cursor::{Cursor, Failure, Offset, Ranges};
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::{BySlot, Slot};
 use crate::subscription::state::SlotRecord;
@@ -21,6 +20,14 @@ const UNTIL_OPENED: Position = Position {
     file: 0,
     message: 0,
 };
+
+/// What earlier owners knew of a message.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct History {
+    pub failure: Failure,
+    /// The Unix second until which the message backs off.
+    pub due_seconds: Option<u32>,
+}
 
 /// A slot that this consumer owns.
 #[derive(Debug)]
@@ -37,13 +44,23 @@ struct OwnedSlot {
     unacknowledged: u64,
     /// Since when another consumer is to get the slot. No more of its messages are dispatched.
     revoked: Option<Instant>,
-
+    /// Messages before this position may have crashed an earlier owner.
     suspected_until: Option<Position>,
 }
 
 impl OwnedSlot {
     fn is_revoked(&self) -> bool {
         self.revoked.is_some()
+    }
+
+    /// The part of these offsets that this owner hasn't dispatched. It may be empty.
+    fn unsent_part(&self, offsets: &Range<Offset>) -> Range<Offset> {
+        offsets.start.max(self.sent)..offsets.end
+    }
+
+    /// Whether all messages at these offsets are pending.
+    fn are_pending(&self, offsets: &Range<Offset>) -> bool {
+        self.pending.gaps(offsets.clone()).next().is_none()
     }
 
     /// Whether this owner has read these messages and may dispatch them. It may have lost the slot
@@ -55,8 +72,7 @@ impl OwnedSlot {
     /// Whether a handler may get the messages at these offsets, which were read under this
     /// generation. A revoked slot delivers only its pending messages.
     fn delivers(&self, offsets: &Range<Offset>, generation: u64) -> bool {
-        let is_pending = || self.pending.gaps(offsets.clone()).next().is_none();
-        generation >= self.generation && (!self.is_revoked() || is_pending())
+        generation >= self.generation && (!self.is_revoked() || self.are_pending(offsets))
     }
 
     #[inline]
@@ -120,10 +136,21 @@ impl Slots {
         }
         // Several owners in a row crashed, and the first two may not have saved their deliveries.
         // Those deliveries count too, as far as that leaves a message its last attempt.
-        let limit = max_redeliveries.filter(|limit| record.was_left && *limit > 1);
-        if let Some((until, limit)) = record.suspected_until.zip(limit) {
+        if record.was_left
+            && let Some(until) = record.suspected_until
+            && let Some(limit) = max_redeliveries
+            && limit > 1
+        {
             cursor.count_again(until.offset(), record.crashes().clamp(2, 3).min(limit));
         }
+
+        let suspected_until = if record.was_left {
+            Some(UNTIL_OPENED)
+        } else if record.crashes() > 0 {
+            record.suspected_until
+        } else {
+            None
+        };
         let held = OwnedSlot {
             generation: record.generation,
             sent: record.cursor.mark_delete.offset(),
@@ -131,10 +158,7 @@ impl Slots {
             pending: Ranges::Empty,
             unacknowledged: 0,
             revoked: None,
-            suspected_until: match record.was_left {
-                true => Some(UNTIL_OPENED),
-                false => record.suspected_until.filter(|_| record.crashes() > 0),
-            },
+            suspected_until,
         };
         self.generation = self.generation.max(record.generation);
         self.held.insert(slot, held);
@@ -155,10 +179,9 @@ impl Slots {
                 held.revoked.get_or_insert(now);
             }
             // A handler that hangs must not keep the slot from its next owner.
-            if held
-                .revoked
-                .zip(ack_timeout)
-                .is_some_and(|(revoked, timeout)| now - revoked >= timeout)
+            if let Some(revoked) = held.revoked
+                && let Some(timeout) = ack_timeout
+                && now - revoked >= timeout
             {
                 held.pending = Ranges::Empty;
             }
@@ -191,7 +214,8 @@ impl Slots {
         {
             return false;
         }
-        let (first, mut is_suspected) = (messages.positions().next(), false);
+        let first = messages.positions().next();
+        let mut is_suspected = false;
         messages.by_slot(|slot, _, _| {
             is_suspected |= self
                 .held
@@ -234,28 +258,28 @@ impl Slots {
     /// The parts of these offsets that are still to be dispatched, each with how often it was
     /// delivered.
     pub(super) fn unsent(&self, slot: Slot, offsets: &Range<Offset>) -> Vec<(Range<Offset>, u32)> {
-        let held = self.held.get(slot).filter(|held| !held.is_revoked());
-        let unsent = |held: &OwnedSlot| {
-            held.cursor
-                .gaps_by_deliveries(&(offsets.start.max(held.sent)..offsets.end))
-        };
-        held.map(unsent).unwrap_or_default()
+        match self.held.get(slot) {
+            Some(held) if !held.is_revoked() => {
+                held.cursor.gaps_by_deliveries(&held.unsent_part(offsets))
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// Whether the data file at this position, which is in this slot or in all, may have messages
     /// that are still to be dispatched.
     pub(crate) fn needs_file(&self, slot: Option<Slot>, file: Position) -> bool {
         let offsets = file.rest_of_file();
-        let mut held = self
-            .held
-            .iter()
-            .filter(|(of, held)| slot.is_none_or(|slot| slot == *of) && !held.is_revoked());
-        held.any(|(_, held)| {
-            held.cursor
-                .gaps(&(offsets.start.max(held.sent)..offsets.end))
-                .next()
-                .is_some()
-        })
+        for (number, held) in self.held.iter() {
+            if slot.is_some_and(|slot| slot != number) || held.is_revoked() {
+                continue;
+            }
+            let unsent = held.unsent_part(&offsets);
+            if held.cursor.gaps(&unsent).next().is_some() {
+                return true;
+            }
+        }
+        false
     }
 
     /// Records that a file was read again, and that only `messages` are still to be dispatched from
@@ -268,16 +292,13 @@ impl Slots {
             unsent.insert(slot, offsets);
         });
         for (slot, held) in self.held.iter_mut().filter(|(_, held)| !held.is_revoked()) {
-            let (from, until) = (
-                offsets.start.max(held.sent),
-                offsets.end.min(held.cursor.read()),
-            );
+            let from = offsets.start.max(held.sent);
+            let until = offsets.end.min(held.cursor.read());
             let unsent = unsent.get(&slot).cloned().unwrap_or(until..until);
-            for nothing in [from..unsent.start, unsent.end..until]
-                .into_iter()
-                .filter(|some| !some.is_empty())
-            {
-                held.cursor.ack(nothing);
+            for left_over in [from..unsent.start, unsent.end..until] {
+                if !left_over.is_empty() {
+                    held.cursor.ack(left_over);
+                }
             }
         }
     }
@@ -285,12 +306,13 @@ impl Slots {
     /// Notes that messages are dispatched to a handler, in table order. Returns `false` and notes
     /// nothing if one of their slots is revoked.
     pub(super) fn mark_sent(&mut self, messages: &Messages) -> bool {
-        let has = |slot| {
-            self.held
-                .get(slot)
-                .is_some_and(|held| held.has_read(messages))
-        };
-        let has_all = !self.is_closed && messages.all_slots(has);
+        if self.is_closed {
+            return false;
+        }
+        let has_all = messages.all_slots(|slot| {
+            let held = self.held.get(slot);
+            held.is_some_and(|held| held.has_read(messages))
+        });
         if has_all {
             messages.by_slot(|slot, offsets, count| {
                 if let Some(held) = self.held.get_mut(slot) {
@@ -314,31 +336,31 @@ impl Slots {
 
     /// How many of a slot's messages at these offsets are neither dispatched nor acknowledged.
     pub(super) fn count_unsent(&self, slot: Slot, offsets: Range<Offset>) -> u64 {
-        let held = self
-            .held
-            .get(slot)
-            .filter(|held| offsets.start.max(held.sent) < offsets.end);
-        held.map_or(0, |held| {
-            held.cursor
-                .count_open(&(offsets.start.max(held.sent)..offsets.end))
-        })
+        let Some(held) = self.held.get(slot) else {
+            return 0;
+        };
+        let unsent = held.unsent_part(&offsets);
+        if unsent.is_empty() {
+            return 0;
+        }
+        held.cursor.count_open(&unsent)
     }
 
     /// Records that messages of this slot, or of all slots, can't be read. Returns whether any of
     /// them was still to be dispatched.
     pub(super) fn lost(&mut self, slot: Option<Slot>, offsets: &Range<Offset>) -> bool {
-        let held = self
-            .held
-            .iter_mut()
-            .filter(|(of, _)| slot.is_none_or(|slot| slot == *of));
-        let mut is_news = false;
-        for (_, held) in held.filter(|(_, held)| !held.is_revoked() && held.sent < offsets.end) {
-            let unsent = offsets.start.max(held.sent)..offsets.end;
-            is_news |= held.cursor.gaps(&unsent).next().is_some();
+        let mut had_unsent = false;
+        for (number, held) in self.held.iter_mut() {
+            let is_other_slot = slot.is_some_and(|slot| slot != number);
+            if is_other_slot || held.is_revoked() || held.sent >= offsets.end {
+                continue;
+            }
+            let unsent = held.unsent_part(offsets);
+            had_unsent |= held.cursor.gaps(&unsent).next().is_some();
             held.cursor.lost(unsent);
             held.sent = offsets.end;
         }
-        is_news
+        had_unsent
     }
 
     /// Whether a handler may get these messages.
@@ -355,14 +377,12 @@ impl Slots {
     /// whether the handler may get them.
     #[inline]
     pub(super) fn hand_out(&mut self, messages: &Messages) -> bool {
-        // The usual case, with one look at the slot.
+        // A single message is the usual case, and needs only one lookup of its slot.
         if messages.len() == 1
             && !messages.is_counted
             && !self.is_closed
-            && let Some(held) = self
-                .held
-                .get_mut(messages.slot())
-                .filter(|held| held.has_read(messages))
+            && let Some(held) = self.held.get_mut(messages.slot())
+            && held.has_read(messages)
         {
             let offsets = messages.offsets();
             let is_open = held.cursor.is_open(&offsets);
@@ -405,10 +425,8 @@ impl Slots {
     /// meanwhile.
     pub(super) fn count(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
-            if let Some(held) = self
-                .held
-                .get_mut(slot)
-                .filter(|held| held.has_read(messages))
+            if let Some(held) = self.held.get_mut(slot)
+                && held.has_read(messages)
             {
                 held.count(offsets, messages.redeliveries + 1);
             }
@@ -419,10 +437,8 @@ impl Slots {
     /// the ack timeout is over. A slot that is revoked may be given back already.
     pub(super) fn hold(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
-            if let Some(held) = self
-                .held
-                .get_mut(slot)
-                .filter(|held| held.has_read(messages))
+            if let Some(held) = self.held.get_mut(slot)
+                && held.has_read(messages)
             {
                 held.pending.insert(offsets, ());
             }
@@ -433,10 +449,8 @@ impl Slots {
     /// lost since, and got back.
     pub(super) fn release(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
-            if let Some(held) = self
-                .held
-                .get_mut(slot)
-                .filter(|held| messages.generation >= held.generation)
+            if let Some(held) = self.held.get_mut(slot)
+                && messages.generation >= held.generation
             {
                 held.pending.remove(offsets);
             }
@@ -459,24 +473,30 @@ impl Slots {
         });
     }
 
-    /// What earlier owners knew of the first of these messages: how it failed, and until which Unix
-    /// second it backs off. Also returns how many of the messages come again together.
-    pub(super) fn history(&self, messages: &Messages) -> ((Failure, Option<u32>), usize) {
+    /// The history of the first of these messages, and how many of them come again together.
+    pub(super) fn history(&self, messages: &Messages) -> (History, usize) {
         if messages.redeliveries == 0 {
-            return (Default::default(), messages.len());
+            return (History::default(), messages.len());
         }
-        let mut each = messages.singles().map(|one| {
-            let (held, offset) = (self.held.get(one.slot()), one.offsets().start);
-            held.map(|held| (held.cursor.failure(offset), held.cursor.due_seconds(offset)))
-                .unwrap_or_default()
-        });
-        let first = each.next().unwrap_or_default();
-        (
-            first,
-            1 + each
-                .take_while(|next| *next == first && first.0 == Failure::Together)
-                .count(),
-        )
+        let mut histories = messages.singles().map(|message| self.history_of(&message));
+        let first = histories.next().unwrap_or_default();
+        if first.failure != Failure::Together {
+            return (first, 1);
+        }
+        let followers = histories.take_while(|next| *next == first).count();
+        (first, 1 + followers)
+    }
+
+    /// The history of a single message.
+    fn history_of(&self, message: &Messages) -> History {
+        let Some(held) = self.held.get(message.slot()) else {
+            return History::default();
+        };
+        let offset = message.offsets().start;
+        History {
+            failure: held.cursor.failure(offset),
+            due_seconds: held.cursor.due_seconds(offset),
+        }
     }
 
     pub(crate) fn has_backoffs(&self) -> bool {
@@ -509,15 +529,14 @@ impl Slots {
 
     /// The parts of a run that aren't acknowledged; none if this consumer has lost its slot since.
     pub(crate) fn unacknowledged_parts(&self, run: &Messages) -> Vec<Messages> {
-        let held = self
-            .held
-            .get(run.slot())
-            .filter(|held| run.generation >= held.generation);
+        let Some(held) = self.held.get(run.slot()) else {
+            return Vec::new();
+        };
+        if run.generation < held.generation {
+            return Vec::new();
+        }
         let offsets = run.offsets();
-        let parts = held
-            .into_iter()
-            .flat_map(|held| held.cursor.gaps(&offsets))
-            .map(|gap| run.within(&gap));
+        let parts = held.cursor.gaps(&offsets).map(|gap| run.within(&gap));
         parts.filter(|part| !part.is_empty()).collect()
     }
 

@@ -32,6 +32,7 @@ pub(super) struct Suspicion {
     /// When the suspicion ends: one lease duration after the first delivery, not counting the waits
     /// for saves.
     ends_at: Option<Instant>,
+    /// When the save that is in progress began.
     saves_since: Option<Instant>,
 }
 
@@ -54,7 +55,8 @@ impl Suspicion {
 
     /// Whether the delivery of these messages is saved before it is made.
     pub(super) fn saves(&mut self, next: &Messages) -> bool {
-        let (count, is_over) = (next.len(), self.crashes() == 0);
+        let count = next.len();
+        let is_over = self.crashes() == 0;
         if next.redeliveries > 0 {
             // The save after this one has their acknowledgement, so that a later crash doesn't
             // blame them again.
@@ -67,7 +69,8 @@ impl Suspicion {
         } else if self.saved_each > 0 {
             self.saved_each = self.saved_each.saturating_sub(count);
         } else {
-            (self.crashes, self.unsaved) = (1, STRETCH.saturating_sub(count));
+            self.crashes = 1;
+            self.unsaved = STRETCH.saturating_sub(count);
         }
         self.saves_since = Some(Instant::now());
         true
@@ -76,7 +79,8 @@ impl Suspicion {
     /// Records that the save is done.
     pub(super) fn saved(&mut self) {
         if let Some(since) = self.saves_since.take() {
-            self.ends_at = Some(self.ends_at.unwrap_or(since + self.lease) + since.elapsed());
+            let ends_at = self.ends_at.unwrap_or(since + self.lease);
+            self.ends_at = Some(ends_at + since.elapsed());
         }
     }
 }

@@ -23,7 +23,7 @@ const OTHER: Uuid = Uuid::from_u128(2);
 
 /// The messages of a version, each of which says the slot that it is in.
 fn messages(version: u64, slots: &[Slot]) -> Messages {
-    let data = BinaryArray::from_iter(slots.iter().map(|slot| Some([*slot])));
+    let data: BinaryArray = slots.iter().map(|slot| Some([*slot])).collect();
     let chunk = Chunk::new(Data::Bytes(data), None);
     Messages::of_slots(
         ReceivedBatch::of_chunks(Position::of_version(version), vec![chunk]),
@@ -35,12 +35,14 @@ fn messages(version: u64, slots: &[Slot]) -> Messages {
 fn assignment(owner: Uuid, generation: u64, next_owner: Option<Uuid>) -> State {
     let mut assignment = State::beginning_at(SubscriptionType::KeyShared, Position::of_version(1));
     for slot in assignment.slots.values_mut() {
-        (slot.owner, slot.generation, slot.next_owner) = (Some(owner), generation, next_owner);
+        slot.owner = Some(owner);
+        slot.generation = generation;
+        slot.next_owner = next_owner;
     }
     assignment
 }
 
-fn held() -> Schedule {
+fn with_all_slots() -> Schedule {
     with_ack_timeout(None)
 }
 
@@ -66,7 +68,7 @@ fn deliver(
     schedule.deliver(queue, max, &mut 0)
 }
 
-fn said(messages: &Messages) -> Vec<u8> {
+fn contents(messages: &Messages) -> Vec<u8> {
     messages.iter().map(|message| message[0]).collect()
 }
 
@@ -77,7 +79,7 @@ fn owners(schedule: &Schedule, of: &[Slot]) -> Vec<Option<Uuid>> {
 
 #[test]
 fn messages_that_are_acknowledged_one_by_one_leave_no_gap() {
-    let mut schedule = held();
+    let mut schedule = with_all_slots();
     for version in 1..=2 {
         let all = messages(version, &[3, 5, 3, 4, 3, 5]);
         assert!(schedule.slots.mark_sent(&all));
@@ -100,7 +102,7 @@ fn messages_that_are_acknowledged_one_by_one_leave_no_gap() {
 
 #[test]
 fn a_slot_is_given_back_once_no_handler_has_anything_of_it() {
-    let mut schedule = held();
+    let mut schedule = with_all_slots();
     let (sent, late) = messages(1, &[3, 5, 3, 4]).split_at(3);
     assert!(schedule.slots.mark_sent(&sent));
     let mut queue = VecDeque::from([sent]);
@@ -130,7 +132,7 @@ fn a_slot_is_given_back_once_no_handler_has_anything_of_it() {
 
 #[test]
 fn a_delivery_that_was_counted_is_made_before_the_slot_is_given_back() {
-    let mut schedule = held();
+    let mut schedule = with_all_slots();
     let all = messages(1, &[3, 5]);
     assert!(schedule.slots.mark_sent(&all));
     let (counted, other) = all.split_at(1);
@@ -145,14 +147,14 @@ fn a_delivery_that_was_counted_is_made_before_the_slot_is_given_back() {
         other,
     ]);
     let pending = deliver(&mut schedule, &mut queue, 2).unwrap();
-    assert!(said(&pending) == [3] && deliver(&mut schedule, &mut queue, 2).is_none());
+    assert!(contents(&pending) == [3] && deliver(&mut schedule, &mut queue, 2).is_none());
     schedule.ack(&pending);
     assert_eq!(owners(&schedule, &[3]), [None]);
 }
 
 #[test]
 fn what_was_read_before_a_slot_came_back_keeps_it_from_nobody() {
-    let mut schedule = held();
+    let mut schedule = with_all_slots();
     let before = messages(1, &[3]);
     assert!(schedule.slots.mark_sent(&before));
     schedule.follow(&assignment(OTHER, 2, None), ME);
@@ -164,7 +166,7 @@ fn what_was_read_before_a_slot_came_back_keeps_it_from_nobody() {
 
 #[test]
 fn a_crash_makes_only_messages_of_its_slots_suspected() {
-    let mut schedule = held();
+    let mut schedule = with_all_slots();
     let crashed = SlotRecord {
         generation: 2,
         was_left: true,
@@ -212,7 +214,7 @@ async fn a_revoked_slot_is_given_back_when_the_ack_timeout_of_its_delivery_passe
 
 #[test]
 fn reading_goes_on_from_what_was_not_sent_and_not_from_what_is_refused() {
-    let mut schedule = held();
+    let mut schedule = with_all_slots();
     let refused = messages(1, &[3]);
     assert!(schedule.slots.mark_sent(&refused));
     schedule.slots.sent_until(Position::of_version(8));
@@ -223,7 +225,7 @@ fn reading_goes_on_from_what_was_not_sent_and_not_from_what_is_refused() {
 
 #[test]
 fn a_slot_that_comes_back_has_nothing_of_before_delivered_twice() {
-    let mut schedule = held();
+    let mut schedule = with_all_slots();
     let before = messages(1, &[3, 5]);
     assert!(schedule.slots.mark_sent(&before));
     schedule.follow(&assignment(OTHER, 2, None), ME);
@@ -239,12 +241,12 @@ fn a_slot_that_comes_back_has_nothing_of_before_delivered_twice() {
 
 #[test]
 fn what_is_refused_comes_again_without_what_was_acknowledged() {
-    let mut schedule = held();
+    let mut schedule = with_all_slots();
     let all = messages(1, &[3, 5, 3, 4]);
     assert!(schedule.slots.mark_sent(&all));
     let mut queue = VecDeque::from([all.clone()]);
     let pending = deliver(&mut schedule, &mut queue, 3).unwrap();
-    assert_eq!(said(&pending), [3, 5, 3]);
+    assert_eq!(contents(&pending), [3, 5, 3]);
     schedule.fail(Failure::Together, pending.clone(), None);
     assert_eq!(schedule.unacknowledged(), (4, 3));
     // Acknowledging another message of slot 5 must not drop the refused messages of slot 3.
@@ -255,7 +257,7 @@ fn what_is_refused_comes_again_without_what_was_acknowledged() {
         queue.push_back(messages);
     }
     while let Some(messages) = deliver(&mut schedule, &mut queue, 10) {
-        again.extend(said(&messages));
+        again.extend(contents(&messages));
         schedule.ack(&messages);
     }
     again.sort_unstable();
@@ -267,7 +269,7 @@ fn what_is_refused_comes_again_without_what_was_acknowledged() {
 
 #[test]
 fn what_another_handler_acknowledged_is_not_refused() {
-    let mut schedule = held();
+    let mut schedule = with_all_slots();
     let all = messages(1, &[3, 5, 3]);
     assert!(schedule.slots.mark_sent(&all));
     let mut queue = VecDeque::from([all]);
@@ -294,7 +296,7 @@ async fn what_was_not_handled_in_time_comes_again() {
     schedule.ack(&pending.runs().next().unwrap());
     tokio::time::advance(Duration::from_millis(10)).await;
     assert_eq!(
-        schedule.take_due(10).map(|again| said(&again)),
+        schedule.take_due(10).map(|again| contents(&again)),
         Some(vec![5])
     );
     assert!(schedule.take_due(10).is_none());
@@ -309,7 +311,7 @@ fn a_copy_of_a_member_s_messages_has_their_positions_and_offsets() {
         1,
     );
     let copy = Copies::new(0).detach(own.slice(1..4));
-    assert!(copy.is_copy && said(&copy) == [5, 3, 3]);
+    assert!(copy.is_copy && contents(&copy) == [5, 3, 3]);
     let numbers =
         |run: Messages| [run.offsets().start, run.offsets().end].map(|at| Position::of(at).message);
     assert_eq!(
@@ -339,11 +341,12 @@ fn seeds_the_schedule_agrees_with_a_plain_model() {
 /// Delivers, acknowledges and refuses at random, through owners with other limits, until every
 /// message is done.
 fn follow_the_model(case: u64) {
-    let (mut random, mut model) = (SmallRng::seed_from_u64(case), [Modelled::default(); 12]);
+    let mut random = SmallRng::seed_from_u64(case);
+    let mut model = [Modelled::default(); 12];
     let subscription_type =
         [SubscriptionType::Exclusive, SubscriptionType::KeyShared][case as usize % 2];
     let mut saved = State::beginning_at(subscription_type, Position::of_version(1)).slots;
-    let indexes = |messages: &Messages| said(messages).into_iter().map(usize::from);
+    let indexes = |messages: &Messages| contents(messages).into_iter().map(usize::from);
     while model.iter().any(|one| !one.is_done) {
         let limit = random.random_range(0..5);
         let options = SubscriptionOptions {
@@ -352,9 +355,11 @@ fn follow_the_model(case: u64) {
             nack_delay: Duration::ZERO,
             ..Default::default()
         };
-        let (mut schedule, mut held) = (Schedule::new(&options, 0), Vec::<Messages>::new());
+        let mut schedule = Schedule::new(&options, 0);
+        let mut held: Vec<Messages> = Vec::new();
         schedule.take(&saved);
-        let batch = Arc::into_inner(messages(1, &Vec::from_iter(0..12)).batch).unwrap();
+        let slots: Vec<Slot> = (0..12).collect();
+        let batch = Arc::into_inner(messages(1, &slots).batch).unwrap();
         schedule.read_batch(batch, std::time::UNIX_EPOCH).unwrap();
         for _ in 0..random.random_range(1..40) {
             if !held.is_empty() && random.random() {
@@ -371,9 +376,10 @@ fn follow_the_model(case: u64) {
                         is_done: !fails,
                     };
                 }
-                match fails {
-                    true => schedule.fail(Failure::Refused.of(&ended), ended, None),
-                    false => assert_eq!(schedule.ack(&ended), ended.len() as u64, "case {case}"),
+                if fails {
+                    schedule.fail(Failure::Refused.of(&ended), ended, None);
+                } else {
+                    assert_eq!(schedule.ack(&ended), ended.len() as u64, "case {case}");
                 }
                 continue;
             }
@@ -402,7 +408,9 @@ fn follow_the_model(case: u64) {
                         );
                         model[index].is_done = true;
                     }
-                    runs.iter().for_each(|run| schedule.buried(run));
+                    for run in &runs {
+                        schedule.buried(run);
+                    }
                 }
                 Step::WaitForHandlers => {
                     assert!(!held.is_empty(), "case {case}: it waits for nobody")
@@ -414,7 +422,9 @@ fn follow_the_model(case: u64) {
             }
         }
         schedule.close(CloseReason::Finished, &VecDeque::new());
-        model.iter_mut().for_each(|one| one.is_held = false);
+        for one in &mut model {
+            one.is_held = false;
+        }
         saved = serde_json::from_str(&serde_json::to_string(&schedule.save(ME)).unwrap()).unwrap();
     }
 }

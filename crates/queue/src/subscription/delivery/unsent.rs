@@ -52,10 +52,18 @@ impl Unsent {
         self.0.push_back(Item::Delivery(delivery));
     }
 
-    pub(super) fn push_end_of_version(&mut self, version: u64, is_skipped: bool) {
+    pub(super) fn push_end_of_version(&mut self, version: u64) {
         self.0.push_back(Item::EndOfVersion {
             version,
-            is_skipped,
+            is_skipped: false,
+        });
+    }
+
+    /// Queues the end of a version whose messages count as acknowledged without a delivery.
+    pub(super) fn push_skipped_version(&mut self, version: u64) {
+        self.0.push_back(Item::EndOfVersion {
+            version,
+            is_skipped: true,
         });
     }
 
@@ -66,47 +74,53 @@ impl Unsent {
         slots: &mut Slots,
         subscription_type: SubscriptionType,
     ) -> Result<(), CoreError> {
-        let offsets = batch.position.offsets(batch.len() as u64);
-        let generation = slots.generation();
-        if let Some(slot) = subscription_type.slot_of_file(batch.position) {
-            let all = Messages::of_slot(batch, slot, generation);
-            for (offsets, redeliveries) in slots.unsent(slot, &all.offsets()) {
-                let messages = Messages {
-                    redeliveries,
-                    ..all.within(&offsets)
-                };
-                self.push(Delivery::Messages(messages));
-            }
-            return Ok(());
+        let Some(slot) = subscription_type.slot_of_file(batch.position) else {
+            return self.push_by_key(batch, slots);
+        };
+        let all = Messages::of_slot(batch, slot, slots.generation());
+        for (offsets, redeliveries) in slots.unsent(slot, &all.offsets()) {
+            let messages = Messages {
+                redeliveries,
+                ..all.within(&offsets)
+            };
+            self.push(Delivery::Messages(messages));
         }
+        Ok(())
+    }
+
+    /// Like [`Self::push_batch`], for a batch in which each message has the slot of its key.
+    fn push_by_key(&mut self, batch: ReceivedBatch, slots: &mut Slots) -> Result<(), CoreError> {
+        let offsets = batch.position.offsets(batch.len() as u64);
         let by_key = slots_by_key(batch.part(0..batch.len()));
         let are_new = slots.are_new_at(batch.position.offset());
-        let (mut numbers, mut redeliveries) = (
-            Vec::with_capacity(batch.len()),
-            Vec::with_capacity(batch.len()),
-        );
+
+        // Find the messages to dispatch, and how often each was delivered before.
+        let mut numbers = Vec::with_capacity(batch.len());
+        let mut redeliveries = Vec::with_capacity(batch.len());
         for (number, slot) in by_key.iter().enumerate() {
-            let times = match are_new {
-                true => slots.has(*slot).then_some(0),
-                false => slots
-                    .unsent(*slot, &batch.position_of(number).offsets(1))
-                    .first()
-                    .map(|(_, times)| *times),
+            let times = if are_new {
+                slots.has(*slot).then_some(0)
+            } else {
+                let unsent = slots.unsent(*slot, &batch.position_of(number).offsets(1));
+                unsent.first().map(|(_, times)| *times)
             };
             if let Some(times) = times {
                 numbers.push(number as u32);
                 redeliveries.push(times);
             }
         }
-        let of_own: Vec<_> = numbers
+
+        let own_slots: Vec<_> = numbers
             .iter()
             .map(|number| by_key[*number as usize])
             .collect();
         let own = batch.select(numbers).map_err(CoreError::Batch)?;
-        let mut rest = Messages::of_slots(own, &of_own, generation);
+        let mut rest = Messages::of_slots(own, &own_slots, slots.generation());
         if !are_new {
             slots.read_again(&offsets, &rest);
         }
+
+        // The messages of one delivery share their count of redeliveries.
         for same in redeliveries.chunk_by(|a, b| a == b) {
             let (messages, others) = rest.split_at(same.len());
             self.push(Delivery::Messages(Messages {
@@ -143,7 +157,10 @@ impl Unsent {
                         return Some(Delivery::Messages(some));
                     }
                     if !some.is_run() {
-                        some.runs().rev().for_each(|run| self.put_back(run));
+                        // A slot was revoked. The runs of the other slots are tried singly.
+                        for run in some.runs().rev() {
+                            self.put_back(run);
+                        }
                     }
                 }
                 Delivery::Lost(file) => {
@@ -161,8 +178,8 @@ impl Unsent {
                     }
                 }
                 Delivery::Removed(versions) => {
-                    let [first, end] =
-                        [*versions.start(), versions.end() + 1].map(Position::of_version);
+                    let first = Position::of_version(*versions.start());
+                    let end = Position::of_version(versions.end() + 1);
                     if slots.lost(None, &(first.offset()..end.offset())) {
                         return Some(Delivery::Removed(versions));
                     }

@@ -5,7 +5,7 @@ mod outcomes;
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::ops::Deref;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -202,11 +202,11 @@ impl Schedule {
     }
 
     pub(crate) fn skip_version(&mut self, version: u64) {
-        self.unsent.push_end_of_version(version, true);
+        self.unsent.push_skipped_version(version);
     }
 
     pub(crate) fn read_end_of_version(&mut self, version: u64) {
-        self.unsent.push_end_of_version(version, false);
+        self.unsent.push_end_of_version(version);
     }
 
     /// Gives up all slots, whatever is pending. `queue` has the messages that were dispatched and
@@ -280,12 +280,14 @@ impl Schedule {
                 self.chosen.push_back(released);
                 continue;
             }
+
             self.is_full =
                 self.slots.holes() > self.options.max_ack_holes && self.slots.are_caught_up();
             if let Some(due) = self.take_redeliveries(max, self.has_unsent()) {
                 self.chosen.push_back(due);
                 continue;
             }
+
             if self.is_full {
                 return Step::Wait;
             }
@@ -320,11 +322,15 @@ impl Schedule {
     /// the rest of their delay.
     fn choose_or_postpone(&mut self, mut rest: Messages) {
         while !rest.is_empty() {
-            let ((failure, due_seconds), count) = self.slots.history(&rest);
-            let mut first;
-            (first, rest) = rest.split_at(count);
-            first.failure = failure;
-            match due_seconds.and_then(|due| self.due_times.wait_until(due)) {
+            let (history, count) = self.slots.history(&rest);
+            let (mut first, later) = rest.split_at(count);
+            rest = later;
+
+            first.failure = history.failure;
+            match history
+                .due_seconds
+                .and_then(|due| self.due_times.wait_until(due))
+            {
                 Some(wait) => {
                     self.inherited_backoffs.add(first.len(), wait);
                     self.hold_keys(&first);
@@ -342,7 +348,9 @@ impl Schedule {
         let mut chosen = mem::take(&mut self.chosen);
         self.park_held(&mut chosen, usize::MAX);
         self.chosen = chosen;
+
         if let Some(limit) = self.options.max_redeliveries {
+            // The consumer asks for a step only after it has finished any earlier `Step::Save`.
             self.suspicion.saved();
             let next = self.chosen.front()?;
             if next.are_exhausted(limit) {
@@ -354,9 +362,11 @@ impl Schedule {
                 {
                     return Some(Step::WaitForHandlers);
                 }
+
                 let count = next.batch_limit(limit, self.options.max_entries);
                 let mut next = take_front(&mut self.chosen, count)?;
                 if self.slots.is_suspected(&next) && self.suspicion.saves(&next) {
+                    // These messages may crash the consumer, so their attempt is saved first.
                     self.slots.count(&next);
                     self.note_last_attempt(&next);
                     next.is_counted = true;
@@ -367,18 +377,16 @@ impl Schedule {
             }
             self.isolation.delivered(self.chosen.front()?, limit);
         }
-        self.chosen
-            .pop_front()
-            .map(|next| Step::Deliver(Delivery::Messages(next)))
+
+        let next = self.chosen.pop_front()?;
+        Some(Step::Deliver(Delivery::Messages(next)))
     }
 
     /// Notes that a message is being tried alone, in case the process doesn't live to see it fail.
     #[inline]
     fn note_last_attempt(&mut self, messages: &Messages) {
-        if self
-            .options
-            .max_redeliveries
-            .is_some_and(|limit| messages.is_last_attempt(limit))
+        if let Some(limit) = self.options.max_redeliveries
+            && messages.is_last_attempt(limit)
             && messages.failure != Failure::Refused
         {
             self.slots.set_failure(messages, Failure::Dropped);
@@ -402,14 +410,18 @@ impl Schedule {
     #[inline]
     pub(crate) fn take_redeliveries(&mut self, max: usize, has_new: bool) -> Option<Messages> {
         if self.redelivery.is_empty() {
-            self.turns.note(false);
+            self.turns.note_pause();
             return None;
         }
         if has_new && self.turns.is_of_new_messages() && !self.options.nack_delay.is_zero() {
             return None;
         }
         let due = self.take_due(max);
-        self.turns.note(due.is_some());
+        if due.is_some() {
+            self.turns.note_redelivery();
+        } else {
+            self.turns.note_pause();
+        }
         due
     }
 
@@ -428,11 +440,12 @@ impl Schedule {
             count += due.len();
             self.chosen.push_back(due);
         }
-        let dead: VecDeque<_>;
-        (dead, self.chosen) = self
+
+        let (dead, others): (VecDeque<_>, _) = self
             .chosen
             .drain(..)
             .partition(|messages| messages.are_exhausted(limit));
+        self.chosen = others;
         dead.iter()
             .flat_map(|messages| self.give_up(messages))
             .collect()
@@ -450,8 +463,10 @@ impl Schedule {
                 queue.push_front(rest);
             }
             if turn == Turn::Now {
-                return queue.push_front(first);
+                queue.push_front(first);
+                return;
             }
+
             if mem::take(&mut first.is_counted) {
                 self.take_back(&first);
             }
@@ -484,48 +499,71 @@ impl Schedule {
             if self.slots.hand_out(&next) {
                 break next;
             }
+
+            // Some of the messages must be skipped, so look at each run by itself.
             if !next.is_run() {
-                next.runs().rev().for_each(|run| queue.push_front(run));
-                continue;
-            }
-            let delivers = self.slots.delivers(&next);
-            let mut parts = if delivers {
-                self.slots.unacknowledged_parts(&next)
-            } else {
-                Vec::new()
-            }
-            .into_iter();
-            *left += next.len() - parts.as_slice().iter().map(Messages::len).sum::<usize>();
-            if let Some(first) = parts.next() {
-                parts.rev().for_each(|part| queue.push_front(part));
-                if !first.is_counted {
-                    self.slots.count(&first);
+                for run in next.runs().rev() {
+                    queue.push_front(run);
                 }
-                break first;
+            } else if let Some(part) = self.hand_out_part(&next, queue, left) {
+                break part;
             }
         };
+
         debug_assert!(!self.slots.is_closed, "a closed consumer delivers nothing");
         self.note_last_attempt(&messages);
         // A redelivered message may have been read under a lower generation.
         messages.generation = self.slots.generation();
         if let Some(timeout) = self.options.ack_timeout {
-            let (at, failure) = (Instant::now() + timeout, Failure::Dropped.of(&messages));
-            messages.runs().for_each(|run| {
-                self.redelivery.insert(
-                    Due {
-                        at,
-                        cause: Cause::AckTimeout,
-                    },
-                    Messages { failure, ..run },
-                )
-            });
+            self.start_ack_timeout(&messages, timeout);
         }
+
         *left += messages.len();
         self.counts.delivered += messages.len() as u64;
         if messages.redeliveries > 0 {
             self.counts.redelivered += messages.len() as u64;
         }
         Some(messages)
+    }
+
+    /// Hands out the first part of a run that a handler may still get, and puts the other such
+    /// parts back into `queue`. `left` grows by the number of messages that are skipped.
+    fn hand_out_part(
+        &mut self,
+        run: &Messages,
+        queue: &mut VecDeque<Messages>,
+        left: &mut usize,
+    ) -> Option<Messages> {
+        if !self.slots.delivers(run) {
+            *left += run.len();
+            return None;
+        }
+        let parts = self.slots.unacknowledged_parts(run);
+        let unacknowledged: usize = parts.iter().map(Messages::len).sum();
+        *left += run.len() - unacknowledged;
+
+        let mut parts = parts.into_iter();
+        let first = parts.next()?;
+        for part in parts.rev() {
+            queue.push_front(part);
+        }
+        if !first.is_counted {
+            self.slots.count(&first);
+        }
+        Some(first)
+    }
+
+    /// Schedules the redelivery that follows unless the handler answers within `timeout`.
+    #[inline]
+    fn start_ack_timeout(&mut self, messages: &Messages, timeout: Duration) {
+        let due = Due {
+            at: Instant::now() + timeout,
+            cause: Cause::AckTimeout,
+        };
+        let failure = Failure::Dropped.of(messages);
+        for run in messages.runs() {
+            self.redelivery.insert(due, Messages { failure, ..run });
+        }
     }
 }
 

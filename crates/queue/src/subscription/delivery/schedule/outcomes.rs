@@ -35,32 +35,26 @@ impl Schedule {
 
     /// Schedules messages for redelivery after `delay`, or as the options say. A delay and a
     /// backoff keep the order of their keys.
-    pub(crate) fn fail(&mut self, failure: Failure, messages: Messages, delay: Option<Duration>) {
-        self.give_back(
-            Cause::Refusal,
-            Messages {
-                failure,
-                ..messages
-            },
-            delay,
-        );
+    pub(crate) fn fail(
+        &mut self,
+        failure: Failure,
+        mut messages: Messages,
+        delay: Option<Duration>,
+    ) {
+        messages.failure = failure;
+        self.give_back(Cause::Refusal, messages, delay);
     }
 
     /// Like [`Self::fail`], for messages that a handler has dropped without an answer.
-    pub(crate) fn fail_dropped(&mut self, failure: Failure, messages: Messages) {
-        self.give_back(
-            Cause::Drop,
-            Messages {
-                failure,
-                ..messages
-            },
-            None,
-        );
+    pub(crate) fn fail_dropped(&mut self, failure: Failure, mut messages: Messages) {
+        messages.failure = failure;
+        self.give_back(Cause::Drop, messages, None);
     }
 
     fn give_back(&mut self, cause: Cause, messages: Messages, delay: Option<Duration>) {
         self.counts.refused += messages.len() as u64;
-        // A delivery fails only once. After its ack timeout, a later delivery may have the messages.
+        // A delivery fails only once. After its ack timeout, a later delivery may have the
+        // messages.
         if self.options.ack_timeout.is_some() && !self.redelivery.is_before_ack_timeout(&messages) {
             return;
         }
@@ -71,45 +65,52 @@ impl Schedule {
             self.slots.set_failure(&messages, failure);
         }
         self.slots.release(&messages);
-        if backoff.is_some() {
-            self.has_held_keys = true;
-            self.hold_keys(&messages);
-        }
-        if let Some(due) = backoff
-            .filter(|wait| !wait.is_zero())
-            .map(|wait| self.due_times.after(wait))
-        {
-            for run in messages.runs() {
-                self.slots
-                    .unacknowledged_parts(&run)
-                    .iter()
-                    .for_each(|part| self.slots.back_off(part, due));
-            }
+
+        if let Some(wait) = backoff {
+            self.back_off(&messages, wait);
         }
         self.postpone(cause, messages, backoff.unwrap_or(self.options.nack_delay));
     }
 
+    /// Holds the keys of these messages, and notes for the next owner when their wait ends.
+    fn back_off(&mut self, messages: &Messages, wait: Duration) {
+        self.has_held_keys = true;
+        self.hold_keys(messages);
+        if wait.is_zero() {
+            return;
+        }
+
+        let due_seconds = self.due_times.after(wait);
+        for run in messages.runs() {
+            for part in self.slots.unacknowledged_parts(&run) {
+                self.slots.back_off(&part, due_seconds);
+            }
+        }
+    }
+
+    /// Queues messages for redelivery after `wait`.
     pub(super) fn postpone(&mut self, cause: Cause, messages: Messages, wait: Duration) {
         let at = Instant::now() + wait;
-        // One copy for all runs, so that they can come again as one batch.
+        // All runs share one copy, so that they can come again as one batch.
         let messages = self.copies.detach(messages);
         // After an ack timeout, another handler may have acknowledged some of them.
-        for run in messages
-            .runs()
-            .flat_map(|run| self.slots.unacknowledged_parts(&run))
-        {
-            self.redelivery.insert(Due { at, cause }, run);
+        for run in messages.runs() {
+            for part in self.slots.unacknowledged_parts(&run) {
+                self.redelivery.insert(Due { at, cause }, part);
+            }
         }
     }
 
     /// Holds back later messages with the same keys until these messages are acknowledged, unless
     /// the subscription is `shared`.
     pub(super) fn hold_keys(&mut self, messages: &Messages) {
-        if self.options.subscription_type != SubscriptionType::Shared {
-            let open = messages
-                .runs()
-                .flat_map(|run| self.slots.unacknowledged_parts(&run));
-            open.for_each(|run| self.key_order.hold(&run));
+        if self.options.subscription_type == SubscriptionType::Shared {
+            return;
+        }
+        for run in messages.runs() {
+            for part in self.slots.unacknowledged_parts(&run) {
+                self.key_order.hold(&part);
+            }
         }
     }
 
@@ -127,11 +128,14 @@ impl Schedule {
     /// The runs to add to the dead letters before the consumer closes. With a `max_redeliveries` of
     /// 0, a consumer of an earlier release would give them another attempt.
     pub(crate) fn bury_refused(&mut self) -> Vec<Messages> {
-        let is_dead = |run: &&Messages| {
-            self.options.max_redeliveries == Some(0) && run.failure == Failure::Refused
-        };
+        if self.options.max_redeliveries != Some(0) {
+            return Vec::new();
+        }
         let refused = self.redelivery.runs(Cause::Refusal).map(|(_, run)| run);
-        let dead: Vec<_> = refused.filter(is_dead).cloned().collect();
+        let dead: Vec<_> = refused
+            .filter(|run| run.failure == Failure::Refused)
+            .cloned()
+            .collect();
         dead.into_iter()
             .flat_map(|run| self.give_up(&run.redelivered()))
             .collect()
@@ -144,10 +148,11 @@ impl Schedule {
             .runs()
             .filter(|run| self.slots.delivers(run))
             .collect();
-        for run in Vec::from_iter(
-            runs.iter()
-                .flat_map(|run| self.slots.unacknowledged_parts(run)),
-        ) {
+        let unacknowledged: Vec<_> = runs
+            .iter()
+            .flat_map(|run| self.slots.unacknowledged_parts(run))
+            .collect();
+        for run in unacknowledged {
             self.slots.hold(&run);
             self.redelivery.remove(run.slot(), &run.offsets());
         }
