@@ -14,9 +14,15 @@ use tokio::time::timeout;
 /// How long an ending process waits for releases. A lease that isn't released runs out.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// For each release, its runtime and a channel that closes when the release has ended or taken too
-/// long.
-static RELEASES: Mutex<Vec<(Id, Sender<()>)>> = Mutex::new(Vec::new());
+/// A release that runs in a task.
+#[derive(Clone)]
+struct Release {
+    runtime: Id,
+    /// This channel closes when the release has ended or taken too long.
+    ended: Sender<()>,
+}
+
+static RELEASES: Mutex<Vec<Release>> = Mutex::new(Vec::new());
 
 /// Runs `release` as a task that [`leases_released`] waits for.
 pub(super) fn spawn_release(release: impl Future<Output: Send> + Send + 'static) {
@@ -30,8 +36,11 @@ pub(super) fn spawn_release(release: impl Future<Output: Send> + Send + 'static)
         drop(running);
     });
     let mut releases = RELEASES.lock();
-    releases.retain(|(_, ended)| !ended.is_closed());
-    releases.push((runtime.id(), ended));
+    releases.retain(|release| !release.ended.is_closed());
+    releases.push(Release {
+        runtime: runtime.id(),
+        ended,
+    });
 }
 
 /// Waits until the work that was cancelled on this runtime has released its leases, but for a
@@ -41,10 +50,10 @@ pub async fn leases_released() {
     let releases: Vec<_> = RELEASES
         .lock()
         .iter()
-        .filter(|(id, _)| *id == runtime)
+        .filter(|release| release.runtime == runtime)
         .cloned()
         .collect();
-    join_all(releases.iter().map(|(_, ended)| ended.closed())).await;
+    join_all(releases.iter().map(|release| release.ended.closed())).await;
 }
 
 /// Holds something that has a lease, and releases it in a task if the guard is dropped.

@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch::Sender};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::cancelled::spawn_release;
-use super::{DELETER, LeaseObject, LeaseState, RENEWALS, Record, Taken, Watch};
+use super::{DELETER, LeaseObject, LeaseState, RENEWALS, Record, Taken, Watch, WriteOutcome};
 use crate::error::CoreError;
 use crate::storage::{MAX_BACKOFF, Store};
 
@@ -25,15 +25,15 @@ impl<T: LeaseState> Taken<T> {
     pub(crate) fn keep(mut self, every: Duration, state: impl Fn() -> T + Send + 'static) -> Lease {
         self.guard.held = None;
         let ends_ns = AtomicU64::new(self.sent_ns + self.record.duration().as_nanos() as u64);
-        let (has_ended, over, failure) = Default::default();
         let held = Arc::new(LeaseStatus {
             ends_ns,
-            has_ended,
-            over,
-            failure,
+            has_ended: AtomicBool::new(false),
+            over: Sender::new(None),
+            failure: Sender::new(None),
             writes: AtomicU64::new(1),
         });
-        let (generation, key) = (self.record.generation, self.object.key.clone());
+        let generation = self.record.generation;
+        let key = self.object.key.clone();
         let (requests, requested) = mpsc::unbounded_channel();
         tokio::spawn(self.renew(every, state, held.clone(), requested));
         Lease {
@@ -63,7 +63,6 @@ impl<T: LeaseState> Taken<T> {
         let every = every.min(duration / RENEWALS);
         let mut due = Instant::now() + duration / RENEWALS;
         loop {
-            let (mut answers, mut is_released) = (Vec::new(), false);
             let mut request = tokio::select! {
                 biased;
                 request = requested.recv() => match request {
@@ -76,13 +75,21 @@ impl<T: LeaseState> Taken<T> {
             if held.over.borrow().is_some() {
                 return;
             }
+
+            // All requests that are waiting share one write.
+            let mut answers = Vec::new();
+            let mut is_released = false;
             while let Some(Request { is_release, answer }) = request {
                 is_released |= is_release;
                 answers.push(answer);
                 request = requested.try_recv().ok();
             }
             let next = Record {
-                holder: record.holder.clone().filter(|_| !is_released),
+                holder: if is_released {
+                    None
+                } else {
+                    record.holder.clone()
+                },
                 renewal: record.renewal + 1,
                 state: state(),
                 ..record.clone()
@@ -95,40 +102,31 @@ impl<T: LeaseState> Taken<T> {
                 record.holder.is_some(),
                 "a released lease is never written again"
             );
-            let (sent_ns, unanswered) = (boottime_ns(), object.store.availability().unanswered());
+
+            let sent_ns = boottime_ns();
+            let unanswered = object.store.availability().unanswered();
             // Once the lease has run out, the object may have been deleted, and some stores would
             // let the PUT bring it back.
             let is_gone =
                 sent_ns >= held.ends_ns.load(SeqCst) && matches!(object.read().await, Ok(None));
-            let written = match is_gone {
-                true => Ok(Err(Record {
-                    holder: Some(DELETER.to_owned()),
-                    ..record.clone()
-                })),
-                false => object.write(&next, version.clone()).await,
+            let outcome = if is_gone {
+                Ok(WriteOutcome::deleted(&record))
+            } else {
+                object.write(&next, version.clone()).await
             };
-            let written = match written {
-                Ok(Ok(written)) => {
-                    held.ends_ns
-                        .store(sent_ns + duration.as_nanos() as u64, SeqCst);
-                    held.writes.fetch_add(1, SeqCst);
-                    (record, version) = (next, written);
+            let written = match outcome {
+                Ok(WriteOutcome::Written(new_version)) => {
+                    held.renewed(sent_ns, duration);
+                    record = next;
+                    version = new_version;
                     if is_released {
                         held.end(CoreError::LeaseEnded(object.key.clone()));
                     }
                     Ok(())
                 }
-                Ok(Err(current)) => {
-                    let (key, holder) =
-                        (object.key.clone(), object.successor(&current, unanswered));
-                    tracing::error!("{key} was taken over by {holder}");
-                    let lost = CoreError::Superseded {
-                        key,
-                        generation: record.generation,
-                        holder,
-                    };
-                    held.end(lost.clone());
-                    Err(lost)
+                Ok(WriteOutcome::Superseded(current)) => {
+                    let successor = object.successor(&current, unanswered);
+                    Err(held.taken_over(&object.key, record.generation, successor))
                 }
                 Err(error) => {
                     if held.failure.borrow().is_none() {
@@ -140,14 +138,15 @@ impl<T: LeaseState> Taken<T> {
                     Err(error)
                 }
             };
-            // After an outage, a process that finds the lease expired waits only briefly for its
-            // renewal.
-            due = Instant::now()
-                + if written.is_ok() {
-                    duration / RENEWALS
-                } else {
-                    every.min(MAX_BACKOFF)
-                };
+
+            let pause = if written.is_ok() {
+                duration / RENEWALS
+            } else {
+                // Retry soon: after an outage, a process that finds the lease expired waits only
+                // briefly for its renewal.
+                every.min(MAX_BACKOFF)
+            };
+            due = Instant::now() + pause;
             held.failure.send_replace(written.clone().err());
             for answer in answers {
                 // The caller may have stopped waiting.
@@ -180,16 +179,15 @@ pub struct Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
+        if !self.is_released_on_drop {
+            return;
+        }
         let (answer, answered) = oneshot::channel();
-        if self.is_released_on_drop
-            && self
-                .requests
-                .send(Request {
-                    is_release: true,
-                    answer,
-                })
-                .is_ok()
-        {
+        let release = Request {
+            is_release: true,
+            answer,
+        };
+        if self.requests.send(release).is_ok() {
             spawn_release(answered);
         }
     }
@@ -210,9 +208,28 @@ struct LeaseStatus {
 }
 
 impl LeaseStatus {
+    /// Extends the lease after a successful write that was sent at `sent_ns`.
+    fn renewed(&self, sent_ns: u64, duration: Duration) {
+        let ends_ns = sent_ns + duration.as_nanos() as u64;
+        self.ends_ns.store(ends_ns, SeqCst);
+        self.writes.fetch_add(1, SeqCst);
+    }
+
     fn end(&self, why: CoreError) {
         self.has_ended.store(true, SeqCst);
         self.over.send_replace(Some(why));
+    }
+
+    /// Ends the lease because `holder` has taken it over, and returns the error that says so.
+    fn taken_over(&self, key: &Path, generation: u64, holder: String) -> CoreError {
+        tracing::error!("{key} was taken over by {holder}");
+        let lost = CoreError::Superseded {
+            key: key.clone(),
+            generation,
+            holder,
+        };
+        self.end(lost.clone());
+        lost
     }
 }
 
@@ -239,7 +256,8 @@ impl Lease {
     ) -> BoxFuture<'a, Result<Self, CoreError>> {
         Box::pin(async move {
             Self::warn_if_short(duration);
-            let (object, mut watch) = (LeaseObject::<()>::new(store, key), Watch::default());
+            let object = LeaseObject::<()>::new(store, key);
+            let mut watch = Watch::default();
             let taken = object.take(&mut watch, holder, duration, |_| Ok(()));
             Ok(taken.await?.keep(duration, || ()))
         })

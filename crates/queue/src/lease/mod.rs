@@ -9,6 +9,12 @@
 //! lease alone decides nothing that must happen once. That is decided by the commit that the lease
 //! protects, by the lease's generation, or by the state in its own object, which only the holder
 //! can write.
+//!
+//! A store may wrongly say that an object is missing, and some stores let a conditional PUT bring a
+//! deleted object back. So a holder is fenced by overwriting its lease, never by deleting it.
+//!
+//! `held` renews a lease, and `watch` decides when another process's lease has run out. Cancelled
+//! work releases its leases in a task, which a process waits for before it ends (`cancelled`).
 
 mod cancelled;
 mod held;
@@ -108,6 +114,24 @@ pub(super) struct Version {
     pub age: Duration,
 }
 
+/// How a conditional write of a lease's object has ended.
+enum WriteOutcome<T> {
+    /// The record is stored, as this version.
+    Written(UpdateVersion),
+    /// Another writer has put this record there.
+    Superseded(Record<T>),
+}
+
+impl<T: Clone> WriteOutcome<T> {
+    /// The outcome for a holder whose object was deleted.
+    fn deleted(record: &Record<T>) -> Self {
+        Self::Superseded(Record {
+            holder: Some(DELETER.to_owned()),
+            ..record.clone()
+        })
+    }
+}
+
 /// A lease's object.
 #[derive(Clone, Debug)]
 pub(super) struct LeaseObject<T> {
@@ -153,13 +177,8 @@ impl<T: LeaseState> LeaseObject<T> {
             }
             match self.put(&ended, PutMode::Create).await {
                 Ok(tag) => {
-                    return Ok((
-                        ended,
-                        Version {
-                            tag,
-                            age: Duration::ZERO,
-                        },
-                    ));
+                    let age = Duration::ZERO;
+                    return Ok((ended, Version { tag, age }));
                 }
                 Err(error) if !is_refused(&error) => return Err(self.failed(&error)),
                 Err(_) => {}
@@ -183,7 +202,8 @@ impl<T: LeaseState> LeaseObject<T> {
         // Hedge the GET: the holder may be writing the object, and MinIO delays a GET that meets a
         // PUT.
         let get = |_| {
-            let (objects, key) = (self.store.objects().clone(), self.key.clone());
+            let objects = self.store.objects().clone();
+            let key = self.key.clone();
             async move { objects.get(&key).await }
         };
         let object = match self.store.hedged(Hedge::Get, 0, get).await {
@@ -215,29 +235,31 @@ impl<T: LeaseState> LeaseObject<T> {
             .map(UpdateVersion::from)
     }
 
-    /// Replaces this version. The inner error is the record that another writer has put there.
+    /// Replaces this version, unless another writer has replaced it first.
     async fn write(
         &self,
         record: &Record<T>,
         mut version: UpdateVersion,
-    ) -> Result<Result<UpdateVersion, Record<T>>, CoreError> {
+    ) -> Result<WriteOutcome<T>, CoreError> {
         for _ in 0..MAX_TRIES {
             match self.put(record, PutMode::Update(version.clone())).await {
-                Ok(version) => return Ok(Ok(version)),
+                Ok(version) => return Ok(WriteOutcome::Written(version)),
                 Err(error) if !is_refused(&error) => return Err(self.failed(&error)),
                 Err(_) => {}
             }
             let current = self.read().await?;
-            if current
-                .as_ref()
-                .is_some_and(|(_, current)| current.tag == version)
+            // A store that refuses the current ETag may expect it without quotes.
+            if let Some((_, stored)) = &current
+                && stored.tag == version
                 && self.store.switch_to_bare_etags(&self.key).await
             {
                 continue;
             }
             match current {
                 // The PUT was applied, and its answer lost.
-                Some((current, version)) if current == *record => return Ok(Ok(version.tag)),
+                Some((current, version)) if current == *record => {
+                    return Ok(WriteOutcome::Written(version.tag));
+                }
                 // An earlier PUT of ours was applied: try again on top of it.
                 Some((current, written)) if current.id == record.id => {
                     debug_assert_eq!(
@@ -246,14 +268,8 @@ impl<T: LeaseState> LeaseObject<T> {
                     );
                     version = written.tag;
                 }
-                Some((current, _)) => return Ok(Err(current)),
-                None => {
-                    let holder = Some(DELETER.to_owned());
-                    return Ok(Err(Record {
-                        holder,
-                        ..record.clone()
-                    }));
-                }
+                Some((current, _)) => return Ok(WriteOutcome::Superseded(current)),
+                None => return Ok(WriteOutcome::deleted(record)),
             }
         }
         Err(CoreError::NoConditions(self.key.clone()))
@@ -273,7 +289,8 @@ impl<T: LeaseState> LeaseObject<T> {
             id: random::id(),
             ..record
         };
-        Ok(self.write(&ended, version.tag).await?.is_ok())
+        let outcome = self.write(&ended, version.tag).await?;
+        Ok(matches!(outcome, WriteOutcome::Written(_)))
     }
 
     /// Takes the lease for `duration`; `holder` is shown to others. If another process holds it,
@@ -292,7 +309,10 @@ impl<T: LeaseState> LeaseObject<T> {
             release: Self::release_if_taken,
         };
         let mut last_condition = None;
-        let (mut refused, mut is_said, mut was_left, mut sent_ns) = (0, false, false, 0);
+        let mut refused = 0;
+        let mut has_warned = false;
+        let mut was_left = false;
+        let mut sent_ns = 0;
         loop {
             let (before, mode) = match self.read().await? {
                 None => (None, PutMode::Create),
@@ -318,12 +338,13 @@ impl<T: LeaseState> LeaseObject<T> {
                             });
                         };
                         if !left.is_zero() {
-                            if left < record.duration() / 2
-                                && !std::mem::replace(&mut is_said, true)
-                            {
-                                let (key, left_s) = (&self.key, left.as_secs_f64());
+                            if left < record.duration() / 2 && !has_warned {
+                                has_warned = true;
+                                let key = &self.key;
+                                let left_s = left.as_secs_f64();
                                 tracing::warn!(
-                                    "{holder} doesn't renew the lease {key}; it ends in {left_s:.0} s"
+                                    "{holder} doesn't renew the lease {key}; \
+                                     it ends in {left_s:.0} s"
                                 );
                             }
                             sleep(left.min(record.duration() / POLLS_PER_LEASE).min(POLL)).await;
@@ -336,12 +357,16 @@ impl<T: LeaseState> LeaseObject<T> {
                             );
                         }
                     }
-                    if last_condition.replace(version.tag.clone()).as_ref() == Some(&version.tag) {
+
+                    // A store that has refused the current ETag may expect it without quotes.
+                    if last_condition.as_ref() == Some(&version.tag) {
                         self.store.switch_to_bare_etags(&self.key).await;
                     }
+                    last_condition = Some(version.tag.clone());
                     (Some(record), PutMode::Update(version.tag))
                 }
             };
+
             let record = Record {
                 generation: before.as_ref().map_or(0, |before| before.generation) + 1,
                 holder: Some(holder.to_owned()),
@@ -365,7 +390,9 @@ impl<T: LeaseState> LeaseObject<T> {
                         guard,
                     });
                 }
-                Err(error) if is_refused(&error) && refused < MAX_TRIES => refused += 1,
+                Err(error) if is_refused(&error) && refused < MAX_TRIES => {
+                    refused += 1;
+                }
                 Err(error) if is_refused(&error) => return Err(CoreError::NoConditions(self.key)),
                 Err(error) => return Err(self.failed(&error)),
             }
@@ -379,15 +406,11 @@ impl<T: LeaseState> LeaseObject<T> {
             if let Ok(Some((record, version))) = object.read().await
                 && record.id == id
             {
-                let _ = object
-                    .write(
-                        &Record {
-                            holder: None,
-                            ..record
-                        },
-                        version.tag,
-                    )
-                    .await;
+                let released = Record {
+                    holder: None,
+                    ..record
+                };
+                let _ = object.write(&released, version.tag).await;
             }
         })
     }
@@ -399,13 +422,8 @@ impl<T: LeaseState> LeaseObject<T> {
             .holder
             .as_deref()
             .unwrap_or("a process that ended or deleted it after it had run out");
-        match self
-            .store
-            .availability()
-            .unanswered()
-            .saturating_sub(unanswered)
-            .as_secs()
-        {
+        let unanswered_now = self.store.availability().unanswered();
+        match unanswered_now.saturating_sub(unanswered).as_secs() {
             0 => holder.to_owned(),
             seconds => {
                 format!("{holder}, while this process had no answer from the store for {seconds} s")
@@ -451,22 +469,18 @@ impl<T: LeaseState> Taken<T> {
             version,
             ..
         } = &mut self;
-        let (before, renewed) = (
-            version.clone(),
-            Record {
-                renewal: record.renewal + 1,
-                ..record.clone()
-            },
-        );
+        let before = version.clone();
+        let renewed = Record {
+            renewal: record.renewal + 1,
+            ..record.clone()
+        };
         *version = match object.write(&renewed, before.clone()).await? {
-            Ok(version) => version,
-            Err(current) => {
-                let (key, generation, holder) =
-                    (object.key.clone(), record.generation, current.holder());
+            WriteOutcome::Written(version) => version,
+            WriteOutcome::Superseded(current) => {
                 return Err(CoreError::Superseded {
-                    key,
-                    generation,
-                    holder,
+                    key: object.key.clone(),
+                    generation: record.generation,
+                    holder: current.holder(),
                 });
             }
         };

@@ -49,6 +49,11 @@ impl Seen {
             ..Self::default()
         }
     }
+
+    /// How long this process has seen the object unchanged.
+    fn elapsed(&self) -> Duration {
+        Duration::from_nanos(boottime_ns() - self.since_ns)
+    }
 }
 
 impl Watch {
@@ -73,50 +78,51 @@ impl Watch {
         record: &Record<T>,
         Version { tag, age }: &Version,
     ) -> Result<Option<Duration>, CoreError> {
-        let new = || Seen::now(tag.e_tag.clone());
         let duration = record.duration();
         let seen = self.0.get_or_insert_with(|| Seen {
             age: *age,
             was_expired: *age >= duration,
-            ..new()
+            ..Seen::now(tag.e_tag.clone())
         });
         if seen.e_tag != tag.e_tag {
-            *seen = new();
+            *seen = Seen::now(tag.e_tag.clone());
             return Ok(None);
         }
-        let (passed, since_ns) = (seen.age.saturating_sub(DATE_TOLERANCE), seen.since_ns);
-        let (until_overdue, rest) = (
-            (duration / 2).saturating_sub(passed),
-            duration.saturating_sub(passed),
-        );
-        let unchanged = || Duration::from_nanos(boottime_ns() - since_ns);
-        if unchanged() >= seen.lasts.unwrap_or(until_overdue) {
+
+        // This much of the lease had certainly passed before the first look.
+        let passed = seen.age.saturating_sub(DATE_TOLERANCE);
+        let until_overdue = (duration / 2).saturating_sub(passed);
+        let rest = duration.saturating_sub(passed);
+        if seen.elapsed() >= seen.lasts.unwrap_or(until_overdue) {
+            // Find out whether the store answers writes, with a PUT that it has to refuse.
             let no_such_version = UpdateVersion {
                 e_tag: Some(format!("\"{:032}\"", 0)),
                 version: None,
             };
             let (put, attempts) =
                 counting_attempts(object.put(record, PutMode::Update(no_such_version))).await;
-            if let Some(error) = put.err().filter(|error| !is_refused(error)) {
+            if let Err(error) = put
+                && !is_refused(&error)
+            {
                 return Err(object.failed(&error));
             }
-            let before = std::mem::replace(
-                &mut seen.unanswered,
-                object.store.availability().unanswered(),
-            );
-            let was_away = match seen.lasts {
-                None => unchanged() > until_overdue + duration / 4,
-                Some(_) => seen.unanswered >= before + MAX_BACKOFF,
+
+            let unanswered_before = seen.unanswered;
+            seen.unanswered = object.store.availability().unanswered();
+            let had_outage = match seen.lasts {
+                None => seen.elapsed() > until_overdue + duration / 4,
+                Some(_) => seen.unanswered >= unanswered_before + MAX_BACKOFF,
             };
             let grace = match seen.lasts {
-                _ if attempts > 1 || was_away => duration.max(LAST_CHANCE),
+                _ if attempts > 1 || had_outage => duration.max(LAST_CHANCE),
                 None if passed.is_zero() => duration / RENEWALS,
                 // An outage may have ended just before the first look.
                 None => LAST_CHANCE,
                 Some(_) => Duration::ZERO,
             };
-            seen.lasts = Some(rest.max(unchanged() + grace));
+            seen.lasts = Some(rest.max(seen.elapsed() + grace));
         }
-        Ok(Some(seen.lasts.unwrap_or(rest).saturating_sub(unchanged())))
+        let lasts = seen.lasts.unwrap_or(rest);
+        Ok(Some(lasts.saturating_sub(seen.elapsed())))
     }
 }
