@@ -11,6 +11,8 @@ use super::{Error, MAX_DURATION};
 use crate::subscription::{Failure, Messages, SubscriptionHandle};
 
 /// The means to acknowledge or refuse messages, once. Dropping it refuses them.
+///
+/// See the example of [`MessageBatch::into_receipt`](super::MessageBatch::into_receipt).
 pub struct Receipt(Mutex<Option<Open>>);
 
 /// Messages of a subscription, not all of which are acknowledged or refused.
@@ -29,8 +31,10 @@ impl Open {
             .range(messages.part().messages)
             .copied()
             .collect();
-        let is_open = refused.len() < messages.len();
-        Receipt(Mutex::new(is_open.then(|| Self {
+        if refused.len() >= messages.len() {
+            return Receipt::none();
+        }
+        Receipt(Mutex::new(Some(Self {
             subscription: self.subscription.clone(),
             messages,
             refused,
@@ -48,7 +52,8 @@ impl Open {
             let count = index - messages.part().messages.start;
             let (before, rest) = messages.split_at(count);
             settle(&subscription, before);
-            messages = rest.split_at(1).1;
+            let (_refused, after) = rest.split_at(1);
+            messages = after;
         }
         settle(&subscription, messages);
     }
@@ -85,8 +90,12 @@ impl Receipt {
     /// See [`Message::ack`](super::Message::ack).
     pub fn ack(&self) {
         match self.take() {
-            Some(ref open) if open.refused.is_empty() => _ = open.subscription.ack(&open.messages),
-            Some(open) => open.settle(|subscription, messages| _ = subscription.ack(&messages)),
+            Some(ref open) if open.refused.is_empty() => {
+                open.subscription.ack(&open.messages);
+            }
+            Some(open) => open.settle(|subscription, messages| {
+                subscription.ack(&messages);
+            }),
             None => {}
         }
     }
@@ -134,7 +143,7 @@ impl Receipt {
         settle: impl Fn(&SubscriptionHandle, Messages),
     ) -> Result<(), Error> {
         // Collect the rows before taking the lock, which the caller's iterator may need.
-        let rows = Vec::from_iter(rows);
+        let rows: Vec<usize> = rows.into_iter().collect();
         let mut receipt = self.0.lock();
         let Some(Open {
             subscription,
@@ -144,15 +153,20 @@ impl Receipt {
         else {
             return Ok(());
         };
-        let (first, count) = (messages.part().messages.start, messages.len());
+        let first = messages.part().messages.start;
+        let count = messages.len();
         if let Some(row) = rows.iter().find(|row| **row >= count) {
             return Err(Error::invalid(format!(
                 "the batch has no row {row}; give rows from 0 to {}",
                 count - 1
             )));
         }
-        for row in rows.into_iter().filter(|row| refused.insert(first + row)) {
-            settle(subscription, messages.slice(row..row + 1));
+
+        for row in rows {
+            let was_open = refused.insert(first + row);
+            if was_open {
+                settle(subscription, messages.slice(row..row + 1));
+            }
         }
         if refused.len() == count {
             *receipt = None;

@@ -55,8 +55,10 @@ pub(super) struct Counted {
 pub(super) struct Backlog {
     /// The files of unacknowledged versions up to the last that was dispatched.
     files: BTreeMap<u64, Vec<File>>,
-    /// The versions after those in `files`, and the number of their messages.
-    unread: (Range<u64>, u64),
+    /// The versions after those in `files`.
+    unread_versions: Range<u64>,
+    /// The number of messages in `unread_versions`.
+    unread_messages: u64,
     /// The table's layout, once a file has needed it.
     layout: Arc<OnceCell<Layout>>,
     /// Whether versions that remove rows were left out.
@@ -67,8 +69,36 @@ pub(super) struct Backlog {
 struct File {
     first: Position,
     messages: u64,
-    /// With `key_shared`, the slot of each message and the number of messages in each slot.
-    slots: Option<(Vec<Slot>, Vec<u32>)>,
+    /// The slots of the messages, if the file's keys were read for `key_shared`.
+    slots: Option<FileSlots>,
+}
+
+#[derive(Debug)]
+struct FileSlots {
+    /// The slot of each message.
+    of_messages: Vec<Slot>,
+    /// The number of messages in each slot.
+    counts: Vec<u32>,
+}
+
+impl FileSlots {
+    fn new(of_messages: Vec<Slot>) -> Self {
+        let mut counts = vec![0; SLOTS.into()];
+        for slot in &of_messages {
+            counts[usize::from(*slot)] += 1;
+        }
+        Self {
+            of_messages,
+            counts,
+        }
+    }
+}
+
+/// The number of messages in some versions.
+struct Sum {
+    messages: u64,
+    /// Whether the log still has each of the versions.
+    is_complete: bool,
 }
 
 impl Backlog {
@@ -98,6 +128,7 @@ impl Backlog {
         {
             self.layout = Arc::default();
         }
+
         let mark = cursors
             .values()
             .map(Cursor::mark_delete)
@@ -112,7 +143,8 @@ impl Backlog {
             return Ok(Counted::default());
         };
         let first = known.max(mark.version);
-        let end = latest_version(lake, known.max(self.unread.0.end.saturating_sub(1))).await? + 1;
+        let last_counted = self.unread_versions.end.saturating_sub(1);
+        let end = latest_version(lake, known.max(last_counted)).await? + 1;
         let mut counted = Counted {
             next_version: end,
             first_version: first,
@@ -136,18 +168,16 @@ impl Backlog {
         } else {
             0..0
         };
+
+        // Keep what earlier counts have read, as far as it is still needed and valid.
         self.files.retain(|version, files| {
-            open.contains(version)
-                && files.iter().all(|file| {
-                    file.slots.is_some() || file.messages == 0 || !overlaps(file.first, &keyed)
-                })
-                && files.iter().all(|file| {
-                    file.first.snapshot_order()
-                        == snapshot
-                            .filter(|(of, _)| of == version)
-                            .map(|(_, order)| order)
-                })
+            let order = match snapshot {
+                Some((snapshot_version, order)) if snapshot_version == *version => Some(order),
+                _ => None,
+            };
+            open.contains(version) && files.iter().all(|file| file.is_reusable(&keyed, order))
         });
+
         let new: Vec<_> = open
             .into_iter()
             .flatten()
@@ -161,9 +191,10 @@ impl Backlog {
         };
         reader
             .read(new, |version, files| {
-                drop(self.files.insert(version, files))
+                self.files.insert(version, files);
             })
             .await?;
+
         for file in self.files.values().flatten() {
             file.count(subscription_type, cursors, &mut counted);
         }
@@ -171,29 +202,44 @@ impl Backlog {
         Ok(counted)
     }
 
+    /// Counts the messages of versions from which nothing was dispatched.
     async fn count_unread(
         &mut self,
         reader: &Reader,
         versions: Range<u64>,
     ) -> Result<u64, CoreError> {
-        let (before, messages) = self.unread.clone();
-        let passed = before.start..versions.start;
-        let is_near = (before.start..before.end).contains(&versions.start)
-            && before.end <= versions.end
-            && passed.end - passed.start < FAR.min(before.end - versions.start);
-        let left = match is_near {
-            // Subtracting works only if retention has deleted none of the passed versions.
-            true => Some(reader.sum(passed).await?).filter(|(_, are_there)| *are_there),
-            false => None,
-        };
-        let messages = match left {
-            Some((passed, _)) => {
-                messages.saturating_sub(passed) + reader.sum(before.end..versions.end).await?.0
-            }
+        let messages = match self.adjust_last_count(reader, &versions).await? {
+            Some(messages) => messages,
             None => reader.sum_by_checkpoints(versions.clone()).await?,
         };
-        self.unread = (versions, messages);
+        self.unread_versions = versions;
+        self.unread_messages = messages;
         Ok(messages)
+    }
+
+    /// Derives the number of messages in these versions from the last count. Returns `None` if that
+    /// is impossible, or slower than counting anew.
+    async fn adjust_last_count(
+        &self,
+        reader: &Reader,
+        versions: &Range<u64>,
+    ) -> Result<Option<u64>, CoreError> {
+        let before = &self.unread_versions;
+        let is_near = before.contains(&versions.start)
+            && before.end <= versions.end
+            && versions.start - before.start < FAR.min(before.end - versions.start);
+        if !is_near {
+            return Ok(None);
+        }
+
+        // Subtracting works only if retention has deleted none of the passed versions.
+        let passed = reader.sum(before.start..versions.start).await?;
+        if !passed.is_complete {
+            return Ok(None);
+        }
+        let left = self.unread_messages.saturating_sub(passed.messages);
+        let added = reader.sum(before.end..versions.end).await?;
+        Ok(Some(left + added.messages))
     }
 }
 
@@ -209,6 +255,13 @@ fn version_after(offset: Offset) -> u64 {
 }
 
 impl File {
+    /// Whether the file was read in this order of a snapshot, and with the keys that are needed for
+    /// the `keyed` offsets.
+    fn is_reusable(&self, keyed: &Range<Offset>, order: Option<Order>) -> bool {
+        let lacks_slots = self.slots.is_none() && self.messages > 0 && overlaps(self.first, keyed);
+        !lacks_slots && self.first.snapshot_order() == order
+    }
+
     /// Counts a data file's messages. Fails if the file is damaged; `None` if it is intact, but its
     /// rows don't fit `layout`.
     fn decode(
@@ -228,11 +281,10 @@ impl File {
                 slots: None,
             }));
         }
-        let (mut decoder, mut messages, mut slots) = (
-            opened.decoder(0, PART_BYTES).without(deleted),
-            0,
-            Vec::new(),
-        );
+
+        let mut decoder = opened.decoder(0, PART_BYTES).without(deleted);
+        let mut messages = 0;
+        let mut slots = Vec::new();
         loop {
             let part = decoder.next_part()?;
             if part.mismatch.is_some() {
@@ -244,19 +296,16 @@ impl File {
                 slots.extend(slots_by_key(batch.part(0..batch.len())));
             }
             if part.is_last {
-                let mut counts = vec![0; SLOTS.into()];
-                slots
-                    .iter()
-                    .for_each(|slot| counts[usize::from(*slot)] += 1);
                 return Ok(Some(Self {
                     first,
                     messages,
-                    slots: with_slots.then_some((slots, counts)),
+                    slots: with_slots.then(|| FileSlots::new(slots)),
                 }));
             }
         }
     }
 
+    /// Adds the file's unacknowledged messages to `counted`.
     fn count(
         &self,
         subscription_type: SubscriptionType,
@@ -268,24 +317,31 @@ impl File {
         let only = subscription_type
             .slot_of_file(self.first)
             .or(self.slots.is_none().then_some(0));
-        for (slot, cursor) in cursors
-            .iter()
-            .filter(|(slot, _)| only.is_none_or(|only| only == **slot))
-        {
-            let within = |offsets: Range<Offset>| match &self.slots {
-                None => (offsets.end - offsets.start) as u64,
-                Some((_, counts)) if offsets == all => counts[usize::from(*slot)].into(),
-                Some((slots, _)) => {
-                    let slots = &slots
-                        [(offsets.start - all.start) as usize..(offsets.end - all.start) as usize];
-                    slots.iter().filter(|of| *of == slot).count() as u64
-                }
-            };
+        for (&slot, cursor) in cursors {
+            if only.is_some_and(|only| only != slot) {
+                continue;
+            }
             for gap in cursor.gaps(&all) {
-                counted.dispatched += within(gap.start..cursor.read().clamp(gap.start, gap.end));
-                counted.backlog += within(gap);
+                let dispatched = gap.start..cursor.read().clamp(gap.start, gap.end);
+                counted.dispatched += self.count_in_slot(slot, dispatched);
+                counted.backlog += self.count_in_slot(slot, gap);
             }
         }
+    }
+
+    /// How many of the file's messages at these offsets are in a slot.
+    fn count_in_slot(&self, slot: Slot, offsets: Range<Offset>) -> u64 {
+        let Some(slots) = &self.slots else {
+            return (offsets.end - offsets.start) as u64;
+        };
+        let all = self.first.offsets(self.messages);
+        if offsets == all {
+            return slots.counts[usize::from(slot)].into();
+        }
+        let start = (offsets.start - all.start) as usize;
+        let end = (offsets.end - all.start) as usize;
+        let slots = &slots.of_messages[start..end];
+        slots.iter().filter(|other| **other == slot).count() as u64
     }
 }
 
@@ -305,15 +361,13 @@ struct Reader {
 
 impl Reader {
     fn new(lake: &Lake, state: &State, layout: Arc<OnceCell<Layout>>) -> Self {
-        let (skips_change_commits, reading) =
-            (state.skips_change_commits, state.reading(Reading::ANY));
         let room = Arc::new(Semaphore::new(BYTES_AT_ONCE as usize));
         Self {
             lake: lake.clone(),
             keyed: 0..0,
             snapshot: None,
-            skips_change_commits,
-            reading,
+            skips_change_commits: state.skips_change_commits,
+            reading: state.reading(Reading::ANY),
             layout,
             room,
         }
@@ -325,29 +379,34 @@ impl Reader {
             messages,
         }) = between_checkpoints(&self.lake, &versions).await?
         else {
-            return Ok(self.sum(versions).await?.0);
+            return Ok(self.sum(versions).await?.messages);
         };
-        let (too_many, too_few) = (covered.start..versions.start, versions.start..covered.start);
-        let ((too_many, are_there), (too_few, _), (after, _)) = futures::try_join!(
-            self.sum(too_many),
-            self.sum(too_few),
+
+        // The first checkpoint may lie before or after the start of the versions.
+        let (surplus, before, after) = futures::try_join!(
+            self.sum(covered.start..versions.start),
+            self.sum(versions.start..covered.start),
             self.sum(covered.end..versions.end)
         )?;
-        match are_there {
-            true => Ok((messages + too_few + after).saturating_sub(too_many)),
-            false => Ok(self.sum(versions).await?.0),
+        if !surplus.is_complete {
+            return Ok(self.sum(versions).await?.messages);
         }
+        Ok((messages + before.messages + after.messages).saturating_sub(surplus.messages))
     }
 
-    /// The number of messages in these versions, and whether the log still has every version.
-    async fn sum(&self, versions: Range<u64>) -> Result<(u64, bool), CoreError> {
-        let (mut messages, mut missing) = (0, versions.end.saturating_sub(versions.start));
-        let add = |_, files: Vec<File>| {
+    /// Counts the messages in these versions by reading each log entry.
+    async fn sum(&self, versions: Range<u64>) -> Result<Sum, CoreError> {
+        let mut messages = 0;
+        let mut missing = versions.end.saturating_sub(versions.start);
+        self.read(versions.collect(), |_, files| {
             messages += files.iter().map(|file| file.messages).sum::<u64>();
             missing -= 1;
-        };
-        self.read(versions.collect(), add).await?;
-        Ok((messages, missing == 0))
+        })
+        .await?;
+        Ok(Sum {
+            messages,
+            is_complete: missing == 0,
+        })
     }
 
     /// Calls `each` with the files of each version. Versions that the log lacks are skipped.
@@ -382,8 +441,9 @@ impl Reader {
         });
         let mut files = files.try_buffer_unordered(FILES_AT_ONCE).boxed();
         while let Some(read) = files.try_next().await? {
-            read.into_iter()
-                .for_each(|(version, files)| each(version, files));
+            if let Some((version, files)) = read {
+                each(version, files);
+            }
         }
         Ok(())
     }
@@ -407,13 +467,14 @@ impl Reader {
     async fn file(self, first: Position, add: Add) -> Result<File, CoreError> {
         let with_slots = overlaps(first, &self.keyed);
         // In a file of ours, each row is a message.
-        if let Some(origin) = add.whole_origin().filter(|_| !with_slots) {
+        if !with_slots && let Some(origin) = add.whole_origin() {
             return Ok(File {
                 first,
                 messages: origin.rows,
                 slots: None,
             });
         }
+
         let lake = &self.lake;
         let key = lake
             .data_key(&add.path)
@@ -427,9 +488,9 @@ impl Reader {
         } else {
             self.layout().await?
         };
-        if let Some(messages) = add
-            .live_rows()
-            .filter(|_| layout.rows().is_some() && !with_slots)
+        if !with_slots
+            && layout.rows().is_some()
+            && let Some(messages) = add.live_rows()
         {
             return Ok(File {
                 first,
@@ -437,6 +498,7 @@ impl Reader {
                 slots: None,
             });
         }
+
         let _room = self
             .room
             .acquire_many(add.size.min(BYTES_AT_ONCE.into()) as u32)
@@ -453,7 +515,9 @@ impl Reader {
         };
         let deleted = deleted_rows(lake, &add).await?;
         let decode = |layout| {
-            let (bytes, add, deleted) = (bytes.clone(), add.clone(), deleted.clone());
+            let bytes = bytes.clone();
+            let add = add.clone();
+            let deleted = deleted.clone();
             offload(bytes.len(), move || {
                 File::decode(first, bytes, &add, deleted, &layout, with_slots)
             })
@@ -466,8 +530,11 @@ impl Reader {
             file = decode(self.layout_at(first.version).await?).await?;
         }
         file.unwrap_or(Some(nothing)).ok_or_else(|| {
-            let problem =
-                format!("a data file of version {} doesn't fit the schema; a consumer of that version names the cause", first.version);
+            let problem = format!(
+                "a data file of version {} doesn't fit the schema; a consumer of that version \
+                 names the cause",
+                first.version
+            );
             lake.cannot("count the backlog of", problem)
         })
     }

@@ -1,6 +1,8 @@
 //! Checks a subscription's saved positions against the table before they are used. The state may
 //! have outlived its table: a holder's renewal brings a deleted object back on stores that accept
 //! `If-Match` for a missing key.
+//!
+//! A position is only valid together with its table's id, since a new table may reuse the path.
 
 use super::directory::{cursor_object, take_from_members};
 use super::state::State;
@@ -39,7 +41,8 @@ pub(super) async fn bind(
             {
                 let place = lake.describe();
                 tracing::warn!(
-                    "the subscription {name} belonged to an earlier table at {place}; it begins anew"
+                    "the subscription {name} belonged to an earlier table at {place}; \
+                     it begins anew"
                 );
                 record.state = State::deleted(record.state.subscription_type);
                 cursor.fence_holder(record, version).await?;
@@ -55,17 +58,17 @@ pub(super) async fn bind(
         let next = table.as_ref().map_or(0, |table| table.version + 1);
         if position > next.max(1) {
             let problem = format!(
-                "the subscription `{name}` would be at version {position}, and the next version is {next}; start it at \
-                 an earlier version, or seek it to one"
+                "the subscription `{name}` would be at version {position}, and the next version \
+                 is {next}; start it at an earlier version, or seek it to one"
             );
-            return Err(match is_asked_for {
-                true => CoreError::OutsideLog {
+            if is_asked_for {
+                return Err(CoreError::OutsideLog {
                     action: "consume",
                     place: lake.describe(),
                     detail: problem,
-                },
-                false => lake.cannot("consume", problem),
-            });
+                });
+            }
+            return Err(lake.cannot("consume", problem));
         }
         return Ok(table);
     }
@@ -74,19 +77,17 @@ pub(super) async fn bind(
 /// Fails if [`is_stale`] could show neither that the subscription's table was replaced, nor that it
 /// only got a new id.
 fn refuse_unknown_id(lake: &Lake, name: &SubscriptionName, state: &State) -> Result<(), CoreError> {
-    if state
-        .table
-        .as_ref()
-        .zip(lake.identity())
-        .is_none_or(|(id, table)| table.has(id))
-    {
+    let (Some(id), Some(table)) = (&state.table, lake.identity()) else {
+        return Ok(());
+    };
+    if table.has(id) {
         return Ok(());
     }
     let version = state.mark_delete().version;
     let problem = format!(
-        "its id has changed since the subscription `{name}` was opened, and the log no longer shows whether it is the same \
-         table; if only its schema changed, seek the subscription to version {version}; if it was created again, seek to \
-         `earliest`"
+        "its id has changed since the subscription `{name}` was opened, and the log no longer \
+         shows whether it is the same table; if only its schema changed, seek the subscription to \
+         version {version}; if it was created again, seek to `earliest`"
     );
     Err(lake.cannot("consume", problem))
 }

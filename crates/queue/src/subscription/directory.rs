@@ -2,6 +2,9 @@
 //! time, and a MinIO cluster leaves such keys out of some listings. So a listing only adds to what
 //! is known: members are named in the assignment, and each subscription has a registration, an
 //! object that is written once.
+//!
+//! The registration (`members/00000000-….json`) and the change marker (`members/ffffffff-….json`)
+//! have the form of a member that has left, so that earlier releases accept them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,17 +16,16 @@ use uuid::Uuid;
 
 use super::state::State;
 use crate::error::CoreError;
-use crate::lease::LeaseObject;
+use crate::lease::{LeaseObject, Record};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{
     CURSOR, DIRECTORY, MEMBERS, SubscriptionName, is_of_subscription, member_of,
 };
 use crate::storage::StoreError;
 
-/// A registration has the form of a member that has left, so that earlier releases know it as ours.
-/// Their coordinators delete it.
+/// The member id of the registration. The coordinators of earlier releases delete its object.
 const REGISTRATION: Uuid = Uuid::nil();
-/// The change marker also has the form of a member that has left.
+/// The member id of the change marker.
 const CHANGE_MARKER: Uuid = Uuid::max();
 
 pub(super) fn cursor_object(lake: &Lake, name: &SubscriptionName) -> LeaseObject<State> {
@@ -66,19 +68,25 @@ pub(super) async fn listed_names(
             &error,
         )
     })?;
-    let named = |key: &Path| {
-        let relative = lake.relative(key);
-        let name = relative
-            .strip_prefix("_s3mq/")
-            .filter(|name| is_of_subscription(name))?;
-        let name: SubscriptionName = name.split('/').nth(1)?.parse().ok()?;
-        Some((*key == name.member_key(lake, REGISTRATION), name))
-    };
+
     let mut names = BTreeMap::new();
-    for (is_registration, name) in keys.iter().filter_map(named) {
-        *names.entry(name).or_default() |= is_registration;
+    for key in &keys {
+        if let Some(name) = subscription_of(lake, key) {
+            let is_registration = *key == name.member_key(lake, REGISTRATION);
+            *names.entry(name).or_default() |= is_registration;
+        }
     }
     Ok(names)
+}
+
+/// The subscription to which the object at `key` belongs.
+fn subscription_of(lake: &Lake, key: &Path) -> Option<SubscriptionName> {
+    let relative = lake.relative(key);
+    let path = relative.strip_prefix("_s3mq/")?;
+    if !is_of_subscription(path) {
+        return None;
+    }
+    path.split('/').nth(1)?.parse().ok()
 }
 
 /// Lists the subscriptions of a table.
@@ -88,10 +96,13 @@ pub(crate) fn list_subscriptions(
     Box::pin(async move {
         let mut names = Vec::new();
         for name in listed_names(lake).await?.into_keys() {
-            let cursor = cursor_object(lake, &name).read().await;
-            if matches!(cursor, Err(CoreError::LeaseForeign(_)))
-                || cursor?.is_some_and(|(cursor, _)| !cursor.state.is_deleted)
-            {
+            let exists = match cursor_object(lake, &name).read().await {
+                Ok(Some((cursor, _))) => !cursor.state.is_deleted,
+                Ok(None) => false,
+                Err(CoreError::LeaseForeign(_)) => true,
+                Err(error) => return Err(error),
+            };
+            if exists {
                 names.push(name);
             }
         }
@@ -102,44 +113,55 @@ pub(crate) fn list_subscriptions(
     })
 }
 
-/// The state of a subscription from all of its objects, who holds its cursor, and how many
-/// consumers it has besides the [unassigned ones](count_unassigned). Sends no LIST.
+/// A subscription as its objects show it.
+pub(super) struct SavedSubscription {
+    pub state: State,
+    /// Who holds the lease of the cursor.
+    pub holder: Option<String>,
+    /// How many consumers there are besides the [unassigned ones](count_unassigned).
+    pub consumers: usize,
+}
+
+/// Reads `cursor.json`. Fails if the subscription doesn't exist, or was deleted.
+async fn read_cursor(lake: &Lake, name: &SubscriptionName) -> Result<Record<State>, CoreError> {
+    match cursor_object(lake, name).read().await? {
+        Some((cursor, _)) if !cursor.state.is_deleted => Ok(cursor),
+        _ => Err(CoreError::Missing {
+            name: name.clone(),
+            place: lake.describe(),
+        }),
+    }
+}
+
+/// Reads a subscription from all of its objects. Sends no LIST.
 pub(super) async fn read(
     lake: &Lake,
     name: &SubscriptionName,
-) -> Result<(State, Option<String>, usize), CoreError> {
-    let read_cursor = || async {
-        let cursor = cursor_object(lake, name)
-            .read()
-            .await?
-            .map(|(cursor, _)| cursor);
-        cursor
-            .filter(|cursor| !cursor.state.is_deleted)
-            .ok_or_else(|| CoreError::Missing {
-                name: name.clone(),
-                place: lake.describe(),
-            })
-    };
-    let mut cursor = read_cursor().await?;
+) -> Result<SavedSubscription, CoreError> {
+    let mut cursor = read_cursor(lake, name).await?;
     loop {
         let mut state = cursor.state.clone();
         let members = take_from_members(lake, name, &mut state).await?;
         // An owner lacks a slot if it has saved nothing yet, or if a newer assignment has the
         // slot's cursor.
-        if members
-            .as_ref()
-            .is_some_and(|members| !members.had_all_slots)
+        if let Some(members) = &members
+            && !members.had_all_slots
         {
-            let newer = read_cursor().await?;
+            let newer = read_cursor(lake, name).await?;
             if newer.state.slots != cursor.state.slots {
                 cursor = newer;
                 continue;
             }
         }
-        let consumers = members.map_or(usize::from(cursor.holder.is_some()), |members| {
-            members.consumers
+        let consumers = match members {
+            Some(members) => members.consumers,
+            None => usize::from(cursor.holder.is_some()),
+        };
+        return Ok(SavedSubscription {
+            state,
+            holder: cursor.holder,
+            consumers,
         });
-        return Ok((state, cursor.holder, consumers));
     }
 }
 
@@ -160,7 +182,8 @@ pub(super) async fn take_from_members(
     if !state.subscription_type.has_members() {
         return Ok(None);
     }
-    let (mut members, mut consumers) = (BTreeMap::new(), 0);
+    let mut members = BTreeMap::new();
+    let mut consumers = 0;
     for id in state.members().collect::<BTreeSet<_>>() {
         if let Some((record, _)) = member_object(lake, name, id).read().await? {
             consumers += usize::from(record.holder.is_some());
@@ -182,8 +205,10 @@ pub(super) async fn count_unassigned(
     if !assignment.subscription_type.has_members() {
         return Ok(0);
     }
-    let (listed, mut count) = (member_ids(lake, name, assignment).await?, 0);
-    for id in &listed - &assignment.members().collect() {
+    let listed = member_ids(lake, name, assignment).await?;
+    let assigned = assignment.members().collect();
+    let mut count = 0;
+    for &id in listed.difference(&assigned) {
         let member = member_object(lake, name, id).read().await?;
         count += usize::from(member.is_some_and(|(record, _)| record.holder.is_some()));
     }

@@ -92,6 +92,7 @@ async fn seek(
     let next = opened.latest().map_or(0, |latest| latest + 1);
     let first = wanted.unwrap_or(opened.first_position());
     drop(opened);
+
     let version = first.version;
     let is_within_version = wanted.is_some_and(|wanted| wanted != Position::of_version(version));
     let outside = |detail| CoreError::OutsideLog {
@@ -111,23 +112,18 @@ async fn seek(
     if is_within_version && !is_in_its_version(lake, first).await? {
         let Position { file, message, .. } = first;
         return Err(outside(format!(
-            "version {version} has no message {message} in file {file}; give a position of this table"
+            "version {version} has no message {message} in file {file}; \
+             give a position of this table"
         )));
     }
-    let (before, ..) = read(lake, name).await?;
-    let generation = before
-        .slots
-        .values()
-        .map(|slot| slot.generation)
-        .max()
-        .unwrap_or(0)
-        + 1;
+
+    let before = read(lake, name).await?.state;
+    let generation = before.next_generation();
     let mut state = State::beginning_at(before.subscription_type, first)
         .in_table(lake, &before.reading(Reading::ANY));
-    state
-        .slots
-        .values_mut()
-        .for_each(|slot| slot.generation = generation);
+    for slot in state.slots.values_mut() {
+        slot.generation = generation;
+    }
     state.skips_change_commits = before.skips_change_commits;
     replace(lake, name, &before, state).await?;
     Ok(first)
@@ -172,7 +168,7 @@ pub(crate) fn delete_subscription<'a>(
     name: &'a SubscriptionName,
 ) -> BoxFuture<'a, Result<(), CoreError>> {
     Box::pin(async move {
-        let (before, ..) = read(lake, name).await?;
+        let before = read(lake, name).await?.state;
         replace(
             lake,
             name,
@@ -221,13 +217,24 @@ async fn replace(
     let lease = taken.keep(lease, move || state.clone()).released_on_drop();
     members.extend(member_ids(lake, name, before).await?);
     // The next coordinator deletes the members' objects.
-    for member in members.into_iter().map(|id| member_object(lake, name, id)) {
-        while let Some((record, version)) = member.read().await?
-            && record.holder.is_some()
-            && !member.fence_holder(record, version).await?
-        {}
+    for id in members {
+        fence_member(lake, name, id).await?;
     }
     lease.end().await
+}
+
+/// Ends a member's lease, so that its later writes fail. Tries again if the member has renewed it.
+async fn fence_member(lake: &Lake, name: &SubscriptionName, id: Uuid) -> Result<(), CoreError> {
+    let member = member_object(lake, name, id);
+    while let Some((record, version)) = member.read().await?
+        && record.holder.is_some()
+    {
+        let is_fenced = member.fence_holder(record, version).await?;
+        if is_fenced {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Fails if a member renews its lease: members go on when the coordinator is killed. Returns all
@@ -237,7 +244,8 @@ async fn refuse_members(
     name: &SubscriptionName,
     assignment: &State,
 ) -> Result<BTreeSet<Uuid>, CoreError> {
-    let (mut members, mut watches) = (BTreeSet::new(), HashMap::<Uuid, Watch>::new());
+    let mut members = BTreeSet::new();
+    let mut watches: HashMap<Uuid, Watch> = HashMap::new();
     loop {
         let mut are_gone = true;
         members.extend(member_ids(lake, name, assignment).await?);
@@ -249,21 +257,15 @@ async fn refuse_members(
             let Some(holder) = record.holder.clone() else {
                 continue;
             };
-            match watches
-                .entry(id)
-                .or_default()
-                .time_left(&member, &record, &version)
-                .await?
-            {
-                None => {
-                    return Err(CoreError::Held {
-                        name: name.clone(),
-                        holder,
-                        hint: "",
-                    });
-                }
-                Some(left) => are_gone &= left.is_zero(),
-            }
+            let watch = watches.entry(id).or_default();
+            let Some(left) = watch.time_left(&member, &record, &version).await? else {
+                return Err(CoreError::Held {
+                    name: name.clone(),
+                    holder,
+                    hint: "",
+                });
+            };
+            are_gone &= left.is_zero();
         }
         if are_gone {
             return Ok(members);

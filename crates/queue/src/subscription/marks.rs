@@ -1,5 +1,6 @@
 //! How far each subscription of a table has acknowledged, for retention.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::binding::is_stale;
@@ -17,13 +18,10 @@ use crate::table::open::Opened;
 const AGREEING_LISTINGS: u32 = 4;
 const BETWEEN_LISTINGS: Duration = Duration::from_millis(130);
 
-/// The subscription that is furthest behind, with its mark-delete position; `None` if there is no
-/// subscription. Retention deletes messages based on this answer.
-pub(crate) async fn slowest_subscription(
-    lake: &Lake,
-    table: &Opened,
-) -> Result<Option<(Position, SubscriptionName)>, CoreError> {
-    let (mut names, mut agreeing) = (listed_names(lake).await?, 0);
+/// Lists the subscriptions until the listings agree. Returns whether each one is registered.
+async fn all_names(lake: &Lake) -> Result<BTreeMap<SubscriptionName, bool>, CoreError> {
+    let mut names = listed_names(lake).await?;
+    let mut agreeing = 0;
     while agreeing < AGREEING_LISTINGS {
         tokio::time::sleep(BETWEEN_LISTINGS).await;
         let known = names.len();
@@ -36,6 +34,16 @@ pub(crate) async fn slowest_subscription(
             0
         };
     }
+    Ok(names)
+}
+
+/// The subscription that is furthest behind, with its mark-delete position; `None` if there is no
+/// subscription. Retention deletes messages based on this answer.
+pub(crate) async fn slowest_subscription(
+    lake: &Lake,
+    table: &Opened,
+) -> Result<Option<(Position, SubscriptionName)>, CoreError> {
+    let names = all_names(lake).await?;
     let failed = |error: CoreError| lake.cannot("maintain", error.to_string());
     let mut marks = Vec::new();
     for (name, is_registered) in names {
@@ -61,16 +69,15 @@ pub(crate) async fn slowest_subscription(
             .map_err(failed)?;
         // A subscription that is being created, or will begin anew, may begin at version 0.
         let is_stale = is_stale(lake, &name, &cursor.state, Some(table)).await?;
-        marks.push((
-            if is_stale {
-                Position::default()
-            } else {
-                cursor.state.mark_delete()
-            },
-            name,
-        ));
+        let mark = if is_stale {
+            Position::default()
+        } else {
+            cursor.state.mark_delete()
+        };
+        marks.push((mark, name));
     }
-    // A snapshot has the rows of all earlier versions.
+
+    // A position in a snapshot comes first, since a snapshot has the rows of all earlier versions.
     Ok(marks
         .into_iter()
         .min_by_key(|(mark, _)| (!mark.is_in_snapshot(), *mark)))
@@ -84,7 +91,9 @@ pub(crate) async fn mark_delete_positions(
     let mut marks = Vec::new();
     for name in listed_names(lake).await?.into_keys() {
         match read(lake, &name).await {
-            Ok((state, ..)) if !state.slots.is_empty() => marks.push((name, state.mark_delete())),
+            Ok(saved) if !saved.state.slots.is_empty() => {
+                marks.push((name, saved.state.mark_delete()))
+            }
             Ok(_) | Err(CoreError::Missing { .. }) => {}
             Err(error) => return Err(error),
         }

@@ -1,12 +1,11 @@
 //! Messages as a subscription delivers them.
 
-use crate::subscription::cursor::Failure;
 use std::ops::Range;
 use std::sync::Arc;
 
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::cursor::Offset;
+use super::cursor::{Failure, Offset};
 use super::slot::{SLOTS, Slot};
 use crate::consume::position::Position;
 use crate::consume::received::{BatchPart, ReceivedBatch};
@@ -63,6 +62,14 @@ pub(super) struct InSlot {
     offsets: u32,
 }
 
+/// The indexes of a slot's first and last message in a batch, and the number of its messages.
+#[derive(Clone, Copy)]
+struct Span {
+    first: usize,
+    last: usize,
+    count: u64,
+}
+
 impl Messages {
     /// All messages of a batch that is in one slot.
     pub(super) fn of_slot(batch: ReceivedBatch, slot: Slot, generation: u64) -> Self {
@@ -71,6 +78,7 @@ impl Messages {
 
     /// All messages of a batch, each with its slot.
     pub(super) fn of_slots(batch: ReceivedBatch, slots: &[Slot], generation: u64) -> Self {
+        // Go backwards, so that the next message of each slot is known.
         let mut next_of = [None; SLOTS as usize];
         let in_slot = |(number, slot): (usize, &Slot)| {
             let own = batch.position_of(number).message;
@@ -164,8 +172,10 @@ impl Messages {
     pub(super) fn failed_together_with(&self, next: &Self) -> bool {
         Arc::ptr_eq(&self.batch, &next.batch)
             && self.range.end == next.range.start
-            && [self.failure, next.failure] == [Failure::Together; 2]
-            && (self.redeliveries, self.generation) == (next.redeliveries, next.generation)
+            && self.failure == Failure::Together
+            && next.failure == Failure::Together
+            && self.redeliveries == next.redeliveries
+            && self.generation == next.generation
     }
 
     /// Copies the messages. The copy holds `permit`, and not the data file.
@@ -265,7 +275,8 @@ impl Messages {
             1 => self.range.start + usize::from(offset > own.start),
             _ => self.range.start + (offset.clamp(own.start, own.end) - own.start) as usize,
         };
-        let (start, end) = (number(offsets.start), number(offsets.end));
+        let start = number(offsets.start);
+        let end = number(offsets.end);
         Self {
             range: start..end.max(start),
             ..self.clone()
@@ -285,19 +296,21 @@ impl Messages {
 
     #[inline(never)]
     fn by_several_slots(&self, slots: &[InSlot], mut each: impl FnMut(Slot, Range<Offset>, u64)) {
-        let mut found = [None; SLOTS as usize];
+        let mut spans = [None; SLOTS as usize];
         for (message, in_slot) in self.range.clone().zip(&slots[self.range.clone()]) {
-            let (_, last, count) =
-                found[usize::from(in_slot.slot)].get_or_insert((message, message, 0));
-            (*last, *count) = (message, *count + 1);
+            let span = spans[usize::from(in_slot.slot)].get_or_insert(Span {
+                first: message,
+                last: message,
+                count: 0,
+            });
+            span.last = message;
+            span.count += 1;
         }
-        for (slot, found) in found.into_iter().enumerate() {
-            if let Some((first, last, count)) = found {
-                each(
-                    slot as Slot,
-                    self.batch.position_of(first).offset()..self.end_of(last),
-                    count,
-                );
+
+        for (slot, span) in spans.into_iter().enumerate() {
+            if let Some(Span { first, last, count }) = span {
+                let offsets = self.batch.position_of(first).offset()..self.end_of(last);
+                each(slot as Slot, offsets, count);
             }
         }
     }

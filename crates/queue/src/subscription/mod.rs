@@ -16,7 +16,13 @@
 //! **Several consumers** (`shared`, `key_shared`) have an object each and divide the subscription
 //! into slots.
 //!
-//! Each part imports only from those below it:
+//! **What counts as a message.** Cursors and backlogs count bytes and rows alike. They never see
+//! rows that a deletion vector marks. A version that `skip_change_commits` passes over counts as
+//! acknowledged.
+//!
+//! `docs/decisions/0013-subscriptions-as-leases.md` has the reasons for this design.
+//!
+//! Each part imports only from those below it, which a test checks:
 //!
 //! ```text
 //! manage, stats, marks     moving, deleting and watching a subscription from outside

@@ -81,7 +81,11 @@ impl<T> BySlot<T> {
 
     pub(super) fn retain(&mut self, mut keeps: impl FnMut(Slot, &mut T) -> bool) {
         for (slot, value) in self.0.iter_mut().enumerate() {
-            value.take_if(|value| !keeps(slot as Slot, value));
+            if let Some(present) = value
+                && !keeps(slot as Slot, present)
+            {
+                *value = None;
+            }
         }
     }
 

@@ -84,17 +84,16 @@ impl Serialize for State {
             #[serde(flatten)]
             slots: BTreeMap<&'a str, &'a BTreeMap<Slot, SlotRecord>>,
         }
-        let name = match (self.rows_are_chosen, self.has_rows || self.key.is_some()) {
-            _ if self
-                .slots
-                .values()
-                .any(|slot| slot.cursor.mark_delete.snapshot_order() == Some(Order::ByTime)) =>
-            {
-                "slotsInSnapshotByTime"
-            }
-            (true, _) => "slotsOfChosenRows",
-            (false, true) => "slotsOfRows",
-            (false, false) => "slots",
+
+        let mut marks = self.slots.values().map(|slot| slot.cursor.mark_delete);
+        let name = if marks.any(|mark| mark.snapshot_order() == Some(Order::ByTime)) {
+            "slotsInSnapshotByTime"
+        } else if self.rows_are_chosen {
+            "slotsOfChosenRows"
+        } else if self.has_rows || self.key.is_some() {
+            "slotsOfRows"
+        } else {
+            "slots"
         };
         Saved {
             rest: self,
@@ -225,9 +224,9 @@ impl State {
         lake: &Lake,
         name: &SubscriptionName,
     ) -> Result<(), CoreError> {
-        match cursor.is_some_and(|cursor| !cursor.state.is_deleted) {
-            true => Ok(()),
-            false => Err(CoreError::Missing {
+        match cursor {
+            Some(cursor) if !cursor.state.is_deleted => Ok(()),
+            _ => Err(CoreError::Missing {
                 name: name.clone(),
                 place: lake.describe(),
             }),
@@ -268,6 +267,12 @@ impl State {
         }
     }
 
+    /// A generation that is higher than that of any slot.
+    pub(super) fn next_generation(&self) -> u64 {
+        let highest = self.slots.values().map(|slot| slot.generation).max();
+        highest.unwrap_or(0) + 1
+    }
+
     /// The position from which on nothing was dispatched.
     pub(super) fn read_until(&self) -> Position {
         self.slots
@@ -285,8 +290,8 @@ impl State {
         name: &SubscriptionName,
         options: &SubscriptionOptions,
     ) -> Result<Self, CoreError> {
-        let (subscription_type, key) = (options.subscription_type, &options.consumer.reading.key);
-        let state = match before.map(|record| &record.state) {
+        let subscription_type = options.subscription_type;
+        let mut state = match before.map(|record| &record.state) {
             Some(state) if !state.is_deleted => state.clone(),
             deleted => Self {
                 subscription_type,
@@ -298,25 +303,26 @@ impl State {
             lake.found_table(table, false, state.mark_delete().version)?;
         }
         state.refuse_other_content(lake, name, &options.consumer.reading)?;
-        match (state.subscription_type, state.key.clone()) {
-            (existing, _) if existing != subscription_type => Err(CoreError::OtherType {
+        if state.subscription_type != subscription_type {
+            return Err(CoreError::OtherType {
                 name: name.clone(),
-                existing,
-            }),
-            (_, Some(existing)) if key.as_ref().is_some_and(|key| *key != existing) => {
-                Err(CoreError::OtherKey {
-                    name: name.clone(),
-                    existing,
-                })
-            }
-            // A consumer that names no key column may have been opened before the subscription got
-            // its key.
-            (_, existing) => Ok(State {
-                key: existing.or_else(|| key.clone()),
-                skips_change_commits: options.consumer.skip_change_commits,
-                ..state
-            }),
+                existing: state.subscription_type,
+            });
         }
+
+        // A consumer that names no key column may have been opened before the subscription got its
+        // key, so only a named column is checked.
+        if let Some(key) = &options.consumer.reading.key {
+            let existing = state.key.get_or_insert_with(|| key.clone());
+            if existing != key {
+                return Err(CoreError::OtherKey {
+                    name: name.clone(),
+                    existing: existing.clone(),
+                });
+            }
+        }
+        state.skips_change_commits = options.consumer.skip_change_commits;
+        Ok(state)
     }
 
     /// Fails if a consumer would count the saved positions differently: positions of bytes leave
@@ -357,6 +363,11 @@ impl State {
         }
     }
 
+    /// Whether this member owns any slot.
+    pub(super) fn is_owner(&self, id: Uuid) -> bool {
+        self.slots.values().any(|slot| slot.owner == Some(id))
+    }
+
     /// The owners and next owners of the slots, with repetitions.
     pub(super) fn members(&self) -> impl Iterator<Item = Uuid> {
         self.slots
@@ -370,17 +381,18 @@ impl State {
     pub(super) fn update_from(&mut self, members: &BTreeMap<Uuid, State>) -> bool {
         let mut is_complete = true;
         for (slot, record) in &mut self.slots {
-            if let Some(owner) = record.owner.and_then(|owner| members.get(&owner))
-                && let Some(newer) = owner
-                    .slots
-                    .get(slot)
-                    .filter(|newer| newer.generation == record.generation)
+            let Some(owner) = record.owner else { continue };
+            if let Some(owner) = members.get(&owner)
+                && let Some(newer) = owner.slots.get(slot)
+                && newer.generation == record.generation
             {
                 record.cursor = newer.cursor.clone();
                 // The assignment may be from before the table was created.
-                self.table = self.table.take().or_else(|| owner.table.clone());
+                if self.table.is_none() {
+                    self.table = owner.table.clone();
+                }
             } else {
-                is_complete &= record.owner.is_none();
+                is_complete = false;
             }
         }
         is_complete

@@ -9,7 +9,7 @@ use super::SubscriptionType;
 use super::backlog::Backlog;
 use super::binding::is_stale;
 use super::cursor::Cursor;
-use super::directory::{count_unassigned, read};
+use super::directory::{SavedSubscription, count_unassigned, read};
 use super::state::State;
 use crate::consume::position::Position;
 use crate::error::CoreError;
@@ -77,26 +77,22 @@ impl SubscriptionMonitor {
     /// The subscription's state now.
     pub(crate) fn stats(&mut self) -> BoxFuture<'_, Result<SubscriptionStats, CoreError>> {
         Box::pin(async move {
-            let (state, held_by, assigned) = read(&self.lake, &self.name).await?;
-            let consumers = assigned + count_unassigned(&self.lake, &self.name, &state).await?;
-            self.stats_of(state, held_by, consumers).await
+            let mut saved = read(&self.lake, &self.name).await?;
+            saved.consumers += count_unassigned(&self.lake, &self.name, &saved.state).await?;
+            self.stats_of(saved).await
         })
     }
 
     /// The backlog alone, for metrics. It needs no LIST, which S3 bills like a PUT.
     pub(crate) fn backlog(&mut self) -> BoxFuture<'_, Result<u64, CoreError>> {
         Box::pin(async move {
-            let (state, held_by, assigned) = read(&self.lake, &self.name).await?;
-            Ok(self.stats_of(state, held_by, assigned).await?.backlog)
+            let saved = read(&self.lake, &self.name).await?;
+            Ok(self.stats_of(saved).await?.backlog)
         })
     }
 
-    async fn stats_of(
-        &mut self,
-        mut state: State,
-        held_by: Option<String>,
-        consumers: usize,
-    ) -> Result<SubscriptionStats, CoreError> {
+    async fn stats_of(&mut self, saved: SavedSubscription) -> Result<SubscriptionStats, CoreError> {
+        let mut state = saved.state;
         let Self { lake, name, .. } = &*self;
         let mut table = state.table.clone();
         let is_known = table.is_some() && table == self.table;
@@ -108,8 +104,10 @@ impl SubscriptionMonitor {
             table = opened.map(|opened| opened.metadata.id);
         }
         if table != self.table {
-            (self.table, self.backlog) = (table, Backlog::default());
+            self.table = table;
+            self.backlog = Backlog::default();
         }
+
         let cursors: BTreeMap<_, Cursor> = state
             .slots
             .iter()
@@ -132,8 +130,8 @@ impl SubscriptionMonitor {
                 .next_version
                 .saturating_sub(mark_delete_position.version),
             ack_holes: cursors.values().map(Cursor::holes).sum(),
-            held_by,
-            consumers,
+            held_by: saved.holder,
+            consumers: saved.consumers,
         })
     }
 
@@ -142,14 +140,16 @@ impl SubscriptionMonitor {
     async fn warn_if_lost(&mut self, from: Position, oldest: u64) -> Result<(), CoreError> {
         let gone = from.version..=oldest - 1;
         let lake = self.lake.bound();
-        self.table
-            .iter()
-            .try_for_each(|table| lake.found_table(table, false, *gone.start()))?;
+        if let Some(table) = &self.table {
+            lake.found_table(table, false, *gone.start())?;
+        }
         if from.is_in_snapshot() || !held_no_message(&lake, &gone).await? {
             self.has_warned = true;
-            let (name, (first, last)) = (&self.name, gone.into_inner());
+            let name = &self.name;
+            let (first, last) = gone.into_inner();
             tracing::warn!(
-                "subscription {name}: versions {first} to {last} were deleted before they were acknowledged, and aren't in its backlog"
+                "subscription {name}: versions {first} to {last} were deleted before they were \
+                 acknowledged, and aren't in its backlog"
             );
         }
         Ok(())
@@ -168,8 +168,6 @@ async fn is_of_this_log(lake: &Lake, state: &State) -> Result<bool, CoreError> {
     let entry = lake
         .read_entry(state.read_until().version.saturating_sub(1))
         .await?;
-    Ok(entry
-        .and_then(|entry| Entry::parse(&entry).ok()?.table_id)
-        .as_deref()
-        == Some(table))
+    let id = entry.and_then(|entry| Entry::parse(&entry).ok()?.table_id);
+    Ok(id.as_deref() == Some(table))
 }

@@ -29,33 +29,46 @@ pub(super) enum Blocker {
     Isolation,
 }
 
-/// The present blocker, and when to warn of it unless that was done.
+/// Tracks how long the present blocker has lasted.
 #[derive(Debug, Default)]
-pub(super) struct Blocked(Option<(Blocker, Option<Instant>)>);
+pub(super) struct Blocked {
+    blocker: Option<Blocker>,
+    /// When to warn of the blocker; `None` once that is done.
+    warn_at: Option<Instant>,
+}
 
 impl Blocked {
     /// Notes what blocks deliveries now. Returns the blocker once, when it has lasted for long.
     pub(super) fn note(&mut self, blocker: Option<Blocker>) -> Option<Blocker> {
-        if self.0.map(|(before, _)| before) != blocker {
-            self.0 = blocker.map(|blocker| (blocker, Some(Instant::now() + WARN_AFTER)));
+        let Some(blocker) = blocker else {
+            self.blocker = None;
+            return None;
+        };
+        if self.blocker != Some(blocker) {
+            self.blocker = Some(blocker);
+            self.warn_at = Some(Instant::now() + WARN_AFTER);
         }
-        let (blocker, warn_at) = self.0.as_mut()?;
-        warn_at
-            .take_if(|at| *at <= Instant::now())
-            .map(|_| *blocker)
+
+        if self.warn_at? > Instant::now() {
+            return None;
+        }
+        self.warn_at = None;
+        Some(blocker)
     }
 
     /// Notes that no message waits to be tried alone.
     pub(super) fn end_isolation(&mut self) {
-        self.0
-            .take_if(|(blocker, _)| *blocker == Blocker::Isolation);
+        if self.blocker == Some(Blocker::Isolation) {
+            self.blocker = None;
+        }
     }
 
     /// Notes that more of the table was read. The limits are full all the time while a consumer
     /// catches up.
     pub(super) fn has_read(&mut self) {
-        self.0
-            .take_if(|(blocker, _)| matches!(blocker, Blocker::InFlight | Blocker::Fetch));
+        if matches!(self.blocker, Some(Blocker::InFlight | Blocker::Fetch)) {
+            self.blocker = None;
+        }
     }
 }
 
@@ -65,13 +78,15 @@ impl Blocker {
         let why = match self {
             Self::Opening => {
                 return tracing::warn!(
-                    "subscription {}: new messages are held back, since the table takes long to open; check the store",
+                    "subscription {}: new messages are held back, since the table takes long to \
+                     open; check the store",
                     subscription.name
                 );
             }
             Self::Fetch => {
                 return tracing::warn!(
-                    "subscription {}: new messages are held back, since their data file takes long to fetch; check the store",
+                    "subscription {}: new messages are held back, since their data file takes \
+                     long to fetch; check the store",
                     subscription.name
                 );
             }
@@ -93,7 +108,8 @@ impl Blocker {
             _ => format!(", or limit the redeliveries of the {refused} that are refused"),
         };
         tracing::warn!(
-            "subscription {}: new messages are held back, since {why}; acknowledge the delivered messages ({unacknowledged}){refused}",
+            "subscription {}: new messages are held back, since {why}; acknowledge the delivered \
+             messages ({unacknowledged}){refused}",
             subscription.name
         );
     }

@@ -32,11 +32,14 @@ pub struct SubscriptionHandle {
 }
 
 /// Counts a handler as waiting until it is dropped.
-pub(super) struct WaitingHandler<'a>(&'a AtomicUsize, usize);
+pub(super) struct WaitingHandler<'a> {
+    all_permits: &'a AtomicUsize,
+    own_permits: usize,
+}
 
 impl Drop for WaitingHandler<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(self.1, SeqCst);
+        self.all_permits.fetch_sub(self.own_permits, SeqCst);
     }
 }
 
@@ -138,10 +141,8 @@ impl SubscriptionHandle {
     /// The position before which all consumers have acknowledged everything, as they have saved it.
     pub(crate) fn saved_mark_delete(&self) -> BoxFuture<'_, Result<Position, CoreError>> {
         Box::pin(async move {
-            Ok(directory::read(&self.owner.lake, &self.owner.name)
-                .await?
-                .0
-                .mark_delete())
+            let saved = directory::read(&self.owner.lake, &self.owner.name).await?;
+            Ok(saved.state.mark_delete())
         })
     }
 
@@ -182,17 +183,16 @@ impl SubscriptionHandle {
             if mark_delete.is_some_and(|mark| mark.version <= ended) {
                 return Ok(false);
             }
-            let mark_delete = match self.owner.options.subscription_type.has_members() {
-                true => self.saved_mark_delete().await?,
-                false => mark_delete.unwrap_or_default(),
+            let mark_delete = if self.owner.options.subscription_type.has_members() {
+                self.saved_mark_delete().await?
+            } else {
+                mark_delete.unwrap_or_default()
             };
-            Ok(mark_delete.version > ended
-                && self
-                    .owner
-                    .lake
-                    .read_entry(mark_delete.version)
-                    .await?
-                    .is_none())
+            if mark_delete.version <= ended {
+                return Ok(false);
+            }
+            let next_entry = self.owner.lake.read_entry(mark_delete.version).await?;
+            Ok(next_entry.is_none())
         })
     }
 
@@ -234,7 +234,10 @@ impl SubscriptionHandle {
             .min(self.owner.options.max_entries)
             .clamp(1, u16::MAX.into());
         self.permits.fetch_add(permits, SeqCst);
-        WaitingHandler(&self.permits, permits)
+        WaitingHandler {
+            all_permits: &self.permits,
+            own_permits: permits,
+        }
     }
 
     pub(super) fn has_waiting_handler(&self) -> bool {

@@ -1,5 +1,12 @@
 //! A consumer of a subscription: reads the table, and dispatches messages to handlers as its
 //! schedule says.
+//!
+//! A consumer delivers only while it holds its lease, and receiving is cancel safe. `open` takes
+//! the lease, and `run` carries out the schedule's steps. Handlers acknowledge through `handle`,
+//! and `receivers` spreads messages over several of them. `progress` and `blocked` say why nothing
+//! is delivered.
+//!
+//! What comes next is decided in `delivery`, and which slots the consumer has in `ownership`.
 
 mod blocked;
 mod handle;

@@ -45,7 +45,9 @@ impl Subscription {
         Lease::warn_if_short(options.lease);
         let lake = &lake.bound();
         let table = bind(lake, &name, options.consumer.start).await?;
-        let (id, subscription_type) = (random::id(), options.subscription_type);
+        let id = random::id();
+        let subscription_type = options.subscription_type;
+
         let cursor = cursor_object(lake, &name).read().await?;
         let saved = cursor.as_ref().map(|(record, _)| record);
         let given = Reading {
@@ -62,10 +64,11 @@ impl Subscription {
                 .reading
                 .layout(lake, &table.protocol, &table.metadata)?;
         }
-        let has_members = subscription_type.has_members();
-        let (taken, has_waited) = match has_members {
-            true => (join_as_member(lake, &name, id, &options).await?, false),
-            false => take_over(lake, &name, id, &options).await?,
+
+        let (taken, has_waited) = if subscription_type.has_members() {
+            (join_as_member(lake, &name, id, &options).await?, false)
+        } else {
+            take_over(lake, &name, id, &options).await?
         };
         let taken = taken.with_conditions().await?;
 
@@ -74,7 +77,8 @@ impl Subscription {
         // The subscription may have got a key column while this consumer stood by.
         options.consumer.reading = before.reading(options.consumer.reading);
         for slot in before.slots.values_mut() {
-            (slot.generation, slot.was_left) = (taken.generation(), taken.was_left);
+            slot.generation = taken.generation();
+            slot.was_left = was_left;
         }
         let mut schedule = Schedule::new(&options, lake.store().now_ms());
         schedule.take(&before.slots);
@@ -85,38 +89,25 @@ impl Subscription {
         } else {
             before.ended.for_new_consumer()
         };
-        let (schedule, progress) = (
-            Arc::new(Mutex::new(schedule)),
-            Arc::new(Mutex::new(Progress::new())),
+
+        let schedule = Arc::new(Mutex::new(schedule));
+        let progress = Arc::new(Mutex::new(Progress::new()));
+        let state = state_to_save(
+            id,
+            lake.clone(),
+            &options,
+            schedule.clone(),
+            progress.clone(),
         );
-        let (kept, waits) = (schedule.clone(), progress.clone());
-        let (place, reading) = (lake.clone(), options.consumer.reading.clone());
-        let skips_change_commits = options.consumer.skip_change_commits;
-        let lease = taken.keep(options.ack_interval, move || {
-            let schedule = kept.lock();
-            let age_and_idle_ms = waits.lock().age_and_idle();
-            State {
-                subscription_type,
-                seeks: schedule.seeks,
-                has_rows: schedule.has_rows,
-                skips_change_commits,
-                ended: schedule.ended,
-                age_and_idle_ms: has_members.then_some(age_and_idle_ms),
-                is_closed: schedule.is_closed,
-                slots: schedule.save(id),
-                ..State::default()
-            }
-            .in_table(&place, &reading)
-        });
-        let (lake, changed) = (lake.clone(), Notify::new());
+        let lease = taken.keep(options.ack_interval, state);
         let owner = Arc::new(Owner {
             name,
-            lake,
+            lake: lake.clone(),
             options,
             schedule,
             lease,
             failure: Default::default(),
-            changed,
+            changed: Notify::new(),
         });
         let dead_letters = DeadLetters::new(owner.clone())?;
         let subscription = Self::new(SubscriptionHandle {
@@ -125,13 +116,15 @@ impl Subscription {
             dead_letters,
             permits: AtomicUsize::new(0),
         });
+
         let mut guard = ReleaseGuard::<Self> {
             held: None,
-            release: match was_left {
+            release: if was_left {
                 // Closing this early would hide the previous consumer's crash from the next
                 // consumer.
-                true => |_| Box::pin(async {}),
-                false => |subscription| Box::pin(async { _ = subscription.close().await }),
+                |_| Box::pin(async {})
+            } else {
+                |subscription| Box::pin(async { _ = subscription.close().await })
             },
         };
         let opening = guard.held.insert(subscription);
@@ -165,9 +158,10 @@ impl Subscription {
             return Ok(());
         }
         let is_new = before.slots.is_empty();
-        match is_new {
-            true => self.table.start(),
-            false => self.table.resume(before.mark_delete()),
+        if is_new {
+            self.table.start();
+        } else {
+            self.table.resume(before.mark_delete());
         }
         while self.table.first_position().is_none() {
             match self.table.next().await? {
@@ -181,14 +175,42 @@ impl Subscription {
         if is_new {
             let first = self.table.first_position().unwrap_or_default();
             let mut state = State::beginning_at(shared.options.subscription_type, first);
-            state
-                .slots
-                .values_mut()
-                .for_each(|slot| slot.generation = shared.lease.generation());
+            for slot in state.slots.values_mut() {
+                slot.generation = shared.lease.generation();
+            }
             shared.schedule.lock().take(&state.slots);
             shared.lease.flush().await?;
         }
         Ok(())
+    }
+}
+
+/// Returns the function from which the consumer's lease gets the state for each of its writes.
+fn state_to_save(
+    id: Uuid,
+    lake: Lake,
+    options: &SubscriptionOptions,
+    schedule: Arc<Mutex<Schedule>>,
+    progress: Arc<Mutex<Progress>>,
+) -> impl Fn() -> State + Send + use<> {
+    let subscription_type = options.subscription_type;
+    let reading = options.consumer.reading.clone();
+    let skips_change_commits = options.consumer.skip_change_commits;
+    move || {
+        let schedule = schedule.lock();
+        let age_and_idle_ms = progress.lock().age_and_idle();
+        let state = State {
+            subscription_type,
+            seeks: schedule.seeks,
+            has_rows: schedule.has_rows,
+            skips_change_commits,
+            ended: schedule.ended,
+            age_and_idle_ms: subscription_type.has_members().then_some(age_and_idle_ms),
+            is_closed: schedule.is_closed,
+            slots: schedule.save(id),
+            ..State::default()
+        };
+        state.in_table(&lake, &reading)
     }
 }
 
@@ -200,7 +222,8 @@ async fn take_over(
     id: Uuid,
     options: &SubscriptionOptions,
 ) -> Result<(Taken<State>, bool), CoreError> {
-    let (mut watch, mut has_waited) = (Watch::default(), false);
+    let mut watch = Watch::default();
+    let mut has_waited = false;
     loop {
         let of_type = |before: Option<&_>| {
             // A standby doesn't bring a subscription back that was deleted while it waited.

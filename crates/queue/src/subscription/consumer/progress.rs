@@ -71,6 +71,11 @@ pub struct Activity {
 }
 
 impl Activity {
+    /// How long the finished waits with this reason took.
+    fn seconds_waited(&self, reason: WaitReason) -> f64 {
+        self.waited_seconds.get(&reason).copied().unwrap_or(0.0)
+    }
+
     /// Records that nothing was delivered for this time.
     pub(super) fn waited(&mut self, reason: WaitReason, time: Duration) {
         *self.waited_seconds.entry(reason).or_default() += time.as_secs_f64();
@@ -100,9 +105,9 @@ impl Progress {
     /// Notes a batch that is delivered next. Returns when it was committed, or the present time if
     /// the log doesn't say.
     pub(crate) fn has_read(&mut self, batch: &ReceivedBatch) -> SystemTime {
-        *self
-            .behind_since
-            .insert(batch.commit_time().unwrap_or_else(now))
+        let committed = batch.commit_time().unwrap_or_else(now);
+        self.behind_since = Some(committed);
+        committed
     }
 
     pub(crate) fn has_caught_up(&mut self) {
@@ -133,30 +138,19 @@ impl Progress {
     /// counts as `Permits`, since the handler was busy then.
     pub(crate) fn waited(&self) -> BTreeMap<WaitReason, Duration> {
         let now = Instant::now();
-        let time = |reason| {
-            let ended = self
-                .activity
-                .waited_seconds
-                .get(&reason)
-                .copied()
-                .unwrap_or_default();
-            let going_on = self
-                .waiting
-                .filter(|(of, _)| *of == reason)
-                .map(|(_, since)| now - since);
-            (
-                reason,
-                Duration::from_secs_f64(ended) + going_on.unwrap_or_default(),
-            )
-        };
-        let mut waited: BTreeMap<_, _> = WaitReason::iter()
-            .filter(|reason| *reason != WaitReason::Permits)
-            .map(time)
-            .collect();
-        waited.insert(
-            WaitReason::Permits,
-            (now - self.opened).saturating_sub(waited.values().sum()),
-        );
+        let mut waited = BTreeMap::new();
+        for reason in WaitReason::iter().filter(|reason| *reason != WaitReason::Permits) {
+            let mut time = Duration::from_secs_f64(self.activity.seconds_waited(reason));
+            if let Some((current, since)) = self.waiting
+                && current == reason
+            {
+                time += now - since;
+            }
+            waited.insert(reason, time);
+        }
+
+        let busy = (now - self.opened).saturating_sub(waited.values().sum());
+        waited.insert(WaitReason::Permits, busy);
         waited
     }
 
@@ -164,14 +158,7 @@ impl Progress {
     /// left out: a slot that moves has its next owner open the table again and catch up, so on a
     /// slow store each move would cause the next.
     pub(super) fn age_and_idle(&self) -> AgeAndIdle {
-        let ms = |reason: WaitReason| {
-            (1e3 * self
-                .activity
-                .waited_seconds
-                .get(&reason)
-                .copied()
-                .unwrap_or_default()) as u64
-        };
+        let ms = |reason| (1e3 * self.activity.seconds_waited(reason)) as u64;
         let age_ms = self.opened.elapsed().as_millis() as u64;
         AgeAndIdle(
             age_ms.saturating_sub(ms(WaitReason::Reads) + ms(WaitReason::Lease)),
@@ -195,7 +182,8 @@ impl<'a> TimedWait<'a> {
     pub(crate) fn new(progress: &'a Mutex<Progress>, reason: WaitReason) -> Self {
         // Read the clock under the lock, so that a total never falls below a value that was already
         // reported.
-        let (mut locked, since) = (progress.lock(), Instant::now());
+        let mut locked = progress.lock();
+        let since = Instant::now();
         locked.begin_wait(reason, since);
         Self {
             progress,

@@ -56,18 +56,21 @@ impl Subscription {
         receivers: usize,
         queue_size: usize,
     ) -> (Dispatcher, Vec<Receiver>) {
-        let receivers = if self.shared.owner.options.subscription_type.has_members() {
+        let count = if self.shared.owner.options.subscription_type.has_members() {
             receivers.max(1)
         } else {
             1
         };
-        let (queue_size, shared) = (queue_size.max(1), self.shared.clone());
-        let pairs = (0..receivers).map(|_| {
+        let queue_size = queue_size.max(1);
+
+        let mut queues = Vec::with_capacity(count);
+        let mut receivers = Vec::with_capacity(count);
+        for _ in 0..count {
             let (sender, incoming) = mpsc::unbounded_channel();
             let permits = Arc::new(AtomicUsize::new(queue_size));
             let is_waiting = Arc::new(AtomicBool::new(true));
             let receiver = Receiver {
-                shared: shared.clone(),
+                shared: self.shared.clone(),
                 incoming,
                 queue: VecDeque::new(),
                 permits: permits.clone(),
@@ -75,24 +78,17 @@ impl Subscription {
                 queue_size,
                 left: 0,
             };
-            (
-                Queue {
-                    sender,
-                    permits,
-                    is_waiting,
-                },
-                receiver,
-            )
-        });
-        let (queues, receivers): (Vec<_>, _) = pairs.unzip();
+            receivers.push(receiver);
+            queues.push(Queue {
+                sender,
+                permits,
+                is_waiting,
+            });
+        }
+
         let (stop, stopped) = oneshot::channel();
-        (
-            Dispatcher {
-                stop,
-                task: tokio::spawn(self.run(queues, queue_size, stopped)),
-            },
-            receivers,
-        )
+        let task = tokio::spawn(self.run(queues, queue_size, stopped));
+        (Dispatcher { stop, task }, receivers)
     }
 
     async fn run(
@@ -128,24 +124,17 @@ impl Subscription {
     }
 
     async fn dispatch_next(&mut self, queues: &[Queue], most: usize) -> Result<(), CoreError> {
-        let (shared, since) = (self.shared.clone(), Instant::now());
-        let with_most = || {
-            let room = |queue: &&Queue| match queue.permits() {
-                0 => (false, 0),
-                permits => (queue.is_waiting.load(SeqCst), permits),
-            };
-            queues.iter().max_by_key(room).unwrap_or(&queues[0])
-        };
-        wait_for_permits(&shared, queues, || with_most().permits() > 0).await?;
+        let shared = self.shared.clone();
+        let since = Instant::now();
+        wait_for_permits(&shared, queues, || least_busy(queues).permits() > 0).await?;
         shared
             .progress
             .lock()
             .activity
             .waited(WaitReason::Permits, since.elapsed());
-        let mut messages = match self
-            .next_delivery_unboxed(most.min(with_most().permits()))
-            .await?
-        {
+
+        let max = most.min(least_busy(queues).permits());
+        let mut messages = match self.next_delivery_unboxed(max).await? {
             Delivery::Messages(messages) => messages,
             other => return queues[0].send(other),
         };
@@ -153,9 +142,10 @@ impl Subscription {
             && queues.len() > 1;
         while !messages.is_empty() {
             let (first, rest) = messages.split_at(if has_own_keys { 1 } else { usize::MAX });
-            let queue = match has_own_keys {
-                true => &queues[handler_by_key(first.part(), queues.len())],
-                false => with_most(),
+            let queue = if has_own_keys {
+                &queues[handler_by_key(first.part(), queues.len())]
+            } else {
+                least_busy(queues)
             };
             let since = Instant::now();
             wait_for_permits(&shared, queues, || queue.permits() > 0).await?;
@@ -172,6 +162,17 @@ impl Subscription {
         }
         Ok(())
     }
+}
+
+/// The queue that gets the next messages. Among the queues with permits, those whose handler waits
+/// come first, and then the one with most permits.
+fn least_busy(queues: &[Queue]) -> &Queue {
+    let best = queues.iter().max_by_key(|queue| {
+        let permits = queue.permits();
+        let is_ready = permits > 0 && queue.is_waiting.load(SeqCst);
+        (is_ready, permits)
+    });
+    best.unwrap_or(&queues[0])
 }
 
 impl Queue {

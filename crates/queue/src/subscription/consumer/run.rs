@@ -121,10 +121,8 @@ impl Subscription {
         if !self.owner.is_active() {
             return None;
         }
-        let (options, mut schedule) = (
-            &self.shared.owner.options,
-            self.shared.owner.schedule.lock(),
-        );
+        let options = &self.shared.owner.options;
+        let mut schedule = self.shared.owner.schedule.lock();
         // Messages that are due again pass the new ones that were dispatched ahead.
         if is_new
             && options.max_redeliveries.is_none()
@@ -149,7 +147,8 @@ impl Subscription {
         &mut self,
         max: usize,
     ) -> Result<Delivery, CoreError> {
-        let (shared, max) = (self.shared.clone(), max.min(self.owner.options.max_entries));
+        let shared = self.shared.clone();
+        let max = max.min(self.owner.options.max_entries);
         loop {
             shared.wait_for_lease().await?;
             self.wait_for_dead_letters().await?;
@@ -172,7 +171,9 @@ impl Subscription {
                     shared.dead_letters.queue(runs, None);
                     self.has_dead_letters = true;
                 }
-                Step::ReadFrom(position) => self.table.resume(position),
+                Step::ReadFrom(position) => {
+                    self.table.resume(position);
+                }
                 Step::WaitForHandlers => {
                     self.note_blocker(Some(Blocker::Isolation));
                     let _wait = TimedWait::new(&shared.progress, WaitReason::Acknowledgements);
@@ -210,12 +211,10 @@ impl Subscription {
             Some(Blocker::Opening)
         } else if self.table.is_fetching() {
             Some(Blocker::Fetch)
+        } else if self.owner.schedule.lock().is_handing_over() {
+            Some(Blocker::HandOver)
         } else {
-            self.owner
-                .schedule
-                .lock()
-                .is_handing_over()
-                .then_some(Blocker::HandOver)
+            None
         }
     }
 
@@ -227,25 +226,34 @@ impl Subscription {
 
     /// Waits until there may be something to deliver, and records the reason for the wait.
     async fn wait(&mut self) -> Result<(), CoreError> {
-        let (shared, since) = (self.shared.clone(), Instant::now());
+        let shared = self.shared.clone();
+        let since = Instant::now();
         let next_redelivery = shared.owner.schedule.lock().next_redelivery();
         let idle = if shared.owner.schedule.lock().has_held_messages() {
             WaitReason::Keys
         } else {
             WaitReason::Data
         };
-        let until = next_redelivery
-            .into_iter()
-            .chain([since + LONGEST_WAIT])
-            .min()
-            .unwrap_or(since);
+        let mut until = since + LONGEST_WAIT;
+        if let Some(due) = next_redelivery {
+            until = until.min(due);
+        }
+
         let is_full = shared.owner.schedule.lock().is_full();
         let is_held_up = is_full || self.table.is_full();
-        self.note_blocker(self.blocker().filter(|_| shared.has_waiting_handler()));
-        let reason = match is_held_up {
-            true => WaitReason::Acknowledgements,
-            false if self.table.is_fetching() => WaitReason::Reads,
-            false => idle,
+        let blocker = self.blocker();
+        if shared.has_waiting_handler() {
+            self.note_blocker(blocker);
+        } else {
+            self.note_blocker(None);
+        }
+
+        let reason = if is_held_up {
+            WaitReason::Acknowledgements
+        } else if self.table.is_fetching() {
+            WaitReason::Reads
+        } else {
+            idle
         };
         shared.progress.lock().begin_wait(reason, since);
         let mut wait = Wait {
@@ -404,7 +412,8 @@ struct Wait<'a> {
 impl Drop for Wait<'_> {
     fn drop(&mut self) {
         let Subscription { shared, table, .. } = &*self.subscription;
-        let (took, mut progress) = (self.since.elapsed(), shared.progress.lock());
+        let took = self.since.elapsed();
+        let mut progress = shared.progress.lock();
         if self.fetch_took.is_none()
             && !self.is_held_up
             && self.idle == WaitReason::Data

@@ -47,11 +47,10 @@ impl TableReader {
         options: &SubscriptionOptions,
         schedule: &Arc<Mutex<Schedule>>,
     ) -> Self {
-        let (lake, options, schedule) = (lake.clone(), options.clone(), schedule.clone());
         Self {
-            lake,
-            options,
-            schedule,
+            lake: lake.clone(),
+            options: options.clone(),
+            schedule: schedule.clone(),
             opening: JoinSet::new(),
             consumer: None,
         }
@@ -71,8 +70,10 @@ impl TableReader {
         self.open(Start::Version(position.version), position.is_in_snapshot());
     }
 
-    fn open(&mut self, start: Start, from_snapshot: bool) {
-        let (subscription_type, schedule) = (self.options.subscription_type, self.schedule.clone());
+    /// Selects the data files that may have messages for this consumer's slots.
+    fn selection(&self) -> Selection {
+        let subscription_type = self.options.subscription_type;
+        let schedule = self.schedule.clone();
         let wants = move |file| {
             let schedule = schedule.lock();
             // The only consumer of a new subscription gets its slot once it is known where the
@@ -80,25 +81,28 @@ impl TableReader {
             let is_new = !subscription_type.has_members() && !schedule.has(0);
             is_new || schedule.needs_file(subscription_type.slot_of_file(file), file)
         };
+        Selection {
+            wants: Box::new(wants),
+            wants_all: subscription_type != SubscriptionType::Shared,
+        }
+    }
+
+    /// Stops reading, and opens the table anew in a task.
+    fn open(&mut self, start: Start, from_snapshot: bool) {
         // Dead letters keep their keys, and messages that back off hold theirs.
         let with_keys = self.options.consumer.with_keys
-            || subscription_type == SubscriptionType::KeyShared
+            || self.options.subscription_type == SubscriptionType::KeyShared
             || self.options.max_redeliveries.is_some()
             || self.schedule.lock().has_backoffs();
-        let wants_all = subscription_type != SubscriptionType::Shared;
-        let selection = Selection {
-            wants: Box::new(wants),
-            wants_all,
+        let selection = self.selection();
+        let lake = self.lake.clone();
+        let mut options = ConsumerOptions {
+            start,
+            from_snapshot,
+            with_keys,
+            ..self.options.consumer.clone()
         };
-        let (lake, mut options) = (
-            self.lake.clone(),
-            ConsumerOptions {
-                start,
-                from_snapshot,
-                with_keys,
-                ..self.options.consumer.clone()
-            },
-        );
+
         self.consumer = None;
         self.opening = JoinSet::new();
         let schedule = self.schedule.clone();

@@ -1,5 +1,12 @@
 //! The cursor: which messages are acknowledged, and how often the others were delivered. Nothing
 //! here sends requests.
+//!
+//! A position's version, file and message are packed into one [`Offset`]. The offsets between data
+//! files count as acknowledged, so a consumer that acknowledges in order has a single range,
+//! however many files it has read. Each gap adds a range.
+//!
+//! Each slot has a [`Cursor`], and its owner saves it as a [`SavedCursor`] in its lease. When a
+//! message is delivered again is left to `delivery`.
 
 mod ranges;
 
@@ -175,7 +182,8 @@ impl Cursor {
         for gap in self.gaps(offsets) {
             let mut start = gap.start;
             for (delivered, times) in self.deliveries.overlapping(gap.clone()) {
-                let (from, end) = (delivered.start.max(gap.start), delivered.end.min(gap.end));
+                let from = delivered.start.max(gap.start);
+                let end = delivered.end.min(gap.end);
                 if start < from {
                     parts.push((start..from, 0));
                 }
@@ -200,12 +208,13 @@ impl Cursor {
         );
         self.due.remove(offsets.clone());
         if self.is_open(&offsets) {
-            return self.deliveries.insert(offsets, times);
+            self.deliveries.insert(offsets, times);
+            return;
         }
         // Leave out the messages that were acknowledged meanwhile.
-        self.done
-            .gaps(offsets)
-            .for_each(|offsets| self.deliveries.insert(offsets, times));
+        for gap in self.done.gaps(offsets) {
+            self.deliveries.insert(gap, times);
+        }
     }
 
     /// Records that the unacknowledged messages at these offsets back off until this Unix second.
@@ -220,17 +229,22 @@ impl Cursor {
             Failure::Dropped => TRIED_ALONE,
             Failure::Refused => REFUSED_ALONE,
         };
-        self.done
-            .gaps(offsets)
-            .for_each(|offsets| self.alone.insert(offsets, value));
+        for gap in self.done.gaps(offsets) {
+            self.alone.insert(gap, value);
+        }
     }
 
-    /// After a crash, a message that was refused may have been delivered again, and have caused it.
+    /// Treats the refused messages as dropped. After a crash, such a message may have been
+    /// delivered again, and have caused the crash.
     pub(super) fn suspect_refused(&mut self) {
-        let failed = Vec::from_iter(self.alone.iter().map(|(offsets, _)| offsets.clone()));
-        failed
-            .into_iter()
-            .for_each(|offsets| self.alone.insert(offsets, TRIED_ALONE));
+        let failed: Vec<_> = self
+            .alone
+            .iter()
+            .map(|(offsets, _)| offsets.clone())
+            .collect();
+        for offsets in failed {
+            self.alone.insert(offsets, TRIED_ALONE);
+        }
     }
 
     pub(super) fn failure(&self, offset: Offset) -> Failure {
@@ -272,8 +286,9 @@ impl Cursor {
             .overlapping(0..until)
             .filter(|(_, times)| **times == 1);
         let once: Vec<_> = once.map(|(offsets, _)| offsets.clone()).collect();
-        once.into_iter()
-            .for_each(|offsets| self.deliveries.insert(offsets, times));
+        for offsets in once {
+            self.deliveries.insert(offsets, times);
+        }
     }
 
     /// Acknowledges these offsets. Returns how many of them were not acknowledged before.
@@ -308,18 +323,19 @@ impl Cursor {
         debug_assert!(self.has_forgotten_the_acknowledged(), "{self:?}");
         let mark_delete = self.mark_delete();
         let start = mark_delete.offset();
-        let (mut end, mut lengths) = (start, Vec::new());
+        let mut end = start;
+        let mut lengths = Vec::new();
         for (range, _) in self.done.iter().filter(|(range, _)| range.start > start) {
             lengths.extend([range.start - end, range.end - range.start]);
             end = range.end;
         }
-        let (deliveries, due) = (self.encode(&self.deliveries), Vec::new());
+
         SavedCursor {
             mark_delete,
             read: Position::of(self.received),
             lengths,
-            deliveries,
-            due,
+            deliveries: self.encode(&self.deliveries),
+            due: Vec::new(),
             alone: self.encode(&self.alone),
             crashes: None,
         }
@@ -340,54 +356,50 @@ impl Cursor {
         let start = self.mark_delete().offset();
         let mut entries: Vec<(Offset, Offset, u32)> = Vec::new();
         for (offsets, value) in values.iter() {
-            let after = offsets.start - start;
-            let is_same = |(before, length, same): &&mut (Offset, Offset, u32)| {
-                let between = start + *before + *length..offsets.start;
-                same == value && self.gaps(&between).next().is_none()
-            };
-            match entries.last_mut().filter(is_same) {
-                Some((before, length, _)) => *length = offsets.end - start - *before,
-                None => entries.push((after, offsets.end - offsets.start, *value)),
+            if let Some((distance, length, last_value)) = entries.last_mut()
+                && last_value == value
+            {
+                let last_start = start + *distance;
+                let between = last_start + *length..offsets.start;
+                if self.gaps(&between).next().is_none() {
+                    *length = offsets.end - last_start;
+                    continue;
+                }
             }
+            entries.push((offsets.start - start, offsets.end - offsets.start, *value));
         }
         entries
     }
 
+    /// Reverses [`Self::encode`]. The acknowledged offsets must be restored first.
     fn decode(&self, start: Offset, entries: &[(Offset, Offset, u32)]) -> Ranges<u32> {
         let mut values = Ranges::Empty;
-        for (after, length, value) in entries {
-            let first = start.saturating_add(*after);
-            self.gaps(&(first..first.saturating_add(*length)))
-                .for_each(|offsets| values.insert(offsets, *value));
+        for (distance, length, value) in entries {
+            let first = start.saturating_add(*distance);
+            let offsets = first..first.saturating_add(*length);
+            for gap in self.gaps(&offsets) {
+                values.insert(gap, *value);
+            }
         }
         values
     }
 }
 
 impl From<&SavedCursor> for Cursor {
-    fn from(
-        SavedCursor {
-            mark_delete,
-            read,
-            lengths,
-            deliveries,
-            due,
-            alone,
-            ..
-        }: &SavedCursor,
-    ) -> Self {
-        let mut cursor = Self::at(*mark_delete);
-        let start = mark_delete.offset();
+    fn from(saved: &SavedCursor) -> Self {
+        let mut cursor = Self::at(saved.mark_delete);
+        let start = saved.mark_delete.offset();
         let mut end = start;
-        for pair in lengths.chunks_exact(2) {
-            let start = end.saturating_add(pair[0]);
-            end = start.saturating_add(pair[1]);
-            cursor.done.insert(start..end, ());
+        for pair in saved.lengths.chunks_exact(2) {
+            let end_of_gap = end.saturating_add(pair[0]);
+            end = end_of_gap.saturating_add(pair[1]);
+            cursor.done.insert(end_of_gap..end, ());
         }
-        (cursor.deliveries, cursor.due) =
-            (cursor.decode(start, deliveries), cursor.decode(start, due));
-        cursor.alone = cursor.decode(start, alone);
-        cursor.received = read.offset();
+
+        cursor.deliveries = cursor.decode(start, &saved.deliveries);
+        cursor.due = cursor.decode(start, &saved.due);
+        cursor.alone = cursor.decode(start, &saved.alone);
+        cursor.received = saved.read.offset();
         cursor
     }
 }

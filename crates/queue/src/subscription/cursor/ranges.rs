@@ -67,13 +67,12 @@ impl<V: Copy + Eq> Ranges<V> {
             Self::Many(many) => many,
         };
         change(&mut many);
-        *self = match many.len() {
-            2.. => Self::Many(many),
-            _ => many
-                .into_iter()
-                .next()
-                .map_or(Self::Empty, |(one, value)| Self::One(one, value)),
-        };
+
+        if many.len() >= 2 {
+            *self = Self::Many(many);
+        } else if let Some((one, value)) = many.into_iter().next() {
+            *self = Self::One(one, value);
+        }
     }
 
     /// The range that contains this offset, and its value.
@@ -116,12 +115,17 @@ impl<V: Copy + Eq> Ranges<V> {
     /// The parts of these offsets that are in no range.
     pub(crate) fn gaps(&self, offsets: Range<Offset>) -> impl Iterator<Item = Range<Offset>> {
         let Range { mut start, end } = offsets;
+        // Each range ends a gap. An empty range at the end closes the last gap.
         let taken = self
             .overlapping(offsets)
             .map(|(range, _)| range.clone())
             .chain(Some(end..end));
         taken
-            .map(move |range| std::mem::replace(&mut start, range.end)..range.start)
+            .map(move |range| {
+                let gap = start..range.start;
+                start = range.end;
+                gap
+            })
             .filter(|gap| !gap.is_empty())
     }
 }

@@ -1,6 +1,10 @@
 //! The messages on their way to the dead-letter table: those that exceeded `max_redeliveries`, and
 //! those that a handler buried. A task adds them, so that this depends on no call of the program.
 //! They are acknowledged once they are there.
+//!
+//! A consumer may crash between that commit and saving its cursor. Each dead letter is still added
+//! only once, since it sets a transaction identifier (`table`). Which messages become dead letters
+//! is decided in `delivery`.
 
 mod table;
 
@@ -105,24 +109,30 @@ impl DeadLetters {
     /// Returns how many of the first `max` runs go into the next commit, and their unacknowledged
     /// messages.
     fn next_commit(&self, max: usize) -> (usize, Vec<Dead>) {
-        let (waiting, schedule) = (self.waiting.lock(), self.owner.schedule.lock());
+        let waiting = self.waiting.lock();
+        let schedule = self.owner.schedule.lock();
+
         let mut positions = HashSet::new();
-        // After an ack timeout, two handlers may bury the same message. By the next commit it is
-        // acknowledged.
-        let fit = waiting.iter().take(max).take_while(|dead| {
-            positions.len() < MAX_DEAD_LETTERS
-                && dead.messages.positions().all(|next| positions.insert(next))
-        });
-        let runs = fit.count();
-        let open = waiting[..runs]
-            .iter()
-            .flat_map(|Dead { messages, reason }| {
-                let parts = schedule.unacknowledged_parts(messages).into_iter();
-                parts.map(|messages| Dead {
-                    messages,
-                    reason: reason.clone(),
-                })
-            });
-        (runs, open.collect())
+        let mut runs = 0;
+        let mut unacknowledged = Vec::new();
+        for dead in waiting.iter().take(max) {
+            if positions.len() >= MAX_DEAD_LETTERS {
+                break;
+            }
+            // After an ack timeout, two handlers may bury the same message. The second copy waits
+            // for the next commit, by which time the message is acknowledged.
+            for position in dead.messages.positions() {
+                if !positions.insert(position) {
+                    return (runs, unacknowledged);
+                }
+            }
+
+            runs += 1;
+            for messages in schedule.unacknowledged_parts(&dead.messages) {
+                let reason = dead.reason.clone();
+                unacknowledged.push(Dead { messages, reason });
+            }
+        }
+        (runs, unacknowledged)
     }
 }

@@ -18,6 +18,7 @@ use arrow_array::{
 use arrow_schema::{ArrowError, DataType, Schema};
 use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
+use parquet::errors::ParquetError;
 use parquet::file::properties::WriterProperties;
 use s3mq_seam::random;
 
@@ -63,9 +64,12 @@ impl Dead {
     fn parts(&self) -> impl Iterator<Item = Self> {
         let mut rest = self.messages.clone();
         iter::from_fn(move || {
-            let messages;
-            (messages, rest) = rest.clone().split_at(rest.within_bytes(PART_BYTES));
-            (!messages.is_empty()).then(|| Self {
+            let (messages, later) = rest.clone().split_at(rest.within_bytes(PART_BYTES));
+            rest = later;
+            if messages.is_empty() {
+                return None;
+            }
+            Some(Self {
                 messages,
                 reason: self.reason.clone(),
             })
@@ -82,14 +86,12 @@ struct Names {
 }
 
 impl Names {
-    fn txn(
-        &self,
-        Position {
+    fn txn(&self, position: Position) -> Txn {
+        let Position {
             version,
             file,
             message,
-        }: Position,
-    ) -> Txn {
+        } = position;
         Txn {
             app_id: format!("{}{version}.{file}.{message}{}", self.prefix, self.suffix),
             version: 1,
@@ -117,6 +119,14 @@ struct Opened {
     known_from: Position,
 }
 
+impl Opened {
+    /// Whether the table has none of these messages.
+    fn lacks(&self, dead: &Dead) -> bool {
+        let mut positions = dead.messages.positions();
+        positions.all(|position| !self.letters.contains(&position))
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Table {
     lake: Lake,
@@ -130,7 +140,8 @@ pub(super) struct Table {
 
 impl Table {
     pub(super) fn new(lake: &Lake, subscription: &SubscriptionName) -> Result<Self, CoreError> {
-        let (origin, lake) = (lake.clone(), lake.dead_letters()?.bound());
+        let origin = lake.clone();
+        let lake = origin.dead_letters()?.bound();
         let options = ProducerOptions::default();
         let recent = RecentEntries::new(options.checkpoint_interval);
         let checkpoints = Checkpointer::new(lake.clone(), &options, recent);
@@ -203,9 +214,11 @@ impl Table {
     async fn open(&mut self, names: Names, known_from: Position) -> Result<Opened, CoreError> {
         let columns = [&[(KEY, "string")][..], &DEAD_LETTER].concat();
         create_if_absent(&self.lake, NewTable::Bytes(&columns), false).await?;
-        let (keeping, wanted) = (self.lake.keeping_log(), names.clone());
+        let keeping = self.lake.keeping_log();
         let table = open_for_writing(&keeping, &[], false).await?;
         self.checkpoints.opened((&table).into());
+
+        let wanted = names.clone();
         let is_wanted = move |app_id: &str| wanted.position(app_id) >= Some(known_from);
         let found = find_transactions(&keeping, table.version, usize::MAX, is_wanted).await?;
         let letters = found
@@ -223,25 +236,23 @@ impl Table {
 
     /// Commits the messages that the table doesn't have.
     async fn add_missing(&mut self, table: &mut Opened, dead: &[Dead]) -> Result<(), CoreError> {
-        let is_missing = |dead: &Dead| {
-            dead.messages
-                .positions()
-                .all(|position| !table.letters.contains(&position))
-        };
-        let missing: Vec<_> = match dead.iter().all(is_missing) {
-            true => dead.to_vec(),
-            false => dead
-                .iter()
-                .flat_map(Dead::singles)
-                .filter(is_missing)
-                .collect(),
+        let missing: Vec<_> = if dead.iter().all(|run| table.lacks(run)) {
+            dead.to_vec()
+        } else {
+            let singles = dead.iter().flat_map(Dead::singles);
+            singles.filter(|message| table.lacks(message)).collect()
         };
         if missing.is_empty() {
             return Ok(());
         }
-        let file = self.encode(&missing).map_err(CoreError::Batch)?;
-        let (path, size) = (format!("part-{}.parquet", random::id()), file.len() as u64);
+
+        let file = self.encode(&missing).map_err(|error| {
+            CoreError::Batch(format!("could not be encoded as Parquet: {error}"))
+        })?;
+        let path = format!("part-{}.parquet", random::id());
+        let size = file.len() as u64;
         self.lake.write_file(&path, file).await?;
+
         let positions: Vec<_> = missing
             .iter()
             .flat_map(|dead| dead.messages.positions())
@@ -264,32 +275,38 @@ impl Table {
     }
 
     /// Encodes the data file for these dead letters.
-    fn encode(&self, dead: &[Dead]) -> Result<Bytes, String> {
-        let write = || {
-            let mut parts = dead
-                .iter()
-                .flat_map(Dead::parts)
-                .map(|dead| self.rows(&dead))
-                .peekable();
-            let first = parts.peek().and_then(|rows| rows.as_ref().ok());
-            let schema = first.map_or_else(|| Arc::new(Schema::empty()), RecordBatch::schema);
-            let properties = WriterProperties::builder()
-                .set_created_by(CREATED_BY.to_owned())
-                .build();
-            let mut writer = ArrowWriter::try_new(Vec::new(), schema, Some(properties))?;
-            parts.try_for_each(|rows| writer.write(&rows?))?;
-            checksum::finish(writer)
-        };
-        write().map_err(|error| format!("could not be encoded as Parquet: {error}"))
+    fn encode(&self, dead: &[Dead]) -> Result<Bytes, ParquetError> {
+        let mut parts = dead
+            .iter()
+            .flat_map(Dead::parts)
+            .map(|dead| self.rows(&dead))
+            .peekable();
+        let first = parts.peek().and_then(|rows| rows.as_ref().ok());
+        let schema = first.map_or_else(|| Arc::new(Schema::empty()), RecordBatch::schema);
+        let properties = WriterProperties::builder()
+            .set_created_by(CREATED_BY.to_owned())
+            .build();
+        let mut writer = ArrowWriter::try_new(Vec::new(), schema, Some(properties))?;
+        for rows in parts {
+            writer.write(&rows?)?;
+        }
+        checksum::finish(writer)
     }
 
     fn rows(&self, Dead { messages, reason }: &Dead) -> Result<RecordBatch, ArrowError> {
-        let (part, count) = (messages.part(), messages.len());
-        let places: Vec<_> = messages.positions().collect();
+        let part = messages.part();
+        let count = messages.len();
+
+        let positions: Vec<_> = messages.positions().collect();
+        let versions: Int64Array = positions.iter().map(|at| at.version as i64).collect();
+        let files: Int32Array = positions.iter().map(|at| at.file as i32).collect();
+        let indexes: Int64Array = positions.iter().map(|at| at.message as i64).collect();
+
         let numbers: Vec<i64> = part.sequences().flatten().copied().collect();
-        let numbers: ArrayRef = match numbers.len() == count {
-            true => Arc::new(Int64Array::from(numbers)),
-            false => new_null_array(&DataType::Int64, count),
+        let numbers: ArrayRef = if numbers.len() == count {
+            Arc::new(Int64Array::from(numbers))
+        } else {
+            new_null_array(&DataType::Int64, count)
         };
         let producer = part.batch.origin.map(|origin| origin.by.producer);
         let deliveries = messages.redeliveries as i32;
@@ -298,38 +315,14 @@ impl Table {
         let json = part.rows().map(|(rows, range)| rows.json(range));
         let data = part.messages().chain(json.iter().flat_map(JsonRows::iter));
         let columns: [(&str, ArrayRef); 10] = [
-            (DATA, Arc::new(BinaryArray::from_iter(data.map(Some)))),
+            (DATA, Arc::new(data.map(Some).collect::<BinaryArray>())),
             (PRODUCER, Arc::new(Int32Array::from(vec![producer; count]))),
             (SEQ, numbers),
             (KEY, Arc::new(part.keys().collect::<StringArray>())),
             ("subscription", text(&self.subscription.to_string())),
-            (
-                "origin_version",
-                Arc::new(
-                    places
-                        .iter()
-                        .map(|place| place.version as i64)
-                        .collect::<Int64Array>(),
-                ),
-            ),
-            (
-                "origin_file",
-                Arc::new(
-                    places
-                        .iter()
-                        .map(|place| place.file as i32)
-                        .collect::<Int32Array>(),
-                ),
-            ),
-            (
-                "origin_message",
-                Arc::new(
-                    places
-                        .iter()
-                        .map(|place| place.message as i64)
-                        .collect::<Int64Array>(),
-                ),
-            ),
+            ("origin_version", Arc::new(versions)),
+            ("origin_file", Arc::new(files)),
+            ("origin_message", Arc::new(indexes)),
             (
                 "deliveries",
                 Arc::new(Int32Array::from_value(deliveries, count)),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use crate::subscription::state::{SlotRecord, State};
+use crate::subscription::state::State;
 
 /// A member as the coordinator read it.
 #[derive(Clone, Debug)]
@@ -18,6 +18,17 @@ pub(super) struct MemberState {
 
 /// Assigns every slot to a living member, and moves as few as possible to give all their shares.
 pub(super) fn assign(assignment: &mut State, members: &BTreeMap<Uuid, MemberState>) {
+    free_slots(assignment, members);
+    let mut balance = Balance {
+        missing: missing_slots(assignment, members),
+        last: None,
+    };
+    assign_free_slots(assignment, &mut balance);
+    name_next_owners(assignment, &mut balance);
+}
+
+/// Frees the slots whose owners are gone or have given them back, and takes over their cursors.
+fn free_slots(assignment: &mut State, members: &BTreeMap<Uuid, MemberState>) {
     let is_there = |id: &Uuid| members.get(id).is_some_and(|member| !member.is_gone);
     for (slot, record) in &mut assignment.slots {
         record.next_owner = record.next_owner.filter(is_there);
@@ -41,103 +52,132 @@ pub(super) fn assign(assignment: &mut State, members: &BTreeMap<Uuid, MemberStat
                 }
             };
             if let Some(newer) = of_owner {
-                (record.cursor, record.suspected_until) =
-                    (newer.cursor.clone(), newer.suspected_until);
+                record.cursor = newer.cursor.clone();
+                record.suspected_until = newer.suspected_until;
             }
-        }
-    }
-    let mut missing = shares(assignment, members);
-    // The new generation is higher than that of any slot, so that the generation alone tells which
-    // of two owners came later.
-    let generation = assignment
-        .slots
-        .values()
-        .map(|slot| slot.generation)
-        .max()
-        .unwrap_or(0)
-        + 1;
-    // Neighbouring slots go to the same member: successive files are spread over distant slots.
-    let mut last = None;
-    let mut neediest = |missing: &BTreeMap<Uuid, i64>| {
-        let lacks_more = last
-            .and_then(|id| missing.get_key_value(&id))
-            .filter(|(_, missing)| **missing > 0);
-        let (id, missing) =
-            lacks_more.or_else(|| missing.iter().max_by_key(|(_, missing)| **missing))?;
-        last = Some(*id);
-        Some((*id, *missing))
-    };
-    for record in assignment
-        .slots
-        .values_mut()
-        .filter(|record| record.owner.is_none())
-    {
-        let Some((neediest, _)) = neediest(&missing) else {
-            return;
-        };
-        let owner = record.next_owner.take().unwrap_or_else(|| {
-            missing.entry(neediest).and_modify(|missing| *missing -= 1);
-            neediest
-        });
-        (record.owner, record.generation) = (Some(owner), generation);
-    }
-    for record in assignment
-        .slots
-        .values_mut()
-        .filter(|record| record.next_owner.is_none())
-    {
-        let Some((neediest, wanted)) = neediest(&missing) else {
-            return;
-        };
-        let Some(owner) = record
-            .owner
-            .filter(|owner| missing.get(owner).is_some_and(|missing| *missing < 0))
-        else {
-            continue;
-        };
-        if wanted > 0 {
-            record.next_owner = Some(neediest);
-            missing.entry(neediest).and_modify(|missing| *missing -= 1);
-            missing.entry(owner).and_modify(|missing| *missing += 1);
         }
     }
 }
 
-/// How many slots each member lacks; negative if it has too many.
-fn shares(assignment: &State, members: &BTreeMap<Uuid, MemberState>) -> BTreeMap<Uuid, i64> {
-    let there: Vec<_> = members
-        .iter()
-        .filter(|(_, member)| !member.is_gone)
-        .collect();
-    let weight: f64 = there.iter().map(|(_, member)| member.weight).sum();
+/// Gives each free slot to its next owner, or else to a member that lacks slots.
+fn assign_free_slots(assignment: &mut State, balance: &mut Balance) {
+    // The new generation is higher than that of any slot, so that the generation alone tells which
+    // of two owners came later.
+    let generation = assignment.next_generation();
+    for record in assignment.slots.values_mut() {
+        if record.owner.is_some() {
+            continue;
+        }
+        let Some(recipient) = balance.next_recipient() else {
+            return;
+        };
+        if let Some(next_owner) = record.next_owner.take() {
+            record.owner = Some(next_owner);
+        } else {
+            record.owner = Some(recipient);
+            balance.add_slots(recipient, 1);
+        }
+        record.generation = generation;
+    }
+}
+
+/// Begins to move slots from the members that have too many to those that lack some.
+fn name_next_owners(assignment: &mut State, balance: &mut Balance) {
+    for record in assignment.slots.values_mut() {
+        if record.next_owner.is_some() {
+            continue;
+        }
+        let Some(recipient) = balance.next_recipient() else {
+            return;
+        };
+        if let Some(owner) = record.owner
+            && balance.missing(owner) < 0
+            && balance.missing(recipient) > 0
+        {
+            record.next_owner = Some(recipient);
+            balance.add_slots(recipient, 1);
+            balance.add_slots(owner, -1);
+        }
+    }
+}
+
+/// How far the living members are from their shares.
+struct Balance {
+    /// How many slots each member lacks; negative if it has too many.
+    missing: BTreeMap<Uuid, i64>,
+    /// The last recipient of a slot.
+    last: Option<Uuid>,
+}
+
+impl Balance {
+    fn missing(&self, id: Uuid) -> i64 {
+        self.missing.get(&id).copied().unwrap_or(0)
+    }
+
+    fn add_slots(&mut self, id: Uuid, count: i64) {
+        if let Some(missing) = self.missing.get_mut(&id) {
+            *missing -= count;
+        }
+    }
+
+    /// The last recipient while it lacks slots, and then the member that lacks most. Neighbouring
+    /// slots go to the same member, since successive files are spread over distant slots.
+    fn next_recipient(&mut self) -> Option<Uuid> {
+        if let Some(last) = self.last
+            && self.missing(last) > 0
+        {
+            return Some(last);
+        }
+        let (&neediest, _) = self.missing.iter().max_by_key(|(_, missing)| **missing)?;
+        self.last = Some(neediest);
+        Some(neediest)
+    }
+}
+
+/// A member's share of the slots.
+struct Share {
+    id: Uuid,
+    /// How many slots the member should have.
+    target: i64,
+    /// What was lost by rounding `target` down.
+    remainder: f64,
+    /// How many slots the member has once all hand-overs are done.
+    assigned: i64,
+}
+
+/// How many slots each living member lacks; negative if it has too many.
+fn missing_slots(assignment: &State, members: &BTreeMap<Uuid, MemberState>) -> BTreeMap<Uuid, i64> {
+    let living = members.iter().filter(|(_, member)| !member.is_gone);
+    let total_weight: f64 = living.clone().map(|(_, member)| member.weight).sum();
     let slots = assignment.slots.len();
-    let has = |id: &Uuid| {
-        let is_its = |record: &&SlotRecord| record.next_owner.or(record.owner).as_ref() == Some(id);
-        assignment.slots.values().filter(is_its).count() as i64
-    };
-    let exact = |member: &MemberState| slots as f64 * member.weight / weight;
-    let mut shares: Vec<_> = there
-        .iter()
-        .map(|(id, member)| {
-            (
-                **id,
-                exact(member).floor() as i64,
-                exact(member).fract(),
-                has(id),
-            )
-        })
-        .collect();
+
+    let mut shares = Vec::new();
+    for (&id, member) in living {
+        let exact = slots as f64 * member.weight / total_weight;
+        let records = assignment.slots.values();
+        let assigned = records.filter(|record| record.next_owner.or(record.owner) == Some(id));
+        shares.push(Share {
+            id,
+            target: exact.floor() as i64,
+            remainder: exact.fract(),
+            assigned: assigned.count() as i64,
+        });
+    }
+
     // The remaining slots go to the largest remainders; between equals, to members that have more
     // already.
-    let left = slots as i64 - shares.iter().map(|share| share.1).sum::<i64>();
-    shares.sort_by(|a, b| b.2.total_cmp(&a.2).then(b.3.cmp(&a.3)));
-    shares
-        .iter_mut()
-        .take(left.max(0) as usize)
-        .for_each(|share| share.1 += 1);
+    let left = slots as i64 - shares.iter().map(|share| share.target).sum::<i64>();
+    shares.sort_by(|a, b| {
+        let by_remainder = b.remainder.total_cmp(&a.remainder);
+        by_remainder.then(b.assigned.cmp(&a.assigned))
+    });
+    for share in shares.iter_mut().take(left.max(0) as usize) {
+        share.target += 1;
+    }
+
     shares
         .into_iter()
-        .map(|(id, share, _, has)| (id, share - has))
+        .map(|share| (share.id, share.target - share.assigned))
         .collect()
 }
 
@@ -147,6 +187,7 @@ mod tests {
 
     use super::*;
     use crate::subscription::SubscriptionType;
+    use crate::subscription::state::SlotRecord;
 
     /// Members that do as they are told at once, with all that was sent acknowledged.
     #[derive(Default)]

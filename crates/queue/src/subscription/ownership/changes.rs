@@ -1,7 +1,7 @@
 //! How members learn soon of a change, however long their lease is. Whoever joins, closes or gives
 //! slots back overwrites the subscription's change marker, which every member reads once a second:
-//! a GET costs a twelfth of a LIST. After a change, members look at the assignment often, and then
-//! ever more rarely.
+//! a GET costs a twelfth of a LIST. After a change, members look at the assignment every 100 ms at
+//! first, and then slow down to six times in a lease.
 //!
 //! The marker is a hint. Without it, as with consumers of earlier releases, members still look six
 //! times in a lease, and the coordinator lists them once.
@@ -12,7 +12,7 @@ use object_store::UpdateVersion;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::owner::Owner;
-use crate::lease::{LeaseObject, POLL, Version};
+use crate::lease::{LeaseObject, POLL};
 use crate::subscription::directory::change_marker;
 use crate::subscription::state::State;
 
@@ -41,18 +41,11 @@ pub(in crate::subscription) struct Changes {
 }
 
 impl Changes {
-    pub(crate) fn new(
-        Owner {
-            lake,
-            name,
-            options,
-            ..
-        }: &Owner,
-    ) -> Self {
+    pub(crate) fn new(owner: &Owner) -> Self {
         let now = Instant::now();
         Self {
-            marker: change_marker(lake, name),
-            lease: options.lease,
+            marker: change_marker(&owner.lake, &owner.name),
+            lease: owner.options.lease,
             version: None,
             read_at: now,
             changed_at: now,
@@ -71,17 +64,18 @@ impl Changes {
     }
 
     async fn touch(&mut self) {
-        let written = timeout(POLL, self.marker.touch())
-            .await
-            .ok()
-            .and_then(Result::ok);
-        self.is_unannounced = written.is_none();
-        self.version = written.or(self.version.take());
+        if let Ok(Ok(version)) = timeout(POLL, self.marker.touch()).await {
+            self.version = Some(version);
+            self.is_unannounced = false;
+        } else {
+            self.is_unannounced = true;
+        }
     }
 
     /// Notes that members may have come or gone.
     pub(super) fn members_changed(&mut self) {
-        (self.changed_at, self.listings_due) = (Instant::now(), LISTINGS);
+        self.changed_at = Instant::now();
+        self.listings_due = LISTINGS;
     }
 
     /// Notes that slots are moving, so that the next step will follow soon.
@@ -109,18 +103,22 @@ impl Changes {
         while self.read_at + POLL < due {
             sleep_until(self.read_at + POLL).await;
             self.read_at = Instant::now();
-            // If the store fails, the next read of the assignment reports that.
-            if let Ok(Ok(Some((_, Version { tag, .. })))) =
-                timeout(POLL, self.marker.read_once()).await
-                && self
-                    .version
-                    .replace(tag.clone())
-                    .is_none_or(|before| before.e_tag != tag.e_tag)
-            {
-                return self.members_changed();
+            if self.has_marker_changed().await {
+                self.members_changed();
+                return;
             }
         }
         sleep_until(due).await;
+    }
+
+    /// Reads the marker, and returns whether it has changed since it was last read or written.
+    async fn has_marker_changed(&mut self) -> bool {
+        // If the store fails, the next read of the assignment reports that.
+        let Ok(Ok(Some((_, version)))) = timeout(POLL, self.marker.read_once()).await else {
+            return false;
+        };
+        let before = self.version.replace(version.tag.clone());
+        before.is_none_or(|before| before.e_tag != version.tag.e_tag)
     }
 
     pub(super) fn is_listing_due(&self) -> bool {
@@ -128,6 +126,7 @@ impl Changes {
     }
 
     pub(super) fn listed(&mut self) {
-        (self.listed_at, self.listings_due) = (Instant::now(), self.listings_due.saturating_sub(1));
+        self.listed_at = Instant::now();
+        self.listings_due = self.listings_due.saturating_sub(1);
     }
 }

@@ -45,32 +45,26 @@ const HAS_TIME: f64 = 0.8;
 /// The shortest period over which a member's load is judged.
 const JUDGED_MS: u64 = 1_000;
 /// How much a member's weight may grow at a time.
-const MOST_MORE: f64 = 2.0;
-const LEAST_WEIGHT: f64 = 1.0 / 64.0;
+const MAX_GROWTH: f64 = 2.0;
+const MIN_WEIGHT: f64 = 1.0 / 64.0;
 
 impl Coordinator {
     /// Renews the cursor's lease from now on.
-    pub(super) fn new(
-        taken: Taken<State>,
-        Owner {
-            lake,
-            options,
-            schedule,
-            ..
-        }: &Owner,
-    ) -> Self {
+    pub(super) fn new(taken: Taken<State>, owner: &Owner) -> Self {
         let assignment = Arc::new(Mutex::new(taken.state().clone()));
-        let (kept, schedule, lake) = (assignment.clone(), schedule.clone(), lake.clone());
-        let reading = options.consumer.reading.clone();
-        let lease = taken.keep(options.lease, move || {
-            let (own, mut assignment) = (schedule.lock().ended, kept.lock().clone());
-            assignment.has_rows |= schedule.lock().has_rows;
+        let latest = assignment.clone();
+        let schedule = owner.schedule.clone();
+        let lake = owner.lake.clone();
+        let reading = owner.options.consumer.reading.clone();
+        let lease = taken.keep(owner.options.lease, move || {
+            let (own_ends, mut state) = {
+                let schedule = schedule.lock();
+                (schedule.ended, latest.lock().clone())
+            };
+            state.has_rows |= schedule.lock().has_rows;
             // A member that is joining hasn't counted any ends yet.
-            State {
-                ended: own.max(assignment.ended),
-                ..assignment
-            }
-            .in_table(&lake, &reading)
+            state.ended = own_ends.max(state.ended);
+            state.in_table(&lake, &reading)
         });
         Self {
             lease: lease.released_on_drop(),
@@ -102,6 +96,7 @@ impl Coordinator {
         if let Some(over) = self.lease.is_over() {
             return Err(over);
         }
+
         let before = self.assignment.lock().clone();
         if changes.is_listing_due() {
             for id in member_ids(lake, name, &before).await? {
@@ -111,6 +106,7 @@ impl Coordinator {
         }
         let members = self.read_members(lake, name, &before, watches).await?;
         watches.retain(|id, _| members.contains_key(id));
+
         let mut assignment = before.clone();
         if assignment.slots.is_empty() {
             let opened = Consumer::open(lake, options.consumer.clone()).await?;
@@ -124,6 +120,7 @@ impl Coordinator {
         }
         assignment.has_rows |= members.values().any(|member| member.state.has_rows);
         assign(&mut assignment, &members);
+
         if assignment != before || !self.is_written {
             *self.assignment.lock() = assignment.clone();
             self.is_written = false;
@@ -137,15 +134,11 @@ impl Coordinator {
                 changes.announce().await;
             }
         }
+
         for (id, _) in members.iter().filter(|(_, member)| member.is_gone) {
             // Delete nothing after the lease has run out: the next coordinator may need these
             // objects.
-            if self.lease.is_held()
-                && assignment
-                    .slots
-                    .values()
-                    .all(|slot| slot.owner != Some(*id))
-            {
+            if self.lease.is_held() && !assignment.is_owner(*id) {
                 let key = name.member_key(lake, *id);
                 if let Err(error) = lake.store().objects().delete(&key).await {
                     tracing::debug!("{key} could not be deleted: {error}");
@@ -164,35 +157,34 @@ impl Coordinator {
         assignment: &State,
         watches: &mut BTreeMap<Uuid, Watch>,
     ) -> Result<BTreeMap<Uuid, MemberState>, CoreError> {
+        let mut ids: BTreeSet<Uuid> = self.members.keys().copied().collect();
+        ids.extend(assignment.members());
+
         let mut members = BTreeMap::new();
-        for id in self
-            .members
-            .keys()
-            .copied()
-            .chain(assignment.members())
-            .collect::<BTreeSet<_>>()
-        {
+        for id in ids {
             let object = member_object(lake, name, id);
-            let found = match assignment.slots.values().any(|slot| slot.owner == Some(id)) {
-                true => Some(object.read_or_fence(State::default()).await?),
-                false => object.read().await?,
+            // A 404 may be wrong, so only a write proves that the owner of a slot is gone.
+            let found = if assignment.is_owner(id) {
+                Some(object.read_or_fence(State::default()).await?)
+            } else {
+                object.read().await?
             };
             let Some((record, version)) = found else {
                 // Forget the member until a listing shows it again.
                 self.members.remove(&id);
                 continue;
             };
-            let (known, watch) = (
-                self.members.entry(id).or_default(),
-                watches.entry(id).or_default(),
-            );
+
+            let known = self.members.entry(id).or_default();
+            let watch = watches.entry(id).or_default();
             let mut is_gone = record.holder.is_none();
             let state = record.state.clone();
             if !is_gone
                 && watch.time_left(&object, &record, &version).await? == Some(Duration::ZERO)
             {
                 tracing::warn!(
-                    "subscription {name}: {} doesn't renew its lease, so its messages go to other members",
+                    "subscription {name}: {} doesn't renew its lease, so its messages go to other \
+                     members",
                     record.holder()
                 );
                 // If the member renews the lease just now, the conditional PUT fails and it stays.
@@ -220,34 +212,30 @@ impl Coordinator {
             let Some(known) = self.members.get(id) else {
                 continue;
             };
-            let passed_ms = age_ms.saturating_sub(known.age_and_idle_ms.0);
+            let AgeAndIdle(last_age_ms, last_idle_ms) = known.age_and_idle_ms;
+            let passed_ms = age_ms.saturating_sub(last_age_ms);
             if passed_ms < JUDGED_MS || member.state.subscription_type != SubscriptionType::Shared {
                 return;
             }
-            let idle = idle_ms.saturating_sub(known.age_and_idle_ms.1) as f64 / passed_ms as f64;
+            let idle = idle_ms.saturating_sub(last_idle_ms) as f64 / passed_ms as f64;
             busy.insert(*id, 1.0 - idle);
         }
+
         let is_uneven = busy.values().any(|share| *share > BUSY)
             && busy.values().any(|share| *share < HAS_TIME);
-        let more = |share: f64| {
+        let mut weights = BTreeMap::new();
+        for (id, share) in busy {
+            let mut weight = members[&id].weight;
             if is_uneven {
-                (1.0 / share).clamp(1.0, MOST_MORE)
-            } else {
-                1.0
+                weight *= (1.0 / share).clamp(1.0, MAX_GROWTH);
             }
-        };
-        let weights = busy
-            .iter()
-            .map(|(id, share)| members[id].weight * more(*share));
-        let mean = weights.clone().sum::<f64>() / busy.len().max(1) as f64;
-        let weights: Vec<_> = busy
-            .keys()
-            .copied()
-            .zip(weights.map(|weight| weight / mean))
-            .collect();
+            weights.insert(id, weight);
+        }
+
+        let mean = weights.values().sum::<f64>() / weights.len().max(1) as f64;
         for (id, weight) in weights {
             if let (Some(known), Some(member)) = (self.members.get_mut(&id), members.get_mut(&id)) {
-                member.weight = weight.max(LEAST_WEIGHT);
+                member.weight = (weight / mean).max(MIN_WEIGHT);
                 known.weight = Some(member.weight);
                 known.age_and_idle_ms = member.state.age_and_idle_ms.unwrap_or_default();
             }

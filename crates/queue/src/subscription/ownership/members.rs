@@ -39,12 +39,12 @@ impl SubscriptionOptions {
     /// while messages come. They don't depend on the number of messages.
     pub fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
         let consumers = f64::from(consumers);
-        let [lease, ack, poll] =
-            [self.lease, self.ack_interval, POLL].map(|time| time.as_secs_f64());
-        let (renewals, looks) = (
-            f64::from(RENEWALS) / lease,
-            f64::from(POLLS_PER_LEASE) / lease,
-        );
+        let lease = self.lease.as_secs_f64();
+        let ack = self.ack_interval.as_secs_f64();
+        let poll = POLL.as_secs_f64();
+
+        let renewals = f64::from(RENEWALS) / lease;
+        let looks = f64::from(POLLS_PER_LEASE) / lease;
         let saves = renewals.max(1.0 / ack);
         match self.subscription_type {
             SubscriptionType::Exclusive => [saves, 0.0, 0.0],
@@ -75,7 +75,8 @@ impl Membership {
     /// Joins with a consumer's own object, which must exist. When this returns, the subscription's
     /// start position is saved.
     pub(crate) async fn join(shared: &Arc<Owner>, id: Uuid) -> Result<Self, CoreError> {
-        let ((stop, stopped), (settling, settled)) = (oneshot::channel(), oneshot::channel());
+        let (stop, stopped) = oneshot::channel();
+        let (settling, settled) = oneshot::channel();
         let mut member = MemberTask {
             id,
             shared: shared.clone(),
@@ -146,7 +147,7 @@ struct MemberTask {
 
 impl MemberTask {
     async fn run(mut self, mut stopped: oneshot::Receiver<()>) {
-        let mut failing_since = None;
+        let mut failing_since: Option<Instant> = None;
         loop {
             let is_urgent =
                 self.settling.is_some() || self.shared.schedule.lock().is_handing_over();
@@ -164,30 +165,34 @@ impl MemberTask {
                     self.shared.lease.deleted();
                     break;
                 }
-                // Requests were retried already. A coordinator that went on would keep others from
-                // taking over.
-                Err(error)
-                    if failed_since.is_some_and(|since: Instant| {
-                        since.elapsed() >= self.shared.options.lease
-                    }) =>
-                {
-                    let key = self.shared.name.object_key(&self.shared.lake, CURSOR);
-                    let _ = self.shared.failure.set(match error {
-                        error if error.is_lease_error() => error,
-                        error => CoreError::LeaseStore {
-                            key,
-                            error: StoreError::new(error.cause(), error.to_string()),
-                        },
-                    });
-                    break;
-                }
                 Err(error) => {
+                    // Give up after a lease. Requests were retried already, and a coordinator that
+                    // went on would keep others from taking over.
+                    if let Some(since) = failed_since
+                        && since.elapsed() >= self.shared.options.lease
+                    {
+                        self.fail(error);
+                        break;
+                    }
                     tracing::warn!("subscription {}: {error}", self.shared.name);
                     failing_since = failed_since.or(Some(Instant::now()));
                 }
             }
         }
         self.end().await;
+    }
+
+    /// Makes the consumer's next delivery fail, with `error` as an error of its lease.
+    fn fail(&self, error: CoreError) {
+        let failure = if error.is_lease_error() {
+            error
+        } else {
+            CoreError::LeaseStore {
+                key: self.shared.name.object_key(&self.shared.lake, CURSOR),
+                error: StoreError::new(error.cause(), error.to_string()),
+            }
+        };
+        let _ = self.shared.failure.set(failure);
     }
 
     /// Lets another member coordinate.
@@ -218,14 +223,18 @@ impl MemberTask {
                 updated?
             }
         };
-        if self.shared.schedule.lock().follow(&assignment, self.id) {
+
+        let has_new_slots = self.shared.schedule.lock().follow(&assignment, self.id);
+        if has_new_slots {
             self.shared.changed.notify_one();
         }
         let named: Vec<_> = assignment.members().collect();
-        if std::mem::replace(&mut self.named, named) != self.named {
+        if named != self.named {
+            self.named = named;
             self.changes.assignment_changed();
         }
         self.give_back().await;
+
         if self.settling.is_some() && !self.finds_expired_leases().await? {
             self.settling = None;
         }
@@ -239,11 +248,8 @@ impl MemberTask {
     /// Whether the lease of the coordinator, or of a member that the assignment names, seems to
     /// have expired.
     async fn finds_expired_leases(&mut self) -> Result<bool, CoreError> {
-        let (lake, name, watches) = (
-            &self.shared.lake,
-            &self.shared.name,
-            &mut self.member_watches,
-        );
+        let Owner { lake, name, .. } = &*self.shared;
+        let watches = &mut self.member_watches;
         let others: BTreeSet<_> = self
             .named
             .iter()
@@ -255,12 +261,8 @@ impl MemberTask {
             let mut looks = Vec::new();
             for &id in &others {
                 if watches.get(&id).is_none_or(Watch::seems_expired) {
-                    looks.push(look_at_member(
-                        lake,
-                        name,
-                        id,
-                        watches.get(&id).cloned().unwrap_or_default(),
-                    ));
+                    let watch = watches.get(&id).cloned().unwrap_or_default();
+                    looks.push(look_at_member(lake, name, id, watch));
                 }
             }
             watches.extend(try_join_all(looks).await?);
@@ -277,12 +279,11 @@ impl MemberTask {
     /// Saves slots as given back at once, since nobody delivers their messages until then.
     async fn give_back(&mut self) {
         let given_back = self.shared.schedule.lock().given_back();
+        if given_back.iter().all(|slot| self.given_back.contains(slot)) {
+            return;
+        }
         // The lease reports a write that fails, and repeats it.
-        if given_back
-            .iter()
-            .any(|slot| !self.given_back.contains(slot))
-            && self.shared.lease.flush().await.is_ok()
-        {
+        if self.shared.lease.flush().await.is_ok() {
             self.given_back = given_back;
             self.changes.announce().await;
         }
@@ -305,11 +306,11 @@ impl MemberTask {
             self.watch = Watch::from_free_lease();
             return Ok(None);
         };
-        let is_held =
-            self.watch.time_left(&object, &record, &version).await? != Some(Duration::ZERO);
-        is_held
-            .then(|| State::of_type(Some(&record), lake, name, options))
-            .transpose()
+        let time_left = self.watch.time_left(&object, &record, &version).await?;
+        if time_left == Some(Duration::ZERO) {
+            return Ok(None);
+        }
+        State::of_type(Some(&record), lake, name, options).map(Some)
     }
 
     /// Becomes the coordinator.
@@ -347,10 +348,8 @@ async fn look_at_member(
     mut watch: Watch,
 ) -> Result<(Uuid, Watch), CoreError> {
     let object = member_object(lake, name, id);
-    if let Some((record, version)) = object
-        .read()
-        .await?
-        .filter(|(record, _)| record.holder.is_some())
+    if let Some((record, version)) = object.read().await?
+        && record.holder.is_some()
     {
         watch.time_left(&object, &record, &version).await?;
     }

@@ -1,6 +1,13 @@
 //! Who owns which messages. The consumer of an `exclusive` or `failover` subscription holds the
 //! lease of its cursor. The consumers of the other types are [`members`], each with a lease of its
 //! own and some of the slots.
+//!
+//! A slot has one owner at a time. One member, the `coordinator`, computes the `assignment` and
+//! saves it before anyone follows it. A slot moves only after its owner has given it back, or after
+//! a write has fenced that owner. A listing that lacks a member, or a 404, moves nothing by itself.
+//! `changes` makes members notice a new assignment soon.
+//!
+//! When a lease has run out is decided in `lease`, and when a slot can be given back in `delivery`.
 
 mod assignment;
 mod changes;
