@@ -24,6 +24,12 @@ impl<T: LeaseState> Taken<T> {
     /// has changed.
     pub(crate) fn keep(mut self, every: Duration, state: impl Fn() -> T + Send + 'static) -> Lease {
         self.guard.held = None;
+        tracing::debug!(
+            key = %self.object.key,
+            generation = self.record.generation,
+            after_crash = self.was_left,
+            "took a lease"
+        );
         let ends_ns = AtomicU64::new(self.sent_ns + self.record.duration().as_nanos() as u64);
         let held = Arc::new(LeaseStatus {
             ends_ns,
@@ -116,10 +122,12 @@ impl<T: LeaseState> Taken<T> {
             };
             let written = match outcome {
                 Ok(WriteOutcome::Written(new_version)) => {
+                    held.log_if_late(&object.key);
                     held.renewed(sent_ns, duration);
                     record = next;
                     version = new_version;
                     if is_released {
+                        tracing::debug!(key = %object.key, "released a lease");
                         held.end(CoreError::LeaseEnded(object.key.clone()));
                     }
                     Ok(())
@@ -213,6 +221,13 @@ impl LeaseStatus {
         let ends_ns = sent_ns + duration.as_nanos() as u64;
         self.ends_ns.store(ends_ns, SeqCst);
         self.writes.fetch_add(1, SeqCst);
+    }
+
+    /// Logs a write that succeeded after the lease had run out, since the holder paused meanwhile.
+    fn log_if_late(&self, key: &Path) {
+        if let Some(late_ns) = boottime_ns().checked_sub(self.ends_ns.load(SeqCst)) {
+            tracing::debug!(%key, late_ms = late_ns / 1_000_000, "renewed a lease late");
+        }
     }
 
     fn end(&self, why: CoreError) {

@@ -392,6 +392,7 @@ impl<T: LeaseState> LeaseObject<T> {
                 }
                 Err(error) if is_refused(&error) && refused < MAX_TRIES => {
                     refused += 1;
+                    tracing::debug!(key = %self.key, refused, "a PUT to take a lease was refused");
                 }
                 Err(error) if is_refused(&error) => return Err(CoreError::NoConditions(self.key)),
                 Err(error) => return Err(self.failed(&error)),

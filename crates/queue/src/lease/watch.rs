@@ -121,6 +121,7 @@ impl Watch {
                 Some(_) => Duration::ZERO,
             };
             seen.lasts = Some(rest.max(seen.elapsed() + grace));
+            tracing::debug!(key = %object.key, ?grace, had_outage, "a lease's renewal is overdue");
         }
         let lasts = seen.lasts.unwrap_or(rest);
         Ok(Some(lasts.saturating_sub(seen.elapsed())))

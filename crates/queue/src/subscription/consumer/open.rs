@@ -245,6 +245,9 @@ async fn take_over(
                         hint,
                     });
                 }
+                if !has_waited {
+                    tracing::debug!(subscription = %name, holder, "standing by");
+                }
                 has_waited = true;
                 sleep(POLL.min(options.lease / RENEWALS)).await;
             }

@@ -172,6 +172,8 @@ impl Subscription {
                     self.has_dead_letters = true;
                 }
                 Step::ReadFrom(position) => {
+                    let subscription = shared.name();
+                    tracing::debug!(%subscription, ?position, "opening the table for new slots");
                     self.table.resume(position);
                 }
                 Step::WaitForHandlers => {

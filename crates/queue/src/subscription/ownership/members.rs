@@ -230,6 +230,7 @@ impl MemberTask {
         }
         let named: Vec<_> = assignment.members().collect();
         if named != self.named {
+            self.log_assignment(&assignment);
             self.named = named;
             self.changes.assignment_changed();
         }
@@ -243,6 +244,17 @@ impl MemberTask {
             self.member_watches.clear();
         }
         Ok(assignment)
+    }
+
+    /// Logs how many slots this member owns, and how many wait for a hand-over between any members.
+    fn log_assignment(&self, assignment: &State) {
+        let slots = assignment.slots.values();
+        tracing::debug!(
+            subscription = %self.shared.name,
+            own_slots = slots.clone().filter(|slot| slot.owner == Some(self.id)).count(),
+            moving_slots = slots.clone().filter(|slot| slot.next_owner.is_some()).count(),
+            "the assignment has changed"
+        );
     }
 
     /// Whether the lease of the coordinator, or of a member that the assignment names, seems to
@@ -284,6 +296,8 @@ impl MemberTask {
         }
         // The lease reports a write that fails, and repeats it.
         if self.shared.lease.flush().await.is_ok() {
+            let subscription = &self.shared.name;
+            tracing::debug!(%subscription, slots = given_back.len(), "gave slots back");
             self.given_back = given_back;
             self.changes.announce().await;
         }
