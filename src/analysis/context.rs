@@ -1,6 +1,6 @@
 //! The settings of a run that its answer depends on, and their names within a sentence.
 
-use super::kafka_cost::KafkaTopic;
+use super::cost::kafka::{KafkaAssumptions, codec, compresses};
 use super::workload::Workload;
 use super::{Assertion, Deployment, Production};
 use crate::model::config::CommitInterval;
@@ -9,7 +9,6 @@ use crate::model::kafka::KafkaInfo;
 use crate::model::result::{RunInfo, StepReport, TransportKind};
 use crate::model::store::StoreTraits;
 use crate::model::workload::Arrival;
-use s3mq_queue::DataCompression;
 
 /// The settings of a run that its answer depends on.
 #[derive(Clone, Debug)]
@@ -30,7 +29,7 @@ pub(crate) struct RunContext {
     pub(super) region: Option<String>,
     /// The store's region, if the prices are for another region of the same provider.
     pub(super) other_region: Option<String>,
-    pub(super) topic: KafkaTopic,
+    pub(super) topic: KafkaAssumptions,
     pub(super) workload: Workload,
     pub(super) key_bytes: f64,
     /// The mean size of a message as JSON, in bytes, if the messages are rows.
@@ -79,7 +78,7 @@ impl RunContext {
             store: info.store_traits,
             region: info.region.clone(),
             other_region,
-            topic: KafkaTopic::new(info),
+            topic: KafkaAssumptions::new(info),
             workload: Workload::new(info),
             key_bytes: info.mean_key_bytes(),
             json_bytes: info.rows.as_ref().map(|_| info.mean_message_bytes()),
@@ -192,14 +191,6 @@ impl RunContext {
     }
 }
 
-/// Whether Kafka's client or the data files compress messages.
-pub(super) fn compresses(info: &RunInfo) -> bool {
-    match &info.kafka {
-        Some(kafka) => codec(kafka).is_some(),
-        None => info.message.data_compression != DataCompression::None,
-    }
-}
-
 /// Returns a warning if the run compresses messages that compress better than real ones.
 fn compression_warning(info: &RunInfo) -> Option<String> {
     let records = info
@@ -211,14 +202,6 @@ fn compression_warning(info: &RunInfo) -> Option<String> {
     };
     let setting = format!("Kafka's compression.type={}", codec(kafka)?);
     info.message.compression_warning(&setting, records)
-}
-
-/// How Kafka's client compresses, if it does.
-fn codec(kafka: &KafkaInfo) -> Option<&String> {
-    kafka
-        .settings
-        .get("compression.type")
-        .filter(|codec| !codec.eq_ignore_ascii_case("none"))
 }
 
 /// A commit interval with its unit: `500 ms`, `auto`.

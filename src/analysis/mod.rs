@@ -4,22 +4,19 @@
 
 mod answer;
 mod assertion;
-mod bill;
 mod blame;
 mod catch_up;
 mod compare;
 mod context;
 pub(crate) mod cost;
-mod deployment;
 mod doubt;
+mod estimates;
 mod example_programs;
 mod figure;
 #[cfg(test)]
 pub(crate) mod fixtures;
 mod floor;
-mod footprint;
 mod interrupted;
-mod kafka_cost;
 mod machine;
 mod notes;
 mod objective;
@@ -28,11 +25,9 @@ pub(crate) mod plan;
 mod rate_result;
 mod read_error;
 mod result_set;
-mod saving;
 mod search;
 mod settings;
 pub(crate) mod timeline;
-mod traffic;
 mod welch;
 mod workload;
 
@@ -41,11 +36,10 @@ pub(crate) use assertion::{Assertion, failed, in_words, misleading_pass, parse_o
 pub(crate) use catch_up::CatchUp;
 pub(crate) use compare::{Comparison, Limit, RunSet};
 pub(crate) use context::{RunContext, interval_name};
-pub(crate) use deployment::Deployment;
+pub(crate) use cost::{Change, Deployment, Footprint, Saving, Stored, Traffic};
 pub(crate) use doubt::{cost_mark, interval_in_words, latency_mark, marked_latency};
 pub(crate) use example_programs::Production;
 pub(crate) use figure::{dollars, latency};
-pub(crate) use footprint::{Footprint, Stored};
 pub(crate) use machine::machine_limits;
 pub(crate) use notes::notes;
 pub(crate) use objective::{Decision, decision};
@@ -53,7 +47,5 @@ pub(crate) use ownership::rates_in;
 pub(crate) use rate_result::{Interval, RateResult, Upgrade};
 pub(crate) use read_error::ReadError;
 pub(crate) use result_set::{Kind, ResultSet, Sweep};
-pub(crate) use saving::{Change, Saving};
 pub(crate) use search::{Attempt, Found, Search};
 pub(crate) use settings::{MissingFields, Settings};
-pub(crate) use traffic::Traffic;

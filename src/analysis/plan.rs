@@ -4,14 +4,15 @@
 
 use serde::Serialize;
 
-use super::cost::MONTH_SECONDS;
-use super::deployment::{ENTRY_BYTES, MISSES_PER_INTERVAL, PRODUCER_MISSES};
-use super::kafka_cost::{KafkaCost, KafkaTopic};
-use super::saving::{Baseline, TrafficSource, spare_seconds};
+use super::cost::deployment::{ENTRY_BYTES, MISSES_PER_INTERVAL, PRODUCER_MISSES};
+use super::cost::kafka::{KafkaAssumptions, KafkaCost};
+use super::cost::saving::{Baseline, TrafficSource};
+use super::cost::time::MONTH_SECONDS;
+use super::estimates::spare_seconds;
 use super::workload::Workload;
 use super::{Assertion, Deployment, Saving, Stored, Traffic};
-use crate::model::bill::Bill;
 use crate::model::config::{CommitInterval, OutputArgs};
+use crate::model::cost::bill::Bill;
 use crate::model::cost::{Load, Prices};
 use crate::model::result::RunInfo;
 use crate::model::units::{Rate, Seconds};
@@ -36,7 +37,7 @@ pub(crate) struct Plan {
     pub(crate) retention_seconds: Option<f64>,
     pub(crate) average_rate: Option<Rate>,
     pub(crate) has_kms: bool,
-    pub(crate) kafka: KafkaTopic,
+    pub(crate) kafka: KafkaAssumptions,
     pub(super) workload: Workload,
 }
 
@@ -178,7 +179,7 @@ impl Plan {
             commit_seconds,
             average_rate: info.average_rate,
             has_kms: info.kms_per_million.is_some(),
-            kafka: KafkaTopic::new(info),
+            kafka: KafkaAssumptions::new(info),
             workload: Workload::new(info),
             preload_usd: preload_puts as f64 * info.prices.put_list_per_million / 1e6,
             retention_seconds: info.run.retention().map(Seconds::as_f64),
@@ -371,7 +372,7 @@ impl Planner<'_> {
         if !has_uncompressed_rows {
             ingress = ingress.min(files.bytes);
         }
-        KafkaTopic::new(info).cost(ingress)
+        KafkaAssumptions::new(info).cost(ingress)
     }
 
     /// Fills a batch with this many messages, as a producer would at `rate`.

@@ -2,7 +2,6 @@
 //! by the same type.
 
 pub(crate) mod bandwidth;
-pub(crate) mod bill;
 pub(crate) mod config;
 pub(crate) mod cost;
 pub(crate) mod events;
@@ -14,7 +13,6 @@ pub(crate) mod lease;
 pub(crate) mod result;
 pub(crate) mod role;
 pub(crate) mod settings;
-pub(crate) mod steady;
 pub(crate) mod store;
 #[cfg(test)]
 pub(crate) mod tests;

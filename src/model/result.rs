@@ -13,10 +13,10 @@ use strum::IntoStaticStr;
 
 use crate::measure::{Bounds, LatencySummary};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit};
-use crate::model::bill::{Bill, Loads};
 use crate::model::config::{
     CommitInterval, DeadlineArgs, MessageArgs, PollArgs, PollPolicy, RunArgs,
 };
+use crate::model::cost::bill::{Bill, Loads};
 use crate::model::cost::{Cost, KafkaPrices, Prices};
 use crate::model::events::{
     Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary,

@@ -17,9 +17,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::exit::Failure;
 use crate::model::bandwidth::Transfers;
-use crate::model::bill::RoleLoads;
 use crate::model::config::RunArgs;
 use crate::model::cost::Load;
+use crate::model::cost::bill::RoleLoads;
 use crate::model::events::{Event, Requests, StoreClock, StoreStalls};
 use crate::model::kafka::KafkaLimits;
 use crate::model::result::{FaultCount, RunInfo};

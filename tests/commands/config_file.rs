@@ -96,7 +96,7 @@ fn files_that_are_not_in_the_working_directory_are_sought_beside_the_config() {
         .unwrap();
         fs::write(
             plan.path("topics/ours.toml"),
-            include_str!("../../src/model/prices/r2.toml"),
+            include_str!("../../src/model/cost/tables/r2.toml"),
         )
         .unwrap();
         fs::write(plan.path("topics/named.toml"), "prices = 'r2'").unwrap();

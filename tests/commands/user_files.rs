@@ -51,7 +51,7 @@ fn a_file_means_the_same_however_it_was_saved() {
             "--store-model",
             include_str!("../../fuzz/corpus/models/minio-lan.toml"),
         ),
-        ("--prices", include_str!("../../src/model/prices/r2.toml")),
+        ("--prices", include_str!("../../src/model/cost/tables/r2.toml")),
     ] {
         let plan = format!("plan --rate 100 --json {flag}");
         let clean = stdout(with_file(&plan, text));

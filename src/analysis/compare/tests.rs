@@ -11,7 +11,7 @@ use statrs::distribution::{ContinuousCDF, Normal};
 use super::*;
 use crate::analysis::fixtures::{costing, paused};
 use crate::analysis::{RateResult, failed, unmet};
-use crate::model::bill::Bill;
+use crate::model::cost::bill::Bill;
 use crate::model::fleet::FleetReport;
 use crate::model::result::Outcome;
 use crate::model::tests::info_of;

@@ -1,5 +1,6 @@
 //! Price tables, the load that they price, and the resulting cost.
 
+pub(crate) mod bill;
 mod kafka_prices;
 mod load;
 mod price_file;

@@ -57,17 +57,17 @@ pub(super) struct BuiltIn {
 pub(super) const STANDARD: BuiltIn = BuiltIn {
     name: "s3-standard",
     store: StoreKind::Aws,
-    toml: include_str!("../prices/s3-standard.toml"),
+    toml: include_str!("tables/s3-standard.toml"),
 };
 pub(super) const EXPRESS: BuiltIn = BuiltIn {
     name: "s3-express",
     store: StoreKind::Express,
-    toml: include_str!("../prices/s3-express.toml"),
+    toml: include_str!("tables/s3-express.toml"),
 };
 const R2: BuiltIn = BuiltIn {
     name: "r2",
     store: StoreKind::R2,
-    toml: include_str!("../prices/r2.toml"),
+    toml: include_str!("tables/r2.toml"),
 };
 const TABLES: [BuiltIn; 3] = [STANDARD, EXPRESS, R2];
 

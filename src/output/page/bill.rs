@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use super::chart::colour;
 use super::tables::share_cell;
 use crate::analysis::{Sweep, cost_mark};
-use crate::model::bill::{Bill, Charges};
+use crate::model::cost::bill::{Bill, Charges};
 use crate::model::result::{Outcome, StepReport};
 
 const INTRODUCTION: &str = "\

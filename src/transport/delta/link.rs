@@ -3,11 +3,11 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use super::steady::{Steady, SteadyMeter};
 use crate::model::bandwidth::Transfers;
-use crate::model::bill::{Loads, RoleLoads};
 use crate::model::cost::Load;
+use crate::model::cost::bill::{Loads, RoleLoads};
 use crate::model::role::Kind;
-use crate::model::steady::{Steady, SteadyMeter};
 use crate::transport::{Health, Traffic};
 use s3mq_queue::Queue;
 use s3mq_queue::storage::{RequestBreakdown, Store, StoreStalls};

@@ -9,6 +9,7 @@ mod preload;
 mod queue_errors;
 mod receiver;
 mod sender;
+mod steady;
 mod store_errors;
 mod subscriber;
 mod table;

@@ -4,19 +4,16 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::figure::dollars;
-use super::{Assertion, Deployment, RunContext, Traffic, unmet};
+use super::{Deployment, Traffic};
+use crate::analysis::figure::dollars;
 use crate::model::config::{KAFKA_ACK_INTERVAL, KAFKA_LEASE};
 use crate::model::cost::Prices;
-use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
 /// A change is worth its drawback only if it saves at least this share of the bill.
 const MIN_SHARE: f64 = 0.1;
 /// A change must also save at least so many dollars a month.
 const MIN_USD: f64 = 1.0;
-/// The share of a latency's limit that a longer commit interval may use up.
-const USABLE_LATENCY: f64 = 0.9;
 
 /// A change of settings that may lower a bill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -53,19 +50,19 @@ pub(crate) struct Saving {
 }
 
 /// The situation that a change is compared with.
-pub(super) struct Baseline<'a> {
-    pub(super) deployment: &'a Deployment,
+pub(in crate::analysis) struct Baseline<'a> {
+    pub(in crate::analysis) deployment: &'a Deployment,
     /// The rate that is billed.
-    pub(super) rate: Rate,
+    pub(in crate::analysis) rate: Rate,
     /// The traffic at that rate.
-    pub(super) traffic: Traffic,
-    pub(super) source: TrafficSource,
+    pub(in crate::analysis) traffic: Traffic,
+    pub(in crate::analysis) source: TrafficSource,
     /// How much longer the commit interval may get; `None` if nothing limits the latency.
-    pub(super) spare_seconds: Option<f64>,
+    pub(in crate::analysis) spare_seconds: Option<f64>,
 }
 
 /// Where the traffic of a [`Baseline`] comes from.
-pub(super) enum TrafficSource {
+pub(in crate::analysis) enum TrafficSource {
     /// A run has measured the traffic, so its bill is a single amount.
     Measured,
     /// A plan has calculated the least traffic, so its bill is a range up to the most traffic.
@@ -78,33 +75,9 @@ struct BillRange {
     most: f64,
 }
 
-impl RunContext {
-    /// The changes that would lower the bill of a rate, the largest saving first. Empty unless the
-    /// run reached a steady state, and meets every limit other than the cost.
-    pub(crate) fn savings(&self, step: &StepReport) -> Vec<Saving> {
-        let mut limits = self.objective.clone();
-        limits.retain(|limit| limit.max_usd().is_none());
-        let is_steady = step.verdict.outcome == Outcome::Sustained && step.has_steady_state();
-        if step.bill.is_none() || !is_steady || unmet(&limits, step).is_some() {
-            return Vec::new();
-        }
-
-        let deployment = self.deployment.paced_like(step);
-        let measured_latency = |limit: &Assertion| limit.highest_seconds(step);
-        let baseline = Baseline {
-            deployment: &deployment,
-            rate: deployment.billed_rate(step.rate),
-            traffic: Traffic::billed(step, &deployment),
-            source: TrafficSource::Measured,
-            spare_seconds: spare_seconds(&limits, step.rate, measured_latency),
-        };
-        baseline.savings()
-    }
-}
-
 impl Baseline<'_> {
     /// The changes that are worth making, the largest saving first.
-    pub(super) fn savings(&self) -> Vec<Saving> {
+    pub(in crate::analysis) fn savings(&self) -> Vec<Saving> {
         let bill = self.bill(self.deployment, self.traffic);
         let min_usd = MIN_USD.max(MIN_SHARE * bill.least);
 
@@ -239,30 +212,6 @@ fn compressed(mut traffic: Traffic, share: f64) -> Traffic {
     }
     traffic.files.bytes *= share;
     traffic
-}
-
-/// By how many seconds the commit interval can grow within the latency limits of `objective`;
-/// `None` if it has no such limit.
-///
-/// `latency_seconds` returns the present value of the figure that a limit is about. A limit whose
-/// figure is unknown leaves no time to spare.
-pub(super) fn spare_seconds(
-    objective: &[Assertion],
-    rate: Rate,
-    latency_seconds: impl Fn(&Assertion) -> Option<f64>,
-) -> Option<f64> {
-    objective
-        .iter()
-        .filter(|limit| limit.applies_to(Some(rate)))
-        .filter_map(|limit| {
-            let share_of_interval = limit.share_of_interval()?;
-            let usable_seconds = USABLE_LATENCY * limit.max_seconds()?;
-            match latency_seconds(limit) {
-                Some(seconds) => Some((usable_seconds - seconds) / share_of_interval),
-                None => Some(0.0),
-            }
-        })
-        .reduce(f64::min)
 }
 
 impl Change {

@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use super::cost::Load;
+use crate::model::cost::Load;
 
 /// At this many readings, every second one is dropped.
 const MAX_READINGS: usize = 512;

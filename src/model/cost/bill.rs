@@ -5,7 +5,7 @@ use std::iter::Sum;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::cost::Load;
+use super::Load;
 
 /// Billable requests by what they are for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -3,22 +3,20 @@
 
 use std::time::Duration;
 
+use super::time::{HOURS_A_MONTH, MONTH_SECONDS};
 use super::traffic::Traffic;
 use super::{Deployment, Stored};
-use crate::model::bill::Loads;
 use crate::model::config::DELETED_FILE_RETENTION;
+use crate::model::cost::bill::Loads;
 use crate::model::cost::{Cost, GIGABYTE, Load, Prices, Usage};
 use crate::model::events::MaintenanceRound;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::Seconds;
 use s3mq_queue::IDLE_LIST_INTERVAL;
 
-pub(super) const HOURS_A_MONTH: f64 = 730.0;
-pub(super) const MONTH_SECONDS: f64 = HOURS_A_MONTH * 3600.0;
-
 impl Traffic {
     /// The cost of this traffic, and of an idle consumer that polls once every `idle_pause`.
-    pub(super) fn cost(
+    pub(in crate::analysis) fn cost(
         &self,
         prices: &Prices,
         kms_per_million: Option<f64>,
@@ -148,8 +146,8 @@ impl Cost {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::analysis::cost::traffic::EntryReads;
     use crate::analysis::fixtures::nothing_measured;
-    use crate::analysis::traffic::EntryReads;
     use crate::model::cost::PriceFile;
     use crate::model::events::{ProducerSummary, Purpose, RequestRow, Requests};
     use crate::model::store::StoreKind;

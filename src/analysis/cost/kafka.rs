@@ -5,22 +5,21 @@
 use indicatif::HumanBytes;
 use serde::Serialize;
 
-use super::RunContext;
-use super::context::compresses;
-use super::cost::MONTH_SECONDS;
-use super::figure::dollars;
-use super::footprint::TIME_UNITS;
+use super::time::{MONTH_SECONDS, TIME_UNITS};
+use crate::analysis::figure::dollars;
 use crate::model::cost::{GIGABYTE, KafkaPrices, KafkaRules};
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::kafka::KafkaInfo;
+use crate::model::result::RunInfo;
+use s3mq_queue::DataCompression;
 
 /// What the estimate assumes of a topic.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KafkaTopic {
-    prices: KafkaPrices,
+pub(crate) struct KafkaAssumptions {
+    pub(in crate::analysis) prices: KafkaPrices,
     /// How many times each message is read.
     groups: u16,
     /// How long the topic keeps messages. `None` counts as a month, as it does for a store.
-    pub(super) retention_seconds: Option<f64>,
+    pub(in crate::analysis) retention_seconds: Option<f64>,
     /// The size of a message with its key before compression; `None` if nothing compresses it.
     raw_bytes: Option<f64>,
 }
@@ -35,8 +34,8 @@ pub(crate) struct KafkaCost {
     disks_usd_per_month: f64,
 }
 
-impl KafkaTopic {
-    pub(super) fn new(info: &RunInfo) -> Self {
+impl KafkaAssumptions {
+    pub(in crate::analysis) fn new(info: &RunInfo) -> Self {
         let retention_seconds = match info.kafka_prices.retention_days {
             Some(days) => Some(days * 86_400.0),
             None => info.run.retention().map(|kept| kept.as_f64()),
@@ -79,7 +78,7 @@ impl KafkaTopic {
     }
 
     /// The cost of so many bytes a second, after compression.
-    pub(super) fn cost(&self, ingress: f64) -> KafkaCost {
+    pub(in crate::analysis) fn cost(&self, ingress: f64) -> KafkaCost {
         let between_zones = ingress * self.crossings();
         let disk_bytes =
             ingress * self.retention_seconds.unwrap_or(MONTH_SECONDS) * f64::from(self.replicas());
@@ -95,7 +94,7 @@ impl KafkaTopic {
 
     /// The assumptions that decide which side is cheaper, as a short list. `bytes` is the size of
     /// `messages` after compression.
-    pub(super) fn main_assumptions(&self, messages: u64, bytes: u64) -> String {
+    pub(in crate::analysis) fn main_assumptions(&self, messages: u64, bytes: u64) -> String {
         let hosting = match self.prices.rules {
             KafkaRules::Ec2 => "EC2",
             KafkaRules::Msk => "MSK",
@@ -113,7 +112,7 @@ impl KafkaTopic {
     }
 
     /// The assumptions that a store's bill depends on too: compression and retention.
-    pub(super) fn storage_assumptions(
+    pub(in crate::analysis) fn storage_assumptions(
         &self,
         messages: u64,
         bytes: u64,
@@ -194,7 +193,7 @@ impl KafkaCost {
     }
 
     /// Says what the traffic and the disks each cost.
-    pub(super) fn parts(&self) -> String {
+    pub(in crate::analysis) fn parts(&self) -> String {
         format!(
             "{} for {}/s between zones, {} for {} of disks",
             dollars(self.traffic_usd_per_month),
@@ -205,56 +204,20 @@ impl KafkaCost {
     }
 }
 
-impl RunContext {
-    /// The estimate that an answer shows; `None` unless the user asked about Kafka. Result files
-    /// always have it.
-    pub(super) fn requested_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
-        let ran_on_kafka = !step.has_store();
-        if ran_on_kafka || self.topic.prices.are_given() {
-            self.kafka_estimate(step)
-        } else {
-            None
-        }
+/// Whether Kafka's client or the data files compress messages.
+pub(in crate::analysis) fn compresses(info: &RunInfo) -> bool {
+    match &info.kafka {
+        Some(kafka) => codec(kafka).is_some(),
+        None => info.message.data_compression != DataCompression::None,
     }
+}
 
-    /// What a rate would cost on Kafka; `None` if a price was given, or the compressed bytes are
-    /// unknown.
-    pub(crate) fn kafka_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
-        if self.broker_usd.is_some() {
-            return None;
-        }
-        let message_bytes = self.message_bytes_on_kafka(step)?;
-        let rate = self.deployment.billed_rate(step.rate);
-        Some(self.topic.cost(message_bytes * rate.per_second()))
-    }
-
-    /// The mean size that a message of this rate would have in a topic; `None` if it is unknown.
-    fn message_bytes_on_kafka(&self, step: &StepReport) -> Option<f64> {
-        let producer = &step.producer;
-        // Older results don't record how far Kafka's client compressed the messages.
-        let is_unknown = producer.file_bytes == 0 && self.kafka.is_some() && self.compresses;
-        if is_unknown || producer.committed == 0 {
-            return None;
-        }
-        let messages = producer.committed as f64;
-
-        let mut sizes = Vec::new();
-        if let Some(json_bytes) = self.json_bytes {
-            sizes.push(json_bytes + self.key_bytes);
-        } else if producer.data_bytes > 0 {
-            sizes.push(producer.data_bytes as f64 / messages + self.key_bytes);
-        }
-        // Files of uncompressed rows don't count, because even they are smaller than the JSON that
-        // Kafka would get.
-        let has_uncompressed_rows = self.json_bytes.is_some() && !self.compresses;
-        if producer.file_bytes > 0 && !has_uncompressed_rows {
-            sizes.push(producer.file_bytes as f64 / messages);
-        }
-
-        // The smaller size counts. Without compression, files and requests add overhead that the
-        // topic wouldn't have.
-        sizes.into_iter().reduce(f64::min)
-    }
+/// How Kafka's client compresses, if it does.
+pub(in crate::analysis) fn codec(kafka: &KafkaInfo) -> Option<&String> {
+    kafka
+        .settings
+        .get("compression.type")
+        .filter(|codec| !codec.eq_ignore_ascii_case("none"))
 }
 
 #[cfg(test)]
@@ -264,8 +227,8 @@ mod tests {
 
     const MIB: f64 = 1_048_576.0;
 
-    fn topic(assumptions: &str) -> KafkaTopic {
-        KafkaTopic {
+    fn topic(assumptions: &str) -> KafkaAssumptions {
+        KafkaAssumptions {
             prices: PriceFile::parse(&format!("[kafka]\n{assumptions}"))
                 .unwrap()
                 .kafka,

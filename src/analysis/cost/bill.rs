@@ -1,11 +1,11 @@
 //! The bill of a month: the traffic of producers and consumers at the store's prices. The costs of
 //! a table that has reached its retention are calculated, since no short run shows them.
 
-use super::cost::{HOURS_A_MONTH, MONTH_SECONDS};
+use super::time::{HOURS_A_MONTH, MONTH_SECONDS};
 use super::traffic::Traffic;
 use super::{Deployment, Stored};
-use crate::model::bill::{Bill, Charges, Loads};
 use crate::model::config::DELETED_FILE_RETENTION;
+use crate::model::cost::bill::{Bill, Charges, Loads};
 use crate::model::cost::{GIGABYTE, Load};
 use crate::model::result::StepReport;
 use crate::model::units::{Rate, Seconds};
@@ -77,7 +77,7 @@ impl Deployment {
     /// The most dollars a month that polling would add to a rate whose roles were notified of
     /// commits. It prices the GETs and LISTs of the log by which a plan's upper bound exceeds the
     /// run.
-    pub(super) fn polling_usd(&self, step: &StepReport) -> f64 {
+    pub(in crate::analysis) fn polling_usd(&self, step: &StepReport) -> f64 {
         let deployment = self.paced_like(step);
         let sent = Traffic::billed(step, self);
         let least = deployment.least_traffic(sent.messages, sent.files, sent.entries.objects);
@@ -94,7 +94,7 @@ impl Deployment {
     }
 
     /// The bill for the `traffic` of a rate.
-    pub(super) fn bill(&self, traffic: &Traffic, rate: Rate) -> Bill {
+    pub(in crate::analysis) fn bill(&self, traffic: &Traffic, rate: Rate) -> Bill {
         let parts = self.charges(traffic);
         let idle_kms_calls = self.idle_subscription_load();
         let idle_usd_per_month = self.usd_per_month(self.idle_load(), idle_kms_calls);
@@ -107,7 +107,7 @@ impl Deployment {
     }
 
     /// All charges for a month of this traffic.
-    pub(super) fn charges(&self, traffic: &Traffic) -> Charges {
+    pub(in crate::analysis) fn charges(&self, traffic: &Traffic) -> Charges {
         let retention = self.retention_load(traffic);
         Charges {
             retention: self.usd_per_month(retention, retention),
@@ -116,7 +116,7 @@ impl Deployment {
     }
 
     /// The data files, log entries and checkpoints that accumulate with this traffic.
-    pub(super) fn stored(&self, traffic: &Traffic) -> Stored {
+    pub(in crate::analysis) fn stored(&self, traffic: &Traffic) -> Stored {
         let retained = Stored::retained(traffic.files, traffic.entries, self.retention_seconds());
         retained + self.checkpoints(traffic)
     }
@@ -169,7 +169,7 @@ impl Deployment {
     }
 
     /// The part of a rate's monthly cost that is for KMS; `None` if the store doesn't call KMS.
-    pub(super) fn kms_usd(&self, step: &StepReport) -> Option<f64> {
+    pub(in crate::analysis) fn kms_usd(&self, step: &StepReport) -> Option<f64> {
         let traffic = Traffic::billed(step, self);
         let mut kms_calls = traffic.kms_loads().total();
         // An older result has no bill, and its cost lacks the calculated requests of retention.
@@ -204,7 +204,7 @@ impl Deployment {
 
     /// The checkpoints that the store holds at the retention or, without one, after a month. Each
     /// lists all data files.
-    pub(super) fn checkpoints(&self, traffic: &Traffic) -> Stored {
+    pub(in crate::analysis) fn checkpoints(&self, traffic: &Traffic) -> Stored {
         match self.retention {
             Some(retention) => self.checkpoints_at_retention(traffic, retention),
             None => self.checkpoints_after_a_month(traffic),

@@ -3,8 +3,8 @@
 //! has the method.
 
 use super::{Deployment, Stored};
-use crate::model::bill::Loads;
 use crate::model::cost::Load;
+use crate::model::cost::bill::Loads;
 use crate::model::events::{Purpose, Requests};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
@@ -13,32 +13,32 @@ use crate::model::units::Rate;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Traffic {
     /// The requests of checkpoints count as commits.
-    pub(super) loads: Loads,
-    pub(super) entry_reads: EntryReads,
-    pub(super) messages: f64,
+    pub(in crate::analysis) loads: Loads,
+    pub(in crate::analysis) entry_reads: EntryReads,
+    pub(in crate::analysis) messages: f64,
     /// The data files that are written.
-    pub(super) files: Stored,
+    pub(in crate::analysis) files: Stored,
     /// The log entries that are written.
-    pub(super) entries: Stored,
+    pub(in crate::analysis) entries: Stored,
 }
 
 /// The GETs a second that find a log entry. Unlike a GET that finds nothing, each of them may call
 /// KMS.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct EntryReads {
-    pub(super) producers: f64,
-    pub(super) consumers: f64,
+pub(in crate::analysis) struct EntryReads {
+    pub(in crate::analysis) producers: f64,
+    pub(in crate::analysis) consumers: f64,
 }
 
 /// A deployment that runs at a rate.
 #[derive(Clone, Copy)]
-pub(super) struct Scenario<'a> {
+pub(in crate::analysis) struct Scenario<'a> {
     deployment: &'a Deployment,
     rate: Rate,
 }
 
 impl Deployment {
-    pub(super) fn at(&self, rate: Rate) -> Scenario<'_> {
+    pub(in crate::analysis) fn at(&self, rate: Rate) -> Scenario<'_> {
         Scenario {
             deployment: self,
             rate,
@@ -80,7 +80,7 @@ impl Traffic {
     }
 
     /// The measured traffic, scaled to the average rate if the average is lower.
-    pub(super) fn billed(step: &StepReport, deployment: &Deployment) -> Self {
+    pub(in crate::analysis) fn billed(step: &StepReport, deployment: &Deployment) -> Self {
         let measured = Self::measured(step);
         let billed_rate = deployment.billed_rate(step.rate);
         if billed_rate == step.rate {
@@ -96,7 +96,7 @@ impl Traffic {
     ///
     /// The least traffic of both scenarios is calculated. What was sent beyond the least traffic,
     /// such as missed polls and lost races, changes in proportion to it.
-    pub(super) fn projected(&self, before: Scenario, after: Scenario) -> Self {
+    pub(in crate::analysis) fn projected(&self, before: Scenario, after: Scenario) -> Self {
         let old = before.deployment.least_traffic_at(before.rate, self);
         let new = after.deployment.least_traffic_at(after.rate, self);
 
@@ -136,7 +136,7 @@ impl Traffic {
     }
 
     /// The requests that call KMS, which are those that write or read an object.
-    pub(super) fn kms_loads(&self) -> Loads {
+    pub(in crate::analysis) fn kms_loads(&self) -> Loads {
         let mut calls = self.loads.map(|load| Load {
             puts: load.puts,
             gets: load.gets,

@@ -6,15 +6,12 @@ use std::ops::Add;
 use indicatif::HumanBytes;
 use serde::Serialize;
 
-use super::cost::MONTH_SECONDS;
+use super::time::{MONTH_SECONDS, TIME_UNITS};
 use super::{Deployment, Traffic};
 use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::cost::Load;
 use crate::model::result::StepReport;
 use crate::model::units::grouped;
-
-/// The units in which a retention is shown, each with its length in seconds, the largest first.
-pub(super) const TIME_UNITS: [(f64, &str); 3] = [(86_400.0, "d"), (3_600.0, "h"), (60.0, "min")];
 
 /// A number of objects with their total size. It describes what a store holds at the retention or,
 /// without one, after a month. Within a [`Traffic`], it describes what is written each second.
@@ -26,7 +23,11 @@ pub(crate) struct Stored {
 
 impl Stored {
     /// What accumulates if these data files and log entries are written every second.
-    pub(super) fn retained(files: Self, entries: Self, retention_seconds: Option<f64>) -> Self {
+    pub(in crate::analysis) fn retained(
+        files: Self,
+        entries: Self,
+        retention_seconds: Option<f64>,
+    ) -> Self {
         let entry_seconds = retention_seconds.unwrap_or(MONTH_SECONDS);
         let file_seconds = match retention_seconds {
             Some(seconds) => seconds + DELETED_FILE_RETENTION.as_f64(),

@@ -12,8 +12,8 @@ use s3mq_queue::{DataCompression, IDLE_LIST_INTERVAL, SubscriptionType};
 
 use super::Stored;
 use super::traffic::{EntryReads, Traffic};
-use crate::model::bill::Loads;
 use crate::model::config::{CommitInterval, compresses_too_well};
+use crate::model::cost::bill::Loads;
 use crate::model::cost::{Load, Prices};
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::store::StoreKind;
@@ -30,7 +30,7 @@ const MAX_RACING_PUTS: f64 = 10.0;
 const FOOTER_BYTES: f64 = 305.0;
 /// The approximate size of a log entry with one data file. Half of it describes that file. The
 /// statistics of rows come on top.
-pub(super) const ENTRY_BYTES: f64 = 800.0;
+pub(in crate::analysis) const ENTRY_BYTES: f64 = 800.0;
 /// The steady state is calculated over a day, so that a last, shortened commit interval doesn't
 /// matter.
 const DAY_SECONDS: f64 = 86_400.0;
@@ -43,61 +43,61 @@ const STEADY_MESSAGES: f64 = 5.0;
 
 /// The most misses of a consumer in each commit interval. A miss is a GET of a log entry that
 /// doesn't exist yet.
-pub(super) const MISSES_PER_INTERVAL: f64 = 6.0;
+pub(in crate::analysis) const MISSES_PER_INTERVAL: f64 = 6.0;
 /// A consumer's misses for each further commit within an interval.
 const MISSES_PER_EARLY_COMMIT: f64 = 2.0;
 /// A producer's misses for each log entry of another producer.
-pub(super) const PRODUCER_MISSES: f64 = 0.5;
+pub(in crate::analysis) const PRODUCER_MISSES: f64 = 0.5;
 
 /// A subscription of a deployment.
 #[derive(Clone, Debug)]
-pub(super) struct Subscription {
-    pub(super) settings: SubscriptionSettings,
+pub(in crate::analysis) struct Subscription {
+    pub(in crate::analysis) settings: SubscriptionSettings,
     consumers_per_table: u16,
 }
 
 /// How many data files and commits all producers write together.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Writes {
-    pub(super) files: f64,
-    pub(super) commits: f64,
+pub(in crate::analysis) struct Writes {
+    pub(in crate::analysis) files: f64,
+    pub(in crate::analysis) commits: f64,
 }
 
 /// Producers, consumers and tables with their options, on a store with its prices.
 #[derive(Clone, Debug)]
 pub(crate) struct Deployment {
-    pub(super) arrival: Arrival,
+    pub(in crate::analysis) arrival: Arrival,
     /// Whether the producers get the messages in turn. Otherwise each has its own keys.
-    pub(super) takes_turns: bool,
-    pub(super) messages_per_full_file: f64,
-    pub(super) rows: Option<RowsInfo>,
+    pub(in crate::analysis) takes_turns: bool,
+    pub(in crate::analysis) messages_per_full_file: f64,
+    pub(in crate::analysis) rows: Option<RowsInfo>,
     /// How many records the payload file has.
-    pub(super) records: Option<usize>,
+    pub(in crate::analysis) records: Option<usize>,
     /// The number of producers on all tables together.
-    pub(super) producers: u16,
-    pub(super) tables: u16,
+    pub(in crate::analysis) producers: u16,
+    pub(in crate::analysis) tables: u16,
     /// Whether group commit is on.
-    pub(super) is_group: bool,
-    pub(super) commit_seconds: f64,
+    pub(in crate::analysis) is_group: bool,
+    pub(in crate::analysis) commit_seconds: f64,
     /// Whether the store sets the pace of commits.
-    pub(super) has_auto_interval: bool,
+    pub(in crate::analysis) has_auto_interval: bool,
     /// The number of consumer groups. Each group receives every message.
-    pub(super) groups: u16,
+    pub(in crate::analysis) groups: u16,
     /// The subscription of each group. All groups have the same settings.
-    pub(super) subscription: Option<Subscription>,
+    pub(in crate::analysis) subscription: Option<Subscription>,
     /// The time between two polls of an idle consumer.
-    pub(super) idle_pause: Duration,
-    pub(super) polls_at_fixed_times: bool,
-    pub(super) checkpoint_interval: u64,
-    pub(super) retention: Option<Seconds>,
-    pub(super) average_rate: Option<Rate>,
-    pub(super) prices: Prices,
-    pub(super) kms_per_million: Option<f64>,
+    pub(in crate::analysis) idle_pause: Duration,
+    pub(in crate::analysis) polls_at_fixed_times: bool,
+    pub(in crate::analysis) checkpoint_interval: u64,
+    pub(in crate::analysis) retention: Option<Seconds>,
+    pub(in crate::analysis) average_rate: Option<Rate>,
+    pub(in crate::analysis) prices: Prices,
+    pub(in crate::analysis) kms_per_million: Option<f64>,
     /// Whether the store is S3 Standard or its model, at its own prices.
-    pub(super) is_on_s3_standard: bool,
+    pub(in crate::analysis) is_on_s3_standard: bool,
     /// The share of the data files' bytes that zstd would leave; `None` if it is unknown, or the
     /// files are compressed.
-    pub(super) zstd_share: Option<f64>,
+    pub(in crate::analysis) zstd_share: Option<f64>,
 }
 
 impl Deployment {
@@ -137,7 +137,7 @@ impl Deployment {
     }
 
     /// This deployment with the commit interval that a run measured, if the interval is `auto`.
-    pub(super) fn paced_like(&self, step: &StepReport) -> Self {
+    pub(in crate::analysis) fn paced_like(&self, step: &StepReport) -> Self {
         let mut paced = self.clone();
         if self.has_auto_interval {
             let seconds = step.producer.sending_seconds.max(1e-3);
@@ -148,25 +148,25 @@ impl Deployment {
     }
 
     /// How long messages are kept; `None` if they are kept forever.
-    pub(super) fn retention_seconds(&self) -> Option<f64> {
+    pub(in crate::analysis) fn retention_seconds(&self) -> Option<f64> {
         self.retention.map(Seconds::as_f64)
     }
 
     /// The rate for which storage and cost are calculated. An average can't exceed the peak, so it
     /// is capped at `rate`.
-    pub(super) fn billed_rate(&self, rate: Rate) -> Rate {
+    pub(in crate::analysis) fn billed_rate(&self, rate: Rate) -> Rate {
         self.average_rate.map_or(rate, |average| average.min(rate))
     }
 
     /// What the statistics of a data file add to its log entry, and to each checkpoint.
-    pub(super) fn statistics_bytes(&self) -> f64 {
+    pub(in crate::analysis) fn statistics_bytes(&self) -> f64 {
         self.rows
             .as_ref()
             .map_or(0.0, |rows| rows.statistics_bytes as f64)
     }
 
     /// How many other producers each producer shares its table with.
-    pub(super) fn other_producers(&self) -> f64 {
+    pub(in crate::analysis) fn other_producers(&self) -> f64 {
         f64::from(self.producers / self.tables - 1)
     }
 
@@ -186,7 +186,7 @@ impl Deployment {
     }
 
     /// How many consumers follow the log of one table. A standby doesn't follow it.
-    pub(super) fn followers(&self) -> f64 {
+    pub(in crate::analysis) fn followers(&self) -> f64 {
         let groups = f64::from(self.groups);
         if let Some(subscription) = &self.subscription
             && subscription.settings.subscription_type.has_members()
@@ -197,7 +197,7 @@ impl Deployment {
     }
 
     /// The consumers that follow a log, on all tables together.
-    pub(super) fn all_followers(&self) -> f64 {
+    pub(in crate::analysis) fn all_followers(&self) -> f64 {
         self.followers() * f64::from(self.tables)
     }
 
@@ -213,12 +213,12 @@ impl Deployment {
     }
 
     /// The GETs a second of all consumers while no commit comes.
-    pub(super) fn idle_polls(&self) -> f64 {
+    pub(in crate::analysis) fn idle_polls(&self) -> f64 {
         self.all_followers() / self.idle_pause.as_secs_f64()
     }
 
     /// The requests a second for the state of all subscriptions.
-    pub(super) fn subscription_load(&self) -> Load {
+    pub(in crate::analysis) fn subscription_load(&self) -> Load {
         let Some(subscription) = &self.subscription else {
             return Load::default();
         };
@@ -236,7 +236,7 @@ impl Deployment {
 
     /// The numbers of data files and commits if all producers together send `messages` in
     /// `seconds`, and the store keeps up.
-    pub(super) fn writes(&self, messages: f64, seconds: f64) -> Writes {
+    pub(in crate::analysis) fn writes(&self, messages: f64, seconds: f64) -> Writes {
         let producers = f64::from(self.producers);
         let tables = f64::from(self.tables);
 
@@ -274,7 +274,7 @@ impl Deployment {
     }
 
     /// The numbers of data files and commits in a second of the steady state.
-    pub(super) fn writes_per_second(&self, rate: Rate) -> Writes {
+    pub(in crate::analysis) fn writes_per_second(&self, rate: Rate) -> Writes {
         let daily = self.writes(rate.per_second() * DAY_SECONDS, DAY_SECONDS);
         Writes {
             files: daily.files / DAY_SECONDS,
@@ -283,7 +283,7 @@ impl Deployment {
     }
 
     /// How full the data files are at `rate` with a commit interval of `seconds`, from 0 to 1.
-    pub(super) fn file_fill(&self, rate: Rate, seconds: f64) -> f64 {
+    pub(in crate::analysis) fn file_fill(&self, rate: Rate, seconds: f64) -> f64 {
         let messages = self.messages_per_producer(rate, seconds);
         (messages / self.messages_per_full_file).min(1.0)
     }
@@ -308,7 +308,12 @@ impl Deployment {
 
     /// The least traffic for so many messages, data files and commits a second: no poll misses, and
     /// no commit loses a race.
-    pub(super) fn least_traffic(&self, messages: f64, files: Stored, commits: f64) -> Traffic {
+    pub(in crate::analysis) fn least_traffic(
+        &self,
+        messages: f64,
+        files: Stored,
+        commits: f64,
+    ) -> Traffic {
         let entry_bytes = (files.objects + commits) * ENTRY_BYTES / 2.0;
         let entries = Stored {
             bytes: entry_bytes + files.objects * self.statistics_bytes(),
@@ -374,7 +379,7 @@ impl Deployment {
     }
 
     /// The upper bound of the traffic: `least`, plus the most missed polls and lost commits.
-    pub(super) fn most_traffic(&self, least: Traffic) -> Traffic {
+    pub(in crate::analysis) fn most_traffic(&self, least: Traffic) -> Traffic {
         let followers = self.all_followers();
         let intervals = self.commit_seconds.recip();
         // Full batches are committed before their interval ends, and consumers wait for each of
@@ -410,7 +415,7 @@ impl Deployment {
 
     /// The least traffic at `rate`, with messages that take as much room in a data file as those of
     /// `sample`.
-    pub(super) fn least_traffic_at(&self, rate: Rate, sample: &Traffic) -> Traffic {
+    pub(in crate::analysis) fn least_traffic_at(&self, rate: Rate, sample: &Traffic) -> Traffic {
         let footer_bytes = match &self.rows {
             Some(rows) => rows.footer_bytes as f64,
             None => FOOTER_BYTES,

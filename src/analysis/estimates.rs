@@ -1,0 +1,108 @@
+//! Applies the cost models to a run: its cost on Kafka, and the changes that would save money.
+
+use super::cost::kafka::KafkaCost;
+use super::cost::saving::{Baseline, TrafficSource};
+use super::{Assertion, RunContext, Saving, Traffic, unmet};
+use crate::model::result::{Outcome, StepReport};
+use crate::model::units::Rate;
+
+/// The share of a latency's limit that a longer commit interval may use up.
+const USABLE_LATENCY: f64 = 0.9;
+
+impl RunContext {
+    /// The estimate that an answer shows; `None` unless the user asked about Kafka. Result files
+    /// always have it.
+    pub(super) fn requested_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
+        let ran_on_kafka = !step.has_store();
+        if ran_on_kafka || self.topic.prices.are_given() {
+            self.kafka_estimate(step)
+        } else {
+            None
+        }
+    }
+
+    /// What a rate would cost on Kafka; `None` if a price was given, or the compressed bytes are
+    /// unknown.
+    pub(crate) fn kafka_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
+        if self.broker_usd.is_some() {
+            return None;
+        }
+        let message_bytes = self.message_bytes_on_kafka(step)?;
+        let rate = self.deployment.billed_rate(step.rate);
+        Some(self.topic.cost(message_bytes * rate.per_second()))
+    }
+
+    /// The mean size that a message of this rate would have in a topic; `None` if it is unknown.
+    fn message_bytes_on_kafka(&self, step: &StepReport) -> Option<f64> {
+        let producer = &step.producer;
+        // Older results don't record how far Kafka's client compressed the messages.
+        let is_unknown = producer.file_bytes == 0 && self.kafka.is_some() && self.compresses;
+        if is_unknown || producer.committed == 0 {
+            return None;
+        }
+        let messages = producer.committed as f64;
+
+        let mut sizes = Vec::new();
+        if let Some(json_bytes) = self.json_bytes {
+            sizes.push(json_bytes + self.key_bytes);
+        } else if producer.data_bytes > 0 {
+            sizes.push(producer.data_bytes as f64 / messages + self.key_bytes);
+        }
+        // Files of uncompressed rows don't count, because even they are smaller than the JSON that
+        // Kafka would get.
+        let has_uncompressed_rows = self.json_bytes.is_some() && !self.compresses;
+        if producer.file_bytes > 0 && !has_uncompressed_rows {
+            sizes.push(producer.file_bytes as f64 / messages);
+        }
+
+        // The smaller size counts. Without compression, files and requests add overhead that the
+        // topic wouldn't have.
+        sizes.into_iter().reduce(f64::min)
+    }
+
+    /// The changes that would lower the bill of a rate, the largest saving first. Empty unless the
+    /// run reached a steady state, and meets every limit other than the cost.
+    pub(crate) fn savings(&self, step: &StepReport) -> Vec<Saving> {
+        let mut limits = self.objective.clone();
+        limits.retain(|limit| limit.max_usd().is_none());
+        let is_steady = step.verdict.outcome == Outcome::Sustained && step.has_steady_state();
+        if step.bill.is_none() || !is_steady || unmet(&limits, step).is_some() {
+            return Vec::new();
+        }
+
+        let deployment = self.deployment.paced_like(step);
+        let measured_latency = |limit: &Assertion| limit.highest_seconds(step);
+        let baseline = Baseline {
+            deployment: &deployment,
+            rate: deployment.billed_rate(step.rate),
+            traffic: Traffic::billed(step, &deployment),
+            source: TrafficSource::Measured,
+            spare_seconds: spare_seconds(&limits, step.rate, measured_latency),
+        };
+        baseline.savings()
+    }
+}
+
+/// By how many seconds the commit interval can grow within the latency limits of `objective`;
+/// `None` if it has no such limit.
+///
+/// `latency_seconds` returns the present value of the figure that a limit is about. A limit whose
+/// figure is unknown leaves no time to spare.
+pub(super) fn spare_seconds(
+    objective: &[Assertion],
+    rate: Rate,
+    latency_seconds: impl Fn(&Assertion) -> Option<f64>,
+) -> Option<f64> {
+    objective
+        .iter()
+        .filter(|limit| limit.applies_to(Some(rate)))
+        .filter_map(|limit| {
+            let share_of_interval = limit.share_of_interval()?;
+            let usable_seconds = USABLE_LATENCY * limit.max_seconds()?;
+            match latency_seconds(limit) {
+                Some(seconds) => Some((usable_seconds - seconds) / share_of_interval),
+                None => Some(0.0),
+            }
+        })
+        .reduce(f64::min)
+}
