@@ -14,7 +14,7 @@ use crate::model::config::RunArgs;
 use crate::model::result::{StepReport, TransportKind};
 use crate::model::units::{Rate, Seconds};
 use crate::output::PartialFile;
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 
 /// A run that confirms a rate is this many times as long as the others.
 const CONFIRMATION_FACTOR: f64 = 3.0;
@@ -152,7 +152,7 @@ impl Capacity {
             let flag = duration::flag(needed);
             warning += &format!("; give {flag} --max-seconds {max_seconds:.0}");
         }
-        warn(&warning);
+        eprint_warning(&warning);
     }
 
     /// Runs rates until the search is over or has to stop, and adds their results to `steps`.
@@ -207,7 +207,7 @@ impl Capacity {
 }
 
 fn warn_that_time_is_up(next_rate: Rate) {
-    warn(&format!(
+    eprint_warning(&format!(
         "the search stops before {} messages/s, since its time is up; raise --max-seconds",
         next_rate.grouped()
     ));

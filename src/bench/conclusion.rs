@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use super::Session;
 use crate::analysis::{Answer, Assertion, ResultSet};
 use crate::exit::Failure;
-use crate::output::console::{say, warn};
+use crate::output::console::{eprint_warning, print_verbatim};
 use crate::output::{PartialFile, page, short_answer};
 
 /// Whether a command has run everything that it meant to run.
@@ -66,7 +66,7 @@ impl Session {
                 None
             }
         };
-        say(&format!("\n{}", short_answer(&answer, report.as_deref())));
+        print_verbatim(&format!("\n{}", short_answer(&answer, report.as_deref())));
         Ok(())
     }
 
@@ -99,7 +99,7 @@ impl Session {
     fn warn_of_report(&self, is_partial: bool, error: &dyn Display) {
         // A command that has failed gives no warning, because its own error says more.
         if !is_partial || self.stop.is_cancelled() {
-            warn(&format!("no report: {error}"));
+            eprint_warning(&format!("no report: {error}"));
         }
     }
 }

@@ -10,7 +10,9 @@ use crate::analysis::marked_latency;
 use crate::analysis::timeline::TimelineRow;
 use crate::model::result::{FaultCount, StepReport, TransportKind};
 use crate::model::units::{Rate, grouped};
-use crate::output::console::{Progress, has_terminal, log, say_faults, tell};
+use crate::output::console::{
+    Progress, can_redraw_stderr, eprint_wrapped, print_faults, print_wrapped,
+};
 
 /// Shows the progress of a bench.
 pub(crate) struct Console {
@@ -75,7 +77,7 @@ impl Console {
     pub(crate) fn announce(&self, seconds: f64, explanation: &str) {
         if seconds > 60.0 && !self.quiet {
             let minutes = (seconds / 60.0).ceil();
-            log(&format!(
+            eprint_wrapped(&format!(
                 "the runs send for at most {minutes} minutes{explanation}"
             ));
         }
@@ -84,12 +86,12 @@ impl Console {
     /// Shows a line about the progress. On a terminal, the line is gone when the answer comes.
     pub(crate) fn note(&mut self, line: &str) {
         const MAX_NOTES: usize = 12;
-        if has_terminal() {
+        if can_redraw_stderr() {
             self.notes.push(line.to_owned());
             let excess = self.notes.len().saturating_sub(MAX_NOTES);
             self.notes.drain(..excess);
         } else if !self.quiet {
-            log(line);
+            eprint_wrapped(line);
         }
     }
 
@@ -129,7 +131,7 @@ impl Console {
 
     pub(super) fn preload_ended(&mut self, last_version: u64, checkpoints: u64, seconds: f64) {
         self.progress = None;
-        tell(&format!(
+        print_wrapped(&format!(
             "preloaded to version {} with {} checkpoint{} in {seconds:.1} s",
             grouped(last_version),
             grouped(checkpoints),
@@ -174,12 +176,12 @@ impl Console {
             line += &format!(", p50 {p50}, p99 {p99} {}", sparkline(timeline));
         }
         self.note(line.trim_end());
-        say_faults(&format!("rate {}: ", step.rate), &step.faults);
+        print_faults(&format!("rate {}: ", step.rate), &step.faults);
     }
 
     pub(super) fn step_failed(&mut self, rate: Rate, faults: &[FaultCount]) {
         self.progress = None;
-        say_faults(&format!("rate {rate}: "), faults);
+        print_faults(&format!("rate {rate}: "), faults);
     }
 }
 

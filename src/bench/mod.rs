@@ -32,7 +32,7 @@ use crate::launch::Launcher;
 use crate::model::config::OutputArgs;
 use crate::model::result::{FaultCount, RunInfo, StepReport};
 use crate::model::units::Rate;
-use crate::output::console::{say, say_json};
+use crate::output::console::{print_json, print_verbatim};
 use crate::output::{self, PartialFile};
 use crate::transport::Transport;
 use files::Files;
@@ -199,7 +199,7 @@ impl Sweep<'_> {
         if self.config.output.keep_data && self.config.info.kafka.is_some() {
             // The user needs the topics' names, since they are random.
             let names = topics.join(", ");
-            say(&format!("rate {rate}: keeping topic/run {names}"));
+            print_verbatim(&format!("rate {rate}: keeping topic/run {names}"));
         }
         Ok(topics)
     }
@@ -291,7 +291,7 @@ impl Sweep<'_> {
 
         self.console.step_ended(&report, &timeline.rows);
         if config.output.json {
-            say_json(&output::summary_json(&config.info, &report));
+            print_json(&output::summary_json(&config.info, &report));
         }
         Ok(report)
     }

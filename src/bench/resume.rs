@@ -6,7 +6,7 @@ use crate::analysis::ownership::RunDirectories;
 use crate::analysis::{RateResult, rates_in};
 use crate::exit::Failure;
 use crate::model::result::StepReport;
-use crate::output::console::{tell, warn};
+use crate::output::console::{eprint_warning, print_wrapped};
 
 /// Continues the latest sweep, and removes its finished rates from the configuration. Returns all
 /// results of that sweep, even of rates that aren't asked for now, since the report shows them all.
@@ -41,7 +41,7 @@ pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepR
     config
         .rates
         .retain(|&rate| kept.iter().all(|step| step.rate != rate));
-    tell(&format!(
+    print_wrapped(&format!(
         "rates finished: {}, left: {}",
         kept.len(),
         config.rates.len()
@@ -62,7 +62,7 @@ fn read_resumable(config: &Config, session: &Session) -> Result<Vec<RateResult>,
     if finished.iter().any(|rate| is_asked_for(rate, config)) {
         return Err(Failure::usage(format!("--resume: {problem}; {remedy}")));
     }
-    warn(&format!(
+    eprint_warning(&format!(
         "--resume: {problem}, so this is a new sweep without those rates"
     ));
     Ok(Vec::new())
@@ -98,7 +98,7 @@ fn find_obstacle(finished: &[RateResult], config: &Config) -> Option<Obstacle> {
 fn warn_of_other_version(finished: &[RateResult], config: &Config) {
     let mut versions = finished.iter().map(|rate| &rate.run.version);
     if let Some(version) = versions.find(|version| **version != config.info.version) {
-        warn(&format!(
+        eprint_warning(&format!(
             "--resume keeps rates that s3mq {version} measured; leave it out to measure all with \
              this version"
         ));
@@ -112,7 +112,7 @@ pub(super) fn say_how_to_resume(config: &Config) {
     } else {
         ""
     };
-    tell(&format!(
+    print_wrapped(&format!(
         "the same command with --resume runs the rates that are left{fleet_advice}"
     ));
 }

@@ -123,13 +123,13 @@ impl Runs {
     pub(super) fn log_failed_checks(&self, prefix: &str, steps: &[StepReport]) -> usize {
         for step in steps {
             if let Some(warning) = analysis::misleading_pass(&self.objective, step) {
-                console::warn(&format!("{prefix}{warning}"));
+                console::eprint_warning(&format!("{prefix}{warning}"));
             }
         }
 
         let mut count = 0;
         for check in analysis::failed(&self.objective, steps) {
-            console::log(&format!("{prefix}{check}"));
+            console::eprint_wrapped(&format!("{prefix}{check}"));
             count += 1;
         }
         count

@@ -9,7 +9,7 @@ use crate::bench::capacity::Capacity;
 use crate::exit::{Exit, Failure};
 use crate::model::result::TransportKind;
 use crate::model::units::{Rate, Seconds};
-use crate::output::console::{say, say_json};
+use crate::output::console::{print_json, print_verbatim};
 
 /// Find the highest rate that is sustained and meets an objective
 ///
@@ -98,13 +98,13 @@ impl CapacityPrinter {
         if self.prints_json {
             let mut line = serde_json::json!(found);
             line["transport"] = serde_json::json!(transport);
-            say_json(&line);
+            print_json(&line);
         }
 
         let mut line = format!("capacity: {} messages/s", found.rate);
         if self.names_transport {
             line += &format!(" ({transport})");
         }
-        say(&line);
+        print_verbatim(&line);
     }
 }

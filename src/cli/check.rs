@@ -9,7 +9,7 @@ use super::interrupt::unless_interrupted;
 use super::storage::{BackendArg, StorageArgs, connect};
 use super::transport::TransportArgs;
 use crate::exit::{Exit, interrupted};
-use crate::output::console::{say, tell};
+use crate::output::console::{print_verbatim, print_wrapped};
 use crate::system::signals;
 use crate::transport::delta::floor;
 use s3mq_queue::command::{check_conditions, check_if_match, measure_round_trips};
@@ -74,7 +74,7 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
     print_settings(&config)?;
 
     let connecting = connect(config, &args.prefix, args.storage.create_bucket, |check| {
-        tell(&format!("ok  {check}"));
+        print_wrapped(&format!("ok  {check}"));
     });
     let Some(connected) = stop.run_until_cancelled(connecting).await else {
         return Err(interrupted());
@@ -90,12 +90,12 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
         .await?
         .ok_or_else(interrupted)?;
     if let Some(violation) = &conditions.violation {
-        tell("FAILED  in many races of conditional PUTs, several sometimes win");
+        print_wrapped("FAILED  in many races of conditional PUTs, several sometimes win");
         Suitability::NONE.print();
         return Err(Failure::runtime(violation.clone()));
     }
 
-    say(&format!(
+    print_verbatim(&format!(
         "{:<16} {:>9} {:>9}   ({} each, one after the other, 1 KiB)",
         "round trip", "p50 ms", "p99 ms", args.round_trips
     ));
@@ -113,24 +113,24 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
     for trip in &trips {
         let p50_ms = trip.percentile_us(50.0) as f64 / 1e3;
         let p99_ms = trip.percentile_us(99.0) as f64 / 1e3;
-        say(&format!("{:<16} {p50_ms:>9.2} {p99_ms:>9.2}", trip.request));
+        print_verbatim(&format!("{:<16} {p50_ms:>9.2} {p99_ms:>9.2}", trip.request));
     }
     for finding in findings(&trips, store.why_no_notifications()).unwrap_or_default() {
-        tell(&finding);
+        print_wrapped(&finding);
     }
 
     let creates_missing_key =
         unless_interrupted(&stop, check_if_match(&store, &args.prefix)).await?;
     if creates_missing_key {
-        tell(
+        print_wrapped(
             "If-Match on a missing key creates it, as on MinIO before September 2025; s3mq \
              doesn't rely on a refusal",
         );
     } else {
-        tell("If-Match on a missing key is refused");
+        print_wrapped("If-Match on a missing key is refused");
     }
     if let Some(server) = store.server() {
-        tell(&format!("the store calls itself {server}"));
+        print_wrapped(&format!("the store calls itself {server}"));
     }
     Suitability::of(&conditions).print();
     Ok(Exit::Ok)
@@ -138,13 +138,13 @@ async fn check_store(args: Args) -> Result<Exit, Failure> {
 
 /// Prints which store is checked, and how requests to it are made.
 fn print_settings(config: &Config) -> Result<(), Failure> {
-    tell(&config.describe());
+    print_wrapped(&config.describe());
     let body = if config.unsigned_payload() {
         "without their bodies, which saves CPU time"
     } else {
         "with their bodies"
     };
-    tell(&format!(
+    print_wrapped(&format!(
         "requests are signed for region {}, {body}",
         config.region
     ));
@@ -152,7 +152,7 @@ fn print_settings(config: &Config) -> Result<(), Failure> {
         .map_err(Failure::usage)?
         .describe()
     {
-        tell(&format!("uploads use {uploads}"));
+        print_wrapped(&format!("uploads use {uploads}"));
     }
     Ok(())
 }
@@ -190,9 +190,9 @@ impl Suitability {
     }
 
     fn print(&self) {
-        tell(&format!("one producer: {}", self.one_producer));
-        tell(&format!("several producers: {}", self.several_producers));
-        tell(&format!(
+        print_wrapped(&format!("one producer: {}", self.one_producer));
+        print_wrapped(&format!("several producers: {}", self.several_producers));
+        print_wrapped(&format!(
             "subscriptions and maintenance: {}",
             self.subscriptions
         ));

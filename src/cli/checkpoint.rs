@@ -12,7 +12,7 @@ use super::storage::StorageArgs;
 use crate::exit::Exit;
 use crate::model::config::WriteArgs;
 use crate::model::events::Event;
-use crate::output::console::say_json;
+use crate::output::console::print_json;
 use crate::roles::process::report;
 use crate::system::signals;
 use crate::transport::delta::connect_store;
@@ -77,7 +77,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 
     match outcome {
         Ok(()) => {
-            say_json(&Event::Checkpointed { version, requests });
+            print_json(&Event::Checkpointed { version, requests });
             Ok(Exit::Ok)
         }
         Err(problem) => {
@@ -88,7 +88,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
             let message = format!("version {version} of {place} has no checkpoint: {error}");
             // The event leaves out the version and the table, which the producer that reads it
             // knows.
-            say_json(&Event::Failed {
+            print_json(&Event::Failed {
                 error,
                 exit_code: exit.code(),
                 requests: Some(requests),

@@ -15,7 +15,7 @@ use super::transport::TransportArgs;
 use crate::exit::Exit;
 use crate::launch::fleet;
 use crate::model::units::grouped;
-use crate::output::console::{say, warn};
+use crate::output::console::{eprint_warning, print_verbatim};
 use crate::system::signals;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{LakePath, Prefix};
@@ -96,7 +96,7 @@ fn confirm_kafka_deletion(
     stop: &CancellationToken,
 ) -> Result<bool, Failure> {
     for line in found {
-        say(line);
+        print_verbatim(line);
     }
     if args.yes {
         return Ok(true);
@@ -109,18 +109,18 @@ fn confirm_kafka_deletion(
 async fn clean_run(args: &Args, run: &LakePath) -> Result<(), Failure> {
     let store = connect_store(args.storage.resolve_lake(run)?).await?;
     if !fleet::is_run(&store, &run.prefix).await? {
-        say(&format!("{run} has no run of s3mq"));
+        print_verbatim(&format!("{run} has no run of s3mq"));
         return Ok(());
     }
-    say(&format!(
+    print_verbatim(&format!(
         "{run}: the objects of a run, {} its results",
         if args.results { "with" } else { "without" }
     ));
     if args.yes || confirm().await? {
         let deleted = fleet::clean(&store, &run.prefix, args.results).await?;
-        say(&format!("deleted {deleted} objects"));
+        print_verbatim(&format!("deleted {deleted} objects"));
     } else {
-        say("nothing was deleted");
+        print_verbatim("nothing was deleted");
     }
     Ok(())
 }
@@ -138,15 +138,15 @@ async fn clean_tables(args: Args) -> Result<Exit, Failure> {
                  --prefix"
             )));
         }
-        say(&format!("{place} has no table of s3mq"));
+        print_verbatim(&format!("{place} has no table of s3mq"));
         return Ok(Exit::Ok);
     }
 
     for (table, objects) in &tables {
-        say(&format!("{}: {} objects", table.url(), grouped(*objects)));
+        print_verbatim(&format!("{}: {} objects", table.url(), grouped(*objects)));
     }
     if !args.yes && !confirm().await? {
-        say("nothing was deleted");
+        print_verbatim("nothing was deleted");
         return Ok(Exit::Ok);
     }
 
@@ -163,12 +163,12 @@ async fn clean_tables(args: Args) -> Result<Exit, Failure> {
     }
     deleted?;
 
-    say(&format!(
+    print_verbatim(&format!(
         "deleted {} objects",
         grouped(tables.iter().map(|(_, objects)| objects).sum())
     ));
     if let Some(foreign) = foreign {
-        warn(&format!("{place} still has {foreign}"));
+        eprint_warning(&format!("{place} still has {foreign}"));
     }
     Ok(Exit::Ok)
 }
@@ -215,7 +215,7 @@ async fn confirm() -> Result<bool, Failure> {
             "cannot prompt for confirmation: standard input is not a terminal; give --yes",
         ));
     }
-    say("delete them? [y/N]");
+    print_verbatim("delete them? [y/N]");
 
     // A thread of its own reads the answer, so that the process can end while the read blocks.
     let (sender, receiver) = oneshot::channel();

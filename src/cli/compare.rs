@@ -12,7 +12,7 @@ use crate::compat::formats::upgrade;
 use crate::exit::Exit;
 use crate::model::result::RunInfo;
 use crate::model::units::Rate;
-use crate::output::console::{log, say};
+use crate::output::console::{eprint_wrapped, print_verbatim};
 use crate::output::{findings, markdown};
 
 /// Compare two sets of runs: which figures are better, worse, or indistinguishable
@@ -100,7 +100,7 @@ fn compare(
     render: fn(&Comparison) -> String,
 ) -> Result<(), Failure> {
     let comparison = Comparison::new(before, after, limits).map_err(Failure::usage)?;
-    say(render(&comparison).trim_end());
+    print_verbatim(render(&comparison).trim_end());
 
     // The error itself names the first failure, because a bench prints its answer between the
     // comparison and the error.
@@ -108,7 +108,7 @@ fn compare(
         return Ok(());
     };
     for failure in others {
-        log(failure);
+        eprint_wrapped(failure);
     }
     let mut message = format!("--fail-on: {first}");
     if !others.is_empty() {

@@ -5,7 +5,7 @@ use clap_complete::{Shell, generate};
 
 use super::Cli;
 use crate::exit::Exit;
-use crate::output::console::say;
+use crate::output::console::print_verbatim;
 
 /// Print the completion script of a shell
 ///
@@ -19,6 +19,6 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args) -> Exit {
     let mut script = Vec::new();
     generate(args.shell, &mut Cli::definition(), "s3mq", &mut script);
-    say(String::from_utf8_lossy(&script).trim_end());
+    print_verbatim(String::from_utf8_lossy(&script).trim_end());
     Exit::Ok
 }

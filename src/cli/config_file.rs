@@ -20,7 +20,7 @@ use super::options::{
 use super::{given_file, mistakes};
 use crate::input;
 use crate::model::kafka::Property;
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 use s3mq_server::read_toml;
 
 pub(super) const CONFIG: &str = "config";
@@ -212,7 +212,7 @@ impl<'a> ConfigFile<'a> {
         if let Some(gate) = option.get_long()
             && GATES.contains(&gate)
         {
-            warn(&format!(
+            eprint_warning(&format!(
                 "--{gate} replaces the whole list `{name}` of {}; repeat the conditions that \
                  should still count",
                 self.path.display()

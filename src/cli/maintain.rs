@@ -10,7 +10,7 @@ use crate::exit::Exit;
 use crate::model::config::{DELETED_FILE_RETENTION, parse_deleted_file_retention, parse_retention};
 use crate::model::events::{Event, MaintenanceRound};
 use crate::model::units::{Seconds, grouped};
-use crate::output::console::{is_terminal, log, say_json, warn};
+use crate::output::console::{eprint_warning, eprint_wrapped, is_terminal, print_json};
 use crate::roles::process::report;
 use crate::system::signals;
 use crate::transport::delta::connect_store;
@@ -131,19 +131,19 @@ async fn run_rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
                 has_succeeded = true;
                 let seconds = (monotonic_ns() - started_ns) as f64 / 1e9;
                 let summary = summary(&maintained, seconds, args);
-                say_json(&Event::Maintained(MaintenanceRound {
+                print_json(&Event::Maintained(MaintenanceRound {
                     maintained,
                     started_us,
                     seconds,
                 }));
                 if is_terminal(&std::io::stderr()) {
                     for line in &summary {
-                        log(line);
+                        eprint_wrapped(line);
                     }
                 }
             }
             // Once a round has succeeded, a failure may be temporary, so the next round is tried.
-            Err(error) if has_succeeded => warn(&Failure::from(error).message),
+            Err(error) if has_succeeded => eprint_warning(&Failure::from(error).message),
             Err(error) => return Err(explain_failure(queue, error).await),
         }
 

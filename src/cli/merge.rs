@@ -10,7 +10,7 @@ use crate::analysis::interval_in_words;
 use crate::exit::Exit;
 use crate::measure::{CONFIDENCE, Latencies};
 use crate::model::units::grouped;
-use crate::output::console::{say, warn};
+use crate::output::console::{eprint_warning, print_verbatim};
 use crate::output::{HlogSum, aligned};
 
 /// Add up the interval logs (.hlog) of several runs or hosts into one summary
@@ -37,7 +37,7 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
 
     let unknown = sum.unknown_runs();
     if args.logs.len() > 1 && !unknown.is_empty() {
-        warn(&format!(
+        eprint_warning(&format!(
             "{} doesn't say of what run it is: check yourself that store, message size and \
              commit interval match",
             unknown.join(", ")
@@ -54,9 +54,9 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
         .filter_map(|(tag, latencies)| row(tag, &latencies));
     let table = aligned(rows, &[]);
     if table.is_empty() {
-        say("nothing was measured");
+        print_verbatim("nothing was measured");
     } else {
-        say(table.trim_end());
+        print_verbatim(table.trim_end());
     }
 
     let intervals: Vec<_> = bounds
@@ -65,7 +65,7 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
         .map(|bounds| format!("p{} is {}", bounds.percentile, interval_in_words(bounds)))
         .collect();
     if !intervals.is_empty() {
-        say(&format!(
+        print_verbatim(&format!(
             "95 % sure, if the rate was sustained: {}",
             intervals.join(", ")
         ));

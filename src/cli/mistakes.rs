@@ -8,7 +8,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use super::definition::{RENAMED_OPTIONS, variable_of};
 use super::options::command_in;
 use super::storage;
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 
 /// The name that `typed` is a misspelling of. clap's own suggestions go further, and take
 /// `--commit-period` for `--checkpoint-interval`.
@@ -117,7 +117,7 @@ fn warn_of_variable(variable: &str, command: &Command, definition: &Command) {
     if is_read_by_any_command(variable, definition) {
         warn_of_missing_unit(variable, &value);
     } else if variable != variable_of(name) {
-        warn(&format!(
+        eprint_warning(&format!(
             "the variable {variable} is ignored; did you mean {}?",
             variable_of(name)
         ));
@@ -125,7 +125,7 @@ fn warn_of_variable(variable: &str, command: &Command, definition: &Command) {
         .iter()
         .find(|renamed| renamed.usual_name == name)
     {
-        warn(&format!(
+        eprint_warning(&format!(
             "the variable {variable} is ignored, since {} is set too",
             variable_of(renamed.pathway_name)
         ));
@@ -154,7 +154,7 @@ pub(super) fn warn_of_missing_unit(name: &str, value: &str) {
         .split(',')
         .all(|interval| may_be_seconds(interval.trim_end_matches('s')));
     if may_be_seconds(first) && all_may_be_seconds {
-        warn(&format!(
+        eprint_warning(&format!(
             "{name} {first} has no unit, so it means a commit every {first} ms; write {first}ms \
              or {first}s"
         ));

@@ -54,7 +54,7 @@ use clap::{ArgMatches, FromArgMatches, Parser, Subcommand};
 use futures::future::BoxFuture;
 
 pub use crate::exit::interrupted;
-pub use crate::output::console::say;
+pub use crate::output::console::print_verbatim as say;
 pub use crate::system::signals;
 pub use failure::Failure;
 
@@ -208,7 +208,7 @@ fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     given_options::remember(&matches);
     transport::refuse_unused(&matches, &definition)?;
     if let Some(file) = config_file::printed(&matches, &definition) {
-        say(file.trim_end());
+        console::print_verbatim(file.trim_end());
         return Ok(Job::Done(Exit::Ok));
     }
 
@@ -221,7 +221,7 @@ fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
 /// Prints the help, the version or a usage error. clap returns all three as errors.
 fn print_usage(error: clap::Error, typed: &[OsString], definition: &clap::Command) -> Exit {
     let error = mistakes::with_suggestion(error, typed, definition);
-    console::show(&error);
+    console::print_clap_message(&error);
     if error.use_stderr() {
         Exit::Usage
     } else {
@@ -289,7 +289,7 @@ fn exit_code(mut outcome: Result<Exit, Failure>) -> u8 {
     match outcome {
         Ok(exit) => exit.code(),
         Err(failure) => {
-            console::complain(&failure.message);
+            console::eprint_error(&failure.message);
             failure.exit.code()
         }
     }
@@ -347,7 +347,7 @@ fn start_logging() {
 
     tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(|| console::Log)
+        .with_writer(|| console::WrappedStderr)
         .with_ansi(has_colours)
         .with_target(false)
         // If standard error can't be written, the subscriber would report that on standard error,

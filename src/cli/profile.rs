@@ -12,7 +12,7 @@ use super::interrupt::unless_interrupted;
 use super::storage::variable;
 use crate::exit::Exit;
 use crate::model::kafka::{KafkaArgs, Property};
-use crate::output::console::{say, warn};
+use crate::output::console::{eprint_warning, print_verbatim};
 use crate::profile::Profile;
 use crate::system::signals;
 use crate::transport::kafka::Cluster;
@@ -88,7 +88,7 @@ async fn describe(args: Args) -> Result<Exit, Failure> {
                 })?;
                 saved = Some(path);
             }
-            None => warn(&format!(
+            None => eprint_warning(&format!(
                 "no payload could be read, so {} is not written",
                 path.display()
             )),
@@ -96,12 +96,12 @@ async fn describe(args: Args) -> Result<Exit, Failure> {
     }
 
     let file = profile.file(&topic, saved);
-    say(file.text.trim_end());
+    print_verbatim(file.text.trim_end());
     for warning in &file.warnings {
-        warn(warning);
+        eprint_warning(warning);
     }
     if variable("S3MQ_KAFKA_TOPIC").is_some() {
-        warn("unset S3MQ_KAFKA_TOPIC before a bench, which would write into that topic");
+        eprint_warning("unset S3MQ_KAFKA_TOPIC before a bench, which would write into that topic");
     }
     Ok(Exit::Ok)
 }

@@ -9,7 +9,7 @@ use s3mq_system::Stream;
 
 use crate::exit::{Exit, Failure};
 use crate::input::{self, MAX_MESSAGE_BYTES, PayloadFormat, Splitter};
-use crate::output::console::{say, warn};
+use crate::output::console::{eprint_warning, print_verbatim};
 
 /// Propose a schema that all rows of a sample fit
 ///
@@ -36,9 +36,9 @@ pub(super) fn run(args: &Args) -> Result<Exit, Failure> {
             .map_err(|error| Failure::usage(format!("standard input: {error}")))?,
     };
 
-    say(&proposal.json);
+    print_verbatim(&proposal.json);
     for guess in &proposal.guesses {
-        warn(&guess.to_string());
+        eprint_warning(&guess.to_string());
     }
     Ok(Exit::Ok)
 }

@@ -9,7 +9,7 @@ use super::stored_results;
 use crate::analysis::ResultSet;
 use crate::compat::formats::upgrade;
 use crate::exit::{Exit, Failure};
-use crate::output::console::{say, warn};
+use crate::output::console::{eprint_warning, print_verbatim};
 use crate::output::{PartialFile, markdown, page, short_answer};
 
 /// Draw the results of a bench, or of several, as one HTML file
@@ -41,7 +41,7 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
     let results = ResultSet::read(&args.directories, upgrade).map_err(Failure::usage)?;
     for sweep in &results.sweeps {
         for note in &sweep.notes {
-            warn(note);
+            eprint_warning(note);
         }
     }
     let answer = results.answer().map_err(Failure::usage)?;
@@ -50,13 +50,13 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
         let text = markdown::render_results(&results, &answer);
         match args.output {
             Some(output) => write_text(&output, &text)?,
-            None => say(text.trim_end()),
+            None => print_verbatim(text.trim_end()),
         }
     } else {
         let html = page::page(&results, &answer).map_err(Failure::usage)?;
         let output = args.output.unwrap_or_else(|| page::FILE.into());
         write_text(&output, &html)?;
-        say(&short_answer(&answer, Some(&output)));
+        print_verbatim(&short_answer(&answer, Some(&output)));
     }
     Ok(Exit::Ok)
 }

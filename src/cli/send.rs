@@ -8,7 +8,7 @@ use super::storage::{StorageArgs, connect_for};
 use crate::exit::{Exit, Failure};
 use crate::messages::{SendOptions, send};
 use crate::model::units::grouped;
-use crate::output::console::log;
+use crate::output::console::eprint_wrapped;
 use crate::system::signals;
 use crate::transport::delta::Table;
 use s3mq_queue::Schema;
@@ -76,7 +76,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
             0 => String::new(),
             lines => format!(", blank lines skipped: {}", grouped(lines)),
         };
-        log(&format!("messages committed: {}{skipped}", sent.counts()));
+        eprint_wrapped(&format!("messages committed: {}{skipped}", sent.counts()));
     }
     Ok(Exit::Ok)
 }

@@ -11,7 +11,7 @@ use super::storage::variable;
 use super::store_model::ModelArgs;
 use crate::exit::Exit;
 use crate::model::units::parse_address;
-use crate::output::console::{say, say_faults};
+use crate::output::console::{print_faults, print_verbatim};
 use crate::system::signals;
 use crate::transport::delta::fired;
 use s3mq_server::{Config, Credentials, Limits, Server, Upstream};
@@ -83,7 +83,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     args.print_instructions(&server, &bucket, model_name.as_deref());
 
     stop.cancelled().await;
-    say_faults("# ", &fired(server.fault_counts()));
+    print_faults("# ", &fired(server.fault_counts()));
     server.shutdown().await;
     Ok(Exit::Interrupted)
 }
@@ -94,28 +94,28 @@ impl Args {
         let endpoint = server.endpoint();
         match &self.proxy {
             Some(upstream) => {
-                say(&format!(
+                print_verbatim(&format!(
                     "# proxy at {endpoint}, until Ctrl-C; bucket and keys are those of {upstream}"
                 ));
             }
-            None => say(&format!(
+            None => print_verbatim(&format!(
                 "# S3 server at {endpoint}, until Ctrl-C; reach it with"
             )),
         }
         if let Some(name) = model_name {
-            say(&format!("# its times are modelled: {name}"));
+            print_verbatim(&format!("# its times are modelled: {name}"));
         }
         let faults = self.faults.name();
         if !faults.is_empty() {
-            say(&format!("# faults injected: {faults}"));
+            print_verbatim(&format!("# faults injected: {faults}"));
         }
 
-        say(&format!("export MINIO_S3_ENDPOINT={endpoint}"));
+        print_verbatim(&format!("export MINIO_S3_ENDPOINT={endpoint}"));
         if self.proxy.is_none() {
             let keys = server.credentials();
-            say(&format!("export MINIO_S3_BUCKET={bucket}"));
-            say(&format!("export MINIO_S3_ACCESS_KEY={}", keys.access_key));
-            say(&format!(
+            print_verbatim(&format!("export MINIO_S3_BUCKET={bucket}"));
+            print_verbatim(&format!("export MINIO_S3_ACCESS_KEY={}", keys.access_key));
+            print_verbatim(&format!(
                 "export MINIO_S3_SECRET_ACCESS_KEY={}",
                 keys.secret_key
             ));

@@ -11,7 +11,7 @@ use super::storage::StorageArgs;
 use crate::exit::Exit;
 use crate::model::units::grouped;
 use crate::output::aligned_pointing_to;
-use crate::output::console::{say, say_json};
+use crate::output::console::{print_json, print_verbatim};
 use crate::system::signals;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;
@@ -67,10 +67,10 @@ async fn show(args: Args) -> Result<Exit, Failure> {
 
         if args.json {
             for stats in &all_stats {
-                say_json(stats);
+                print_json(stats);
             }
         } else if all_stats.is_empty() {
-            say(&format!("{} has no subscriptions", queue.url()));
+            print_verbatim(&format!("{} has no subscriptions", queue.url()));
         } else {
             print_table(&all_stats);
         }
@@ -85,7 +85,7 @@ async fn show(args: Args) -> Result<Exit, Failure> {
 fn print_table(all_stats: &[SubscriptionStats]) {
     let optional_columns = ["held by", "ack holes", "versions behind", "read until"];
     let table = aligned_pointing_to("--json", all_stats.iter().map(row), &optional_columns);
-    say(table.trim_end());
+    print_verbatim(table.trim_end());
 }
 
 /// The cells of a subscription's row, each with the heading of its column.

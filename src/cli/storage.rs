@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use super::failure::Failure;
 use super::given_file::{self, cannot_use};
 use crate::model::config::{DeadlineArgs, value_name};
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 use crate::transport::delta::connect_store;
 use s3mq_queue::command::{check_store, ensure_bucket};
 use s3mq_queue::storage::{
@@ -274,7 +274,7 @@ pub async fn connect_for(
     report: impl FnMut(&'static str),
 ) -> Result<Store, s3mq_queue::Error> {
     if config.trust == Trust::Anyone {
-        warn(
+        eprint_warning(
             "--insecure: TLS certificates are not verified, so anyone on the path can read the \
              messages",
         );
@@ -291,7 +291,7 @@ pub async fn connect_for(
     }
     let is_versioned = check_store(needs, &preflight_store, prefix, report).await?;
     if is_versioned {
-        warn(
+        eprint_warning(
             "the bucket is versioned: what s3mq deletes stays as old versions behind delete \
              markers, and is paid for until it is removed, and writes of a subscription's cursor \
              slow down as its versions pile up; add the lifecycle rule \

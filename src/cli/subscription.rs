@@ -6,7 +6,7 @@ use super::failure::Failure;
 use super::interrupt::unless_interrupted;
 use super::storage::StorageArgs;
 use crate::exit::Exit;
-use crate::output::console::say;
+use crate::output::console::print_verbatim;
 use crate::system::signals;
 use crate::transport::delta::{connect_store, resolve_start};
 use s3mq_queue::storage::LakePath;
@@ -86,16 +86,16 @@ async fn run_action(args: Args) -> Result<Exit, Failure> {
     match (args.action, name, args.to) {
         (Action::Delete, Some(name), _) => {
             queue.delete_subscription(&name).await?;
-            say(&format!("deleted the subscription `{name}`"));
+            print_verbatim(&format!("deleted the subscription `{name}`"));
         }
         (Action::Seek, Some(name), Some(target)) => {
             let next = seek(&queue, &name, target).await?;
-            say(&format!("the subscription `{name}` goes on with {next}"));
+            print_verbatim(&format!("the subscription `{name}` goes on with {next}"));
         }
         // Only `list` is left, because clap requires the options of the other actions.
         _ => {
             for name in queue.subscriptions().await? {
-                say(&name);
+                print_verbatim(&name);
             }
         }
     }

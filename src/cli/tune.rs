@@ -9,7 +9,7 @@ use crate::bench::{duration, tune};
 use crate::exit::{Exit, Failure};
 use crate::model::config::{CommitArgs, CommitInterval, RunArgs, defaults};
 use crate::model::units::{Rate, Seconds};
-use crate::output::console::say;
+use crate::output::console::print_verbatim;
 
 /// Find the cheapest commit interval that meets an objective at one rate
 ///
@@ -96,7 +96,7 @@ pub(super) async fn run(mut args: Args, length: RunLength) -> Result<Exit, Failu
         limit,
         |best: &RunContext| {
             let command = bench_command(args.rate, best, &objective, &run);
-            say(&format!("to confirm it in a longer run:\n    {command}"));
+            print_verbatim(&format!("to confirm it in a longer run:\n    {command}"));
         },
     )
     .await;

@@ -12,7 +12,7 @@ use crate::launch::local::{Local, StoreFlags};
 use crate::model::fleet::{JOIN_TIMEOUT, Side};
 use crate::model::kafka::KafkaArgs;
 use crate::model::units::Seconds;
-use crate::output::console::say;
+use crate::output::console::print_verbatim;
 use crate::system::signals;
 use crate::transport::kafka::Cluster;
 use s3mq_clock::Anchor;
@@ -80,7 +80,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let run = Run::new(store, &args.run.prefix);
     let mut registration = Registration::new(VERSION, args.name, args.role);
     registration.has_kafka = cluster.is_some();
-    say(&format!(
+    print_verbatim(&format!(
         "s3mq {VERSION}, worker {} for {run}",
         registration.host.name
     ));
@@ -94,6 +94,6 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         &stop,
     )
     .await?;
-    say(&format!("{run} is over"));
+    print_verbatim(&format!("{run} is over"));
     Ok(Exit::Ok)
 }

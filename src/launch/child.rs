@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 
 use super::WorkerEvent;
 use crate::model::events::Event;
-use crate::output::console::log;
+use crate::output::console::eprint_wrapped;
 
 /// How long a child may take to end after SIGTERM before it is killed.
 const GRACE: Duration = Duration::from_secs(2);
@@ -179,7 +179,7 @@ async fn forward_log(name: String, stderr: impl AsyncRead + Unpin) {
         let text = String::from_utf8_lossy(&line);
         let text = text.trim_end();
         if !text.starts_with("error: ") {
-            log(&format!("[{name}] {text}"));
+            eprint_wrapped(&format!("[{name}] {text}"));
         }
         line.clear();
     }

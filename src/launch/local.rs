@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use super::child::Child;
 use super::{Launcher, Worker, WorkerEvent};
 use crate::model::role::{Instruction, Role};
-use crate::output::console::say;
+use crate::output::console::print_verbatim;
 use crate::system::machine::LoadMeter;
 
 /// The environment variable in which a child gets its [`Role`], as JSON.
@@ -67,7 +67,7 @@ impl Launcher for Local {
 fn print_command(role_json: &str, arguments: &[String]) -> io::Result<()> {
     let json = shlex::try_quote(role_json).map_err(io::Error::other)?;
     let line = shlex::try_join(arguments.iter().map(String::as_str)).map_err(io::Error::other)?;
-    say(&format!("{ROLE_VARIABLE}={json} s3mq {line}"));
+    print_verbatim(&format!("{ROLE_VARIABLE}={json} s3mq {line}"));
     Ok(())
 }
 

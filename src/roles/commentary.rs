@@ -9,7 +9,7 @@ use crate::analysis::latency;
 use crate::measure::LatencySummary;
 use crate::model::events::{ConsumerSummary, Event, ProducerSummary, ReceivedInterval};
 use crate::model::units::grouped;
-use crate::output::console::{is_terminal, log, warn};
+use crate::output::console::{eprint_warning, eprint_wrapped, is_terminal};
 
 /// How much older than the consumer a message may be without a warning. Roles that are started
 /// together differ by up to this much.
@@ -35,9 +35,9 @@ impl Commentary {
         match event {
             Event::Received(interval) => self.warn_of_older_messages(interval),
             Event::Produced(produced) if self.prints_summary => {
-                log(&describe_producer(&produced.summary))
+                eprint_wrapped(&describe_producer(&produced.summary))
             }
-            Event::Consumed(consumed) if self.prints_summary => log(&describe_consumer(
+            Event::Consumed(consumed) if self.prints_summary => eprint_wrapped(&describe_consumer(
                 &consumed.summary,
                 self.has_older_messages,
             )),
@@ -53,7 +53,7 @@ impl Commentary {
         let longest = Duration::from_micros(interval.latencies.percentile_us(100.0).unwrap_or(0));
         if longest > self.started.elapsed() + HEAD_START {
             self.has_older_messages = true;
-            warn(&format!(
+            eprint_warning(&format!(
                 "messages are older than this consumer, so their latencies (up to {}) include the \
                  time before it started; to measure a new run, give --start latest or use a new \
                  table or topic",

@@ -13,7 +13,7 @@ use super::{consumer, producer};
 use crate::exit::{Exit, Failure, interrupted};
 use crate::model::events::Event;
 use crate::model::settings::{ConsumerSettings, ProducerSettings};
-use crate::output::console::{Progress, say_json, warn};
+use crate::output::console::{Progress, eprint_warning, print_json};
 use crate::system::machine::watch_pauses;
 use crate::system::signals;
 use crate::transport::Topic;
@@ -98,7 +98,7 @@ impl Process {
         if !self.quiet
             && let Some(warning) = settings.message.repetition_warning(records)
         {
-            warn(&warning);
+            eprint_warning(&warning);
         }
 
         let label = format!("producer {}", settings.producer_id);
@@ -191,7 +191,7 @@ pub(crate) async fn until_stopped<T>(
 
 /// Reports a failure as an event too.
 pub(crate) fn report(failure: Failure) -> Failure {
-    say_json(&Event::Failed {
+    print_json(&Event::Failed {
         error: failure.message.clone(),
         exit_code: failure.exit.code(),
         requests: None,

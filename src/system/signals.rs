@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::stop_signals::StopSignals;
 use crate::exit::{Exit, Failure};
-use crate::output::console::complain;
+use crate::output::console::eprint_error;
 
 /// How long a role that has lost its parent may take to end in good order.
 const ORPHAN_GRACE: Duration = Duration::from_secs(3);
@@ -160,7 +160,7 @@ fn exit_now() -> ! {
     // The message is written by another thread, since writing to standard error may block.
     let (written_sender, written) = mpsc::channel();
     std::thread::spawn(move || {
-        complain("interrupted a second time, and ended at once");
+        eprint_error("interrupted a second time, and ended at once");
         let _ = written_sender.send(());
     });
     let _ = written.recv_timeout(LAST_MESSAGE_TIMEOUT);

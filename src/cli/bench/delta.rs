@@ -13,7 +13,7 @@ use crate::model::config::value_name;
 use crate::model::cost::PriceFile;
 use crate::model::result::RunInfo;
 use crate::model::store::{StoreKind, StoreTraits};
-use crate::output::console::{say_faults, tell};
+use crate::output::console::{print_faults, print_wrapped};
 use crate::transport::delta::{Tables, fired, floor};
 use s3mq_queue::storage::{self, Backend, Credentials, UploadSettings};
 use s3mq_server::Server;
@@ -56,7 +56,7 @@ impl SetupArgs {
         if connected.is_err()
             && let Some(server) = &server
         {
-            say_faults("before the first rate: ", &fired(server.fault_counts()));
+            print_faults("before the first rate: ", &fired(server.fault_counts()));
         }
         let store = connected?.with_hedging(info.hedging);
 
@@ -94,7 +94,7 @@ impl SetupArgs {
         for note in uploads.describe().into_iter().chain(info.injected()) {
             notes += &format!(", {note}");
         }
-        tell(&format!(
+        print_wrapped(&format!(
             "s3mq {VERSION}, {backend} store: {address}{notes}"
         ));
 

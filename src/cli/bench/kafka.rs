@@ -6,7 +6,7 @@ use crate::bench::{Config, Side};
 use crate::cli::VERSION;
 use crate::exit::Failure;
 use crate::model::result::{RunInfo, TransportKind};
-use crate::output::console::tell;
+use crate::output::console::print_wrapped;
 use crate::transport::kafka::Cluster;
 
 impl SetupArgs {
@@ -18,7 +18,7 @@ impl SetupArgs {
     ) -> Result<Side, Failure> {
         let info = &mut config.info;
         refuse_unsupported(info)?;
-        tell(&format!("s3mq {VERSION}, {}", cluster.describe()));
+        print_wrapped(&format!("s3mq {VERSION}, {}", cluster.describe()));
 
         let mut run = self
             .run

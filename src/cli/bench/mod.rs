@@ -22,7 +22,7 @@ use crate::bench::{Session, both, duration};
 use crate::exit::Exit;
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::units::{Rate, Seconds, grouped};
-use crate::output::console::{self, say, tell};
+use crate::output::console::{self, print_verbatim, print_wrapped};
 use crate::output::short_answer;
 pub(super) use length::RunLength;
 pub(super) use objective::ObjectiveArgs;
@@ -113,7 +113,7 @@ pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> 
     if setup.args.transport.has_delta()
         && let Err(obstacle) = Capacity::check(&objective, &setup.config.info.run)
     {
-        console::warn(&format!(
+        console::eprint_warning(&format!(
             "this bench will probably miss {}",
             obstacle.message
         ));
@@ -127,7 +127,7 @@ pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> 
     let mut session = setup.start(&rates, earlier).await?;
     let resumes = args.resume && !is_outdated(&session.output_dir);
     if args.resume && !resumes {
-        tell("the latest bench here finished no rate, so --resume measures all rates");
+        print_wrapped("the latest bench here finished no rate, so --resume measures all rates");
     }
 
     let runs = Runs {
@@ -183,24 +183,26 @@ pub(super) fn plan(args: Args, length: RunLength) -> Result<Exit, Failure> {
     setup.warn_of_repeated_rows(&rates);
 
     if setup.config.output.json {
-        console::keep_stdout_for_json();
+        console::reserve_stdout_for_json();
         for rate in &plan.rates {
-            console::say_json(rate);
+            console::print_json(rate);
         }
     } else {
-        say(plan.to_string().trim_end());
+        print_verbatim(plan.to_string().trim_end());
     }
     if length == RunLength::Auto {
-        tell("the bench may take less: with --duration auto, a rate ends once it is decided");
+        print_wrapped(
+            "the bench may take less: with --duration auto, a rate ends once it is decided",
+        );
     }
     if setup.args.transport.has_kafka() {
-        tell("this plan covers only the Delta side; the runs on Kafka take as long again");
+        print_wrapped("this plan covers only the Delta side; the runs on Kafka take as long again");
     }
     if let Some(answer) = plan.answer(&objective) {
         for sentence in &answer.sentences().further {
-            tell(sentence);
+            print_wrapped(sentence);
         }
-        say(&format!("\n{}", short_answer(&answer, None)));
+        print_verbatim(&format!("\n{}", short_answer(&answer, None)));
     }
     Ok(Exit::Ok)
 }

@@ -8,7 +8,7 @@ use crate::bench::duration::check;
 use crate::exit::Failure;
 use crate::model::result::RunInfo;
 use crate::model::units::Rate;
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ObjectiveArgs {
@@ -62,7 +62,7 @@ impl ObjectiveArgs {
             .assertions
             .extract_if(.., |condition| !condition.applies_to(rate));
         for condition in ignored {
-            warn(&format!(
+            eprint_warning(&format!(
                 "--assert '{}' is ignored: it is about one rate of a bench",
                 condition.to_text()
             ));

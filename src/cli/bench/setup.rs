@@ -27,7 +27,7 @@ use crate::model::result::{Deadlines, PayloadFile, RunInfo, TransportKind};
 use crate::model::store::{StoreKind, StoreTraits, model_in_header};
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{Payload, Records, RowTable, RowsInfo};
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 use crate::system::machine::Machine;
 use s3mq_queue::storage::{self, UploadSettings};
 use s3mq_queue::{SubscriptionType, deltalake_version};
@@ -279,7 +279,7 @@ impl SetupArgs {
     fn read_payload_file(&mut self, table: Option<&RowTable>) -> Result<OwnMessages, Failure> {
         let Some(file) = self.own_messages.payload_file.clone() else {
             if let Some(warning) = self.message.repetition_warning(None) {
-                warn(&warning);
+                eprint_warning(&warning);
             }
             return Ok(OwnMessages::default());
         };
@@ -293,7 +293,7 @@ impl SetupArgs {
         let rows = table.map(|table| table.check(&records)).transpose();
         let rows = rows.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
         if let Some(warning) = self.message.repetition_warning(Some(&records)) {
-            warn(&warning);
+            eprint_warning(&warning);
         }
 
         let mean_bytes = records.mean_bytes();
@@ -399,7 +399,7 @@ impl Setup {
             && let Some(&highest) = rates.iter().max()
             && let Some(warning) = Deployment::new(&self.config.info).repeated_rows(highest)
         {
-            warn(&warning);
+            eprint_warning(&warning);
         }
     }
 

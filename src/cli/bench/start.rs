@@ -21,7 +21,7 @@ use crate::launch::local::{Local, StoreFlags};
 use crate::model::config::RunArgs;
 use crate::model::cost::PriceFile;
 use crate::model::units::Rate;
-use crate::output::console::keep_stdout_for_json;
+use crate::output::console::reserve_stdout_for_json;
 use crate::output::{lock_directory, prepare_directory};
 use crate::system::signals;
 use crate::transport::kafka::Cluster;
@@ -64,7 +64,7 @@ impl Setup {
             EarlierResults::Resumed => OutdatedMark::default(),
         };
         if config.output.json {
-            keep_stdout_for_json();
+            reserve_stdout_for_json();
         }
         let stop = signals::watch(false)?;
 

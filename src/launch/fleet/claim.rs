@@ -20,7 +20,7 @@ use super::run::{FLEET, ListedObject, MANIFEST, Run};
 use super::{GRACE, HEARTBEAT, POLL, pause};
 use crate::exit::Failure;
 use crate::model::fleet::Side;
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 
 /// While a run waits, the roll is called again after this many polls.
 const POLLS_PER_CALL: u32 = 10;
@@ -210,7 +210,7 @@ impl Claim {
         if hello["build"] != self.manifest.borrow().build {
             let name = name.trim_end_matches(".json");
             let build = build_of(&hello);
-            warn(&format!(
+            eprint_warning(&format!(
                 "worker {name} is refused: it is s3mq {build}; use one build on all hosts"
             ));
             return Ok(None);
@@ -230,7 +230,7 @@ impl Claim {
         };
         let outcome = tokio::time::timeout(GRACE, clean_up).await;
         if !matches!(outcome, Ok(Ok(_))) {
-            warn(&format!(
+            eprint_warning(&format!(
                 "objects of {} may be left; `s3mq clean` removes them",
                 self.run
             ));

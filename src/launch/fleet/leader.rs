@@ -22,7 +22,7 @@ use crate::launch::{Launcher, Worker};
 use crate::model::fleet::{FleetArgs, FleetReport, HostReport, Side};
 use crate::model::result::RunInfo;
 use crate::model::role::{Kind, Role};
-use crate::output::console::say;
+use crate::output::console::print_verbatim;
 use crate::output::partial_name;
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{Requests, Store};
@@ -99,7 +99,7 @@ impl Leader {
         } else {
             ""
         };
-        say(&format!(
+        print_verbatim(&format!(
             "waiting for {workers} worker(s); start each with: s3mq worker --run {place}{kafka}"
         ));
 
@@ -393,7 +393,7 @@ impl Launcher for Leader {
         if let Some(command) = &self.report_command
             && !self.published.lock().await.is_empty()
         {
-            say(&format!(
+            print_verbatim(&format!(
                 "to fetch the report, with the store's keys:\n    {command}"
             ));
         }

@@ -1,7 +1,7 @@
 //! The losses that `receive` meets: a warning for each, and their summary.
 
 use crate::model::units::grouped;
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 use s3mq_queue::{Error, Loss};
 
 #[derive(Default)]
@@ -27,7 +27,7 @@ impl Losses {
                 self.has_uncounted_files |= messages.is_none();
             }
         }
-        warn(&error.to_string());
+        eprint_warning(&error.to_string());
         Ok(())
     }
 

@@ -18,7 +18,7 @@ use self::print::{Format, Printer};
 use super::{STOP_GRACE, mark_if_interrupted, parse_key_delimiter, run_with_grace};
 use crate::exit::{Exit, Failure};
 use crate::model::units::{Seconds, count, parse_ms};
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 use crate::output::metrics::MetricsArgs;
 use crate::transport::delta::resolve_start;
 use s3mq_queue::{
@@ -175,7 +175,7 @@ fn choose_exit(
 
     // The losses are still summed up, since their warnings may be days old.
     if let Some(summary) = &loss_summary {
-        warn(summary);
+        eprint_warning(summary);
     }
     match result {
         Ok(()) => Ok(Exit::Interrupted),
@@ -200,7 +200,7 @@ struct Receiver<'a> {
 fn warn_once_of_retractions() {
     static WARNED: std::sync::Once = std::sync::Once::new();
     WARNED.call_once(|| {
-        warn("the table has retractions (rows with diff < 0), which are not printed")
+        eprint_warning("the table has retractions (rows with diff < 0), which are not printed")
     });
 }
 
@@ -249,7 +249,7 @@ impl Receiver<'_> {
         let mut consumer = builder.open().await.map_err(queue_failure)?;
 
         if let Some(expired) = consumer.missing_history() {
-            warn(&format!(
+            eprint_warning(&format!(
                 "versions {} to {} have expired",
                 expired.start(),
                 expired.end()

@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt;
 use s3mq_system::Stream;
 
 use crate::input::MAX_MESSAGE_BYTES;
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 
 /// The size of the length that precedes a length-prefixed record.
 const PREFIX_BYTES: u64 = 4;
@@ -83,7 +83,7 @@ impl Output {
         if last_byte == *b"\n" {
             return Ok(());
         }
-        warn(
+        eprint_warning(
             "the last line of the output file has no end, and may be an incomplete message; \
              a line feed was added",
         );
@@ -138,7 +138,7 @@ impl Output {
         match s3mq_system::path_of(file).and_then(File::open) {
             Ok(file) => Some(EarlierOutput { file, length }),
             Err(error) => {
-                warn(&format!(
+                eprint_warning(&format!(
                     "the output file can't be read ({error}); \
                      check that it ended with a whole message"
                 ));

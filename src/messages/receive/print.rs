@@ -8,7 +8,7 @@ use chrono::{DateTime, Datelike, SecondsFormat};
 use serde::Serialize;
 
 use super::output::Output;
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 use s3mq_queue::rows::write_json;
 use s3mq_queue::{DeadLetter, MessageBatch, Position};
 
@@ -151,7 +151,7 @@ impl Printer {
         let has_line_feed = |piece: &&[u8]| memchr::memchr(b'\n', piece).is_some();
         if !self.has_warned_of_line_feeds && pieces.iter().any(has_line_feed) {
             self.has_warned_of_line_feeds = true;
-            warn(
+            eprint_warning(
                 "a message has several lines; \
                  --format json or length-prefixed keeps messages apart",
             );

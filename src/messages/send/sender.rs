@@ -12,7 +12,7 @@ use super::stdin::{Chunks, read_chunks};
 use super::{SendOptions, SendSummary};
 use crate::exit::{Failure, interrupted};
 use crate::input::{MAX_MESSAGE_BYTES, Splitter};
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 use s3mq_queue::rows::RowBuilder;
 use s3mq_queue::{Batch, Error, ProducerBuilder, Queue, QueueProducer, Schema};
 
@@ -309,7 +309,7 @@ impl<'a> Sender<'a> {
         }
         self.queue.count_rejected(bad_messages.len() as u64);
         if is_first_rejection {
-            warn(&format!(
+            eprint_warning(&format!(
                 "{problem}; it is saved in {path}, as later ones will be"
             ));
         }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use serde::Serialize;
 
-pub(crate) use self::progress::{Progress, has_terminal};
+pub(crate) use self::progress::{Progress, can_redraw_stderr};
 use self::progress::{clear_bar, with_bar_hidden};
 use crate::model::result::FaultCount;
 use crate::model::units::grouped;
@@ -23,15 +23,15 @@ static STDOUT_FAILURE: OnceLock<ErrorKind> = OnceLock::new();
 /// Whether standard output is reserved for JSON.
 static IS_STDOUT_FOR_JSON: AtomicBool = AtomicBool::new(false);
 
-/// From now on, lines for people go to standard error, and only [`say_json`] writes to standard
+/// From now on, lines for people go to standard error, and only [`print_json`] writes to standard
 /// output.
-pub(crate) fn keep_stdout_for_json() {
+pub(crate) fn reserve_stdout_for_json() {
     IS_STDOUT_FOR_JSON.store(true, Relaxed);
 }
 
 /// Writes a line for people to standard output, or to standard error if standard output is reserved
 /// for JSON.
-pub fn say(line: &str) {
+pub fn print_verbatim(line: &str) {
     if IS_STDOUT_FOR_JSON.load(Relaxed) {
         let _ = write_stderr(&format!("{line}\n"));
     } else {
@@ -39,10 +39,10 @@ pub fn say(line: &str) {
     }
 }
 
-/// Writes sentences to the same stream as [`say`]. On a terminal, they are wrapped between words.
-pub(crate) fn tell(text: &str) {
+/// Writes sentences to the same stream as [`print_verbatim`]. On a terminal, they are wrapped between words.
+pub(crate) fn print_wrapped(text: &str) {
     if IS_STDOUT_FOR_JSON.load(Relaxed) {
-        log(text);
+        eprint_wrapped(text);
     } else {
         write_stdout_line(&wrap_if_terminal(text, stdout()));
     }
@@ -72,7 +72,7 @@ fn write_stderr(text: &str) -> io::Result<()> {
 }
 
 /// Writes a value as a line of JSON to standard output.
-pub(crate) fn say_json(value: &impl Serialize) {
+pub(crate) fn print_json(value: &impl Serialize) {
     if let Ok(line) = serde_json::to_string(value) {
         write_stdout_line(&line);
     }
@@ -101,7 +101,7 @@ fn record_stdout_failure(written: io::Result<()>) {
 }
 
 /// Shows the help, the version or what is wrong with the command line.
-pub(crate) fn show(message: &clap::Error) {
+pub(crate) fn print_clap_message(message: &clap::Error) {
     let shown = message.print().and_then(|()| stdout().flush());
     if !message.use_stderr() {
         record_stdout_failure(shown);
@@ -128,9 +128,9 @@ pub(crate) fn check_stdout() -> Result<(), StdoutError> {
 }
 
 /// A writer of whole lines to standard error. On a terminal, they are broken between words.
-pub(crate) struct Log;
+pub(crate) struct WrappedStderr;
 
-impl Write for Log {
+impl Write for WrappedStderr {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         let text = String::from_utf8_lossy(lines);
         write_stderr(&wrap_if_terminal(&text, stderr()))?;
@@ -143,25 +143,25 @@ impl Write for Log {
 }
 
 /// Writes a line to standard error. On a terminal, the line is wrapped between words.
-pub(crate) fn log(line: &str) {
-    let _ = Log.write_all(format!("{line}\n").as_bytes());
+pub(crate) fn eprint_wrapped(line: &str) {
+    let _ = WrappedStderr.write_all(format!("{line}\n").as_bytes());
 }
 
 /// Writes a warning to standard error.
-pub(crate) fn warn(message: &str) {
-    log(&format!("warning: {message}"));
+pub(crate) fn eprint_warning(message: &str) {
+    eprint_wrapped(&format!("warning: {message}"));
 }
 
 /// Writes to standard error why a command failed. This is the command's last line.
-pub(crate) fn complain(message: &str) {
+pub(crate) fn eprint_error(message: &str) {
     clear_bar();
-    log(&format!("error: {message}"));
+    eprint_wrapped(&format!("error: {message}"));
 }
 
 /// Writes how often each fault rule fired. Each rule has a line that starts with `prefix`.
-pub(crate) fn say_faults(prefix: &str, counts: &[FaultCount]) {
+pub(crate) fn print_faults(prefix: &str, counts: &[FaultCount]) {
     for count in counts {
-        tell(&format!("{prefix}{}", describe_fault(count)));
+        print_wrapped(&format!("{prefix}{}", describe_fault(count)));
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle, WeakProgressBar};
 use tokio::time::Instant;
 
-use super::{is_terminal, log, say_json, wrap_if_terminal};
+use super::{eprint_wrapped, is_terminal, print_json, wrap_if_terminal};
 use crate::model::events::Event;
 use crate::model::units::grouped;
 use crate::output::metrics;
@@ -31,7 +31,7 @@ pub(crate) struct Progress {
 
 /// Whether lines on standard error can be overwritten. The log of a CI job would keep every
 /// overwritten line.
-pub(crate) fn has_terminal() -> bool {
+pub(crate) fn can_redraw_stderr() -> bool {
     let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
     let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
     is_terminal(&stderr()) && !is_dumb && !is_ci
@@ -55,7 +55,7 @@ impl Progress {
         let mut bar = None;
         let mut next_line_at = None;
         if !quiet {
-            if has_terminal() {
+            if can_redraw_stderr() {
                 bar = Some(new_bar(notes, label, total));
             } else {
                 next_line_at = Some(Instant::now() + LINE_INTERVAL);
@@ -81,7 +81,7 @@ impl Progress {
         }
         if self.next_line_at.is_some_and(|next| Instant::now() >= next) {
             self.next_line_at = Some(Instant::now() + LINE_INTERVAL);
-            log(&format!("{}: {text}{}", self.label, self.time_left));
+            eprint_wrapped(&format!("{}: {text}{}", self.label, self.time_left));
         }
     }
 
@@ -99,7 +99,7 @@ impl Progress {
             self.count(*messages);
         }
         metrics::observe(event);
-        say_json(event);
+        print_json(event);
     }
 
     /// Shows that `done` units are finished.

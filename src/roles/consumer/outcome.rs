@@ -6,7 +6,7 @@ use crate::exit::{Exit, Failure};
 use crate::model::events::{ConsumerSummary, Ended, OpenStream};
 use crate::model::settings::ConsumerSettings;
 use crate::model::units::grouped;
-use crate::output::console::{log, warn};
+use crate::output::console::{eprint_warning, eprint_wrapped};
 
 /// Prints the warnings about a consumer's run, and decides whether the run has failed.
 pub(crate) fn outcome(
@@ -19,16 +19,16 @@ pub(crate) fn outcome(
         let dead_lettered = subscription.activity.dead_lettered;
         if dead_lettered > 0 {
             let count = grouped(dead_lettered);
-            warn(&format!(
+            eprint_warning(&format!(
                 "{count} messages were delivered too often and went to `{topic}-dead-letter`"
             ));
         }
         if !quiet && let Some(diagnosis) = subscription.diagnosis() {
-            log(&diagnosis);
+            eprint_wrapped(&diagnosis);
         }
     }
     if summary.unstamped > 0 {
-        warn(&format!(
+        eprint_warning(&format!(
             "{} messages or rows of other writers have no stamp of when they were due, so their \
              latency is not measured",
             grouped(summary.unstamped)
@@ -104,7 +104,7 @@ fn check_integrity(summary: &ConsumerSummary) -> Result<(), Failure> {
     // An interrupted consumer only warns of lost files and versions, because any other gap may be
     // messages that were still to come.
     if summary.lost_files + removed_versions > 0 {
-        warn(&message);
+        eprint_warning(&message);
     }
     Ok(())
 }
@@ -112,7 +112,7 @@ fn check_integrity(summary: &ConsumerSummary) -> Result<(), Failure> {
 /// Warns of streams that have no end. The `silent` streams are known to have no recent commit.
 fn warn_of_open_streams(summary: &ConsumerSummary, silent: &[&OpenStream]) {
     if !silent.is_empty() {
-        warn(&format!(
+        eprint_warning(&format!(
             "{} never ended its stream: it only preloaded the table, was killed, or is still \
              sending",
             producer_names(silent)
@@ -124,7 +124,7 @@ fn warn_of_open_streams(summary: &ConsumerSummary, silent: &[&OpenStream]) {
     let streams = &summary.integrity.streams;
     let has_open_stream = streams.iter().any(|stream| stream.ended_with.is_none());
     if has_open_stream && summary.ended == Ended::EndOfStream && summary.subscription.is_none() {
-        warn(
+        eprint_warning(
             "more producers than --producers wrote there, and not all of their messages were \
              read; raise --producers",
         );

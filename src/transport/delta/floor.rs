@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 use s3mq_queue::command::measure_round_trips;
 use s3mq_queue::storage::{Prefix, RoundTrip, Store, Trip, advice_on_slow_gets};
 
@@ -47,7 +47,7 @@ pub(crate) async fn measure(
         Ok(Some(trips)) => trips,
         Ok(None) if stop.is_cancelled() => return None,
         Ok(None) => {
-            warn(
+            eprint_warning(
                 "the store's round trips take too long to measure the floor; run the bench nearer \
                  to the store",
             );
@@ -60,7 +60,7 @@ pub(crate) async fn measure(
     };
 
     if let Some(advice) = advice(&trips) {
-        warn(advice);
+        eprint_warning(advice);
     }
     floor_us(&trips)
 }

@@ -16,7 +16,7 @@ use crate::exit::Failure;
 use crate::model::config::Subscribed;
 use crate::model::events::Event;
 use crate::model::settings::{ProducerSettings, ReceiverSettings};
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 use crate::transport::{ReceiverOf, Report, Topic};
 use s3mq_clock::Anchor;
 use s3mq_queue::command::{self, MakeCheckpoint};
@@ -177,7 +177,7 @@ pub(crate) async fn resolve_start(
             None => false,
         };
         if !exists {
-            warn(&oldest.to_string());
+            eprint_warning(&oldest.to_string());
         }
     }
     Ok(resolved.start)

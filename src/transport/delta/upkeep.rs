@@ -11,7 +11,7 @@ use crate::launch::WorkerEvent;
 use crate::launch::child::Child;
 use crate::model::events::{Event, Requests};
 use crate::model::units::Seconds;
-use crate::output::console::{say_json, warn};
+use crate::output::console::{eprint_warning, print_json};
 use s3mq_queue::command::MakeCheckpoint;
 use s3mq_queue::{CheckpointOptions, RetentionOptions};
 
@@ -110,7 +110,7 @@ pub(super) async fn retain(flags: Vec<String>, retention: Seconds, keep_unacknow
     loop {
         tokio::time::sleep(pause).await;
         if let Err(error) = run_retention_round(&arguments).await {
-            warn(&format!("a round of --retention could not be run: {error}"));
+            eprint_warning(&format!("a round of --retention could not be run: {error}"));
         }
     }
 }
@@ -122,9 +122,9 @@ async fn run_retention_round(arguments: &[String]) -> std::io::Result<()> {
     loop {
         match child.next().await? {
             WorkerEvent::Event(Event::Failed { error, .. }) => {
-                warn(&format!("--retention: {error}"))
+                eprint_warning(&format!("--retention: {error}"))
             }
-            WorkerEvent::Event(event) => say_json(&event),
+            WorkerEvent::Event(event) => print_json(&event),
             WorkerEvent::Ended(_) => return Ok(()),
         }
     }

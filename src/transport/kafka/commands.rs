@@ -13,7 +13,7 @@ use super::topics::TrialStream;
 use super::{Cluster, Topics};
 use crate::exit::{Failure, interrupted};
 use crate::model::settings::ReceiverSettings;
-use crate::output::console::say;
+use crate::output::console::print_verbatim;
 use crate::system::signals;
 
 /// A topic that grows within this time belongs to a running bench.
@@ -24,7 +24,7 @@ impl Cluster {
     pub(crate) async fn check(&self) -> Result<(), Failure> {
         let group_members = 0;
         let topics = Topics::open(self, group_members).await?;
-        say(&format!(
+        print_verbatim(&format!(
             "ok  {}: every broker is reachable ({})",
             self.describe(),
             topics.info.brokers
@@ -41,14 +41,14 @@ impl Cluster {
         trial?;
         deletion?;
 
-        say(&format!(
+        print_verbatim(&format!(
             "ok  every partition can be written and read ({})",
             topics.info.partitions
         ));
         if self.args.kafka_topic.is_none() {
-            say("ok  a topic can be created and deleted");
+            print_verbatim("ok  a topic can be created and deleted");
         }
-        say(&format!("durability: {}", topics.info.durability));
+        print_verbatim(&format!("durability: {}", topics.info.durability));
         Ok(())
     }
 
@@ -71,7 +71,7 @@ impl Cluster {
         listing.extend(groups.iter().map(|name| format!("group {name}")));
         listing.sort();
         if listing.is_empty() {
-            say(&format!("{} has nothing to delete", self.describe()));
+            print_verbatim(&format!("{} has nothing to delete", self.describe()));
             return Ok(());
         }
         if !confirm(&listing)? {
@@ -85,11 +85,11 @@ impl Cluster {
                 .delete_topic(name)
                 .await
                 .map_err(|code| cannot_delete(name, code))?;
-            say(&format!("deleted the topic {name}"));
+            print_verbatim(&format!("deleted the topic {name}"));
         }
         for name in &groups {
             admin.delete_group(name).await?;
-            say(&format!("deleted the group {name}"));
+            print_verbatim(&format!("deleted the group {name}"));
         }
         Ok(())
     }
@@ -141,7 +141,7 @@ async fn idle_topics(
         if ends.get(&topic) == earlier_ends.get(&topic) {
             idle.push(topic);
         } else {
-            say(&format!("the topic {topic} is in use, and is left alone"));
+            print_verbatim(&format!("the topic {topic} is in use, and is left alone"));
         }
     }
     idle

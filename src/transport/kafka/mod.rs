@@ -36,7 +36,7 @@ use crate::model::events::Event;
 use crate::model::kafka::{KafkaArgs, KafkaInfo, Property};
 use crate::model::result::RunInfo;
 use crate::model::settings::{ProducerSettings, ReceiverSettings};
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 use s3mq_clock::Anchor;
 
 use admin::Admin;
@@ -119,7 +119,7 @@ impl Cluster {
                 .as_ref()
                 .map(|file| (file.records, file.mean_bytes));
             if let Some(warning) = info.message.compression_warning(setting, records) {
-                warn(&warning);
+                eprint_warning(&warning);
             }
         }
         Ok((topics.info.clone(), Box::new(topics)))
@@ -180,7 +180,7 @@ impl Topic for KafkaTopic {
             && let Some(setting) = self.settings.compression(&configuration)
             && let Some(warning) = producer.message.compression_warning(&setting, None)
         {
-            warn(&warning);
+            eprint_warning(&warning);
         }
 
         let topic = Self {

@@ -33,7 +33,7 @@ use crate::measure::Follows;
 use crate::model::events::{Activity, Ended, SubscriptionSummary};
 use crate::model::kafka::KafkaLimits;
 use crate::model::settings::ReceiverSettings;
-use crate::output::console::warn;
+use crate::output::console::eprint_warning;
 use crate::output::metrics;
 use crate::transport::{Closed, EndOfStream, Health, Lost, Received, Receiver, Seen, Until};
 use s3mq_clock::Anchor;
@@ -396,7 +396,7 @@ impl TopicReceiver {
             .map(|writer| writer.producer)
             .collect();
         for producer in producers {
-            warn(&format!(
+            eprint_warning(&format!(
                 "producer {producer} had not ended its stream; if it is still sending, raise \
                  --producers"
             ));
@@ -476,7 +476,7 @@ async fn commit_last_offsets(client: &Fetcher<ConsumerCallbacks>, list: TopicPar
     let commit = blocking(client, move |client| client.commit(&list, CommitMode::Sync));
     let outcome = timeout(ATTEMPT_TIMEOUT, commit).await;
     if !matches!(outcome, Ok(Ok(()))) {
-        warn(
+        eprint_warning(
             "the last offsets could not be committed; the group's next consumer may get messages \
              again",
         );

@@ -23,7 +23,7 @@ use crate::model::kafka::KafkaInfo;
 use crate::model::result::RunInfo;
 use crate::model::settings::ReceiverSettings;
 use crate::model::units::Rate;
-use crate::output::console::{say, warn};
+use crate::output::console::{eprint_warning, print_verbatim};
 use crate::transport::{Batch, Received, Receiver, Sender, Transport};
 use s3mq_clock::Anchor;
 
@@ -102,7 +102,7 @@ impl Topics {
                 .map_err(|refusal| cannot_create(&topic, refusal))?;
         }
         if configuration.is_empty() && cluster.settings.get("batch.size").is_empty() {
-            say(
+            print_verbatim(
                 "the topic's max.message.bytes can't be read, so batches are small; for high \
                  rates, give --kafka-config batch.size",
             );
@@ -261,7 +261,7 @@ impl Topics {
             if let Err(failure) = self.admin.delete_group(&group).await
                 && self.group_may_exist(&group).await
             {
-                warn(&format!(
+                eprint_warning(&format!(
                     "{}; Kafka removes it when its offsets expire",
                     failure.message
                 ));
@@ -339,8 +339,8 @@ impl Transport for Topics {
 async fn with_short_timeout(deletion: impl Future<Output = Result<(), Failure>>) {
     match tokio::time::timeout(ABANDON_TIMEOUT, deletion).await {
         Ok(Ok(())) => {}
-        Ok(Err(failure)) => warn(&format!("{}; {CLEAN_ADVICE}", failure.message)),
-        Err(_) => warn(&format!("Kafka doesn't answer; {CLEAN_ADVICE}")),
+        Ok(Err(failure)) => eprint_warning(&format!("{}; {CLEAN_ADVICE}", failure.message)),
+        Err(_) => eprint_warning(&format!("Kafka doesn't answer; {CLEAN_ADVICE}")),
     }
 }
 
