@@ -2,7 +2,7 @@
 
 use super::cost::kafka::{KafkaAssumptions, codec, compresses};
 use super::workload::Workload;
-use super::{Assertion, Deployment, Production};
+use super::{Assertion, Deployment, ExamplePrograms};
 use crate::model::config::CommitInterval;
 use crate::model::cost::PRICED_REGION;
 use crate::model::kafka::KafkaInfo;
@@ -50,7 +50,7 @@ pub(crate) struct RunContext {
     /// out.
     pub(super) may_run_auto: bool,
     /// Example programs with the run's options; `None` for Kafka.
-    pub(super) production: Option<Production>,
+    pub(super) example_programs: Option<ExamplePrograms>,
 }
 
 impl RunContext {
@@ -58,7 +58,7 @@ impl RunContext {
         let kind = info.store_traits.kind;
         let has_own_prices = info.priced_store == Some(kind);
         let is_in_other_region =
-            has_own_prices && kind.is_of_aws() && info.region.as_deref() != Some(PRICED_REGION);
+            has_own_prices && kind.is_aws() && info.region.as_deref() != Some(PRICED_REGION);
         let other_region = if is_in_other_region {
             info.region.clone()
         } else {
@@ -93,7 +93,7 @@ impl RunContext {
             has_bursts: info.run.arrival() == Arrival::Burst,
             warmup_seconds: info.run.warmup_seconds.unwrap_or(0.0),
             may_run_auto: !info.until_decided && info.run.consumer_pause.is_none(),
-            production: info.kafka.is_none().then(|| Production::new(info)),
+            example_programs: info.kafka.is_none().then(|| ExamplePrograms::new(info)),
         }
     }
 
@@ -149,8 +149,8 @@ impl RunContext {
     }
 
     /// The example programs for a rate; `None` for Kafka, or if the rate misses the objective.
-    pub(super) fn production(&self, step: &StepReport) -> Option<Production> {
-        let programs = self.production.as_ref()?;
+    pub(super) fn example_programs(&self, step: &StepReport) -> Option<ExamplePrograms> {
+        let programs = self.example_programs.as_ref()?;
         self.is_met(step).then(|| programs.clone())
     }
 
@@ -178,7 +178,7 @@ impl RunContext {
     }
 
     pub(crate) fn has_group_commit(&self) -> bool {
-        self.deployment.is_group
+        self.deployment.has_group_commit
     }
 
     /// Names the commit settings, which `tune` varies: `500 ms`, `500 ms with group commit`.

@@ -77,7 +77,7 @@ pub(super) fn cost_may_cross(step: &StepReport, usd: f64) -> bool {
     let measured = step.total_usd();
     let highest = (2.0 * measured).max(measured + uneven_excess_usd(step));
     let is_near = (measured / 2.0..=highest + step.polling_usd()).contains(&usd);
-    (has_rough_cost(step) && is_near) || step.polling_decides_against(usd)
+    (has_rough_cost(step) && is_near) || step.polling_may_cross(usd)
 }
 
 /// `~` if the bill of a run is in doubt.

@@ -116,7 +116,7 @@ impl InterruptedRun {
     }
 }
 
-/// Like [`RunDirectories::locate`], but includes a run of the same bench that was interrupted
+/// Like [`RunDirectories::find`], but includes a run of the same bench that was interrupted
 /// before it had finished a rate.
 pub(super) fn runs_with_interrupted(
     directory: &Path,
@@ -124,9 +124,9 @@ pub(super) fn runs_with_interrupted(
 ) -> Result<RunDirectories, ReadError> {
     let candidates = entries(directory).chain([directory.to_owned()]);
     let Some(interrupted) = candidates.filter_map(InterruptedRun::read).max() else {
-        return RunDirectories::locate(directory);
+        return RunDirectories::find(directory);
     };
-    let Ok(mut runs) = RunDirectories::locate(directory) else {
+    let Ok(mut runs) = RunDirectories::find(directory) else {
         return Ok(RunDirectories {
             directories: vec![interrupted.directory],
             ..RunDirectories::default()

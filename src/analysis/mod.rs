@@ -38,7 +38,7 @@ pub(crate) use compare::{Comparison, Limit, RunSet};
 pub(crate) use context::{RunContext, interval_name};
 pub(crate) use cost::{Change, Deployment, Footprint, Saving, Stored, Traffic};
 pub(crate) use doubt::{cost_mark, interval_in_words, latency_mark, marked_latency};
-pub(crate) use example_programs::Production;
+pub(crate) use example_programs::ExamplePrograms;
 pub(crate) use figure::{dollars, latency};
 pub(crate) use machine::machine_limits;
 pub(crate) use notes::notes;

@@ -114,7 +114,7 @@ impl RateResult {
     /// # Errors
     /// When the file can't be read, on one line.
     pub(crate) fn timeline(&self) -> Result<Vec<Interval>, String> {
-        Ok(read_csv(&self.beside("intervals.csv"))?)
+        Ok(read_csv(&self.file_with_extension("intervals.csv"))?)
     }
 
     pub(crate) fn settings(&self) -> Settings {
@@ -152,11 +152,11 @@ impl RateResult {
         }
         extensions
             .into_iter()
-            .all(|extension| self.beside(extension).exists())
+            .all(|extension| self.file_with_extension(extension).exists())
     }
 
     /// The file of this rate with another extension.
-    pub(crate) fn beside(&self, extension: &str) -> PathBuf {
+    pub(crate) fn file_with_extension(&self, extension: &str) -> PathBuf {
         let suffix = if self.result.producer.interrupted {
             ".partial"
         } else {

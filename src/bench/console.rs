@@ -106,7 +106,7 @@ impl Console {
 
     /// Shows a new progress bar, which counts up to `planned` messages or versions (`unit`).
     pub(super) fn start_progress(&mut self, label: &str, planned: u64, unit: &'static str) {
-        self.progress = Some(Progress::below(
+        self.progress = Some(Progress::with_notes(
             &self.notes,
             label,
             Some(planned),

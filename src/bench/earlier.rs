@@ -11,7 +11,7 @@ use crate::analysis::Attempt;
 use crate::analysis::ownership::{
     RateFile, RunDirectories, UNFINISHED, UNFINISHED_TEXT, is_ours, is_outdated, made_beside,
 };
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::model::units::Rate;
 use crate::output::{self, PartialFile, page};
 
@@ -110,11 +110,13 @@ impl OutdatedMark {
         })
     }
 
-    /// Removes the mark after a command was refused. The user knows that such a command has
+    /// Removes the mark if the command was refused. The user knows that such a command has
     /// measured nothing.
-    pub(super) fn take_back(&mut self) {
-        // If this fails, the results only stay marked.
-        let _ = remove_ours(self.written.take());
+    pub(crate) fn take_back_if_refused(&mut self, failure: &Failure) {
+        if failure.exit == Exit::Usage {
+            // If this fails, the results only stay marked.
+            let _ = remove_ours(self.written.take());
+        }
     }
 }
 
@@ -159,7 +161,7 @@ pub(super) fn discard_finished(directory: &Path, rates: &[Rate]) -> io::Result<(
 /// decides.
 pub(super) fn discard_partial(directory: &Path, rates: &[Rate]) -> io::Result<()> {
     for file in files_of(directory, rates, FileState::Partial) {
-        output::remove(&file)?;
+        output::remove_if_exists(&file)?;
     }
     Ok(())
 }
@@ -212,7 +214,7 @@ fn is_removable(file: &Path) -> bool {
 fn remove_ours(files: impl IntoIterator<Item = PathBuf>) -> io::Result<()> {
     for file in files {
         if is_removable(&file) {
-            output::remove(&file)?;
+            output::remove_if_exists(&file)?;
         }
     }
     Ok(())

@@ -34,9 +34,9 @@ impl ConsumerPaths {
 
     /// Gives the files their final names.
     fn promote(&self) -> io::Result<()> {
-        output::promote(&self.rows)?;
-        output::promote(&self.hlog)?;
-        output::promote(&self.raw)
+        output::finish_partial(&self.rows)?;
+        output::finish_partial(&self.hlog)?;
+        output::finish_partial(&self.raw)
     }
 }
 
@@ -92,7 +92,7 @@ impl Files {
     /// Writes the sum of several consumers' interval logs.
     fn write_merged_hlog(&self) -> io::Result<()> {
         let run_line = match self.consumers.first() {
-            Some(first) => output::run_line(first.open_partial_hlog()?)?,
+            Some(first) => output::read_run_comment(first.open_partial_hlog()?)?,
             None => None,
         };
         let logs = self
@@ -101,7 +101,7 @@ impl Files {
             .map(ConsumerPaths::open_partial_hlog)
             .collect::<io::Result<_>>()?;
         let merged = Hlog::new(PartialFile::create(&self.merged.hlog)?)?;
-        merged.add_up(run_line.as_deref(), logs)?.flush()
+        merged.write_sum(run_line.as_deref(), logs)?.flush()
     }
 
     /// Gives the files their final names. The JSON file comes last, since readers take a rate for
@@ -111,8 +111,8 @@ impl Files {
             consumer.promote()?;
         }
         self.merged.promote()?;
-        output::promote(&self.intervals)?;
-        output::promote(&self.json)
+        output::finish_partial(&self.intervals)?;
+        output::finish_partial(&self.json)
     }
 }
 

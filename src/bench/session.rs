@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Config, Console, OutdatedMark, PreviousResults};
 use crate::analysis::Upgrade;
-use crate::exit::{Exit, Failure, interrupted};
+use crate::exit::{Failure, interrupted};
 use crate::input::Rereadable;
 use crate::launch::Launcher;
 use crate::model::config::RunArgs;
@@ -93,10 +93,8 @@ impl Session {
     /// Stores the results and releases everything, even if the command has failed. Returns the
     /// command's `outcome`, or the error of storing if only the storing has failed.
     pub(crate) async fn end<T>(mut self, outcome: Result<T, Failure>) -> Result<T, Failure> {
-        if let Err(failure) = &outcome
-            && failure.exit == Exit::Usage
-        {
-            self.outdated.take_back();
+        if let Err(failure) = &outcome {
+            self.outdated.take_back_if_refused(failure);
         }
 
         let published = self.publish().await;

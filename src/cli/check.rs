@@ -70,7 +70,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 
 async fn check_store(args: Args) -> Result<Exit, Failure> {
     let config = args.storage.resolve(None)?;
-    let stop = signals::watch(false)?;
+    let stop = signals::stop_token()?;
     print_settings(&config)?;
 
     let connecting = connect(config, &args.prefix, args.storage.create_bucket, |check| {

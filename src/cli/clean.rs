@@ -57,7 +57,7 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
-    let stop = signals::watch(false)?;
+    let stop = signals::stop_token()?;
     unless_interrupted(&stop, clean(args, &stop)).await
 }
 

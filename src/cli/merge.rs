@@ -11,7 +11,7 @@ use crate::exit::Exit;
 use crate::measure::{CONFIDENCE, Latencies};
 use crate::model::units::grouped;
 use crate::output::console::{eprint_warning, print_verbatim};
-use crate::output::{HlogSum, aligned};
+use crate::output::{HlogSum, text_table};
 
 /// Add up the interval logs (.hlog) of several runs or hosts into one summary
 ///
@@ -35,7 +35,7 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
         sum.add(&name, log).map_err(Failure::usage)?;
     }
 
-    let unknown = sum.unknown_runs();
+    let unknown = sum.logs_without_run_comment();
     if args.logs.len() > 1 && !unknown.is_empty() {
         eprint_warning(&format!(
             "{} doesn't say of what run it is: check yourself that store, message size and \
@@ -52,7 +52,7 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
         .tags()
         .into_iter()
         .filter_map(|(tag, latencies)| row(tag, &latencies));
-    let table = aligned(rows, &[]);
+    let table = text_table(rows, &[]);
     if table.is_empty() {
         print_verbatim("nothing was measured");
     } else {

@@ -34,7 +34,7 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let config = args.storage.resolve_lake(&args.lake_path)?;
-    let stop = signals::watch(false)?;
+    let stop = signals::stop_token()?;
     let store = unless_interrupted(&stop, connect(&args, config)).await?;
     let queue = Queue::at(
         &store.with_hedging(!args.storage.no_hedging),

@@ -54,7 +54,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         .map(|path| given_file::read("--schema", &path, |json| Schema::from_json(json)))
         .transpose()?;
 
-    let stop = signals::watch(false)?;
+    let stop = signals::stop_token()?;
     let config = storage.resolve_lake(&lake_path)?;
     let connecting = connect_for(
         Needs::Write,

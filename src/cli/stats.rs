@@ -10,8 +10,8 @@ use super::interrupt::unless_interrupted;
 use super::storage::StorageArgs;
 use crate::exit::Exit;
 use crate::model::units::grouped;
-use crate::output::aligned_pointing_to;
 use crate::output::console::{print_json, print_verbatim};
+use crate::output::text_table_pointing_to;
 use crate::system::signals;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;
@@ -43,7 +43,7 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
-    let stop = signals::watch(false)?;
+    let stop = signals::stop_token()?;
     unless_interrupted(&stop, show(args)).await
 }
 
@@ -84,7 +84,7 @@ async fn show(args: Args) -> Result<Exit, Failure> {
 
 fn print_table(all_stats: &[SubscriptionStats]) {
     let optional_columns = ["held by", "ack holes", "versions behind", "read until"];
-    let table = aligned_pointing_to("--json", all_stats.iter().map(row), &optional_columns);
+    let table = text_table_pointing_to("--json", all_stats.iter().map(row), &optional_columns);
     print_verbatim(table.trim_end());
 }
 

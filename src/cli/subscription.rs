@@ -74,7 +74,7 @@ fn parse_target(text: &str) -> Result<Target, String> {
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
-    let stop = signals::watch(false)?;
+    let stop = signals::stop_token()?;
     unless_interrupted(&stop, run_action(args)).await
 }
 

@@ -53,7 +53,7 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let config = args.storage.resolve_lake(&args.run)?;
-    let stop = signals::watch(false)?;
+    let stop = signals::stop_token()?;
 
     // The children need only the store's flags, because they inherit the variables with its keys.
     let flags = StorageArgs {

@@ -72,7 +72,7 @@ impl Child {
 
     /// Writes `text` to the child's standard input. Ignores errors: [`next`](Self::next) reports
     /// the end of the child.
-    pub(crate) async fn tell(&mut self, text: &str) {
+    pub(crate) async fn write_to_stdin(&mut self, text: &str) {
         if let Some(stdin) = &mut self.stdin {
             let _ = stdin.write_all(text.as_bytes()).await;
         }

@@ -32,7 +32,7 @@ pub(crate) struct Actor {
 
 impl Actor {
     /// Reports an event to the bench.
-    pub(crate) fn say(&self, event: Event) {
+    pub(crate) fn report(&self, event: Event) {
         let _ = self.events.send(event);
     }
 

@@ -79,7 +79,7 @@ impl Worker for Child {
 
     async fn instruct(&mut self, instruction: Instruction) {
         let json = serde_json::json!(instruction);
-        self.tell(&format!("{json}\n")).await;
+        self.write_to_stdin(&format!("{json}\n")).await;
     }
 
     fn ask_to_end(&mut self) {

@@ -23,7 +23,7 @@ impl Percentiles {
     }
 
     /// These percentiles and the default ones, which the tables always show.
-    pub(crate) fn and_usual(&self) -> Self {
+    pub(crate) fn with_defaults(&self) -> Self {
         let mut all = [&self.0[..], &REPORTED_PERCENTILES].concat();
         all.sort_by(f64::total_cmp);
         all.dedup();

@@ -229,7 +229,7 @@ impl KafkaLimits {
     }
 
     /// Marks a verdict as harness-bound if the client was a limit.
-    pub(crate) fn mark(&self, mut verdict: Verdict) -> Verdict {
+    pub(crate) fn apply_to_verdict(&self, mut verdict: Verdict) -> Verdict {
         if let Some(reason) = self.client_limit() {
             verdict.harness_bound = true;
             verdict.reasons.push(reason);

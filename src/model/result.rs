@@ -509,8 +509,8 @@ impl StepReport {
         self.total_usd() + self.polling_usd()
     }
 
-    /// Whether a month costs at most `usd` without polling, but more with it.
-    pub(crate) fn polling_decides_against(&self, usd: f64) -> bool {
+    /// Whether `usd` lies between the monthly cost without polling and the cost with it.
+    pub(crate) fn polling_may_cross(&self, usd: f64) -> bool {
         (self.total_usd()..self.usd_with_polling()).contains(&usd)
     }
 

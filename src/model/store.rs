@@ -25,12 +25,12 @@ pub(crate) enum StoreKind {
 }
 
 impl StoreKind {
-    pub(crate) fn is_of_aws(self) -> bool {
+    pub(crate) fn is_aws(self) -> bool {
         matches!(self, Self::Aws | Self::Express)
     }
 
     /// Whether users may have to provide this store's disks themselves.
-    pub(crate) fn is_own(self) -> bool {
+    pub(crate) fn may_be_self_hosted(self) -> bool {
         self == Self::Other
     }
 
@@ -105,7 +105,7 @@ impl StoreTraits {
         let product = header.split(['/', ' ']).next();
         let kind = match product {
             Some(OWN_PRODUCT) => StoreKind::Embedded,
-            Some("AmazonS3") if !self.kind.is_of_aws() => StoreKind::Aws,
+            Some("AmazonS3") if !self.kind.is_aws() => StoreKind::Aws,
             _ => self.kind,
         };
         Self {

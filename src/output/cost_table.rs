@@ -1,7 +1,7 @@
 //! The printed table of what each rate needs of a store, and what that costs.
 
 use super::cells::or_dash;
-use super::table::{Row, aligned};
+use super::table::{Row, text_table};
 use crate::analysis::{Deployment, Footprint, Stored, cost_mark};
 use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::result::{Outcome, RunInfo, StepReport};
@@ -14,7 +14,7 @@ pub(super) const NO_NAT: &str =
 pub(super) fn footprint_table(info: &RunInfo, steps: &[StepReport]) -> String {
     let retention_seconds = info.run.retention().map(Seconds::as_f64);
     let when = Stored::when(retention_seconds);
-    let table = aligned(steps.iter().map(|step| footprint_row(info, step)), &[]);
+    let table = text_table(steps.iter().map(|step| footprint_row(info, step)), &[]);
     let note = billed_at(info.average_rate);
     format!("in production, {when}:\n{table}{note}\n")
 }
@@ -47,7 +47,10 @@ pub(super) fn billed_at(average: Option<Rate>) -> String {
 /// The cost of each rate, below the name and date of the price table.
 pub(super) fn cost_table(info: &RunInfo, steps: &[StepReport]) -> String {
     let mut text = cost_heading(info);
-    text.push_str(&aligned(steps.iter().map(|step| cost_row(info, step)), &[]));
+    text.push_str(&text_table(
+        steps.iter().map(|step| cost_row(info, step)),
+        &[],
+    ));
     text.push_str(&request_notes(info, steps));
     text.push_str(&deployment_notes(info, steps));
     text
@@ -178,7 +181,7 @@ fn broker_line(broker_usd: f64, steps: &[StepReport]) -> Option<String> {
         if step.verdict.outcome != Outcome::Sustained {
             continue;
         }
-        if step.polling_decides_against(broker_usd) {
+        if step.polling_may_cross(broker_usd) {
             return None;
         }
         if step.usd_with_polling() > broker_usd {

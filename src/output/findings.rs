@@ -7,7 +7,7 @@ use super::log_age_table::log_age_table;
 use super::process_table::process_table;
 use super::rate_table::{kafka_settings, rate_table};
 use super::runs_table::runs_table;
-use super::table::{Row, aligned};
+use super::table::{Row, text_table};
 use crate::analysis::{
     CatchUp, Comparison, Kind, ResultSet, RunContext, Sweep, Traffic, cost_mark, failed,
     interval_name,
@@ -98,7 +98,7 @@ pub(crate) fn render_comparison(comparison: &Comparison) -> String {
     for loss in &comparison.losses {
         text.push_str(&format!("{loss}\n"));
     }
-    text.push_str(&aligned(comparison_rows(comparison), &["95 % interval"]));
+    text.push_str(&text_table(comparison_rows(comparison), &["95 % interval"]));
 
     let mut sentences = comparison.notes.clone();
     sentences.push(comparison.verdict("the first set", "the second"));

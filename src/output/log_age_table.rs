@@ -3,7 +3,7 @@
 
 use super::cells::Percentile::{P50, P99};
 use super::cells::{marked_ms, or_dash, percentile_ms, stage_summary};
-use super::table::{Row, aligned};
+use super::table::{Row, text_table};
 use crate::measure::Stage;
 use crate::model::events::CheckpointOutcome;
 use crate::model::result::StepReport;
@@ -18,7 +18,7 @@ pub(super) fn log_age_table(preload_versions: u64, steps: &[StepReport]) -> Stri
         let versions = grouped(preload_versions);
         format!("log age, each table preloaded with {versions} versions:\n")
     };
-    text.push_str(&aligned(steps.iter().map(row), &[]));
+    text.push_str(&text_table(steps.iter().map(row), &[]));
     text.push_str("`open ms` and `RSS growth` show the producer first, then the consumer\n");
     for step in steps {
         text.push_str(&missing_checkpoint_notes(step));

@@ -2,7 +2,7 @@
 
 use super::findings::{comparison_rows, details, rate_rows, settings_lines};
 use super::table::{Row, column_names, values};
-use crate::analysis::{Answer, Comparison, Kind, Production, ResultSet};
+use crate::analysis::{Answer, Comparison, ExamplePrograms, Kind, ResultSet};
 
 /// The short answer, and then all that it leaves out.
 pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
@@ -27,16 +27,16 @@ pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
         table_of_rows(&rows),
         code_block(&details(results)),
     ];
-    if let Some(production) = &answer.production {
-        blocks.push(production_section(production));
+    if let Some(examples) = &answer.example_programs {
+        blocks.push(production_section(examples));
     }
     document(&format!("{} {}", answer.mark(), answer.headline), &blocks)
 }
 
 /// The example programs that use the measured settings.
-fn production_section(production: &Production) -> String {
-    let mut text = format!("### In production\n\n{}\n", production.introduction());
-    for (language, program) in production.programs() {
+fn production_section(examples: &ExamplePrograms) -> String {
+    let mut text = format!("### In production\n\n{}\n", examples.introduction());
+    for (language, program) in examples.programs() {
         text.push_str(&format!("\n{language}:\n\n{}", code_block(program)));
     }
     text

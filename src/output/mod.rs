@@ -26,13 +26,14 @@ mod tests;
 mod wrap;
 
 pub(crate) use answer::short_answer;
-pub(crate) use hlog::{Hlog, HlogRun, HlogSum, run_line};
+pub(crate) use hlog::{Hlog, HlogRun, HlogSum, read_run_comment};
 pub(crate) use intervals_csv::intervals_csv;
 pub use partial::{PartialFile, prepare_file};
 pub(crate) use partial::{
-    discard, lock_directory, partial_name, prepare_directory, promote, remove,
+    finish_partial, lock_directory, partial_name, prepare_directory, remove_if_exists,
+    remove_with_partial,
 };
 pub(crate) use rate_csv::RateCsv;
 pub(crate) use rate_json::{rate_json, rate_json_of};
 pub(crate) use summary_csv::{summary_csv, summary_json};
-pub(crate) use table::{aligned, aligned_pointing_to};
+pub(crate) use table::{text_table, text_table_pointing_to};

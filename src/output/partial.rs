@@ -151,18 +151,18 @@ pub(crate) fn lock_directory(directory: &Path) -> io::Result<File> {
 
 /// Renames a partial file that another process left behind to its final name. Does nothing if there
 /// is none.
-pub(crate) fn promote(target: &Path) -> io::Result<()> {
+pub(crate) fn finish_partial(target: &Path) -> io::Result<()> {
     ignore_not_found(target, fs::rename(partial_name(target), target))
 }
 
 /// Removes a file of an earlier run, whole or partial. Does nothing if there is none.
-pub(crate) fn discard(target: &Path) -> io::Result<()> {
-    remove(&partial_name(target))?;
-    remove(target)
+pub(crate) fn remove_with_partial(target: &Path) -> io::Result<()> {
+    remove_if_exists(&partial_name(target))?;
+    remove_if_exists(target)
 }
 
 /// Removes `file`, and leaves its partial file alone. Does nothing if `file` doesn't exist.
-pub(crate) fn remove(file: &Path) -> io::Result<()> {
+pub(crate) fn remove_if_exists(file: &Path) -> io::Result<()> {
     ignore_not_found(file, fs::remove_file(file))
 }
 
@@ -223,9 +223,9 @@ mod tests {
             fs::read(directory.path().join("1000.csv.partial")).unwrap(),
             b"rows"
         );
-        promote(&target).unwrap();
+        finish_partial(&target).unwrap();
         assert_eq!(fs::read(&target).unwrap(), b"rows");
-        promote(&target).unwrap();
+        finish_partial(&target).unwrap();
     }
 
     #[test]

@@ -7,7 +7,7 @@ use indicatif::HumanDuration;
 
 use super::answer::text_width;
 use super::cost_table::{NO_NAT, billed_at};
-use super::table::{Row, aligned};
+use super::table::{Row, text_table};
 use super::wrap::wrapped;
 use crate::analysis::Stored;
 use crate::analysis::plan::{Plan, RatePlan, Replay};
@@ -26,7 +26,7 @@ impl fmt::Display for Plan {
             ""
         };
         let title = format!("$/month {}{kms}:", Stored::when(self.retention_seconds));
-        let table = aligned(self.rates.iter().map(|rate| self.bill_row(rate)), &[]);
+        let table = text_table(self.rates.iter().map(|rate| self.bill_row(rate)), &[]);
         write_wrapped(f, &title)?;
         write!(f, "{table}")?;
         write_wrapped(f, &billed_at(self.average_rate))?;

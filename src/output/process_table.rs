@@ -2,7 +2,7 @@
 //! several processes.
 
 use super::cells::{Percentile, or_dash, percentile_ms};
-use super::table::{Row, aligned};
+use super::table::{Row, text_table};
 use crate::model::config::RunArgs;
 use crate::model::events::{ConsumerSummary, ProducerSummary};
 use crate::model::result::StepReport;
@@ -21,7 +21,7 @@ pub(crate) fn process_table(run: &RunArgs, steps: &[StepReport]) -> String {
             None => "each consumer receives all messages of its table",
         };
         text.push_str(&format!("\nprocesses at rate {}; {delivery}:\n", step.rate));
-        text.push_str(&aligned(rows(run, step), &[]));
+        text.push_str(&text_table(rows(run, step), &[]));
     }
     text
 }

@@ -1,7 +1,7 @@
 //! The main printed table of a sweep, with one row for each rate.
 
 use super::cells::{Percentile, UNSURE_MARK, latency_ms, one_decimal, or_dash, percentile_ms};
-use super::table::{Row, aligned};
+use super::table::{Row, text_table};
 use crate::analysis::notes;
 use crate::measure::LatencySummary;
 use crate::model::config::CommitInterval;
@@ -15,7 +15,7 @@ use crate::model::units::grouped;
 pub(super) fn rate_table(info: &RunInfo, steps: &[StepReport]) -> String {
     let mut text = heading(info, steps);
     let rows = steps.iter().map(|step| row(info, step));
-    text.push_str(&aligned(rows, &[]));
+    text.push_str(&text_table(rows, &[]));
     if text.contains(UNSURE_MARK) {
         text.push_str(&format!(
             "{UNSURE_MARK} too few commits or messages lie beyond this percentile to be sure of \

@@ -1,7 +1,7 @@
 //! The printed table that sums up several runs of the same sweep.
 
 use super::cells::{Percentile, UNSURE_MARK};
-use super::table::{Row, aligned};
+use super::table::{Row, text_table};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
@@ -12,7 +12,7 @@ pub(super) fn runs_table(runs: &[Vec<StepReport>]) -> String {
     rates.dedup();
 
     let rows = rates.into_iter().map(|rate| row(runs, rate));
-    let table = aligned(rows, &[]);
+    let table = text_table(rows, &[]);
     format!("the median of the runs (and the lowest and the highest):\n{table}")
 }
 

@@ -10,12 +10,12 @@ pub(crate) type Row = Vec<(&'static str, String)>;
 
 /// Lays out `rows` as right-aligned columns under their names. If lines would be too long, columns
 /// are left out in the order of `optional_columns`.
-pub(crate) fn aligned(rows: impl IntoIterator<Item = Row>, optional_columns: &[&str]) -> String {
-    aligned_pointing_to("summary.csv", rows, optional_columns)
+pub(crate) fn text_table(rows: impl IntoIterator<Item = Row>, optional_columns: &[&str]) -> String {
+    text_table_pointing_to("summary.csv", rows, optional_columns)
 }
 
-/// Like [`aligned`], but points the reader to `source` for the omitted columns.
-pub(crate) fn aligned_pointing_to(
+/// Like [`text_table`], but points the reader to `source` for the omitted columns.
+pub(crate) fn text_table_pointing_to(
     source: &str,
     rows: impl IntoIterator<Item = Row>,
     optional_columns: &[&str],

@@ -36,6 +36,12 @@ pub fn watch(exit_on_stdin_eof: bool) -> Result<CancellationToken, Failure> {
     watch_and_read(exit_on_stdin_eof, std::iter::empty())
 }
 
+/// Like [`watch`], for a command that doesn't stop at the end of standard input.
+pub(crate) fn stop_token() -> Result<CancellationToken, Failure> {
+    let exit_on_stdin_eof = false;
+    watch(exit_on_stdin_eof)
+}
+
 /// Like [`watch`], and sends the first lines of standard input to `lines`, one to each.
 pub(crate) fn watch_and_read(
     exit_on_stdin_eof: bool,

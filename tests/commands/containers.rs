@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
-use crate::support::harness::by;
+use crate::support::harness::s3mq_via;
 use crate::support::processes::{children, wait_for, zombies_of};
 use crate::support::store::Store;
 
@@ -22,7 +22,7 @@ const TWO_RATES: &str = "bench --range-start 200 --range-end 400 --range-step 20
 #[ignore = "needs root"]
 fn the_first_process_in_a_namespace_leaves_no_zombies() {
     let unshare = ["unshare", "--fork", "--pid", "--mount-proc"];
-    let bench = by(&[&unshare[..], &[S3MQ]].concat(), TWO_RATES).spawn();
+    let bench = s3mq_via(&[&unshare[..], &[S3MQ]].concat(), TWO_RATES).spawn();
     let first = wait_for("the first process", || {
         children(bench.pid()).into_iter().next()
     });
@@ -45,9 +45,9 @@ fn the_first_process_in_a_namespace_leaves_no_zombies() {
 #[test]
 #[ignore = "slow"]
 fn a_low_limit_of_open_files_is_raised_or_refused() {
-    let raised = by(&["prlimit", "--nofile=20:1024", S3MQ], TWO_RATES).run();
+    let raised = s3mq_via(&["prlimit", "--nofile=20:1024", S3MQ], TWO_RATES).run();
     raised.exits(0);
-    let refused = by(&["prlimit", "--nofile=20:20", S3MQ], TWO_RATES).run();
+    let refused = s3mq_via(&["prlimit", "--nofile=20:20", S3MQ], TWO_RATES).run();
     snapshot!([refused.failure(1)]);
 }
 
@@ -61,7 +61,7 @@ fn running_out_of_file_descriptors_is_not_blamed_on_the_store() {
         .exits(0);
     // Enough for the runtime and a connection, never for two.
     let arguments = "consumer --lake-path queue --start 0 --expected-messages 300";
-    let consumer = by(&["prlimit", "--nofile=10:10", S3MQ], arguments);
+    let consumer = s3mq_via(&["prlimit", "--nofile=10:10", S3MQ], arguments);
     let finished = store
         .variables()
         .fold(consumer, |run, (name, value)| run.env(name, value))
@@ -77,7 +77,7 @@ fn running_out_of_file_descriptors_is_not_blamed_on_the_store() {
 
 #[test]
 fn a_server_that_runs_out_of_file_descriptors_says_it_once() {
-    let mut server = by(
+    let mut server = s3mq_via(
         &["prlimit", "--nofile=24:24", S3MQ],
         "serve --data-dir data",
     )
@@ -162,7 +162,7 @@ fn the_memory_limit_in_a_control_group_is_the_machines() {
             "echo $$ > {}/cgroup.procs && exec \"$0\" \"$@\"",
             directory.display()
         );
-        let run = |arguments: &str| by(&["sh", "-c", &enter, S3MQ], arguments);
+        let run = |arguments: &str| s3mq_via(&["sh", "-c", &enter, S3MQ], arguments);
         // A bench that doesn't fit into the memory is refused before it starts.
         let too_much = "bench --range-start 20000 --range-end 20000 --range-step 1 --message-size 1000 \
                         --seconds-to-stream 60 --quiet";
@@ -188,7 +188,7 @@ fn a_quota_that_runs_out_in_a_control_group_is_said() {
         group.directory.display()
     );
     let command = "bench --rate 1M --seconds-to-stream 5 --autocommit-duration-ms 50 --quiet";
-    let finished = by(&["sh", "-c", &enter, S3MQ], command)
+    let finished = s3mq_via(&["sh", "-c", &enter, S3MQ], command)
         .env("PATH", "/usr/bin:/bin")
         .run();
     finished
@@ -209,7 +209,7 @@ fn a_read_only_root_in_a_namespace_is_enough() {
     let mount = "{ mount -o remount,ro,bind / 2>/dev/null || mount --bind -o ro / /; } && exec \"$0\" \"$@\"";
     let bench =
         "bench --rate 200 --seconds-to-stream 1 --autocommit-duration-ms 50 --quiet --output-dir";
-    let read_only =
-        by(&["unshare", "--mount", "sh", "-c", mount, S3MQ], bench).env("PATH", "/usr/bin:/bin");
+    let read_only = s3mq_via(&["unshare", "--mount", "sh", "-c", mount, S3MQ], bench)
+        .env("PATH", "/usr/bin:/bin");
     read_only.arg(results.path()).run().exits(0);
 }

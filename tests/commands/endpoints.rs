@@ -7,7 +7,7 @@ use rustix::process::Signal;
 
 use crate::support::closed_port::closed_address;
 use crate::support::excerpts::{grouped, lines_with};
-use crate::support::gateway::{AUTHORITY, Gateway, answer, refusal, tls_door, tls_door_on};
+use crate::support::gateway::{AUTHORITY, Gateway, answer, refusal, tls_proxy, tls_proxy_on};
 use crate::support::harness::{Finished, S3mq, s3mq};
 use crate::support::processes::wait_for;
 use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
@@ -136,7 +136,7 @@ fn a_path_comes_before_the_bucket_in_the_requests_of_both_clients() {
 fn a_given_ca_certificate_is_trusted() {
     let mut texts = Vec::new();
     let store = Store::start();
-    let endpoint = tls_door(store.endpoint());
+    let endpoint = tls_proxy(store.endpoint());
     let tls = |command: S3mq| command.env("MINIO_S3_ENDPOINT", &endpoint);
     every_command_works(&store, |command| {
         tls(command).env("S3MQ_CA_CERT", AUTHORITY)
@@ -151,7 +151,7 @@ fn a_given_ca_certificate_is_trusted() {
 #[ignore = "slow"]
 fn insecure_prints_a_warning() {
     let store = Store::start();
-    let endpoint = tls_door(store.endpoint());
+    let endpoint = tls_proxy(store.endpoint());
     let all = every_command_works(&store, |command| {
         command
             .env("MINIO_S3_ENDPOINT", &endpoint)
@@ -182,7 +182,7 @@ fn insecure_prints_a_warning() {
 #[test]
 fn a_certificate_for_another_host_is_rejected() {
     let store = Store::start();
-    let endpoint = tls_door_on("127.0.0.2", store.endpoint());
+    let endpoint = tls_proxy_on("127.0.0.2", store.endpoint());
     let check = store
         .s3mq("check")
         .env("MINIO_S3_ENDPOINT", &endpoint)
@@ -230,7 +230,7 @@ fn the_other_scheme_is_suggested() {
     let mut texts = Vec::new();
     let store = Store::start();
     let plain = store.endpoint();
-    let tls = tls_door(plain);
+    let tls = tls_proxy(plain);
     for command in ["check", "consumer --lake-path queue", BENCH] {
         let https = plain.replace("http://", "https://");
         texts.push(

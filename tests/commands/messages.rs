@@ -8,7 +8,7 @@ use std::os::unix::net::UnixStream;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::support::harness::by;
+use crate::support::harness::s3mq_via;
 use crate::support::messages::{
     ENDLESS_SEND, LONG_LEASE, receive, received, send, shell, with_streams,
 };
@@ -392,7 +392,7 @@ fn the_example_in_the_readme_sends_receives_and_acknowledges() {
     let store = Store::start();
     assert_eq!(
         store
-            .reached_by(by(&[example.to_str().unwrap()], ""))
+            .reached_by(s3mq_via(&[example.to_str().unwrap()], ""))
             .run()
             .exits(0)
             .stdout,

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::support::benches::{PRODUCTION, headline, write_rows};
-use crate::support::harness::{by, files_below, s3mq};
+use crate::support::harness::{files_below, s3mq, s3mq_via};
 use crate::support::messages::LONG_LEASE;
 use crate::support::store::Store;
 
@@ -200,7 +200,7 @@ fn the_commands_for_production_work_as_pasted() {
         );
         // The last command is the subscriber.
         let script = format!("{script} {LONG_LEASE}");
-        let shell = store.reached_by(by(&["sh", "-ec", &script], ""));
+        let shell = store.reached_by(s3mq_via(&["sh", "-ec", &script], ""));
         write_rows(&shell);
         let pasted = shell.run();
         pasted.exits(0).check(

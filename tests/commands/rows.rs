@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use crate::support::excerpts::{grouped, lines_with};
-use crate::support::harness::{Finished, by, s3mq};
+use crate::support::harness::{Finished, s3mq, s3mq_via};
 use crate::support::orders::{BENCH, ORDERS, fields, ledger, schema, with_files, with_orders};
 use crate::support::store::Store;
 use crate::user_files::as_saved;
@@ -183,7 +183,7 @@ fn send_within(mebibytes: usize, store: &Store, schema: &Value, lines: String) -
     ];
     // The stacks of threads count too.
     let send = store
-        .reached_by(by(&capped, "send --lake-path t --schema schema"))
+        .reached_by(s3mq_via(&capped, "send --lake-path t --schema schema"))
         .env("TOKIO_WORKER_THREADS", "2");
     fs::write(send.path("schema"), schema.to_string()).unwrap();
     send.stdin_of(lines).run()

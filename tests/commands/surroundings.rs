@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use crate::support::harness::{by, s3mq};
+use crate::support::harness::{s3mq, s3mq_via};
 use crate::support::processes::{children, wait_for};
 use crate::support::store::Store;
 
@@ -27,8 +27,8 @@ fn a_sweep_never_runs_a_binary_that_has_replaced_its_own() {
     let copy = directory.path().join("s3mq");
     // Copy in another process: a child of another test could inherit the open file, which then
     // can't be run (ETXTBSY).
-    by(&["cp", S3MQ], "").arg(&copy).run().exits(0);
-    let bench = by(&[copy.to_str().unwrap()], TWO_RATES).spawn();
+    s3mq_via(&["cp", S3MQ], "").arg(&copy).run().exits(0);
+    let bench = s3mq_via(&[copy.to_str().unwrap()], TWO_RATES).spawn();
     // As package managers do it: another file gets the name.
     let other = directory.path().join("other");
     fs::write(&other, "#!/bin/sh\nexit 77\n").unwrap();
@@ -58,7 +58,7 @@ fn colours_are_left_out_where_they_are_not_wanted() {
     let said = |name: &str, value: &str| {
         // `script` gives the producer a terminal.
         let producer = format!("{S3MQ} producer --lake-path queue --rate max --messages 1");
-        let run = by(&["script", "-qec", &producer, "/dev/null"], "")
+        let run = s3mq_via(&["script", "-qec", &producer, "/dev/null"], "")
             .env("RUST_LOG", "s3mq_queue=debug")
             .env("TERM", "xterm")
             .env(name, value);
@@ -103,7 +103,7 @@ fn runs_in_a_minimal_environment() {
     bare.check(begun.ends_with('Z'), begun);
     // Standard input is closed, or standard output is a pipe whose reader has gone.
     for shell in ["exec \"$0\" \"$@\" <&-", "\"$0\" \"$@\" | true"] {
-        let finished = by(&["sh", "-c", shell, S3MQ], RATE)
+        let finished = s3mq_via(&["sh", "-c", shell, S3MQ], RATE)
             .env("PATH", "/usr/bin:/bin")
             .run();
         finished.exits(0);

@@ -1,6 +1,6 @@
 //! What is seen on a terminal, which `script` makes.
 
-use crate::support::harness::{EARLY, Finished, S3mq, by};
+use crate::support::harness::{EARLY, Finished, S3mq, s3mq_via};
 use crate::support::store::Store;
 
 const SCRIPT: &str = "/usr/bin/script";
@@ -8,7 +8,7 @@ const SCRIPT: &str = "/usr/bin/script";
 /// This command line, on a terminal.
 fn on_a_terminal(line: &str) -> S3mq {
     let path = std::env::var("PATH").unwrap_or_default();
-    by(&[SCRIPT, "-qec", line, "/dev/null"], "").env("PATH", &path)
+    s3mq_via(&[SCRIPT, "-qec", line, "/dev/null"], "").env("PATH", &path)
 }
 
 /// What stays on each line of the terminal: what was written since it was cleared last, and the

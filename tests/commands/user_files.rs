@@ -7,7 +7,7 @@ use flate2::Compression;
 use flate2::read::GzEncoder;
 
 use crate::support::excerpts::{grouped, lines_with};
-use crate::support::harness::{Finished, by, s3mq};
+use crate::support::harness::{Finished, s3mq, s3mq_via};
 use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
 
 fn with_file(arguments: &str, content: impl AsRef<[u8]>) -> Finished {
@@ -51,7 +51,10 @@ fn a_file_means_the_same_however_it_was_saved() {
             "--store-model",
             include_str!("../../fuzz/corpus/models/minio-lan.toml"),
         ),
-        ("--prices", include_str!("../../src/model/cost/tables/r2.toml")),
+        (
+            "--prices",
+            include_str!("../../src/model/cost/tables/r2.toml"),
+        ),
     ] {
         let plan = format!("plan --rate 100 --json {flag}");
         let clean = stdout(with_file(&plan, text));
@@ -191,7 +194,7 @@ fn a_bench_takes_its_payload_from_standard_input() {
         format!("echo first | {bench}"),
         format!("echo first > given; {bench} < given"),
     ] {
-        let finished = by(&["/bin/sh", "-c", &script, env!("CARGO_BIN_EXE_s3mq")], "").run();
+        let finished = s3mq_via(&["/bin/sh", "-c", &script, env!("CARGO_BIN_EXE_s3mq")], "").run();
         let file = finished.exits(0).result(100);
         assert_eq!(file["result"]["producer"]["data_bytes"], 50 * "first".len());
         assert_eq!(file["run"]["payload_file"]["file"], "/dev/stdin");

@@ -11,7 +11,7 @@ use tokio_rustls::rustls::crypto::ring::default_provider;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-/// The authority that signed the certificate of [`tls_door`], as a PEM file.
+/// The authority that signed the certificate of [`tls_proxy`], as a PEM file.
 pub(crate) const AUTHORITY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tls/ca.pem");
 
 /// A gateway on a port of its own, for as long as the tests run.
@@ -179,12 +179,12 @@ fn content_length(line: &str) -> Option<usize> {
 
 /// Starts a TLS proxy on loopback in front of `store` (`http://HOST:PORT`), and returns its
 /// endpoint. The certificate is for `localhost` and 127.0.0.1.
-pub(crate) fn tls_door(store: &str) -> String {
-    tls_door_on("127.0.0.1", store)
+pub(crate) fn tls_proxy(store: &str) -> String {
+    tls_proxy_on("127.0.0.1", store)
 }
 
-/// Like `tls_door`, on another address.
-pub(crate) fn tls_door_on(address: &str, store: &str) -> String {
+/// Like `tls_proxy`, on another address.
+pub(crate) fn tls_proxy_on(address: &str, store: &str) -> String {
     let acceptor = tls_acceptor();
     let listener = TcpListener::bind((address, 0)).unwrap();
     let address = listener.local_addr().unwrap();

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::harness::{Finished, S3mq, by};
+use super::harness::{Finished, S3mq, s3mq_via};
 use super::store::Store;
 
 /// A lease that a consumer keeps although a busy machine holds it up.
@@ -36,7 +36,7 @@ pub(crate) fn received(store: &Store, options: &str) -> String {
 
 /// A shell script in which `$0` is s3mq.
 pub(crate) fn shell(store: &Store, script: &str) -> S3mq {
-    store.reached_by(by(&["/bin/sh", "-c", script, crate::PROGRAM], ""))
+    store.reached_by(s3mq_via(&["/bin/sh", "-c", script, crate::PROGRAM], ""))
 }
 
 /// `s3mq` as a plain [`Command`], so that a test can set up the standard streams itself.

@@ -2,13 +2,13 @@
 
 use std::net::TcpListener;
 
-use crate::support::gateway::tls_door;
+use crate::support::gateway::tls_proxy;
 use crate::support::store::Store;
 
 #[test]
 fn without_a_preflight_the_other_scheme_is_suggested_too() {
     let store = Store::start();
-    let (plain, tls) = (store.endpoint(), tls_door(store.endpoint()));
+    let (plain, tls) = (store.endpoint(), tls_proxy(store.endpoint()));
     let role =
         "producer --lake-path queue --rate 1 --messages 1 --no-preflight --stall-timeout-seconds 2";
     let endpoints = [

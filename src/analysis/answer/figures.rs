@@ -174,7 +174,7 @@ impl KeyFigure {
             context.on_average(step),
             checkpoints.size()
         );
-        if context.store.kind.is_own() {
+        if context.store.kind.may_be_self_hosted() {
             note += "; parity or replicas come on top";
         }
         Self::new("stored", stored.size(), note)

@@ -24,7 +24,7 @@ mod verdict;
 mod wording;
 
 use super::workload::Workload;
-use super::{Decision, Production};
+use super::{Decision, ExamplePrograms};
 use crate::model::units::Rate;
 use findings::Findings;
 use money::CostComparison;
@@ -53,7 +53,7 @@ pub(crate) struct Answer {
     pub(crate) rate: Rate,
     pub(crate) figures: Vec<KeyFigure>,
     /// The options that give these figures in production; `None` unless a store met the objective.
-    pub(crate) production: Option<Production>,
+    pub(crate) example_programs: Option<ExamplePrograms>,
     /// What was measured and for how long, in a sentence.
     pub(crate) measured: String,
 }
@@ -68,7 +68,7 @@ impl Answer {
             findings: Findings::default(),
             rate,
             figures: Vec::new(),
-            production: None,
+            example_programs: None,
             measured: String::new(),
         }
     }

@@ -82,7 +82,7 @@ impl Answer {
             findings,
             rate,
             figures: comparison_figures(comparison, rate),
-            production: None,
+            example_programs: None,
             measured: place_and_duration_at(runs, rate),
         })
     }

@@ -78,7 +78,7 @@ impl Answer {
         Self {
             findings,
             figures: KeyFigure::of_rate(step, context, BrokerCost::BesideStore),
-            production: context.production(step),
+            example_programs: context.example_programs(step),
             measured: place_and_duration(&[(step, context)]),
             ..Self::new(Some(decision), verdict, step.rate)
         }

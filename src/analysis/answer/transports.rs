@@ -364,7 +364,8 @@ mod tests {
                 };
                 let (mut s3, mut kafka) = (nothing_measured(), nothing_measured());
                 (s3.verdict.outcome, kafka.verdict.outcome) = (Outcome::Degrading, outcome);
-                (kafka.verdict, kafka.kafka_limits) = (limits.mark(kafka.verdict), limits);
+                (kafka.verdict, kafka.kafka_limits) =
+                    (limits.apply_to_verdict(kafka.verdict), limits);
                 assert_eq!(kafka.verdict.harness_bound, limits.throttled_ms == 0);
                 let answer = compared(&[s3], &[kafka], context);
                 assert!(answer.headline.contains(headline), "{answer}");

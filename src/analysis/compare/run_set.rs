@@ -46,7 +46,7 @@ impl RunSet {
     pub(crate) fn below(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, ReadError> {
         let found = given
             .iter()
-            .map(|directory| RunDirectories::locate(directory))
+            .map(|directory| RunDirectories::find(directory))
             .collect::<Result<Vec<_>, _>>()?;
         let directories: Vec<_> = found
             .iter()

@@ -124,7 +124,7 @@ impl Deployment {
     /// The minimum cost of this traffic's data files, as [`Bill::floor`] defines it.
     fn floor(&self, traffic: &Traffic, rate: Rate) -> Charges {
         let with_group_commit = Self {
-            is_group: true,
+            has_group_commit: true,
             ..self.clone()
         };
         let group_commits = with_group_commit.writes_per_second(rate).commits;
@@ -244,7 +244,7 @@ impl Deployment {
 
     /// What a data file takes in a checkpoint, including the statistics of its rows.
     fn file_bytes(&self) -> FileBytes {
-        let mut bytes = if self.is_group {
+        let mut bytes = if self.has_group_commit {
             GROUP_FILE_BYTES
         } else {
             FILE_BYTES

@@ -77,7 +77,7 @@ pub(crate) struct Deployment {
     pub(in crate::analysis) producers: u16,
     pub(in crate::analysis) tables: u16,
     /// Whether group commit is on.
-    pub(in crate::analysis) is_group: bool,
+    pub(in crate::analysis) has_group_commit: bool,
     pub(in crate::analysis) commit_seconds: f64,
     /// Whether the store sets the pace of commits.
     pub(in crate::analysis) has_auto_interval: bool,
@@ -119,7 +119,7 @@ impl Deployment {
             records: info.payload_file.as_ref().map(|file| file.records),
             producers: run.processes.producers,
             tables: run.processes.tables,
-            is_group: run.group_commit.is_on(),
+            has_group_commit: run.group_commit.is_on(),
             commit_seconds: run.commit.interval().as_secs_f64(),
             has_auto_interval: run.commit.autocommit_duration_ms == CommitInterval::Auto,
             groups: run.consumer_groups(),
@@ -245,7 +245,7 @@ impl Deployment {
         let full_files_per_interval = messages_per_interval / self.messages_per_full_file;
         let files = busy_intervals * full_files_per_interval.ceil().max(1.0) * producers;
 
-        let commits = if self.is_group {
+        let commits = if self.has_group_commit {
             self.busy_intervals(messages, seconds, tables) * tables
         } else {
             let regular_commits = busy_intervals * producers;
@@ -331,7 +331,7 @@ impl Deployment {
                 puts: commits,
                 gets: entry_reads.producers,
                 // The producer that makes a group commit first lists the files of the others.
-                lists: if self.is_group { commits } else { 0.0 },
+                lists: if self.has_group_commit { commits } else { 0.0 },
                 bytes_sent: entries.bytes,
                 ..Load::default()
             },
@@ -360,7 +360,7 @@ impl Deployment {
         };
         // The producer that makes a group commit reads the footers of the other producers' files,
         // because it needs the statistics of their rows.
-        if self.is_group && self.rows.is_some() {
+        if self.has_group_commit && self.rows.is_some() {
             load.gets = (files.objects - commits).max(0.0);
         }
         load
@@ -403,7 +403,7 @@ impl Deployment {
         let producers = f64::from(self.producers);
         let largest_batch = 1.1 * least.messages * self.commit_seconds / producers;
         let gets_full = largest_batch > self.messages_per_full_file;
-        if !gets_full || self.is_group {
+        if !gets_full || self.has_group_commit {
             return 0.0;
         }
 

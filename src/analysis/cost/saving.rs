@@ -109,7 +109,7 @@ impl Baseline<'_> {
         Some(Saving {
             change,
             usd_per_month,
-            keeps_group_commit: self.deployment.is_group,
+            keeps_group_commit: self.deployment.has_group_commit,
         })
     }
 
@@ -140,7 +140,7 @@ impl Deployment {
 
         // Group commit needs spare time, for its listing and its wait for the slowest producer.
         let has_time = spare_seconds.is_none_or(|spare| spare > 0.0);
-        if !self.is_group && self.suits_group_commit(rate) && has_time {
+        if !self.has_group_commit && self.suits_group_commit(rate) && has_time {
             changes.push(Change::GroupCommit);
         }
         if let Some(spare_seconds) = spare_seconds {
@@ -183,7 +183,7 @@ impl Deployment {
                 settings.lease = settings.lease.max(KAFKA_LEASE);
                 settings.ack_interval = settings.ack_interval.max(KAFKA_ACK_INTERVAL);
             }
-            Change::GroupCommit => changed.is_group = true,
+            Change::GroupCommit => changed.has_group_commit = true,
             Change::LongerInterval { commit_interval_ms } => {
                 changed.commit_seconds = commit_interval_ms as f64 / 1e3;
                 if !self.polls_at_fixed_times {

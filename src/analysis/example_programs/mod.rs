@@ -18,7 +18,7 @@ const ROW_FILE: &str = "row.json";
 /// One program in three languages: shell, Python and Rust. It sets the commit interval, and every
 /// non-default option.
 #[derive(Clone, Debug)]
-pub(crate) struct Production {
+pub(crate) struct ExamplePrograms {
     shell: String,
     python: String,
     rust: String,
@@ -89,7 +89,7 @@ impl Subscription {
     }
 }
 
-impl Production {
+impl ExamplePrograms {
     pub(super) fn new(info: &RunInfo) -> Self {
         let subscriptions = Subscription::all_of(info);
         let message = Message::new(info);
@@ -145,8 +145,8 @@ mod tests {
     use super::*;
     use crate::model::tests::{info_of, rows_of};
 
-    fn programs_for(flags: &str) -> Production {
-        Production::new(&info_of(flags))
+    fn programs_for(flags: &str) -> ExamplePrograms {
+        ExamplePrograms::new(&info_of(flags))
     }
 
     #[track_caller]
@@ -224,7 +224,7 @@ mod tests {
     #[test]
     fn rows_are_sent_with_the_schema_and_a_key_column_of_the_user() {
         let keyed = |column| {
-            Production::new(&RunInfo {
+            ExamplePrograms::new(&RunInfo {
                 rows: Some(rows_of(column, true)),
                 ..info_of("--keys 5")
             })

@@ -20,17 +20,12 @@ pub(crate) struct RunDirectories {
 }
 
 impl RunDirectories {
-    /// Like [`Self::locate`], with the error as its message.
-    pub(crate) fn find(directory: &Path) -> Result<Self, String> {
-        Ok(Self::locate(directory)?)
-    }
-
     /// Finds the results of the latest command that had `directory` as its `--output-dir`. If there
     /// was no such command, each subdirectory with results is a run.
     ///
     /// # Errors
     /// If there are no results, or another bench has replaced one of the runs.
-    pub(crate) fn locate(directory: &Path) -> Result<Self, ReadError> {
+    pub(crate) fn find(directory: &Path) -> Result<Self, ReadError> {
         let mut runs = Self::with_results(directory)?;
 
         let outdated = runs

@@ -166,6 +166,7 @@ fn only_the_runs_of_the_latest_bench_count() {
     assert!(
         RunDirectories::find(out)
             .unwrap_err()
+            .to_string()
             .contains("1 is of another bench")
     );
     bench(&out.join("2"), "100", 1);
@@ -269,6 +270,6 @@ fn a_run_that_is_added_to_a_repeat_is_not_dropped() {
     bench_in(2031, &directory.path().join("3"), runs("100", 1)).unwrap();
     assert!(
         RunDirectories::find(directory.path())
-            .is_err_and(|error| error.contains("3 is of another bench"))
+            .is_err_and(|error| error.to_string().contains("3 is of another bench"))
     );
 }

@@ -86,7 +86,7 @@ fn the_backlog_is_that_of_the_slowest_subscription() {
         let memory = memory.clone();
         async move {
             if actor.role.number == 2 {
-                actor.say(Event::Ready);
+                actor.report(Event::Ready);
                 linger(&actor, 5, StoreState::Up).await;
             }
             actor.play(memory).await;
@@ -135,9 +135,9 @@ fn no_consumer_takes_over_for_one_of_another_subscription() {
                 stood_still_seconds: 0.0,
                 cause,
             };
-            actor.say(Event::Ready);
-            actor.say(Event::LostLease { loss, consumed });
-            actor.say(Event::Failed {
+            actor.report(Event::Ready);
+            actor.report(Event::LostLease { loss, consumed });
+            actor.report(Event::Failed {
                 error: "no lease".to_owned(),
                 exit_code: 1,
                 requests: None,

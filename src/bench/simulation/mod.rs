@@ -120,7 +120,7 @@ async fn linger(actor: &Actor, seconds: u64, store: StoreState) {
             StoreState::Up => Duration::ZERO,
             StoreState::Down => Duration::from_secs(second),
         };
-        actor.say(Event::progress(0, unanswered));
+        actor.report(Event::progress(0, unanswered));
         sleep(Duration::from_secs(1)).await;
     }
 }
@@ -186,7 +186,7 @@ async fn a_silent_role_is_named_and_finished_rates_stay() {
                 return actor.play(memory).await;
             }
             if is_ready {
-                actor.say(Event::Ready);
+                actor.report(Event::Ready);
             }
             if actor.role.kind != silent {
                 linger(&actor, u64::MAX, StoreState::Up).await;
@@ -202,7 +202,7 @@ async fn a_silent_role_is_named_and_finished_rates_stay() {
 async fn a_producer_that_reports_may_take_an_hour() {
     let began = Instant::now();
     let (steps, error) = sweep("", Memory::default(), |actor, memory| async move {
-        actor.say(Event::Ready);
+        actor.report(Event::Ready);
         linger(&actor, 3_600, StoreState::Up).await;
         actor.starting_now().play(memory).await;
     })
@@ -224,7 +224,7 @@ async fn a_consumer_that_misses_the_drain_deadline_collapses_its_rate_unless_the
             Memory::default(),
             |actor, mut memory| async move {
                 if actor.role.number == 2 {
-                    actor.say(Event::Ready);
+                    actor.report(Event::Ready);
                     linger(&actor, seconds, store).await;
                 }
                 if actor.stop.is_cancelled() {

@@ -48,7 +48,7 @@ impl Step<'_> {
             report.latency_shift = latency_shift;
             report.confidence_intervals = confidence_intervals(&timeline, run);
         }
-        report.verdict = report.kafka_limits.mark(report.verdict);
+        report.verdict = report.kafka_limits.apply_to_verdict(report.verdict);
 
         if let Some(meter) = meter {
             report.machine_load = meter.stop(report.cpu_seconds());
@@ -166,7 +166,7 @@ fn rss_growth(timeline: &WholeTimeline, run: &RunArgs) -> RssGrowth {
 
 /// The confidence intervals of the user's percentiles and of the usual ones.
 fn confidence_intervals(timeline: &WholeTimeline, run: &RunArgs) -> Vec<Bounds> {
-    let percentiles = run.percentiles().and_usual();
+    let percentiles = run.percentiles().with_defaults();
     timeline.sections.bounds(percentiles.iter(), CONFIDENCE)
 }
 

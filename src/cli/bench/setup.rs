@@ -346,7 +346,7 @@ pub(super) fn record_prices(
 ) -> Result<(), Failure> {
     let kind = info.store_traits.kind;
     info.region = match store.config {
-        Some(config) if kind.is_of_aws() => Some(config.region.clone()),
+        Some(config) if kind.is_aws() => Some(config.region.clone()),
         _ => None,
     };
 

@@ -59,23 +59,27 @@ impl Setup {
         if args.fleet.run.is_none() {
             check_open_file_limit(&config.info.run)?;
         }
-        let outdated = match earlier {
+        let mut outdated = match earlier {
             EarlierResults::Replaced => OutdatedMark::set(&output_dir)?,
             EarlierResults::Resumed => OutdatedMark::default(),
         };
         if config.output.json {
             reserve_stdout_for_json();
         }
-        let stop = signals::watch(false)?;
+        let stop = signals::stop_token()?;
 
-        // The session exists before its connections do, because ending it takes the mark back if
-        // the bench is refused while it connects.
-        let mut session = Session {
-            sides: Vec::new(),
-            launcher: Box::new(Local {
-                store: StoreFlags::default(),
-                verbose: args.verbose,
-            }),
+        let connecting = args.connect_all(remote, cluster, injected, &prices, &config, &stop);
+        let connections = match Box::pin(connecting).await {
+            Ok(connections) => connections,
+            Err(failure) => {
+                outdated.take_back_if_refused(&failure);
+                return Err(failure);
+            }
+        };
+
+        Ok(Session {
+            sides: connections.sides,
+            launcher: connections.launcher,
             upgrade,
             has_results: false,
             directories: Vec::new(),
@@ -87,17 +91,7 @@ impl Setup {
             console: Console::new(args.quiet),
             _output_lock: output_lock,
             _payload: payload_source,
-        };
-        let connecting =
-            args.connect_all(remote, cluster, injected, &prices, &config, &session.stop);
-        match Box::pin(connecting).await {
-            Ok(connections) => {
-                session.sides = connections.sides;
-                session.launcher = connections.launcher;
-                Ok(session)
-            }
-            Err(failure) => session.end(Err(failure)).await,
-        }
+        })
     }
 }
 

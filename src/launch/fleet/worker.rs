@@ -162,9 +162,9 @@ impl Session<'_> {
     async fn upload_files(&mut self) -> Result<(), Failure> {
         for RoleFile { name, path } in std::mem::take(&mut self.files) {
             // The consumers of a bench leave their files marked as partial.
-            output::promote(&path).map_err(unwritable)?;
+            output::finish_partial(&path).map_err(unwritable)?;
             self.run.upload(&path, &name).await?;
-            output::discard(&path).map_err(unwritable)?;
+            output::remove_with_partial(&path).map_err(unwritable)?;
         }
         Ok(())
     }

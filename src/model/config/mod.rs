@@ -181,13 +181,13 @@ impl RunArgs {
     }
 
     /// The consumers of all groups on each table.
-    pub(crate) fn consumers_a_table(&self) -> u16 {
+    pub(crate) fn consumers_per_table(&self) -> u16 {
         self.consumer_groups() * self.members()
     }
 
     /// The consumers of all groups on all tables.
     pub(crate) fn all_consumers(&self) -> u16 {
-        self.consumers_a_table() * self.processes.tables
+        self.consumers_per_table() * self.processes.tables
     }
 
     /// The table and the group of the consumer with this number. Consumers are numbered group by

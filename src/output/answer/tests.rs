@@ -139,7 +139,7 @@ fn throttle_kafka(rate: &mut RateResult) {
         throttled_total_ms: 9_000,
     };
     rate.result.kafka_limits = limits;
-    rate.result.verdict = limits.mark(rate.result.verdict.clone());
+    rate.result.verdict = limits.apply_to_verdict(rate.result.verdict.clone());
 }
 
 fn grow_backlog(rate: &mut RateResult) {

@@ -41,11 +41,11 @@ impl Progress {
     /// Shows the progress of `label` on standard error. `total` is in `unit`; `None` if it is
     /// unknown.
     pub(crate) fn new(label: &str, total: Option<u64>, unit: &'static str, quiet: bool) -> Self {
-        Self::below(&[], label, total, unit, quiet)
+        Self::with_notes(&[], label, total, unit, quiet)
     }
 
     /// Like `new`, but on a terminal the progress is shown below `notes`, which disappear with it.
-    pub(crate) fn below(
+    pub(crate) fn with_notes(
         notes: &[String],
         label: &str,
         total: Option<u64>,

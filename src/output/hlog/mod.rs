@@ -123,7 +123,7 @@ fn tag_order(tag: &str) -> usize {
 }
 
 /// The run comment of a log, if it has one.
-pub(crate) fn run_line(log: impl BufRead) -> io::Result<Option<String>> {
+pub(crate) fn read_run_comment(log: impl BufRead) -> io::Result<Option<String>> {
     for line in log.lines() {
         let line = line?;
         if line.starts_with(RUN_PREFIX) {

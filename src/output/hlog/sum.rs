@@ -9,8 +9,8 @@ use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 use serde_json::Value;
 
 use super::{
-    CONSUMERS_FIELD, E2E_TAG, HistogramLine, ParseError, RunFields, UNIT, parse_run_line, run_line,
-    tag_order,
+    CONSUMERS_FIELD, E2E_TAG, HistogramLine, ParseError, RunFields, UNIT, parse_run_line,
+    read_run_comment, tag_order,
 };
 use crate::measure::{Latencies, Sections};
 use crate::model::config::CommitArgs;
@@ -171,7 +171,7 @@ impl HlogSum {
     }
 
     /// The names of the logs without a run comment.
-    pub(crate) fn unknown_runs(&self) -> Vec<&str> {
+    pub(crate) fn logs_without_run_comment(&self) -> Vec<&str> {
         self.logs
             .iter()
             .filter(|log| log.run.is_empty())
@@ -241,7 +241,7 @@ pub(crate) fn latencies_of_log(name: &str, log: &[u8]) -> Result<Latencies, SumE
 
 /// The fields of a log's run comment that must be equal in all logs; empty without a run comment.
 fn comparable_run(log: &[u8]) -> Result<RunFields, ParseError> {
-    let Ok(Some(line)) = run_line(log) else {
+    let Ok(Some(line)) = read_run_comment(log) else {
         return Ok(RunFields::new());
     };
     let mut run = parse_run_line(&line).unwrap_or_default();

@@ -143,7 +143,7 @@ fn logs_of_the_same_time_add_up_interval_by_interval() {
         .unwrap();
     let sum = Hlog::new(Vec::new())
         .unwrap()
-        .add_up(Some("#[run: {\"consumers\":1}]"), vec![&a[..cut], &b[..]])
+        .write_sum(Some("#[run: {\"consumers\":1}]"), vec![&a[..cut], &b[..]])
         .unwrap();
     let text = String::from_utf8(sum.clone()).unwrap();
     let heads = text
@@ -161,7 +161,7 @@ fn logs_of_the_same_time_add_up_interval_by_interval() {
         ]
     );
     assert_eq!(
-        run_line(&sum[..]).unwrap().as_deref(),
+        read_run_comment(&sum[..]).unwrap().as_deref(),
         Some("#[run: {\"consumers\":2}]")
     );
     let [of_sum, of_both] =

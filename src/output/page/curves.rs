@@ -166,7 +166,7 @@ fn read_points(rate: &RateResult, percentiles: &Percentiles) -> Result<Vec<Point
 }
 
 fn read_log(rate: &RateResult) -> Result<Latencies, PageError> {
-    let file = rate.beside("hlog");
+    let file = rate.file_with_extension("hlog");
     let name = file.display().to_string();
     let log = std::fs::read(&file).map_err(|cause| PageError::Io { file, cause })?;
     Ok(latencies_of_log(&name, &log)?)

@@ -22,7 +22,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use super::cost_table::NO_NAT;
 use super::findings::{comparison_rows, details, settings_lines};
 use super::hlog::SumError;
-use crate::analysis::{Answer, Kind, Production, ResultSet};
+use crate::analysis::{Answer, ExamplePrograms, Kind, ResultSet};
 use chart::Chart;
 use curves::Curves;
 
@@ -72,8 +72,8 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
                 main {
                     (opening::key_figures(answer))
                     (further_findings(&sentences.further))
-                    @if let Some(production) = &answer.production {
-                        (in_production(production))
+                    @if let Some(examples) = &answer.example_programs {
+                        (in_production(examples))
                     }
                     (stages::stages(sweeps))
                     (bill::bills(sweeps))
@@ -117,11 +117,11 @@ fn further_findings(sentences: &[String]) -> Markup {
 }
 
 /// The example programs that use the measured settings. Only the first is unfolded.
-fn in_production(production: &Production) -> Markup {
+fn in_production(examples: &ExamplePrograms) -> Markup {
     html! {
         h2 { "In production" }
-        p { (production.introduction()) }
-        @for (index, (language, program)) in production.programs().into_iter().enumerate() {
+        p { (examples.introduction()) }
+        @for (index, (language, program)) in examples.programs().into_iter().enumerate() {
             details open[index == 0] {
                 summary { (language) }
                 pre.code { (program) }

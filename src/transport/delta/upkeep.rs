@@ -72,7 +72,9 @@ async fn run_checkpoint_process(
 ) -> std::io::Result<Checkpointed> {
     // The child's log is dropped: it only has the failure, which is also reported as an event.
     let mut child = Child::start("checkpoint".to_owned(), arguments, &[], Stdio::null())?;
-    child.tell(&(entries_as_json(entries) + "\n")).await;
+    child
+        .write_to_stdin(&(entries_as_json(entries) + "\n"))
+        .await;
 
     let mut answer = None;
     loop {

@@ -31,7 +31,7 @@ impl Cluster {
         ));
 
         topics.check_deletion("give --kafka-topic").await?;
-        let trial = signals::watch(false)?
+        let trial = signals::stop_token()?
             .run_until_cancelled(
                 topics.write_and_read(&[ReceiverSettings::default()], TrialStream::Empty),
             )

@@ -8,7 +8,7 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use super::{BENCH, ROLES, at};
 use crate::support::closed_port::closed_endpoint;
 use crate::support::excerpts::grouped;
-use crate::support::gateway::{AUTHORITY, Gateway, answer, tls_door};
+use crate::support::gateway::{AUTHORITY, Gateway, answer, tls_proxy};
 use crate::support::harness::{S3mq, s3mq};
 use crate::support::store::{ACCESS_KEY, SECRET_KEY, Store};
 
@@ -48,7 +48,7 @@ fn a_profile_gives_endpoint_region_authority_and_keys() {
     let profile = format!(
         "[profile own]\nendpoint_url = {}\nregion = eu-north-1\nca_bundle = {AUTHORITY}\n\
          aws_access_key_id = {ACCESS_KEY}\naws_secret_access_key = {SECRET_KEY}\n",
-        tls_door(&gateway.endpoint())
+        tls_proxy(&gateway.endpoint())
     );
     fs::create_dir(producer.path(".aws")).unwrap();
     fs::write(producer.path(".aws/config"), profile).unwrap();

@@ -26,11 +26,11 @@ pub(crate) struct S3mq {
 /// `s3mq` with these arguments, separated by blanks, in a fresh directory and without any variable
 /// that it knows.
 pub(crate) fn s3mq(arguments: &str) -> S3mq {
-    by(&[crate::PROGRAM], arguments)
+    s3mq_via(&[crate::PROGRAM], arguments)
 }
 
 /// Like `s3mq`, but runs `program`, which is a wrapper or a copy of the binary.
-pub(crate) fn by(program: &[&str], arguments: &str) -> S3mq {
+pub(crate) fn s3mq_via(program: &[&str], arguments: &str) -> S3mq {
     let directory = Arc::new(tempfile::tempdir().unwrap());
     let mut command = Command::new(program[0]);
     command

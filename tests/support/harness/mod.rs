@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-pub(crate) use command::{S3mq, by, s3mq};
+pub(crate) use command::{S3mq, s3mq, s3mq_via};
 pub(crate) use finished::Finished;
 pub(crate) use running::Running;
 

@@ -353,7 +353,7 @@ async fn replay(mut actor: Actor, world: Arc<World>) {
         .iter()
         .find(|recording| recording.kind == actor.role.kind)
         .unwrap();
-    actor.say(Event::Ready);
+    actor.report(Event::Ready);
     if actor.role.kind == Kind::Producer {
         let start_ns = actor.start_ns().await;
         sleep(Duration::from_nanos(start_ns - s3mq_clock::monotonic_ns())).await;
@@ -361,7 +361,7 @@ async fn replay(mut actor: Actor, world: Arc<World>) {
     }
     for _ in 0..10 {
         sleep(Duration::from_secs(1)).await;
-        actor.say(Event::progress(0, Duration::ZERO));
+        actor.report(Event::progress(0, Duration::ZERO));
     }
 
     for (file, bytes) in files_of(&actor.role).iter().zip(&recording.files) {
@@ -369,7 +369,7 @@ async fn replay(mut actor: Actor, world: Arc<World>) {
     }
     for event in &recording.events {
         if !matches!(event, Event::Ready) {
-            actor.say(event.clone());
+            actor.report(event.clone());
         }
     }
 }

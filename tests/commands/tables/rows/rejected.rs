@@ -5,7 +5,7 @@ use tempfile::NamedTempFile;
 use super::writing::send_with;
 use super::*;
 use crate::support::common::streams::lake;
-use crate::support::harness::by;
+use crate::support::harness::s3mq_via;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_line_is_committed_or_saved_as_it_was() {
@@ -65,7 +65,7 @@ async fn each_line_is_committed_or_saved_as_it_was() {
 async fn a_line_without_a_key_is_saved_with_every_byte() {
     let (store, file) = (&TestStore::embedded().await, NamedTempFile::new().unwrap());
     let (lake, path) = (lake(store, "keyless"), file.path().to_str().unwrap());
-    let piped = by(
+    let piped = s3mq_via(
         &[
             "/bin/sh",
             "-c",
