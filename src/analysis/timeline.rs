@@ -416,9 +416,9 @@ mod tests {
             timeline.received(0, interval);
         }
         timeline.close_through(9);
-        [sent(10, 100), sent(11, 100), sent(12, 50)]
-            .into_iter()
-            .for_each(|interval| timeline.sent(interval));
+        for interval in [sent(10, 100), sent(11, 100), sent(12, 50)] {
+            timeline.sent(interval);
+        }
         let ended = timeline.end([11_500_000, 12_000_000, 12_999_999, 3].into_iter());
         assert_eq!(
             flat(&ended.rows),

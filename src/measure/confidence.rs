@@ -299,7 +299,9 @@ mod tests {
             sections.interval(Duration::ZERO, SECOND).record(5_000, 3);
             for second in 1..=commits {
                 let commit = sections.interval(SECOND * second, SECOND);
-                (1..=1_000).for_each(|ms| commit.record(ms * 1_000, 1));
+                for ms in 1..=1_000 {
+                    commit.record(ms * 1_000, 1);
+                }
             }
             let Bounds {
                 low_us, high_us, ..

@@ -281,7 +281,9 @@ mod tests {
         ) {
             let of = |values: &[i64]| {
                 let mut latencies = Latencies::default();
-                values.iter().for_each(|&value| latencies.record(value, 1));
+                for &value in values {
+                    latencies.record(value, 1);
+                }
                 latencies
             };
             let mut merged = of(&a);
@@ -297,11 +299,15 @@ mod tests {
             more in proptest::collection::vec(0i64..1_000_000_000, 0..10),
         ) {
             let mut latencies = Latencies::default();
-            values.iter().for_each(|&value| latencies.record(value, 1));
+            for &value in &values {
+                latencies.record(value, 1);
+            }
             let event = serde_json::to_string(&latencies).unwrap();
             let mut read: Latencies = serde_json::from_str(&event).unwrap();
             for latencies in [&mut latencies, &mut read] {
-                more.iter().for_each(|&value| latencies.record(value, 1));
+                for &value in &more {
+                    latencies.record(value, 1);
+                }
             }
             prop_assert_eq!(read.summary(), latencies.summary());
             prop_assert_eq!(read.negative(), latencies.negative());
@@ -326,7 +332,9 @@ mod tests {
     fn percentiles_of_few_values_are_recorded_values() {
         for n in 1..=3 {
             let mut latencies = Latencies::default();
-            (1..=n).for_each(|i| latencies.record(i * 1_000_003, 1));
+            for i in 1..=n {
+                latencies.record(i * 1_000_003, 1);
+            }
             let summary = latencies.summary().unwrap();
             assert_eq!(summary.max_us, n as u64 * 1_000_003);
             assert!(summary.p99_us <= summary.max_us && summary.p50_us >= summary.min_us);

@@ -407,7 +407,9 @@ mod tests {
     #[test]
     fn in_order_is_one_range() {
         let mut stream = Stream::default();
-        (0..10_000).for_each(|i| stream.record(i * 3..i * 3 + 3));
+        for i in 0..10_000 {
+            stream.record(i * 3..i * 3 + 3);
+        }
         assert_eq!(stream.seen.len(), 1);
         assert_eq!(
             (stream.received, stream.duplicated, stream.out_of_order),
@@ -469,9 +471,9 @@ mod tests {
     fn shares_of_a_stream_merge_without_gaps() {
         let part = |ranges: &[Range<u64>]| {
             let mut ledger = Ledger::new(Follows::APart);
-            ranges
-                .iter()
-                .for_each(|range| ledger.record(&0u8, range.clone()));
+            for range in ranges {
+                ledger.record(&0u8, range.clone());
+            }
             ledger.end(&0, 20);
             ledger.integrity().streams.remove(0)
         };

@@ -387,9 +387,9 @@ fn without_recent_records_the_rates_are_left_open() {
 #[test]
 fn records_that_are_stamped_ahead_move_no_rate() {
     let check = |mut topic: Topic, strays: &[(usize, usize, i64)]| {
-        strays.iter().for_each(|(partition, at, ms)| {
-            topic.partitions[*partition].records[*at].time_ms += ms
-        });
+        for (partition, at, ms) in strays {
+            topic.partitions[*partition].records[*at].time_ms += ms;
+        }
         let printed = topic.printed();
         printed
             .is_near("rate", PEAK, 0.08)
@@ -477,9 +477,9 @@ fn transaction_markers_are_no_messages() {
         ..Topic::new(2, "", daily(3))
     };
     for log in &mut topic.partitions {
-        log.records
-            .iter_mut()
-            .for_each(|record| record.offset += record.offset / 2);
+        for record in &mut log.records {
+            record.offset += record.offset / 2;
+        }
         log.held.end += log.held.end / 2;
     }
     topic

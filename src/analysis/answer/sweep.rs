@@ -268,10 +268,9 @@ mod tests {
     #[test]
     fn a_percentile_of_too_few_messages_is_not_missed() {
         let mut step = crate::analysis::fixtures::with_p99(200, 250, Some(300));
-        step.consumer
-            .percentiles
-            .iter_mut()
-            .for_each(|one| one.supported = false);
+        for one in &mut step.consumer.percentiles {
+            one.supported = false;
+        }
         let context = RunContext {
             objective: vec!["p99<1s".parse().unwrap()],
             ..RunContext::default()

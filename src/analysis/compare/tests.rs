@@ -376,10 +376,9 @@ fn a_rate_that_is_no_longer_sustained_fails_among_any_number_of_others() {
         five_runs(15, 1.0, Outcome::Sustained),
         five_runs(15, 1.0, Outcome::Sustained),
     );
-    after
-        .runs
-        .iter_mut()
-        .for_each(|run| run[14].result.verdict.outcome = Outcome::Degrading);
+    for run in &mut after.runs {
+        run[14].result.verdict.outcome = Outcome::Degrading;
+    }
     assert!(fails(&before, &after, "p99>10%") && !fails(&after, &after, "p99>10%"));
 }
 

@@ -150,9 +150,9 @@ fn quiet_services_cost_little_more_than_their_messages_need_and_what_a_bench_say
         let ((producers, written), (consumers, read)) =
             (connect(&config).await, connect(&config).await);
         start_producers(&written, 1.5).await;
-        ["a", "a", "b", "b"]
-            .into_iter()
-            .for_each(|name| start_consumer(&read, name));
+        for name in ["a", "a", "b", "b"] {
+            start_consumer(&read, name);
+        }
         sleep(Duration::from_secs(30)).await;
         let stores = [producers, consumers].map(|store| (store.requests(), store));
         sleep(Duration::from_secs(SECONDS.into())).await;

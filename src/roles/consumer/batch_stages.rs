@@ -195,7 +195,9 @@ mod tests {
         assert_eq!(stages_of(at), [10.0; 10]);
         for delayed in 0..Stage::VARIANTS.len() {
             let mut later = at;
-            later[delayed..].iter_mut().for_each(|us| *us += 1_000);
+            for us in &mut later[delayed..] {
+                *us += 1_000;
+            }
             let mut expected = [10.0; 10];
             expected[delayed] = 1_010.0;
             assert_eq!(stages_of(later), expected, "{:?}", Stage::VARIANTS[delayed]);

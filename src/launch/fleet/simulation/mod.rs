@@ -170,10 +170,12 @@ async fn stale_reads_repeat_a_comparison_of_clocks_and_fail_if_they_last() {
         let (_worker, leader) = (world.worker("a"), world.leader(1, ""));
         for _ in 0..ms / 10 {
             sleep(Duration::from_millis(10)).await;
-            locked(&world.objects)
+            for (_, body) in locked(&world.objects)
                 .iter_mut()
                 .filter(|(key, _)| key.filename() == Some("count"))
-                .for_each(|(_, body)| body.clear());
+            {
+                body.clear();
+            }
         }
         let (steps, error) = leader.ends_within(60).await;
         says(&error, words);
