@@ -39,7 +39,8 @@ pub fn print_verbatim(line: &str) {
     }
 }
 
-/// Writes sentences to the same stream as [`print_verbatim`]. On a terminal, they are wrapped between words.
+/// Writes sentences to the same stream as [`print_verbatim`]. On a terminal, they are wrapped
+/// between words.
 pub(crate) fn print_wrapped(text: &str) {
     if IS_STDOUT_FOR_JSON.load(Relaxed) {
         eprint_wrapped(text);

@@ -106,8 +106,8 @@ impl<W: Write> Hlog<W> {
     }
 
     /// Writes the sum of `logs`, whose intervals have the same boundaries, and returns the file to
-    /// be finished. `run` is the run comment of one of them (see [`super::read_run_comment`]). Only one
-    /// interval is decoded at a time.
+    /// be finished. `run` is the run comment of one of them (see [`super::read_run_comment`]). Only
+    /// one interval is decoded at a time.
     pub(crate) fn write_sum(mut self, run: Option<&str>, logs: Vec<impl BufRead>) -> io::Result<W> {
         let mut run = run.and_then(parse_run_line).unwrap_or_default();
         if !run.is_empty() {
