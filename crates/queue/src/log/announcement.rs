@@ -86,21 +86,22 @@ impl Announcement {
     pub(crate) fn path(&self) -> String {
         let Self {
             after,
-            origin:
-                Origin {
-                    by,
-                    first_seq,
-                    rows,
-                },
+            origin,
             size,
             stamps_us,
         } = self;
+        let Origin {
+            by,
+            first_seq,
+            rows,
+        } = origin;
         let [sealed, queued, encoded] = stamps_us;
         let After { table, version } = after;
         let ProducerEpoch { producer, epoch } = by;
         let directory = directory(*version);
         format!(
-            "{directory}/{version:020}_{table:08x}_{producer}_{epoch}_{first_seq}_{rows}_{size}_{sealed}_{queued}_{encoded}.parquet"
+            "{directory}/{version:020}_{table:08x}_{producer}_{epoch}_{first_seq}_{rows}_{size}_\
+             {sealed}_{queued}_{encoded}.parquet"
         )
     }
 

@@ -24,7 +24,8 @@ pub(crate) struct Backlog {
     entries: Entries,
     /// The versions before this one exist.
     end: watch::Receiver<u64>,
-    _looking: JoinSet<()>,
+    /// The task that looks for the end of the log. Dropping the set cancels it.
+    _search: JoinSet<()>,
 }
 
 impl Backlog {
@@ -34,18 +35,19 @@ impl Backlog {
         Self {
             entries: Entries::new(lake, versions),
             end,
-            _looking: JoinSet::new(),
+            _search: JoinSet::new(),
         }
     }
 
     /// A backlog of the versions from `first` to about the end of the log.
     pub(crate) fn from(lake: &Lake, first: u64) -> Self {
         let (found, end) = watch::channel(first);
-        let _looking = JoinSet::from_iter([look_for_the_end(lake.clone(), first, found)]);
+        let mut search = JoinSet::new();
+        search.spawn(look_for_the_end(lake.clone(), first, found));
         Self {
             entries: Entries::new(lake, first..first),
             end,
-            _looking,
+            _search: search,
         }
     }
 
@@ -64,10 +66,13 @@ impl Backlog {
     }
 }
 
+/// Probes ahead of `end`, and reports to `found` how far the log is known to reach.
+///
 /// The stride grows until a GET misses, and is halved from then on. A GET that fails counts as a
 /// miss.
 async fn look_for_the_end(lake: Lake, mut end: u64, found: watch::Sender<u64>) {
-    let (mut stride, mut has_missed) = (MIN_BACKLOG, false);
+    let mut stride = MIN_BACKLOG;
+    let mut has_missed = false;
     while stride >= MIN_BACKLOG
         && let Some(further) = end.checked_add(stride)
     {

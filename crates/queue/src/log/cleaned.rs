@@ -57,6 +57,7 @@ pub(crate) async fn note_before(lake: &Lake, oldest: u64, cut: u64) -> Result<()
     if cut <= oldest {
         return Ok(());
     }
+
     let mut first = cut;
     let mut entries = Entries::new(lake, (oldest..cut).rev());
     while let Some(read) = entries.next().await?
@@ -66,23 +67,22 @@ pub(crate) async fn note_before(lake: &Lake, oldest: u64, cut: u64) -> Result<()
     {
         first = read.version;
     }
+
     let Some(table) = lake.table_id() else {
         return Ok(());
     };
+    // If none of these versions holds a message, they continue the range of the previous note.
     if first == oldest
-        && let Some(earlier) = noted(lake)
-            .await?
-            .filter(|earlier| earlier.end() + 1 >= oldest)
+        && let Some(earlier) = noted(lake).await?
+        && earlier.end() + 1 >= oldest
     {
         first = first.min(*earlier.start());
     }
+
     let note = Note {
         table: table.to_owned(),
         without_messages: first..=cut - 1,
     };
-    lake.write_file(
-        CLEANED,
-        serde_json::to_vec(&note).unwrap_or_default().into(),
-    )
-    .await
+    let body = serde_json::to_vec(&note).unwrap_or_default();
+    lake.write_file(CLEANED, body.into()).await
 }

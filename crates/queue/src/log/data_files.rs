@@ -37,12 +37,15 @@ pub(crate) async fn store_again_if_old(
     lake: &Lake,
     files: &mut [StoredFile],
 ) -> Result<(), CoreError> {
-    let is_old =
-        |sent_ns| Duration::from_nanos(boottime_ns() - sent_ns) > MIN_DELETED_FILE_RETENTION / 2;
-    for StoredFile { path, upload, .. } in files {
-        if let Some((body, sent_ns)) = upload.as_mut().filter(|(_, sent_ns)| is_old(*sent_ns)) {
-            (*path, *sent_ns) = (name(random::id()), boottime_ns());
-            lake.write_file(path, body.clone()).await?;
+    for file in files {
+        let Some((body, sent_ns)) = &mut file.upload else {
+            continue;
+        };
+        let age = Duration::from_nanos(boottime_ns() - *sent_ns);
+        if age > MIN_DELETED_FILE_RETENTION / 2 {
+            file.path = name(random::id());
+            *sent_ns = boottime_ns();
+            lake.write_file(&file.path, body.clone()).await?;
         }
     }
     Ok(())
@@ -61,14 +64,12 @@ pub(crate) fn restrict_stats(lake: &Lake, files: &mut [StoredFile]) {
 pub(crate) async fn read_stats(lake: &Lake, path: &str, size: u64) -> Option<String> {
     let key = lake.prefix().join(path);
     let end = lake.read_end_of_file(&key, size, END_BYTES).await.ok()??;
-    match statistics_in(&end) {
-        // The footer of hundreds of columns is longer than `END_BYTES`.
-        None if size > END_BYTES => statistics_in(
-            &lake
-                .read_end_of_file(&key, size, 64 * END_BYTES)
-                .await
-                .ok()??,
-        ),
-        stats => stats,
+    let stats = statistics_in(&end);
+    if stats.is_some() || size <= END_BYTES {
+        return stats;
     }
+
+    // The footer of a table with very many columns is longer than `END_BYTES`.
+    let longer_end = lake.read_end_of_file(&key, size, 64 * END_BYTES).await;
+    statistics_in(&longer_end.ok()??)
 }

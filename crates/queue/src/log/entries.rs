@@ -61,10 +61,9 @@ pub(crate) struct Entries<I = Range<u64>> {
 
 impl<I: Iterator<Item = u64>> Entries<I> {
     pub(crate) fn new(lake: &Lake, versions: impl IntoIterator<IntoIter = I>) -> Self {
-        let (lake, versions) = (lake.clone(), versions.into_iter());
         Self {
-            lake,
-            versions,
+            lake: lake.clone(),
+            versions: versions.into_iter(),
             requested: VecDeque::new(),
             ahead: FIRST_AHEAD,
         }
@@ -88,12 +87,15 @@ impl<I: Iterator<Item = u64>> Entries<I> {
         let read = first.await;
         self.requested.pop_front();
         let read = read??;
-        let is_early = was_waiting && read.asked.elapsed() > TOO_EARLY;
-        let fitting = MAX_AHEAD_BYTES / read.bytes.as_ref().map_or(1, |bytes| bytes.len().max(1));
-        self.ahead = self
-            .ahead
-            .saturating_add_signed(if is_early { -1 } else { 1 })
-            .min(MAX_AHEAD.min(fitting));
+
+        if was_waiting && read.asked.elapsed() > TOO_EARLY {
+            self.ahead = self.ahead.saturating_sub(1);
+        } else {
+            self.ahead += 1;
+        }
+        let entry_bytes = read.bytes.as_ref().map_or(0, Bytes::len);
+        let fitting_entries = MAX_AHEAD_BYTES / entry_bytes.max(1);
+        self.ahead = self.ahead.min(MAX_AHEAD).min(fitting_entries);
         Ok(Some(read))
     }
 }
@@ -107,7 +109,9 @@ impl Entries {
 
 impl<I> Drop for Entries<I> {
     fn drop(&mut self) {
-        self.requested.iter().for_each(JoinHandle::abort);
+        for request in &self.requested {
+            request.abort();
+        }
     }
 }
 
@@ -147,6 +151,7 @@ pub(crate) async fn latest_version(lake: &Lake, mut known: u64) -> Result<u64, C
     {
         let probes =
             [1, 4, 8, 12, 16, 20, 24].map(|bits| lake.read_backlog_entry(known + 1 + (1 << bits)));
+        // The log ends between the last probe that finds an entry and the probe after it.
         let mut unknown = known + 2..known + 2;
         for read in try_join_all(probes).await? {
             match read.bytes {

@@ -17,7 +17,10 @@ pub(crate) fn is_log_file(name: &str) -> bool {
 /// The version at the start of the name of a log file; `None` for `_last_checkpoint` and files that
 /// aren't the log's.
 pub(crate) fn version_of_log_file(name: &str) -> Option<u64> {
-    version(name.get(..VERSION_DIGITS).filter(|_| is_log_file(name))?)
+    if !is_log_file(name) {
+        return None;
+    }
+    version(name.get(..VERSION_DIGITS)?)
 }
 
 /// The name of a checkpoint in a single file, which appears whole or not at all.
@@ -45,8 +48,10 @@ pub(crate) fn versions_of_compaction(name: &str) -> Option<(u64, u64)> {
 /// file.
 pub(super) fn version_of_checkpoint(name: &str) -> Option<u64> {
     let (digits, rest) = name.split_at_checked(VERSION_DIGITS)?;
-    rest.strip_prefix(".checkpoint.")
-        .and_then(|_| version(digits))
+    if !rest.starts_with(".checkpoint.") {
+        return None;
+    }
+    version(digits)
 }
 
 const VERSION_DIGITS: usize = 20;
@@ -54,8 +59,11 @@ const VERSION_DIGITS: usize = 20;
 fn version(digits: &str) -> Option<u64> {
     let is_whole =
         digits.len() == VERSION_DIGITS && digits.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_whole {
+        return None;
+    }
     // Delta readers keep versions as signed 64-bit integers.
-    let version: i64 = is_whole.then(|| digits.parse().ok())??;
+    let version: i64 = digits.parse().ok()?;
     version.try_into().ok()
 }
 

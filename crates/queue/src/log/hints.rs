@@ -66,15 +66,20 @@ impl Hints {
     pub(crate) fn found(&mut self, version: u64) -> bool {
         let named = tokio::task::unconstrained(self.wait_for_version(version, drop));
         let is_named = futures::FutureExt::now_or_never(named).is_some();
-        match is_named {
-            true if self.latest == Some(version) => self.unproven = self.unproven.saturating_sub(1),
-            true => {}
+        if !is_named {
             // The stream can't have named versions from before it began, so a backlog is not a
             // failure.
-            false if self.latest.is_none() && !self.has_failed => {}
-            false => self.fail(),
+            let is_backlog = self.latest.is_none() && !self.has_failed;
+            if !is_backlog {
+                self.fail();
+            }
+            return false;
         }
-        is_named && self.first <= Some(version)
+
+        if self.latest == Some(version) {
+            self.unproven = self.unproven.saturating_sub(1);
+        }
+        self.first <= Some(version)
     }
 
     /// Notes that a version which was named isn't there.
@@ -84,7 +89,8 @@ impl Hints {
     }
 
     fn fail(&mut self) {
-        (self.unproven, self.has_failed) = (PROBATION, true);
+        self.unproven = PROBATION;
+        self.has_failed = true;
     }
 }
 

@@ -32,9 +32,14 @@ const CHECKPOINT_END_BYTES: u64 = 1 << 20;
 /// A store that fetches each entry of one log only once, and the end of one checkpoint.
 pub(super) struct KeptLog {
     inner: Arc<dyn ObjectStore>,
-    /// The entries by version, and the sum of their sizes.
-    kept: Mutex<(BTreeMap<u64, ReadEntry>, usize)>,
+    kept: Mutex<KeptEntries>,
     checkpoint: OnceCell<Part>,
+}
+
+#[derive(Default)]
+struct KeptEntries {
+    by_version: BTreeMap<u64, ReadEntry>,
+    total_bytes: usize,
 }
 
 /// The bytes of an object from `start` on.
@@ -46,12 +51,12 @@ struct Part {
 
 impl Part {
     fn get(&self, location: &Path, range: &Range<u64>) -> Option<GetResult> {
-        let [start, end] =
-            [range.start, range.end].map(|at| usize::try_from(at.checked_sub(self.start)?).ok());
-        let bytes = self
-            .bytes
-            .get(start?..end?)
-            .filter(|_| *location == self.meta.location)?;
+        if *location != self.meta.location {
+            return None;
+        }
+        let start = usize::try_from(range.start.checked_sub(self.start)?).ok()?;
+        let end = usize::try_from(range.end.checked_sub(self.start)?).ok()?;
+        let bytes = self.bytes.get(start..end)?;
         Some(answer(
             self.meta.clone(),
             range.clone(),
@@ -80,7 +85,7 @@ impl KeptLog {
     }
 
     pub(super) fn entry(&self, version: u64) -> Option<ReadEntry> {
-        self.kept.lock().0.get(&version).cloned()
+        self.kept.lock().by_version.get(&version).cloned()
     }
 
     /// The first range that is requested is taken for the end of its file.
@@ -91,18 +96,14 @@ impl KeptLog {
         };
         let fetch_end = || async {
             let object = get(range.end.saturating_sub(CHECKPOINT_END_BYTES)..range.end).await?;
-            let (meta, start) = (object.meta.clone(), object.range.start);
-            object
-                .bytes()
-                .await
-                .map(|bytes| Part { meta, start, bytes })
+            Result::<_>::Ok(Part {
+                meta: object.meta.clone(),
+                start: object.range.start,
+                bytes: object.bytes().await?,
+            })
         };
-        match self
-            .checkpoint
-            .get_or_try_init(fetch_end)
-            .await?
-            .get(location, &range)
-        {
+        let end = self.checkpoint.get_or_try_init(fetch_end).await?;
+        match end.get(location, &range) {
             Some(kept) => Ok(kept),
             None => get(range).await,
         }
@@ -115,19 +116,18 @@ impl KeptLog {
         // A copy, since the body may be a slice of a larger buffer and would keep all of it in
         // memory.
         let bytes = Bytes::copy_from_slice(&object.bytes().await?);
-        let (size, read) = (
-            bytes.len(),
-            ReadEntry {
-                version,
-                bytes: Some(bytes),
-                written_ms,
-                asked,
-            },
-        );
-        let (entries, kept_bytes) = &mut *self.kept.lock();
-        if *kept_bytes + size <= MAX_BYTES {
-            *kept_bytes += size;
-            entries.insert(version, read.clone());
+        let size = bytes.len();
+        let read = ReadEntry {
+            version,
+            bytes: Some(bytes),
+            written_ms,
+            asked,
+        };
+
+        let mut kept = self.kept.lock();
+        if kept.total_bytes + size <= MAX_BYTES {
+            kept.total_bytes += size;
+            kept.by_version.insert(version, read.clone());
         }
         Ok(read)
     }
@@ -157,13 +157,11 @@ impl ObjectStore for KeptLog {
             return self.get_checkpoint_range(location, range.clone()).await;
         }
         let is_whole = !options.head && options.range.is_none();
-        let Some(version) = location
-            .filename()
-            .and_then(version_of_entry)
-            .filter(|_| is_whole)
-        else {
-            return self.inner.get_opts(location, options).await;
+        let version = match location.filename().and_then(version_of_entry) {
+            Some(version) if is_whole => version,
+            _ => return self.inner.get_opts(location, options).await,
         };
+
         let read = match self.entry(version) {
             Some(read) => read,
             None => self.fetch(location, version).await?,

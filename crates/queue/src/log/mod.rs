@@ -1,5 +1,38 @@
 //! The objects of a table: their keys, the format of log entries, and the requests that read and
 //! write them.
+//!
+//! A [`lake::Lake`] is the place of a table, and [`requests`] has the requests for it. An entry is
+//! written by one conditional PUT, so a version has at most one winner. This module only reports
+//! the store's answer. Finding out who has won is left to `table`, and the decision that a message
+//! is lost is left to `consume`.
+//!
+//! # Absence proves nothing
+//!
+//! A listing may lack a key, and a 404 may be wrong. Where an absence decides something, the object
+//! is requested again. A new table may also reuse the path of a deleted one, so a `Lake` can be
+//! bound to a table's id.
+//!
+//! # Following the log
+//!
+//! A consumer GETs the entry of the next version. Three modules shorten its wait, but the log alone
+//! decides what is delivered:
+//!
+//! - [`hints`] follows the store's notifications. If a poll finds a commit before its notification
+//!   arrives, notifications aren't relied on until three in a row have arrived in time.
+//! - [`data_files`] derives the UUID in `part-UUID.parquet` from the epoch and the first sequence
+//!   number, so a consumer can predict a file's name and fetch the file early.
+//! - [`backlog`] reads ahead the versions that are known to exist. When the store throttles, fewer
+//!   of these GETs are sent at once. That limit doesn't apply to the GETs that open a table.
+//!
+//! # What s3mq adds to a Delta log
+//!
+//! - The last commit of a producer epoch has only a `commitInfo`, which says how many messages the
+//!   epoch had.
+//! - A commit that expires messages has `s3mq.expired` in its `commitInfo`, so that consumers pass
+//!   over it.
+//! - `_s3mq/cleaned.json` ([`cleaned`]) names the deleted versions that held no messages, so that a
+//!   consumer doesn't report them as lost. It also shows that retention has cut the log, and not
+//!   another client.
 
 pub(crate) mod announcement;
 pub(crate) mod backlog;

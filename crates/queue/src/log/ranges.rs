@@ -31,39 +31,33 @@ pub(super) async fn read_ranges(
 ) -> Result<Option<Bytes>> {
     let length = size.div_ceil(count);
     let get = |number: u64| async move {
-        let range = Some((number * length..size.min((number + 1) * length)).into());
-        let answer = objects
-            .get_opts(
-                key,
-                GetOptions {
-                    range,
-                    ..GetOptions::default()
-                },
-            )
-            .await?;
+        let range = number * length..size.min((number + 1) * length);
+        let options = GetOptions::new().with_range(Some(range));
+        let answer = objects.get_opts(key, options).await?;
         Result::<_>::Ok((answer.meta.clone(), answer.bytes().await?))
     };
     let mut parts = stream::iter(0..count).map(get).buffered(AT_ONCE);
-    let (mut file, mut e_tag) = (Vec::new(), None);
+
+    let mut file = Vec::new();
+    let mut first_e_tag = None;
     while let Some(part) = parts.next().await {
-        match part {
-            Ok((object, bytes))
-                if object.size == size
-                    && *e_tag.get_or_insert(object.e_tag.clone()) == object.e_tag =>
-            {
-                file.reserve_exact((size as usize).saturating_sub(file.len()));
-                file.extend_from_slice(&bytes);
-            }
-            Err(error)
-                if RequestFailed::among_causes(&error)
-                    .is_some_and(|failed| failed.outage.is_some()) =>
-            {
-                return Err(error);
-            }
-            _ => return Ok(None),
+        let (object, bytes) = match part {
+            Ok(part) => part,
+            Err(error) if is_outage(&error) => return Err(error),
+            Err(_) => return Ok(None),
+        };
+        let expected_e_tag = first_e_tag.get_or_insert_with(|| object.e_tag.clone());
+        if object.size != size || object.e_tag != *expected_e_tag {
+            return Ok(None);
         }
+        file.reserve_exact((size as usize).saturating_sub(file.len()));
+        file.extend_from_slice(&bytes);
     }
     Ok(Some(file.into()))
+}
+
+fn is_outage(error: &object_store::Error) -> bool {
+    RequestFailed::among_causes(error).is_some_and(|failed| failed.outage.is_some())
 }
 
 #[cfg(test)]

@@ -45,7 +45,8 @@ impl Lake {
             async move { log.read_commit_entry(version).await }
         };
         let read = self.store().hedged(Hedge::Get, 0, get).await;
-        Ok(read.map_err(|error| self.failed_entry(version, &error))?.0)
+        let (entry, _) = read.map_err(|error| self.failed_entry(version, &error))?;
+        Ok(entry)
     }
 
     /// GETs an entry that may not exist yet, and says whether a hedge overtook the GET. `None`
@@ -67,39 +68,26 @@ impl Lake {
             .map_err(|error| self.failed_entry(version, &error))
     }
 
-    /// GETs one of many entries.
+    /// GETs an entry within the limit on a backlog's GETs, unless the entry is cached.
     pub(crate) async fn read_backlog_entry(&self, version: u64) -> Result<ReadEntry, CoreError> {
         if let Some(read) = self.kept_entry(version) {
             return Ok(read);
         }
         let get = |_| {
-            let (objects, key, asked) = (
-                self.store().objects().clone(),
+            let objects = self.store().objects().clone();
+            get_entry(
+                objects,
                 self.entry_key(version),
+                version,
                 BootInstant::now(),
-            );
-            async move {
-                let (written_ms, bytes) = match objects.get(&key).await {
-                    Ok(entry) => (
-                        entry.meta.last_modified.timestamp_millis(),
-                        Some(entry.bytes().await?),
-                    ),
-                    Err(object_store::Error::NotFound { .. }) => (0, None),
-                    Err(error) => return Err(error),
-                };
-                Ok(ReadEntry {
-                    version,
-                    bytes,
-                    written_ms,
-                    asked,
-                })
-            }
+            )
         };
         let read = self
             .store()
             .in_turn(self.store().hedged(Hedge::BacklogGet, 0, get))
             .await;
-        Ok(read.map_err(|error| self.failed_entry(version, &error))?.0)
+        let (entry, _) = read.map_err(|error| self.failed_entry(version, &error))?;
+        Ok(entry)
     }
 
     fn failed_entry(&self, version: u64, error: &(dyn Error + 'static)) -> CoreError {
@@ -186,23 +174,29 @@ impl Lake {
             .store()
             .again_if_unsorted(|| self.list("log", None, 1, &noting_checkpoints))
             .await?;
-        match (listed.first(), checkpoint.get()) {
-            // For a table that was already opened, the checkpoint is what its deletion has left.
-            (None, Some(&version)) if self.table_id().is_none() => {
-                match self.read_entry(version).await? {
-                    Some(_) => Ok(Some(version)),
-                    None => Err(CoreError::Unsupported {
-                        action: "open",
-                        place: self.describe(),
-                        reason: format!(
-                            "its log has a checkpoint of version {version} but no entry, and s3mq follows entries; restore \
-                         that version's entry, or commit to the table once with another Delta client"
-                        ),
-                    }),
-                }
-            }
-            (first, _) => Ok(first.copied()),
+        if let Some(&first) = listed.first() {
+            return Ok(Some(first));
         }
+
+        let Some(&version) = checkpoint.get() else {
+            return Ok(None);
+        };
+        // For a table that was already opened, the checkpoint is what its deletion has left.
+        if self.table_id().is_some() {
+            return Ok(None);
+        }
+        if self.read_entry(version).await?.is_some() {
+            return Ok(Some(version));
+        }
+        Err(CoreError::Unsupported {
+            action: "open",
+            place: self.describe(),
+            reason: format!(
+                "its log has a checkpoint of version {version} but no entry, and s3mq follows \
+                 entries; restore that version's entry, or commit to the table once with another \
+                 Delta client"
+            ),
+        })
     }
 
     /// Walks back from a listed version to the first of the consecutive versions before it. A
@@ -226,6 +220,7 @@ impl Lake {
         Ok(self.store().again_if_unsorted(list).await?.first().copied())
     }
 
+    /// LISTs the log, and returns the versions that `version_of` finds in the names, ascending.
     async fn list(
         &self,
         what: &str,
@@ -241,6 +236,7 @@ impl Lake {
             }
             None => objects.list(Some(log.path())),
         };
+
         let mut versions = Vec::new();
         while versions.len() < limit
             && let Some(object) = listing.next().await
@@ -283,6 +279,7 @@ impl Lake {
         let files = self.store().again_if_unsorted(list).await;
         let what = || format!("LIST of {}", self.describe_key(directory.path()));
         let files = files.map_err(|error| self.failed(what(), &error))?;
+
         let since_ms = self.store().now_ms() - max_age.as_millis() as i64;
         let recent = files
             .into_iter()
@@ -341,34 +338,29 @@ impl Lake {
             ..GetOptions::default()
         };
         let get = |_| get(self.store().objects().clone(), key.clone(), options.clone());
-        Ok(self
+        let (end, _) = self
             .store()
             .hedged(Hedge::Get, size.min(bytes), get)
-            .await?
-            .0)
+            .await?;
+        Ok(end)
     }
 
+    /// GETs a large file in ranges. A small file, or one whose ranges fail, takes a hedged GET.
     async fn read_hedged(&self, hedge: Hedge, key: &Path, size: u64) -> Body {
-        let count = ranges_of(
-            size,
-            if hedge == Hedge::BacklogGet {
-                BACKLOG_RANGE_BYTES
-            } else {
-                RANGE_BYTES
-            },
-        );
+        let range_bytes = if hedge == Hedge::BacklogGet {
+            BACKLOG_RANGE_BYTES
+        } else {
+            RANGE_BYTES
+        };
+        let count = ranges_of(size, range_bytes);
         let tries_ranges = count > 1 && self.store().serves_ranges();
-        if tries_ranges
-            && let Some(file) = Box::pin(read_ranges(
-                self.store().objects().as_ref(),
-                key,
-                size,
-                count,
-            ))
-            .await?
-        {
-            return Ok(Some(file));
+        if tries_ranges {
+            let objects = self.store().objects().as_ref();
+            if let Some(file) = Box::pin(read_ranges(objects, key, size, count)).await? {
+                return Ok(Some(file));
+            }
         }
+
         let get = |_| {
             get(
                 self.store().objects().clone(),
@@ -378,7 +370,8 @@ impl Lake {
         };
         let (file, _) = self.store().hedged(hedge, size, get).await?;
         if tries_ranges && file.as_ref().is_some_and(|file| file.len() as u64 == size) {
-            // Otherwise each large file would wait for the retries of its ranges.
+            // The size was right, so the store doesn't serve ranges. Without this note, each large
+            // file would wait for the retries of its ranges.
             self.store().note_no_ranges();
         }
         Ok(file)
@@ -396,13 +389,11 @@ impl Lake {
     /// Whether both a GET and a listing lack a file that is never overwritten.
     pub(crate) async fn is_absent(&self, key: &Path) -> Result<bool, CoreError> {
         let failed = |error| self.failed(format!("LIST of {}", self.describe_key(key)), &error);
-        Ok(self.read_file(key).await?.is_none()
-            && self
-                .store()
-                .listed_size(key)
-                .await
-                .map_err(failed)?
-                .is_none())
+        if self.read_file(key).await?.is_some() {
+            return Ok(false);
+        }
+        let listed_size = self.store().listed_size(key).await.map_err(failed)?;
+        Ok(listed_size.is_none())
     }
 
     pub(crate) async fn head(&self, key: &Path) -> Result<Option<ObjectMeta>, CoreError> {
@@ -432,5 +423,29 @@ async fn get(objects: Arc<dyn ObjectStore>, key: Path, options: GetOptions) -> B
     match objects.get_opts(&key, options).await {
         Err(object_store::Error::NotFound { .. }) => Ok(None),
         object => object?.bytes().await.map(Some),
+    }
+}
+
+/// GETs a version's entry together with the time at which it was written.
+async fn get_entry(
+    objects: Arc<dyn ObjectStore>,
+    key: Path,
+    version: u64,
+    asked: BootInstant,
+) -> object_store::Result<ReadEntry> {
+    match objects.get(&key).await {
+        Ok(entry) => Ok(ReadEntry {
+            version,
+            written_ms: entry.meta.last_modified.timestamp_millis(),
+            bytes: Some(entry.bytes().await?),
+            asked,
+        }),
+        Err(object_store::Error::NotFound { .. }) => Ok(ReadEntry {
+            version,
+            written_ms: 0,
+            bytes: None,
+            asked,
+        }),
+        Err(error) => Err(error),
     }
 }

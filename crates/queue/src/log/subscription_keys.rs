@@ -12,13 +12,14 @@ pub(crate) const MEMBERS: &str = "members";
 
 /// Whether an object of this name below `_s3mq/` belongs to a subscription.
 pub(crate) fn is_of_subscription(name: &str) -> bool {
-    let of_one = name
-        .strip_prefix(DIRECTORY)
-        .and_then(|name| name.strip_prefix('/')?.split_once('/'));
-    of_one.is_some_and(|(name, object)| {
-        name.parse::<SubscriptionName>().is_ok()
-            && (object == CURSOR || member_of(object).is_some())
-    })
+    let Some((DIRECTORY, rest)) = name.split_once('/') else {
+        return false;
+    };
+    let Some((subscription, object)) = rest.split_once('/') else {
+        return false;
+    };
+    subscription.parse::<SubscriptionName>().is_ok()
+        && (object == CURSOR || member_of(object).is_some())
 }
 
 /// The id of the member whose object this is, by its name within the subscription's directory.

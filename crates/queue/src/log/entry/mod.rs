@@ -4,16 +4,18 @@
 //! producer epoch and one `add` for each data file. An end of stream is a `commitInfo` alone.
 //! Expired data files leave the table by `remove`.
 
+mod write;
+
 use std::collections::HashMap;
 use std::ops::Range;
 
-use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use uuid::Uuid;
 
+pub(crate) use self::write::*;
 use crate::data::columns::PartitionValues;
 use crate::data::stamps::ProducerStamps;
 use crate::error::shortened;
@@ -81,13 +83,9 @@ pub struct Origin {
 impl Origin {
     /// The origin of the rows from `row` on.
     pub(crate) fn skip(self, row: u64) -> Self {
-        let (first_seq, rows) = (
-            self.first_seq.saturating_add(row),
-            self.rows.saturating_sub(row),
-        );
         Self {
-            first_seq,
-            rows,
+            first_seq: self.first_seq.saturating_add(row),
+            rows: self.rows.saturating_sub(row),
             ..self
         }
     }
@@ -135,7 +133,10 @@ impl Add {
 
     /// The file's origin, unless deleted rows leave gaps in its sequence numbers.
     pub(crate) fn whole_origin(&self) -> Option<Origin> {
-        self.origin.filter(|_| self.deletion_vector.is_none())
+        if self.deletion_vector.is_some() {
+            return None;
+        }
+        self.origin
     }
 }
 
@@ -282,7 +283,7 @@ impl Txn {
     pub(crate) const UNSET: i64 = i64::MIN;
 
     pub(crate) fn value(&self) -> Option<i64> {
-        Some(self.version).filter(|version| *version != Self::UNSET)
+        (self.version != Self::UNSET).then_some(self.version)
     }
 
     /// The producer epoch whose messages this action counts, with their number; `None` for another
@@ -378,73 +379,101 @@ impl Entry {
     /// Parses an entry. The error names the line that isn't a JSON object or lacks a field that the
     /// protocol demands, or says that the entry is empty, as after an interrupted write.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, String> {
-        let wrong =
-            |line: usize, problem: &str| shortened(&format!("line {}: {problem}", line + 1));
         let text =
             std::str::from_utf8(bytes).map_err(|error| format!("it is not UTF-8 ({error})"))?;
-        let mut entry = Self::default();
-        let (mut stamps, mut expired) = (Vec::new(), false);
-        let lines = text
-            .split('\n')
-            .enumerate()
-            .filter(|(_, line)| !line.trim_ascii().is_empty());
-        let mut is_empty = true;
-        for (number, line) in lines {
-            is_empty = false;
-            if !line.trim_ascii_start().starts_with('{') {
-                return Err(wrong(number, "it is not a JSON object"));
-            }
-            let line: Line =
-                serde_json::from_str(line).map_err(|error| wrong(number, &error.to_string()))?;
-            entry.has_deletion_vectors |= line
-                .add
-                .as_ref()
-                .is_some_and(|add| add.deletion_vector.is_some());
-            if let Some(add) = line.add.filter(|add| add.data_change) {
-                entry
-                    .adds
-                    .push(add.resolve().map_err(|error| wrong(number, &error))?);
-            }
-            entry.transactions.extend(line.txn);
-            entry.removes.extend(
-                line.remove
-                    .as_ref()
-                    .map(|remove| decode_path(&remove.path).unwrap_or_default()),
-            );
-            entry.removes_rows |= line.remove.is_some_and(|remove| remove.data_change);
-            if let Some(info) = line.commit_info {
-                entry.commit_id = entry.commit_id.or(info.commit_id);
-                entry.is_restore |= info.operation == "RESTORE";
-                entry.is_foreign = entry.commit_id.is_none();
-                entry.table_id = entry.table_id.or(info.table_id);
-                entry.commit_sent_us = entry.commit_sent_us.or(info.commit_sent_us);
-                let committed_ms = info
-                    .in_commit_timestamp
-                    .or(info.timestamp)
-                    .and_then(|ms| ms.as_i64());
-                entry.committed_ms = entry.committed_ms.or(committed_ms);
-                let committed_us = committed_ms.and_then(|ms| ms.checked_mul(1_000));
-                entry.end = entry.end.or(info.end.map(|end| EndOfStream {
-                    committed_us,
-                    ..end
-                }));
-                (stamps, expired) = (info.stamps, info.expired);
-            }
-            entry.protocol = line.protocol.or(entry.protocol);
-            entry.metadata = line.metadata.or(entry.metadata);
-        }
-        if is_empty {
+        if text.trim_ascii().is_empty() {
             return Err("it is empty".to_owned());
         }
-        entry.removes_rows &= !expired;
-        entry.missing_adds = stamps.len().saturating_sub(entry.adds.len());
-        if stamps.len() == entry.adds.len() {
-            for (add, text) in entry.adds.iter_mut().zip(stamps) {
+
+        let mut entry = Self::default();
+        let mut notes = FileNotes::default();
+        for (index, line) in text.split('\n').enumerate() {
+            if line.trim_ascii().is_empty() {
+                continue;
+            }
+            entry
+                .parse_line(line, &mut notes)
+                .map_err(|problem| shortened(&format!("line {}: {problem}", index + 1)))?;
+        }
+        entry.apply_notes(notes);
+        Ok(entry)
+    }
+
+    /// Adds the action on one line to the entry.
+    fn parse_line(&mut self, line: &str, notes: &mut FileNotes) -> Result<(), String> {
+        if !line.trim_ascii_start().starts_with('{') {
+            return Err("it is not a JSON object".to_owned());
+        }
+        let line: Line = serde_json::from_str(line).map_err(|error| error.to_string())?;
+
+        if let Some(add) = line.add {
+            self.has_deletion_vectors |= add.deletion_vector.is_some();
+            if add.data_change {
+                self.adds.push(add.resolve()?);
+            }
+        }
+        if let Some(txn) = line.txn {
+            self.transactions.push(txn);
+        }
+        if let Some(remove) = line.remove {
+            self.removes
+                .push(decode_path(&remove.path).unwrap_or_default());
+            self.removes_rows |= remove.data_change;
+        }
+        if let Some(info) = line.commit_info {
+            *notes = self.add_commit_info(info);
+        }
+        if line.protocol.is_some() {
+            self.protocol = line.protocol;
+        }
+        if line.metadata.is_some() {
+            self.metadata = line.metadata;
+        }
+        Ok(())
+    }
+
+    /// Fills in the fields that no earlier `commitInfo` of the entry has set.
+    fn add_commit_info(&mut self, info: CommitInfoLine) -> FileNotes {
+        self.commit_id = self.commit_id.or(info.commit_id);
+        self.is_restore |= info.operation == "RESTORE";
+        self.is_foreign = self.commit_id.is_none();
+        self.table_id = self.table_id.take().or(info.table_id);
+        self.commit_sent_us = self.commit_sent_us.or(info.commit_sent_us);
+        let committed_ms = info
+            .in_commit_timestamp
+            .or(info.timestamp)
+            .and_then(|ms| ms.as_i64());
+        self.committed_ms = self.committed_ms.or(committed_ms);
+        let committed_us = committed_ms.and_then(|ms| ms.checked_mul(1_000));
+        self.end = self.end.or(info.end.map(|end| EndOfStream {
+            committed_us,
+            ..end
+        }));
+        FileNotes {
+            stamps: info.stamps,
+            removes_are_expired: info.expired,
+        }
+    }
+
+    fn apply_notes(&mut self, notes: FileNotes) {
+        if notes.removes_are_expired {
+            self.removes_rows = false;
+        }
+        self.missing_adds = notes.stamps.len().saturating_sub(self.adds.len());
+        if notes.stamps.len() == self.adds.len() {
+            for (add, text) in self.adds.iter_mut().zip(notes.stamps) {
                 add.stamps = ProducerStamps::parse(&text);
             }
         }
-        Ok(entry)
     }
+}
+
+/// What a `commitInfo` says about the entry's files. It is applied after the last line, since the
+/// actions may come in any order.
+#[derive(Default)]
+struct FileNotes {
+    stamps: Vec<String>,
+    removes_are_expired: bool,
 }
 
 /// The scheme of a URI and the part after its colon (RFC 3986, section 3); `None` for a relative
@@ -488,19 +517,15 @@ impl AddLine {
         let partition_values = values
             .map(|(column, value)| (column.clone(), text(value)))
             .collect();
-        let Self {
-            size,
-            deletion_vector,
-            ..
-        } = self;
+
         Ok(Add {
             path,
-            size,
+            size: self.size,
             rows,
             origin,
             stamps: None,
             partition_values,
-            deletion_vector,
+            deletion_vector: self.deletion_vector,
         })
     }
 }
@@ -518,261 +543,6 @@ pub(crate) fn origin_of_tags(tags: &HashMap<String, Option<String>>) -> Option<O
         first_seq,
         rows: tag("s3mq.rows")?.parse().ok()?,
     })
-}
-
-/// A data file of ours that is stored and waits to be committed.
-#[derive(Clone, Debug)]
-pub(crate) struct StoredFile {
-    pub path: String,
-    pub size: u64,
-    /// The size of the file's messages in bytes.
-    pub data_bytes: u64,
-    pub origin: Origin,
-    pub stamps: ProducerStamps,
-    /// The statistics of a file of rows, if they are known.
-    pub stats: Option<String>,
-    /// The file's contents, and when their PUT was sent on the boot-time clock; `None` for another
-    /// producer's file.
-    pub upload: Option<(Bytes, u64)>,
-}
-
-/// The bytes of a commit that adds `files`. The files of each producer epoch must be adjacent and
-/// in the order of its messages. The version of an epoch's `txn` is the number of messages that it
-/// has committed, including these.
-pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]) -> Vec<u8> {
-    let now_ms = now_us.div_euclid(1_000);
-    let mut info = commit_info("WRITE", commit_id, now_ms);
-    info["operationParameters"] = json!({ "mode": "Append" });
-    info["s3mq.commitSentUs"] = json!(now_us);
-    // The stamps aren't in the tags of each `add`, since checkpoints keep those.
-    info["s3mq.stamps"] = files.iter().map(|file| file.stamps.to_text()).collect();
-    let mut lines = Vec::with_capacity(1024 * (files.len() + 1));
-    push_line(&mut lines, &json!({ "commitInfo": info }));
-    for of_one in files.chunk_by(|a, b| a.origin.by == b.origin.by) {
-        let Some(Origin {
-            by,
-            first_seq,
-            rows,
-        }) = of_one.last().map(|file| file.origin)
-        else {
-            continue;
-        };
-        let txn = json!({ "txn": {
-            "appId": format!("{}/{}", by.producer, by.epoch),
-            "version": first_seq + rows,
-            "lastUpdated": now_ms,
-        }});
-        push_line(&mut lines, &txn);
-    }
-    for StoredFile {
-        path,
-        size,
-        origin,
-        stats,
-        ..
-    } in files
-    {
-        let mut add = add_action(
-            path,
-            *size,
-            stats_or_count(stats.as_deref(), origin.rows),
-            now_ms,
-            true,
-        );
-        add["add"]["tags"] = json!({
-            "s3mq.producer": origin.by.producer.to_string(),
-            "s3mq.epoch": origin.by.epoch,
-            "s3mq.firstSeq": origin.first_seq.to_string(),
-            "s3mq.rows": origin.rows.to_string(),
-        });
-        push_line(&mut lines, &add);
-    }
-    lines
-}
-
-/// The bytes of a commit that adds a file of no producer.
-pub(crate) fn commit_of_file(
-    commit_id: Uuid,
-    now_ms: i64,
-    (path, size, rows): (&str, u64, u64),
-) -> Vec<u8> {
-    let mut info = commit_info("WRITE", commit_id, now_ms);
-    info["operationParameters"] = json!({ "mode": "Append" });
-    let mut lines = Vec::with_capacity(1024);
-    push_line(&mut lines, &json!({ "commitInfo": info }));
-    push_line(
-        &mut lines,
-        &add_action(path, size, stats_or_count(None, rows), now_ms, true),
-    );
-    lines
-}
-
-/// Adds `txn` actions to the bytes of a commit.
-pub(crate) fn push_transactions(lines: &mut Vec<u8>, transactions: &[Txn]) {
-    transactions
-        .iter()
-        .for_each(|txn| push_line(lines, &json!({ "txn": txn })));
-}
-
-/// The bytes of a commit that ends a stream: a `commitInfo` alone.
-pub(crate) fn commit_of_end(commit_id: Uuid, end: EndOfStream, now_us: i64) -> Vec<u8> {
-    let mut info = commit_info("END OF STREAM", commit_id, now_us.div_euclid(1_000));
-    info["s3mq.end"] = json!(end);
-    json!({ "commitInfo": info }).to_string().into_bytes()
-}
-
-/// The bytes of a commit that only takes up its version.
-pub(crate) fn commit_of_nothing(commit_id: Uuid, now_ms: i64) -> Vec<u8> {
-    json!({ "commitInfo": commit_info("FILL GAP", commit_id, now_ms) })
-        .to_string()
-        .into_bytes()
-}
-
-/// A data file in the current state of the table.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LiveFile {
-    /// The path as written in the log.
-    pub path: String,
-    pub size: u64,
-    /// When the file's rows were committed, in Unix milliseconds. For a compacted file, when its
-    /// youngest row was.
-    pub committed_ms: i64,
-    /// The batch of one of our producers that the file holds; `None` for any other file.
-    pub origin: Option<Origin>,
-}
-
-impl LiveFile {
-    /// The action that removes the file from the table. `data_change` says whether its rows leave
-    /// the table too.
-    fn remove(&self, now_ms: i64, data_change: bool) -> Value {
-        json!({ "remove": {
-            "path": self.path,
-            "deletionTimestamp": now_ms,
-            "dataChange": data_change,
-            "extendedFileMetadata": true,
-            "partitionValues": {},
-            "size": self.size,
-        }})
-    }
-}
-
-/// The bytes of a commit that removes files with expired messages. Consumers recognise it by
-/// `s3mq.expired` and ignore its `remove` actions.
-pub(crate) fn commit_of_expired(commit_id: Uuid, now_ms: i64, files: &[&LiveFile]) -> Vec<u8> {
-    let mut info = commit_info("DELETE", commit_id, now_ms);
-    info["isBlindAppend"] = json!(false);
-    info["s3mq.expired"] = json!(true);
-    let mut lines = Vec::with_capacity(256 * (files.len() + 1));
-    push_line(&mut lines, &json!({ "commitInfo": info }));
-    files
-        .iter()
-        .for_each(|file| push_line(&mut lines, &file.remove(now_ms, true)));
-    lines
-}
-
-/// A file that a compaction adds: a merged one, or one that the table has already.
-#[derive(Debug)]
-pub(crate) struct CompactedFile {
-    pub is_new: bool,
-    pub path: String,
-    pub size: u64,
-    pub rows: u64,
-    pub stats: Option<String>,
-    /// The time by which the file expires and is sorted, in Unix milliseconds.
-    pub dated_ms: i64,
-}
-
-/// The bytes of a commit that replaces files and changes no row.
-pub(crate) fn commit_of_compaction(
-    commit_id: Uuid,
-    now_ms: i64,
-    removed: &[&LiveFile],
-    added: &[CompactedFile],
-) -> Vec<u8> {
-    // Delta's kernels take each `add` of an OPTIMIZE for one more file, and write that count into
-    // checksums.
-    let operation = if added.iter().all(|file| file.is_new) {
-        "OPTIMIZE"
-    } else {
-        "COMPACT AND REORDER"
-    };
-    let mut info = commit_info(operation, commit_id, now_ms);
-    info["isBlindAppend"] = json!(false);
-    let mut lines = Vec::with_capacity(256 * (removed.len() + added.len() + 1));
-    push_line(&mut lines, &json!({ "commitInfo": info }));
-    for file in added {
-        let stats = stats_or_count(file.stats.as_deref(), file.rows);
-        let add = add_action(&file.path, file.size, stats, file.dated_ms, false);
-        push_line(&mut lines, &add);
-    }
-    removed
-        .iter()
-        .for_each(|file| push_line(&mut lines, &file.remove(now_ms, false)));
-    lines
-}
-
-/// The bytes of a commit that changes the table's `metaData`.
-pub(crate) fn commit_of_metadata(
-    operation: &str,
-    commit_id: Uuid,
-    now_ms: i64,
-    metadata: &Value,
-) -> Vec<u8> {
-    let mut info = commit_info(operation, commit_id, now_ms);
-    info["isBlindAppend"] = json!(false);
-    let mut lines = Vec::new();
-    push_line(&mut lines, &json!({ "commitInfo": info }));
-    push_line(&mut lines, &json!({ "metaData": metadata }));
-    lines
-}
-
-/// Adds the table's id to a commit that this module built. All such commits begin with their
-/// `commitInfo`.
-pub(crate) fn naming_table(entry: Bytes, table_id: Option<&str>) -> Bytes {
-    const START: &str = r#"{"commitInfo":{"#;
-    let Some((rest, id)) = entry.strip_prefix(START.as_bytes()).zip(table_id) else {
-        return entry;
-    };
-    [
-        format!(r#"{START}"s3mq.tableId":{},"#, json!(id)).as_bytes(),
-        rest,
-    ]
-    .concat()
-    .into()
-}
-
-fn commit_info(operation: &str, commit_id: Uuid, now_ms: i64) -> Value {
-    json!({
-        "timestamp": now_ms,
-        "operation": operation,
-        "operationParameters": {},
-        "engineInfo": ENGINE_INFO,
-        "isBlindAppend": true,
-        "s3mq.commitId": commit_id,
-    })
-}
-
-/// The action that adds a data file. `data_change` says whether its rows are new to the table.
-fn add_action(path: &str, size: u64, stats: String, modified_ms: i64, data_change: bool) -> Value {
-    json!({ "add": {
-        "path": path,
-        "partitionValues": {},
-        "size": size,
-        "modificationTime": modified_ms,
-        "dataChange": data_change,
-        "stats": stats,
-    }})
-}
-
-fn stats_or_count(stats: Option<&str>, rows: u64) -> String {
-    stats.map_or_else(|| format!("{{\"numRecords\":{rows}}}"), str::to_owned)
-}
-
-fn push_line(lines: &mut Vec<u8>, action: &Value) {
-    if !lines.is_empty() {
-        lines.push(b'\n');
-    }
-    lines.extend_from_slice(action.to_string().as_bytes());
 }
 
 #[cfg(test)]

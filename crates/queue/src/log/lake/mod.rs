@@ -145,19 +145,19 @@ impl Lake {
         is_ours: bool,
         version: u64,
     ) -> Result<(), CoreError> {
-        let bound = self.identity.as_ref().map(|bound| {
-            bound.get_or_init(|| Identity {
-                id: id.to_owned(),
-                is_ours,
-                aliases: Mutex::default(),
-                latest: Mutex::default(),
-            })
+        let Some(identity) = &self.identity else {
+            return Ok(());
+        };
+        let identity = identity.get_or_init(|| Identity {
+            id: id.to_owned(),
+            is_ours,
+            aliases: Mutex::default(),
+            latest: Mutex::default(),
         });
-        if bound.is_some_and(|bound| !bound.has(id)) {
-            Err(self.made_anew(version))
-        } else {
-            Ok(())
+        if !identity.has(id) {
+            return Err(self.made_anew(version));
         }
+        Ok(())
     }
 
     /// Notes the `metaData` that the bound table has at `version`.
@@ -187,6 +187,7 @@ impl Lake {
             .unwrap_or_default()
     }
 
+    /// The error for a table that was deleted and then created again at the same place.
     pub(crate) fn made_anew(&self, known: u64) -> CoreError {
         CoreError::MadeAnew {
             place: self.describe(),
@@ -222,8 +223,11 @@ impl Lake {
 
     pub(crate) fn count_discovery(&self, was_notified: bool) {
         let mut discovery = self.discovery.lock();
-        discovery.notified += u64::from(was_notified);
-        discovery.polled += u64::from(!was_notified);
+        if was_notified {
+            discovery.notified += 1;
+        } else {
+            discovery.polled += 1;
+        }
     }
 
     /// The store the table is on.
@@ -313,15 +317,8 @@ impl Lake {
             }
             None => self.key(path),
         };
-        let mut segments = Vec::new();
-        for segment in key.split('/') {
-            match segment {
-                "." => {}
-                ".." => drop(segments.pop()),
-                segment => segments.push(segment),
-            }
-        }
-        let key = segments.join("/");
+        let key = resolve_dot_segments(&key);
+
         // The parser drops a slash at either end, and the result would be another key.
         let named = Path::parse(&key)
             .ok()
@@ -331,6 +328,7 @@ impl Lake {
         named.ok_or_else(|| unnamable.to_owned())
     }
 
+    /// The error for the failed request `what`: a known refusal, an outage or any other failure.
     pub(crate) fn failed(&self, what: String, error: &(dyn Error + 'static)) -> CoreError {
         if let Some(refused) = self.store.diagnosis(error) {
             return refused.into();
@@ -351,7 +349,8 @@ impl Lake {
     /// The error for a store that hasn't answered any request for this long.
     pub(crate) fn stalled(&self, what: String, outage: Duration) -> CoreError {
         let (answer, said) = self.store.availability().failure();
-        let (place, seconds) = (self.store.config().describe(), outage.as_secs_f64());
+        let place = self.store.config().describe();
+        let seconds = outage.as_secs_f64();
         CoreError::Stalled {
             place,
             answer,
@@ -383,6 +382,19 @@ impl Lake {
             reason,
         }
     }
+}
+
+/// Resolves the segments `.` and `..` of a key, as a file system would.
+fn resolve_dot_segments(key: &str) -> String {
+    let mut segments = Vec::new();
+    for segment in key.split('/') {
+        match segment {
+            "." => {}
+            ".." => drop(segments.pop()),
+            segment => segments.push(segment),
+        }
+    }
+    segments.join("/")
 }
 
 fn log_store(root: Arc<dyn ObjectStore>, location: &Url, prefix: &Prefix) -> LogStoreRef {

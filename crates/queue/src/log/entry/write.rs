@@ -1,0 +1,272 @@
+//! Builds the log entries that s3mq commits. Each begins with its `commitInfo`.
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::{ENGINE_INFO, EndOfStream, Origin, Txn};
+use crate::data::stamps::ProducerStamps;
+
+/// Whether an `add` or a `remove` changes the table's rows, or only moves them between files.
+#[derive(Clone, Copy, PartialEq)]
+enum DataChange {
+    Yes,
+    No,
+}
+
+/// A data file of ours that is stored and waits to be committed.
+#[derive(Clone, Debug)]
+pub(crate) struct StoredFile {
+    pub path: String,
+    pub size: u64,
+    /// The size of the file's messages in bytes.
+    pub data_bytes: u64,
+    pub origin: Origin,
+    pub stamps: ProducerStamps,
+    /// The statistics of a file of rows, if they are known.
+    pub stats: Option<String>,
+    /// The file's contents, and when their PUT was sent on the boot-time clock; `None` for another
+    /// producer's file.
+    pub upload: Option<(Bytes, u64)>,
+}
+
+/// The bytes of a commit that adds `files`. The files of each producer epoch must be adjacent and
+/// in the order of its messages. The version of an epoch's `txn` is the number of messages that it
+/// has committed, including these.
+pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]) -> Vec<u8> {
+    let now_ms = now_us.div_euclid(1_000);
+    let mut info = commit_info("WRITE", commit_id, now_ms);
+    info["operationParameters"] = json!({ "mode": "Append" });
+    info["s3mq.commitSentUs"] = json!(now_us);
+    // The stamps aren't in the tags of each `add`, since checkpoints keep those.
+    info["s3mq.stamps"] = files.iter().map(|file| file.stamps.to_text()).collect();
+    let mut lines = Vec::with_capacity(1024 * (files.len() + 1));
+    push_line(&mut lines, &json!({ "commitInfo": info }));
+
+    for files_of_epoch in files.chunk_by(|a, b| a.origin.by == b.origin.by) {
+        let Some(last) = files_of_epoch.last() else {
+            continue;
+        };
+        let Origin {
+            by,
+            first_seq,
+            rows,
+        } = last.origin;
+        let txn = json!({ "txn": {
+            "appId": format!("{}/{}", by.producer, by.epoch),
+            "version": first_seq + rows,
+            "lastUpdated": now_ms,
+        }});
+        push_line(&mut lines, &txn);
+    }
+
+    for file in files {
+        let origin = file.origin;
+        let stats = stats_or_count(file.stats.as_deref(), origin.rows);
+        let mut add = add_action(&file.path, file.size, stats, now_ms, DataChange::Yes);
+        add["add"]["tags"] = json!({
+            "s3mq.producer": origin.by.producer.to_string(),
+            "s3mq.epoch": origin.by.epoch,
+            "s3mq.firstSeq": origin.first_seq.to_string(),
+            "s3mq.rows": origin.rows.to_string(),
+        });
+        push_line(&mut lines, &add);
+    }
+    lines
+}
+
+/// The bytes of a commit that adds a file of no producer.
+pub(crate) fn commit_of_file(
+    commit_id: Uuid,
+    now_ms: i64,
+    (path, size, rows): (&str, u64, u64),
+) -> Vec<u8> {
+    let mut info = commit_info("WRITE", commit_id, now_ms);
+    info["operationParameters"] = json!({ "mode": "Append" });
+    let mut lines = Vec::with_capacity(1024);
+    push_line(&mut lines, &json!({ "commitInfo": info }));
+    push_line(
+        &mut lines,
+        &add_action(
+            path,
+            size,
+            stats_or_count(None, rows),
+            now_ms,
+            DataChange::Yes,
+        ),
+    );
+    lines
+}
+
+/// Adds `txn` actions to the bytes of a commit.
+pub(crate) fn push_transactions(lines: &mut Vec<u8>, transactions: &[Txn]) {
+    for txn in transactions {
+        push_line(lines, &json!({ "txn": txn }));
+    }
+}
+
+/// The bytes of a commit that ends a stream: a `commitInfo` alone.
+pub(crate) fn commit_of_end(commit_id: Uuid, end: EndOfStream, now_us: i64) -> Vec<u8> {
+    let mut info = commit_info("END OF STREAM", commit_id, now_us.div_euclid(1_000));
+    info["s3mq.end"] = json!(end);
+    json!({ "commitInfo": info }).to_string().into_bytes()
+}
+
+/// The bytes of a commit that only takes up its version.
+pub(crate) fn commit_of_nothing(commit_id: Uuid, now_ms: i64) -> Vec<u8> {
+    json!({ "commitInfo": commit_info("FILL GAP", commit_id, now_ms) })
+        .to_string()
+        .into_bytes()
+}
+
+/// A data file in the current state of the table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LiveFile {
+    /// The path as written in the log.
+    pub path: String,
+    pub size: u64,
+    /// When the file's rows were committed, in Unix milliseconds. For a compacted file, when its
+    /// youngest row was.
+    pub committed_ms: i64,
+    /// The batch of one of our producers that the file holds; `None` for any other file.
+    pub origin: Option<Origin>,
+}
+
+impl LiveFile {
+    /// The action that removes the file from the table. `data_change` says whether its rows leave
+    /// the table too.
+    fn remove(&self, now_ms: i64, data_change: DataChange) -> Value {
+        json!({ "remove": {
+            "path": self.path,
+            "deletionTimestamp": now_ms,
+            "dataChange": data_change == DataChange::Yes,
+            "extendedFileMetadata": true,
+            "partitionValues": {},
+            "size": self.size,
+        }})
+    }
+}
+
+/// The bytes of a commit that removes files with expired messages. Consumers recognise it by
+/// `s3mq.expired` and ignore its `remove` actions.
+pub(crate) fn commit_of_expired(commit_id: Uuid, now_ms: i64, files: &[&LiveFile]) -> Vec<u8> {
+    let mut info = commit_info("DELETE", commit_id, now_ms);
+    info["isBlindAppend"] = json!(false);
+    info["s3mq.expired"] = json!(true);
+    let mut lines = Vec::with_capacity(256 * (files.len() + 1));
+    push_line(&mut lines, &json!({ "commitInfo": info }));
+    for file in files {
+        push_line(&mut lines, &file.remove(now_ms, DataChange::Yes));
+    }
+    lines
+}
+
+/// A file that a compaction adds: a merged one, or one that the table has already.
+#[derive(Debug)]
+pub(crate) struct CompactedFile {
+    pub is_new: bool,
+    pub path: String,
+    pub size: u64,
+    pub rows: u64,
+    pub stats: Option<String>,
+    /// The time by which the file expires and is sorted, in Unix milliseconds.
+    pub dated_ms: i64,
+}
+
+/// The bytes of a commit that replaces files and changes no row.
+pub(crate) fn commit_of_compaction(
+    commit_id: Uuid,
+    now_ms: i64,
+    removed: &[&LiveFile],
+    added: &[CompactedFile],
+) -> Vec<u8> {
+    // Delta's kernels take each `add` of an OPTIMIZE for one more file, and write that count into
+    // checksums.
+    let operation = if added.iter().all(|file| file.is_new) {
+        "OPTIMIZE"
+    } else {
+        "COMPACT AND REORDER"
+    };
+    let mut info = commit_info(operation, commit_id, now_ms);
+    info["isBlindAppend"] = json!(false);
+    let mut lines = Vec::with_capacity(256 * (removed.len() + added.len() + 1));
+    push_line(&mut lines, &json!({ "commitInfo": info }));
+    for file in added {
+        let stats = stats_or_count(file.stats.as_deref(), file.rows);
+        let add = add_action(&file.path, file.size, stats, file.dated_ms, DataChange::No);
+        push_line(&mut lines, &add);
+    }
+    for file in removed {
+        push_line(&mut lines, &file.remove(now_ms, DataChange::No));
+    }
+    lines
+}
+
+/// The bytes of a commit that changes the table's `metaData`.
+pub(crate) fn commit_of_metadata(
+    operation: &str,
+    commit_id: Uuid,
+    now_ms: i64,
+    metadata: &Value,
+) -> Vec<u8> {
+    let mut info = commit_info(operation, commit_id, now_ms);
+    info["isBlindAppend"] = json!(false);
+    let mut lines = Vec::new();
+    push_line(&mut lines, &json!({ "commitInfo": info }));
+    push_line(&mut lines, &json!({ "metaData": metadata }));
+    lines
+}
+
+/// Adds the table's id to a commit that this module built. All such commits begin with their
+/// `commitInfo`.
+pub(crate) fn naming_table(entry: Bytes, table_id: Option<&str>) -> Bytes {
+    const START: &str = r#"{"commitInfo":{"#;
+    let Some(id) = table_id else {
+        return entry;
+    };
+    let Some(rest) = entry.strip_prefix(START.as_bytes()) else {
+        return entry;
+    };
+    let start = format!(r#"{START}"s3mq.tableId":{},"#, json!(id));
+    [start.as_bytes(), rest].concat().into()
+}
+
+fn commit_info(operation: &str, commit_id: Uuid, now_ms: i64) -> Value {
+    json!({
+        "timestamp": now_ms,
+        "operation": operation,
+        "operationParameters": {},
+        "engineInfo": ENGINE_INFO,
+        "isBlindAppend": true,
+        "s3mq.commitId": commit_id,
+    })
+}
+
+/// The action that adds a data file. `data_change` says whether its rows are new to the table.
+fn add_action(
+    path: &str,
+    size: u64,
+    stats: String,
+    modified_ms: i64,
+    data_change: DataChange,
+) -> Value {
+    json!({ "add": {
+        "path": path,
+        "partitionValues": {},
+        "size": size,
+        "modificationTime": modified_ms,
+        "dataChange": data_change == DataChange::Yes,
+        "stats": stats,
+    }})
+}
+
+fn stats_or_count(stats: Option<&str>, rows: u64) -> String {
+    stats.map_or_else(|| format!("{{\"numRecords\":{rows}}}"), str::to_owned)
+}
+
+fn push_line(lines: &mut Vec<u8>, action: &Value) {
+    if !lines.is_empty() {
+        lines.push(b'\n');
+    }
+    lines.extend_from_slice(action.to_string().as_bytes());
+}
