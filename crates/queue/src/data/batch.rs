@@ -195,7 +195,7 @@ impl Batch {
     pub fn handed_over_at(&mut self, us: i64) {
         let from = self.len() as u64;
         match self.handed_over.last_mut() {
-            Some(last) if last.0 == from => last.1 = us,
+            Some((index, time_us)) if *index == from => *time_us = us,
             _ => self.handed_over.push((from, us)),
         }
     }
@@ -218,11 +218,13 @@ impl Batch {
 
     /// The key of a message, if it has one.
     pub fn key(&self, index: usize) -> Option<&str> {
-        let Keys { text, offsets, .. } = self
-            .keys
-            .as_ref()
-            .filter(|keys| keys.absent.binary_search(&index).is_err())?;
-        text.get(*offsets.get(index)? as usize..*offsets.get(index + 1)? as usize)
+        let keys = self.keys.as_ref()?;
+        if keys.absent.binary_search(&index).is_ok() {
+            return None;
+        }
+        let start = *keys.offsets.get(index)? as usize;
+        let end = *keys.offsets.get(index + 1)? as usize;
+        keys.text.get(start..end)
     }
 
     /// When a message was due, in Unix microseconds, if that was set.

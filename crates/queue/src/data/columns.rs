@@ -140,13 +140,12 @@ impl Physical {
     /// The column's index among the top-level columns of a file.
     pub(crate) fn find(&self, columns: &[TypePtr]) -> Option<usize> {
         let mut columns = columns.iter().map(|column| column.get_basic_info());
-        match self
-            .id
-            .filter(|_| columns.clone().any(|column| column.has_id()))
+        if let Some(id) = self.id
+            && columns.clone().any(|column| column.has_id())
         {
-            Some(id) => columns.position(|column| column.has_id() && i64::from(column.id()) == id),
-            None => position_of(&self.name, columns.map(|column| column.name())),
+            return columns.position(|column| column.has_id() && i64::from(column.id()) == id);
         }
+        position_of(&self.name, columns.map(|column| column.name()))
     }
 }
 
@@ -154,6 +153,6 @@ impl Physical {
 fn position_of<'a>(name: &str, mut names: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
     names
         .clone()
-        .position(|is| is == name)
-        .or_else(|| names.position(|is| is.eq_ignore_ascii_case(name)))
+        .position(|other| other == name)
+        .or_else(|| names.position(|other| other.eq_ignore_ascii_case(name)))
 }

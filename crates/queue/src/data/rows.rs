@@ -10,7 +10,7 @@ use arrow_select::take::take_record_batch;
 use s3mq_rows::{Value, write_json};
 
 /// The memory that an array takes beside its values: its struct, and the padding of its buffers.
-const BYTES_AN_ARRAY: usize = 384;
+const BYTES_PER_ARRAY: usize = 384;
 
 /// Rows in the Arrow form of their table's schema.
 #[derive(Clone, Debug)]
@@ -32,17 +32,19 @@ impl Rows {
     }
 
     pub(crate) fn json(&self, rows: Range<usize>) -> JsonRows {
-        let (mut text, mut offsets) = (Vec::new(), vec![0]);
-        offsets.extend(rows.map(|row| {
+        let mut text = Vec::new();
+        let mut offsets = Vec::with_capacity(rows.len() + 1);
+        offsets.push(0);
+        for row in rows {
             write_json(&self.0, row, &mut text);
-            text.len()
-        }));
+            offsets.push(text.len());
+        }
         JsonRows { text, offsets }
     }
 
     /// The fixed memory cost of a copy in bytes, however few rows it has.
     pub(crate) fn overhead_bytes(&self) -> usize {
-        BYTES_AN_ARRAY
+        BYTES_PER_ARRAY
             * self
                 .0
                 .columns()
@@ -71,7 +73,8 @@ pub(crate) fn count_within(
     if count <= 1 || bytes(count) <= max_bytes {
         return count;
     }
-    let (mut fit, mut too_many) = (1, count);
+    let mut fit = 1;
+    let mut too_many = count;
     while fit + 1 < too_many {
         let middle = fit.midpoint(too_many);
         if bytes(middle) <= max_bytes {

@@ -42,19 +42,17 @@ impl ProducerStamps {
     pub(crate) fn skip(mut self, first: u64) -> Self {
         let runs_before = self.handed_over.partition_point(|run| run.0 <= first);
         self.handed_over.drain(..runs_before.saturating_sub(1));
-        self.handed_over
-            .iter_mut()
-            .for_each(|run| run.0 = run.0.saturating_sub(first));
+        for (index, _) in &mut self.handed_over {
+            *index = index.saturating_sub(first);
+        }
         self
     }
 
     pub(crate) fn to_text(&self) -> String {
-        let stages =
-            [self.queued_us, self.encoded_us, self.stored_us].map(|us| us - self.sealed_us);
-        let mut text = format!(
-            "{} {} {} {}",
-            self.sealed_us, stages[0], stages[1], stages[2]
-        );
+        let queued = self.queued_us - self.sealed_us;
+        let encoded = self.encoded_us - self.sealed_us;
+        let stored = self.stored_us - self.sealed_us;
+        let mut text = format!("{} {queued} {encoded} {stored}", self.sealed_us);
         if !self.handed_over.is_empty() {
             text.push(' ');
             write_runs(&self.handed_over, self.sealed_us, &mut text);
@@ -65,8 +63,10 @@ impl ProducerStamps {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut parts = text.split(' ');
         let sealed_us: i64 = parts.next()?.parse().ok()?;
-        let mut after = || sealed_us.checked_add(parts.next()?.parse().ok()?);
-        let (queued_us, encoded_us, stored_us) = (after()?, after()?, after()?);
+        let mut next_stamp = || sealed_us.checked_add(parts.next()?.parse().ok()?);
+        let queued_us = next_stamp()?;
+        let encoded_us = next_stamp()?;
+        let stored_us = next_stamp()?;
         let handed_over = match parts.next() {
             None => Vec::new(),
             Some(runs) => parse_runs(runs, sealed_us)?,
@@ -85,12 +85,10 @@ impl ProducerStamps {
 /// `sealed_us`.
 pub(crate) fn write_runs(runs: &[(u64, i64)], sealed_us: i64, text: &mut String) {
     for (run, &(index, us)) in runs.iter().enumerate() {
-        let _ = write!(
-            text,
-            "{}{index}:{}",
-            if run == 0 { "" } else { "," },
-            us - sealed_us
-        );
+        if run > 0 {
+            text.push(',');
+        }
+        let _ = write!(text, "{index}:{}", us - sealed_us);
     }
 }
 

@@ -29,11 +29,12 @@ impl StatsColumns {
                 named.iter().any(|named| path.starts_with(named))
             });
         }
-        let mut left = 0..match properties.get(COUNT).map(|count| count.trim()) {
+        let count = match properties.get(COUNT).map(|count| count.trim()) {
             None => Stats::DEFAULT_COLUMNS,
             Some("-1") => usize::MAX,
             Some(count) => count.parse().unwrap_or(0),
         };
+        let mut left = 0..count;
         Self::choose(&schema, &[], &mut |_| left.next().is_some())
     }
 
@@ -43,16 +44,19 @@ impl StatsColumns {
         parent: &[String],
         is_chosen: &mut dyn FnMut(&[String]) -> bool,
     ) -> Self {
-        let chosen = of_struct.fields.iter().filter_map(|field| {
+        let mut chosen = BTreeMap::new();
+        for field in &of_struct.fields {
             let path = [parent, &[field.name.to_lowercase()]].concat();
-            let within = match field.type_name == "struct" {
-                true => Some(Self::choose(field, &path, is_chosen))
-                    .filter(|within| !within.0.is_empty()),
-                false => is_chosen(&path).then(Self::default),
-            };
-            Some((field.name.clone(), within?))
-        });
-        Self(chosen.collect())
+            if field.type_name == "struct" {
+                let within = Self::choose(field, &path, is_chosen);
+                if !within.0.is_empty() {
+                    chosen.insert(field.name.clone(), within);
+                }
+            } else if is_chosen(&path) {
+                chosen.insert(field.name.clone(), Self::default());
+            }
+        }
+        Self(chosen)
     }
 
     pub(crate) fn contains(&self, path: &[&str]) -> bool {
@@ -79,26 +83,32 @@ impl StatsColumns {
     /// Keeps the chosen fields of a struct; `None` if no field is left.
     fn restrict_struct(&self, values: &RawValue) -> Option<Box<RawValue>> {
         let values: Object = serde_json::from_str(values.get()).ok()?;
-        let kept = values.into_iter().filter_map(|(name, value)| {
-            let within = self.0.get(&name)?;
-            Some((
-                name,
-                if within.0.is_empty() {
-                    value
-                } else {
-                    within.restrict_struct(&value)?
-                },
-            ))
-        });
-        to_raw_value(&Some(Object::from_iter(kept)).filter(|kept| !kept.is_empty())?).ok()
+        let mut kept = Object::new();
+        for (name, value) in values {
+            let Some(within) = self.0.get(&name) else {
+                continue;
+            };
+            if within.0.is_empty() {
+                kept.insert(name, value);
+            } else if let Some(fields) = within.restrict_struct(&value) {
+                kept.insert(name, fields);
+            }
+        }
+        if kept.is_empty() {
+            return None;
+        }
+        to_raw_value(&kept).ok()
     }
 }
 
 /// Splits a list at commas and each path at dots. Backticks quote a name, and two of them within it
 /// stand for one.
 fn parse_paths(list: &str) -> Vec<Vec<String>> {
-    let (mut paths, mut path, mut name, mut is_quoted) =
-        (Vec::new(), Vec::new(), String::new(), false);
+    let mut paths = Vec::new();
+    let mut path = Vec::new();
+    let mut name = String::new();
+    let mut is_quoted = false;
+
     let mut characters = list.chars().chain([',']).peekable();
     while let Some(character) = characters.next() {
         match character {
@@ -106,7 +116,9 @@ fn parse_paths(list: &str) -> Vec<Vec<String>> {
             '`' => is_quoted = !is_quoted,
             '.' | ',' if !is_quoted => {
                 path.push(std::mem::take(&mut name));
-                paths.extend((character == ',').then(|| std::mem::take(&mut path)));
+                if character == ',' {
+                    paths.push(std::mem::take(&mut path));
+                }
             }
             _ if character.is_whitespace() && !is_quoted => {}
             _ => name.push(character),

@@ -34,30 +34,27 @@ pub(super) fn verify(file: &[u8], footer: &FileMetaData) -> Result<(), String> {
     let is_ours = footer
         .created_by()
         .is_some_and(|creator| creator.starts_with("s3mq "));
-    let has_one = is_ours
-        && footer
-            .key_value_metadata()
-            .into_iter()
-            .flatten()
-            .any(|pair| pair.key == KEY);
-    let matches =
-        || calculate(file).is_some_and(|(place, checksum)| file[place] == *checksum.as_bytes());
-    if has_one && !matches() {
-        Err("its checksum doesn't match".to_owned())
-    } else {
-        Ok(())
+    let mut pairs = footer.key_value_metadata().into_iter().flatten();
+    let has_checksum = is_ours && pairs.any(|pair| pair.key == KEY);
+    if !has_checksum {
+        return Ok(());
+    }
+
+    match calculate(file) {
+        Some((place, checksum)) if file[place.clone()] == *checksum.as_bytes() => Ok(()),
+        _ => Err("its checksum doesn't match".to_owned()),
     }
 }
 
 /// Where a file has its checksum, and what that should be.
 fn calculate(file: &[u8]) -> Option<(Range<usize>, String)> {
-    // No text of a user comes after the metadata. Between key and value are the value's field
-    // header and length.
-    let start = file
+    // The last match is the key, since no text of a user comes after the metadata.
+    let key_start = file
         .windows(KEY.len())
-        .rposition(|bytes| bytes == KEY.as_bytes())?
-        + KEY.len()
-        + 2;
+        .rposition(|bytes| bytes == KEY.as_bytes())?;
+    // The value's field header and its length lie between the key and the value.
+    let start = key_start + KEY.len() + 2;
+
     let mut crc = crc32fast::Hasher::new();
     crc.update(file.get(..start)?);
     crc.update(file.get(start + DIGITS..)?);

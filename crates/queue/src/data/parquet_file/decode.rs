@@ -92,7 +92,7 @@ impl Opened {
             .unwrap_or_else(|| self.uncompressed_bytes());
         let rows_of_a_part = part_bytes as u128 * u128::from(self.rows) / u128::from(bytes.max(1));
         let chunk_rows = rows_of_a_part.clamp(1, max_rows.into()) as usize;
-        let rows_a_part = match self.row_reader {
+        let max_part_rows = match self.row_reader {
             None => u64::MAX,
             Some(_) if max_rows == MAX_UNSIZED_ROWS => JOINED_ROWS,
             Some(_) => 1,
@@ -116,7 +116,7 @@ impl Opened {
             rows,
             row: first_row,
             part_bytes,
-            rows_a_part,
+            max_part_rows,
             chunk_rows,
             reader: None,
             is_deleted: None,
@@ -159,7 +159,7 @@ pub(crate) struct Decoder {
     row: u64,
     part_bytes: usize,
     /// A part also ends once it has this many rows.
-    rows_a_part: u64,
+    max_part_rows: u64,
     /// Rows that are decoded at a time. Reduced if some rows are much larger than most.
     chunk_rows: usize,
     /// Reads the rows from `row` on.
@@ -190,9 +190,13 @@ impl Decoder {
                 ..Decoded::default()
             });
         }
-        let (mut decoded, mut bytes, mut pieces) = (Decoded::default(), 0, Vec::new());
+
+        let mut decoded = Decoded::default();
+        let mut bytes = 0;
+        let mut pieces = Vec::new();
         // After the last row, read on to see the end of the file.
-        while (bytes < self.part_bytes && decoded.rows < self.rows_a_part) || self.row == self.rows
+        while (bytes < self.part_bytes && decoded.rows < self.max_part_rows)
+            || self.row == self.rows
         {
             let Some(rows) = self.next_chunk()? else {
                 expect_rows(self.row, self.rows)?;
@@ -205,35 +209,34 @@ impl Decoder {
             }
             decoded.rows += rows.num_rows() as u64;
             let rows = self.without_deleted(rows)?;
-            let chunk_bytes = match self.row_reader.as_ref().map(|reader| reader.conform(&rows)) {
-                None => decoded
-                    .take(&rows, self.found)
-                    .map(|()| rows.get_array_memory_size())?,
-                Some(Ok(rows)) => {
-                    let bytes = rows.get_array_memory_size();
-                    pieces.push(rows);
-                    bytes
-                }
-                Some(Err(mismatch)) => return Ok(Decoded::mismatch(mismatch)),
-            };
+
+            let chunk_bytes;
+            if let Some(reader) = &self.row_reader {
+                let rows = match reader.conform(&rows) {
+                    Ok(rows) => rows,
+                    Err(mismatch) => return Ok(Decoded::mismatch(mismatch)),
+                };
+                chunk_bytes = rows.get_array_memory_size();
+                pieces.push(rows);
+            } else {
+                decoded.push_bytes(&rows, self.found)?;
+                chunk_bytes = rows.get_array_memory_size();
+            }
             bytes += chunk_bytes;
             if chunk_bytes / 2 > self.part_bytes {
                 self.read_fewer_at_a_time(chunk_bytes / self.part_bytes.max(1));
             }
         }
-        match self
-            .row_reader
-            .as_ref()
-            .filter(|_| !pieces.is_empty())
-            .map(|reader| reader.chunk(pieces))
+
+        if let Some(reader) = &self.row_reader
+            && !pieces.is_empty()
         {
-            None => Ok(decoded),
-            Some(Ok(chunk)) => Ok(Decoded {
-                chunks: vec![chunk],
-                ..decoded
-            }),
-            Some(Err(problem)) => Ok(Decoded::mismatch(problem)),
+            match reader.chunk(pieces) {
+                Ok(chunk) => decoded.chunks = vec![chunk],
+                Err(problem) => return Ok(Decoded::mismatch(problem)),
+            }
         }
+        Ok(decoded)
     }
 
     /// Drops the deleted rows from `rows`, which must be the rows that were read last.
@@ -279,7 +282,7 @@ impl Decoder {
         let fitting_rows = (self.part_bytes / (row_bytes as usize).max(1)).max(1);
         if !self.fits_one_part && fitting_rows < self.chunk_rows / 2 {
             self.chunk_rows = fitting_rows;
-            self.rows_a_part = self.rows_a_part.max(JOINED_ROWS);
+            self.max_part_rows = self.max_part_rows.max(JOINED_ROWS);
         }
         Ok(())
     }
@@ -306,20 +309,13 @@ impl Decoded {
         }
     }
 
-    fn take(&mut self, rows: &RecordBatch, found: Found) -> Result<(), String> {
+    /// Adds a chunk of messages of bytes. Retractions and nulls are counted and left out.
+    fn push_bytes(&mut self, rows: &RecordBatch, found: Found) -> Result<(), String> {
         let column = |index| found.column(rows, index);
         let data = column(found.data).ok_or("it has no column `data`")?;
         let numbers = |index| column(index)?.as_primitive_opt::<Int64Type>().cloned();
         let key = column(found.key).and_then(|keys| keys.as_string_opt().cloned());
-        let named = |(index, (name, _))| Some((name, column(index)?.clone()));
-        let dead_letter: Option<Vec<_>> = found
-            .dead_letter
-            .into_iter()
-            .zip(DEAD_LETTER)
-            .map(named)
-            .collect();
-        let dead_letter = dead_letter
-            .and_then(|columns| Some(Arc::new(StructArray::try_from(columns).ok()?) as ArrayRef));
+        let dead_letter = dead_letter_columns(rows, found);
         let mut chunk = Chunk {
             data: Data::Bytes(as_binary(data)?),
             key,
@@ -334,7 +330,7 @@ impl Decoded {
         }
         if let Some(data) = chunk.bytes().filter(|data| data.null_count() > 0) {
             self.nulls += data.null_count() as u64;
-            let present = BooleanArray::from_iter(data.iter().map(|value| Some(value.is_some())));
+            let present: BooleanArray = data.iter().map(|value| Some(value.is_some())).collect();
             chunk = chunk.keep(&present)?;
         }
         if chunk.len() > 0 {
@@ -434,6 +430,15 @@ impl Chunk {
             dead_letter,
         })
     }
+}
+
+/// The columns [`DEAD_LETTER`] as one struct; `None` unless the file has all of them.
+fn dead_letter_columns(rows: &RecordBatch, found: Found) -> Option<ArrayRef> {
+    let mut columns = Vec::new();
+    for (index, (name, _)) in found.dead_letter.into_iter().zip(DEAD_LETTER) {
+        columns.push((name, found.column(rows, index)?.clone()));
+    }
+    Some(Arc::new(StructArray::try_from(columns).ok()?))
 }
 
 fn as_binary(data: &ArrayRef) -> Result<BinaryArray, String> {

@@ -9,13 +9,13 @@ use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::file::metadata::KeyValue;
-use parquet::file::properties::{EnabledStatistics, WriterProperties};
+use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPropertiesBuilder};
 use parquet::schema::types::ColumnPath;
 use serde::{Deserialize, Serialize};
 
 use super::write_rows::RowWriter;
 use super::{CREATED_BY, DATA_BYTES, Encoded, HANDED_OVER, checksum, one_page};
-use crate::data::batch::{Batch, Content};
+use crate::data::batch::{Batch, Content, Keys};
 use crate::data::columns::{DATA, DUE_US, KEY, PRODUCER, SEQ};
 use crate::data::stamps::write_runs;
 use crate::data::stats_columns::StatsColumns;
@@ -116,12 +116,10 @@ pub(crate) fn encode(
     format: DataFormat,
     stats_columns: &StatsColumns,
 ) -> Result<Encoded, String> {
-    let DataFormat {
-        encoding,
-        compression,
-    } = format;
     let mut metadata = Vec::new();
-    if let Some(sealed_us) = batch.sealed_us.filter(|_| !batch.handed_over.is_empty()) {
+    if let Some(sealed_us) = batch.sealed_us
+        && !batch.handed_over.is_empty()
+    {
         let mut runs = String::new();
         write_runs(&batch.handed_over, sealed_us, &mut runs);
         metadata.push(KeyValue::new(HANDED_OVER.to_owned(), runs));
@@ -131,7 +129,7 @@ pub(crate) fn encode(
         Content::Rows { mut rows, .. } => {
             let properties = WriterProperties::builder()
                 .set_key_value_metadata(Some(metadata))
-                .set_compression(compression.codec());
+                .set_compression(format.compression.codec());
             let write = || {
                 let mut writer = RowWriter::new(rows.schema(), stats_columns, properties)?;
                 writer.write(&rows.finish())?;
@@ -140,7 +138,9 @@ pub(crate) fn encode(
             return write().map_err(|error| error.to_string());
         }
     };
-    let (rows, payload_bytes) = (offsets.len() - 1, values.len());
+
+    let rows = offsets.len() - 1;
+    let payload_bytes = values.len();
     let key_bytes = batch.keys.as_ref().map_or(0, |keys| keys.text.len());
     let data = BinaryArray::new(
         OffsetBuffer::new(ScalarBuffer::from(offsets)),
@@ -158,48 +158,22 @@ pub(crate) fn encode(
             )),
         ),
     ];
-    let keys = batch.keys.map(|keys| -> (&str, ArrayRef) {
-        let offsets = OffsetBuffer::new(ScalarBuffer::from(keys.offsets));
-        let has_key = |row| keys.absent.binary_search(&row).is_err();
-        let nulls = (!keys.absent.is_empty()).then(|| (0..rows).map(has_key).collect());
-        (
-            KEY,
-            Arc::new(StringArray::new(
-                offsets,
-                Buffer::from_vec(keys.text.into_bytes()),
-                nulls,
-            )),
-        )
-    });
-    let due_us = (!batch.due_us.is_empty())
-        .then(|| -> (&str, ArrayRef) { (DUE_US, Arc::new(Int64Array::from(batch.due_us))) });
-    if encoding == DataEncoding::Prefix {
+    let keys = batch.keys.map(|keys| (KEY, key_column(keys, rows)));
+    let due_us = if batch.due_us.is_empty() {
+        None
+    } else {
+        let column: ArrayRef = Arc::new(Int64Array::from(batch.due_us));
+        Some((DUE_US, column))
+    };
+
+    if format.encoding == DataEncoding::Prefix {
         metadata.push(KeyValue::new(
             DATA_BYTES.to_owned(),
             payload_bytes.to_string(),
         ));
     }
-    let mut properties = WriterProperties::builder()
-        .set_key_value_metadata((!metadata.is_empty()).then_some(metadata))
-        .set_created_by(CREATED_BY.to_owned())
-        .set_compression(compression.codec())
-        .set_dictionary_enabled(false)
-        .set_statistics_enabled(EnabledStatistics::None)
-        .set_offset_index_disabled(true)
-        .set_data_page_row_count_limit(usize::MAX)
-        .set_max_row_group_row_count(None)
-        // The writer allocates memory for this many rows, and only then checks whether the page is
-        // full. So use about as many rows as fit in a page.
-        .set_write_batch_size((rows * PAGE_BYTES / payload_bytes.max(1)).max(MIN_WRITE_ROWS))
-        .set_column_encoding(
-            ColumnPath::from(DATA),
-            match encoding {
-                DataEncoding::Plain => Encoding::PLAIN,
-                DataEncoding::Prefix => Encoding::DELTA_BYTE_ARRAY,
-            },
-        )
-        .set_column_encoding(ColumnPath::from(PRODUCER), Encoding::DELTA_BINARY_PACKED)
-        .set_column_encoding(ColumnPath::from(SEQ), Encoding::DELTA_BINARY_PACKED);
+    let mut properties = byte_properties(format, rows, payload_bytes)
+        .set_key_value_metadata((!metadata.is_empty()).then_some(metadata));
     if keys.is_some() {
         // Only with statistics does the footer have the size of the keys without the dictionary.
         properties = properties
@@ -213,6 +187,7 @@ pub(crate) fn encode(
     let options = ArrowWriterOptions::new()
         .with_properties(properties.build())
         .with_skip_arrow_metadata(true);
+
     // Length prefixes and the number columns take less than six bytes per row.
     let file = Vec::with_capacity(payload_bytes + key_bytes + 6 * rows + 4096);
     let write = || {
@@ -228,4 +203,45 @@ pub(crate) fn encode(
         checksum::finish(writer).map(Encoded::from)
     };
     write().map_err(|error| error.to_string())
+}
+
+/// The keys of `rows` messages as a column. A message without a key has a null.
+fn key_column(keys: Keys, rows: usize) -> ArrayRef {
+    let offsets = OffsetBuffer::new(ScalarBuffer::from(keys.offsets));
+    let has_key = |row| keys.absent.binary_search(&row).is_err();
+    let nulls = if keys.absent.is_empty() {
+        None
+    } else {
+        Some((0..rows).map(has_key).collect())
+    };
+    let text = Buffer::from_vec(keys.text.into_bytes());
+    Arc::new(StringArray::new(offsets, text, nulls))
+}
+
+/// The writer's settings for the columns that every file of bytes has.
+fn byte_properties(
+    format: DataFormat,
+    rows: usize,
+    payload_bytes: usize,
+) -> WriterPropertiesBuilder {
+    WriterProperties::builder()
+        .set_created_by(CREATED_BY.to_owned())
+        .set_compression(format.compression.codec())
+        .set_dictionary_enabled(false)
+        .set_statistics_enabled(EnabledStatistics::None)
+        .set_offset_index_disabled(true)
+        .set_data_page_row_count_limit(usize::MAX)
+        .set_max_row_group_row_count(None)
+        // The writer allocates memory for this many rows, and only then checks whether the page is
+        // full. So use about as many rows as fit in a page.
+        .set_write_batch_size((rows * PAGE_BYTES / payload_bytes.max(1)).max(MIN_WRITE_ROWS))
+        .set_column_encoding(
+            ColumnPath::from(DATA),
+            match format.encoding {
+                DataEncoding::Plain => Encoding::PLAIN,
+                DataEncoding::Prefix => Encoding::DELTA_BYTE_ARRAY,
+            },
+        )
+        .set_column_encoding(ColumnPath::from(PRODUCER), Encoding::DELTA_BINARY_PACKED)
+        .set_column_encoding(ColumnPath::from(SEQ), Encoding::DELTA_BINARY_PACKED)
 }

@@ -22,6 +22,25 @@ const MAX_PAGE_VALUES: u32 = 1 << 27;
 type Path = [u64; 2];
 type Visitor<'s> = dyn FnMut(Path, Seen) + 's;
 
+const ROOT: Path = [0, 0];
+
+// The fields of `FileMetaData` and `PageHeader` that are checked, from `parquet.thrift`.
+const COLUMN_ENCODINGS: Path = [3, 2];
+const REPETITION_HISTOGRAM: Path = [16, 2];
+const DEFINITION_HISTOGRAM: Path = [16, 3];
+const SCHEMA: Path = [0, 2];
+const NUM_CHILDREN: Path = [2, 5];
+const UNCOMPRESSED_PAGE_SIZE: Path = [0, 2];
+const COMPRESSED_PAGE_SIZE: Path = [0, 3];
+const DICTIONARY_VALUES: Path = [7, 1];
+const ENCODING: Path = [5, 2];
+const ENCODING_V2: Path = [8, 4];
+const NUM_VALUES: Path = [5, 1];
+const NUM_VALUES_V2: Path = [8, 1];
+
+/// The ids of `DELTA_LENGTH_BYTE_ARRAY` and `DELTA_BYTE_ARRAY`, whose values begin with a count.
+const COUNTED_ENCODINGS: [i64; 2] = [6, 7];
+
 enum Seen {
     StartOfStructure,
     Integer(i64),
@@ -32,11 +51,9 @@ enum Seen {
 /// A file's footer, without its length and the magic bytes.
 fn footer_of(file: &[u8]) -> Option<&[u8]> {
     let (before, length) = file.strip_suffix(b"PAR1")?.split_last_chunk()?;
-    before.get(
-        before
-            .len()
-            .checked_sub(u32::from_le_bytes(*length) as usize)?..,
-    )
+    let length = u32::from_le_bytes(*length) as usize;
+    let start = before.len().checked_sub(length)?;
+    before.get(start..)
 }
 
 /// A copy of a file whose footer declares lists with another width of integers than the format has;
@@ -44,24 +61,18 @@ fn footer_of(file: &[u8]) -> Option<&[u8]> {
 /// the right one.
 pub(super) fn with_usual_lists(file: &[u8]) -> Option<Bytes> {
     let mut repaired = None::<Vec<u8>>;
-    pass(
-        &mut footer_of(file)?,
-        STRUCT,
-        [0; 2],
-        0,
-        &mut |path, seen| {
-            let (left, kind) = match (path, seen) {
-                // A column's encodings, and its histograms of levels.
-                ([3, 2], Seen::Integers(left)) => (left, 5),
-                ([16, 2 | 3], Seen::Integers(left)) => (left, 6),
-                _ => return,
-            };
-            let at = file.len() - 8 - left;
-            if file[at] & 0x0f != kind {
-                repaired.get_or_insert_with(|| file.to_vec())[at] = file[at] & 0xf0 | kind;
-            }
-        },
-    )?;
+    let mut repair = |path: Path, seen: Seen| {
+        let (left, kind) = match (path, seen) {
+            (COLUMN_ENCODINGS, Seen::Integers(left)) => (left, I32),
+            (REPETITION_HISTOGRAM | DEFINITION_HISTOGRAM, Seen::Integers(left)) => (left, I64),
+            _ => return,
+        };
+        let at = file.len() - 8 - left;
+        if file[at] & 0x0f != kind {
+            repaired.get_or_insert_with(|| file.to_vec())[at] = file[at] & 0xf0 | kind;
+        }
+    };
+    walk(&mut footer_of(file)?, STRUCT, ROOT, 0, &mut repair)?;
     repaired.map(Bytes::from)
 }
 
@@ -73,16 +84,16 @@ pub(super) fn check_footer(file: &[u8]) -> Result<(), String> {
     // The number of children of each schema element.
     let mut children = Vec::new();
     let mut see = |path: Path, value: Seen| match (path, value, children.last_mut()) {
-        ([0, 2], Seen::StartOfStructure, _) => children.push(0),
-        ([2, 5], Seen::Integer(count), Some(last)) => *last = count,
+        (SCHEMA, Seen::StartOfStructure, _) => children.push(0),
+        (NUM_CHILDREN, Seen::Integer(count), Some(last)) => *last = count,
         _ => {}
     };
-    pass(&mut footer, STRUCT, [0; 2], 0, &mut see).ok_or("its footer is broken")?;
+    walk(&mut footer, STRUCT, ROOT, 0, &mut see).ok_or("its footer is broken")?;
     let mut elements = children.iter();
     while elements.len() > 0 {
-        is_tree(&mut elements, 0)
-            .then_some(())
-            .ok_or("the schema in its footer is broken")?;
+        if !is_tree(&mut elements, 0) {
+            return Err("the schema in its footer is broken".to_owned());
+        }
     }
     Ok(())
 }
@@ -113,12 +124,10 @@ pub(super) fn check_pages(
     let mut largest_row_bytes = 0;
     for group in metadata.row_groups() {
         let mut row_bytes: u64 = 0;
-        for (_, column) in group
-            .columns()
-            .iter()
-            .enumerate()
-            .filter(|(index, _)| is_wanted(*index))
-        {
+        for (index, column) in group.columns().iter().enumerate() {
+            if !is_wanted(index) {
+                continue;
+            }
             let (start, length) = column.byte_range();
             let end = start.saturating_add(length).min(file.len() as u64);
             let pages = &file[start.min(end) as usize..end as usize];
@@ -154,16 +163,16 @@ fn check_headers(mut pages: &[u8]) -> Option<Headers> {
         let mut data_values = 0;
         let mut dictionary_values = 0;
         let mut see = |path: Path, value: Seen| match (path, value) {
-            ([0, 2], Seen::Integer(value)) => uncompressed_bytes = value,
-            ([0, 3], Seen::Integer(value)) => stored_bytes = value,
-            ([5 | 8, 1], Seen::Integer(value)) => data_values = value,
-            ([7, 1], Seen::Integer(value)) => dictionary_values = value,
-            ([5, 2] | [8, 4], Seen::Integer(encoding)) => {
-                headers.has_counts |= [6, 7].contains(&encoding)
+            (UNCOMPRESSED_PAGE_SIZE, Seen::Integer(value)) => uncompressed_bytes = value,
+            (COMPRESSED_PAGE_SIZE, Seen::Integer(value)) => stored_bytes = value,
+            (NUM_VALUES | NUM_VALUES_V2, Seen::Integer(value)) => data_values = value,
+            (DICTIONARY_VALUES, Seen::Integer(value)) => dictionary_values = value,
+            (ENCODING | ENCODING_V2, Seen::Integer(encoding)) => {
+                headers.has_counts |= COUNTED_ENCODINGS.contains(&encoding)
             }
             _ => {}
         };
-        pass(&mut pages, STRUCT, [0; 2], 0, &mut see)?;
+        walk(&mut pages, STRUCT, ROOT, 0, &mut see)?;
         if dictionary_values > uncompressed_bytes {
             return None;
         }
@@ -187,17 +196,17 @@ fn check_counts(file: &Bytes, column: &ColumnChunkMetaData) -> Result<(), String
         column.column_descr().max_def_level(),
     ];
     let rows = usize::try_from(column.num_values()).unwrap_or(0);
-    let said = |error: ParquetError| error.to_string();
+    let to_text = |error: ParquetError| error.to_string();
     for page in
-        SerializedPageReader::new(Arc::new(file.clone()), column, rows, None).map_err(said)?
+        SerializedPageReader::new(Arc::new(file.clone()), column, rows, None).map_err(to_text)?
     {
-        pass_counts(&page.map_err(said)?, levels)
+        skip_counts(&page.map_err(to_text)?, levels)
             .ok_or("a page has fewer values than it declares")?;
     }
     Ok(())
 }
 
-fn pass_counts(page: &Page, levels: [i16; 2]) -> Option<()> {
+fn skip_counts(page: &Page, levels: [i16; 2]) -> Option<()> {
     let mut values = &page.buffer()[..];
     let runs = match page.encoding() {
         Encoding::DELTA_LENGTH_BYTE_ARRAY => 1,
@@ -217,32 +226,51 @@ fn pass_counts(page: &Page, levels: [i16; 2]) -> Option<()> {
             values = values.get(length as usize..)?;
         }
     }
-    (0..runs).try_for_each(|_| pass_run(&mut values, page.num_values().min(MAX_PAGE_VALUES).into()))
+    (0..runs).try_for_each(|_| skip_run(&mut values, page.num_values().min(MAX_PAGE_VALUES).into()))
 }
 
 /// Skips a run of at most `max` numbers in `DELTA_BINARY_PACKED`.
-fn pass_run(run: &mut &[u8], max: u64) -> Option<()> {
-    let (block, parts, count, _first) = (varint(run)?, varint(run)?, varint(run)?, varint(run)?);
-    let part = block
-        .checked_div(parts)
-        .filter(|part| *part > 0 && count <= max)?;
+fn skip_run(run: &mut &[u8], max: u64) -> Option<()> {
+    let block_values = varint(run)?;
+    let miniblocks = varint(run)?;
+    let count = varint(run)?;
+    let _first = varint(run)?;
+    let miniblock_values = block_values.checked_div(miniblocks)?;
+    if miniblock_values == 0 || count > max {
+        return None;
+    }
+
     let mut left = count.saturating_sub(1);
     while left > 0 {
         let _least = varint(run)?;
-        let (widths, rest) = run.split_at_checked(usize::try_from(parts).ok()?)?;
+        let (widths, rest) = run.split_at_checked(usize::try_from(miniblocks).ok()?)?;
         *run = rest;
         for width in widths {
             if left > 0 {
-                let bytes = part.saturating_mul(u64::from(*width)).div_ceil(8);
+                let bytes = miniblock_values
+                    .saturating_mul(u64::from(*width))
+                    .div_ceil(8);
                 // The padding of the last miniblock may be absent.
                 *run = run.get(usize::try_from(bytes).ok()?..).unwrap_or_default();
-                left = left.saturating_sub(part);
+                left = left.saturating_sub(miniblock_values);
             }
         }
     }
     Some(())
 }
 
+// The types of Thrift's compact protocol.
+const STOP: u8 = 0;
+const TRUE: u8 = 1;
+const FALSE: u8 = 2;
+const BYTE: u8 = 3;
+const I16: u8 = 4;
+const I32: u8 = 5;
+const I64: u8 = 6;
+const DOUBLE: u8 = 7;
+const BINARY: u8 = 8;
+const LIST: u8 = 9;
+const SET: u8 = 10;
 const STRUCT: u8 = 12;
 
 /// Skips a value in Thrift's compact protocol, and calls `see` for its structures and integers.
@@ -251,26 +279,26 @@ const STRUCT: u8 = 12;
 /// many row groups as are announced: 192 GiB for 2^31 of them, and the process aborts.
 /// `skip_till_depth` iterates over lists of unknown fields: a few thousand lists of 2^31 booleans,
 /// which take no bytes, keep it busy for hours.
-fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<'_>) -> Option<()> {
+fn walk(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<'_>) -> Option<()> {
     match kind {
         // A boolean's value is in its type.
-        1 | 2 => {}
-        3 => *rest = rest.get(1..)?,
-        4..=6 => {
+        TRUE | FALSE => {}
+        BYTE => *rest = rest.get(1..)?,
+        I16 | I32 | I64 => {
             let value = varint(rest)?;
             see(
                 path,
                 Seen::Integer((value >> 1) as i64 ^ -((value & 1) as i64)),
             );
         }
-        7 => *rest = rest.get(8..)?,
-        8 => {
+        DOUBLE => *rest = rest.get(8..)?,
+        BINARY => {
             let length = varint(rest)?;
             *rest = rest.get(usize::try_from(length).ok()?..)?;
         }
-        9 | 10 if depth < MAX_DEPTH => {
+        LIST | SET if depth < MAX_DEPTH => {
             let header = *rest.split_off_first()?;
-            if matches!(header & 0x0f, 4..=6) {
+            if matches!(header & 0x0f, I16 | I32 | I64) {
                 see(path, Seen::Integers(rest.len() + 1));
             }
             let length = if header < 0xf0 {
@@ -278,11 +306,11 @@ fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<
             } else {
                 varint(rest)?
             };
-            if length > rest.len() as u64 || length > 0 && header & 0x0f <= 2 {
+            if length > rest.len() as u64 || (length > 0 && header & 0x0f <= FALSE) {
                 return None;
             }
             for _ in 0..length {
-                pass(rest, header & 0x0f, path, depth + 1, see)?;
+                walk(rest, header & 0x0f, path, depth + 1, see)?;
             }
         }
         STRUCT if depth < MAX_DEPTH => {
@@ -290,7 +318,7 @@ fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<
             let mut number = 0_u64;
             loop {
                 let header = *rest.split_off_first()?;
-                if header & 0x0f == 0 {
+                if header & 0x0f == STOP {
                     break;
                 }
                 number = if header < 0x10 {
@@ -298,7 +326,7 @@ fn pass(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<
                 } else {
                     number.wrapping_add(u64::from(header >> 4))
                 };
-                pass(rest, header & 0x0f, [path[1], number], depth + 1, see)?;
+                walk(rest, header & 0x0f, [path[1], number], depth + 1, see)?;
             }
         }
         _ => return None,

@@ -74,7 +74,8 @@ impl LegacyCalendar {
         int96_leaves: &mut impl Iterator<Item = bool>,
     ) -> Result<ArrayRef, String> {
         if array.data_type().is_nested() {
-            let (data, mut children) = (array.to_data(), Vec::new());
+            let data = array.to_data();
+            let mut children = Vec::new();
             for child in data.child_data() {
                 children.push(
                     self.convert_array(&make_array(child.clone()), int96_leaves)?
@@ -107,7 +108,7 @@ impl LegacyCalendar {
     }
 
     fn convert_times(&self, array: &ArrayRef, unit: TimeUnit) -> Result<ArrayRef, String> {
-        let a_day = match unit {
+        let units_per_day = match unit {
             TimeUnit::Millisecond => 86_400_000,
             TimeUnit::Microsecond => 86_400_000_000,
             // Spark writes no other unit.
@@ -119,12 +120,16 @@ impl LegacyCalendar {
             && times
                 .iter()
                 .flatten()
-                .any(|time| time < FIRST_DAY_OF_1900 * a_day)
+                .any(|time| time < FIRST_DAY_OF_1900 * units_per_day)
         {
-            return Err("it has a time before 1900 in Spark's legacy calendar, which s3mq converts only if the writer's time \
-                        zone is UTC; Spark can rewrite it with the rebase mode CORRECTED".to_owned());
+            let problem = "it has a time before 1900 in Spark's legacy calendar, which s3mq \
+                converts only if the writer's time zone is UTC; Spark can rewrite it with the \
+                rebase mode CORRECTED";
+            return Err(problem.to_owned());
         }
-        let convert = |time: i64| time.saturating_add(shift_days(time.div_euclid(a_day)) * a_day);
+        let convert = |time: i64| {
+            time.saturating_add(shift_days(time.div_euclid(units_per_day)) * units_per_day)
+        };
         cast(&times.unary::<_, Int64Type>(convert), array.data_type()).map_err(text)
     }
 }

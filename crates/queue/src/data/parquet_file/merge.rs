@@ -27,10 +27,11 @@ pub(crate) fn merge(files: Vec<Opened>, stats_columns: &StatsColumns) -> Result<
         .and_then(|file| Some(file.row_reader.as_ref()?.layout.schema.clone()));
     let write = || match schema {
         Some(schema) => write_rows(files, &schema, stats_columns),
-        None => write(files),
+        None => write_bytes(files),
     };
     let (merged, rows) = catch_panic(|| write().map_err(|error| error.to_string()))?;
-    expect_rows(rows, expected).map(|()| merged)
+    expect_rows(rows, expected)?;
+    Ok(merged)
 }
 
 impl Opened {
@@ -46,7 +47,7 @@ impl Opened {
     }
 }
 
-/// Like [`write`] for the files of a table of rows, which get its present schema.
+/// Like [`write_bytes`] for the files of a table of rows, which get its present schema.
 fn write_rows(
     files: Vec<Opened>,
     schema: &s3mq_rows::Schema,
@@ -54,13 +55,16 @@ fn write_rows(
 ) -> ParquetResult<(Encoded, u64)> {
     let properties =
         WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default()));
-    let (mut writer, mut count) = (RowWriter::new(schema, stats_columns, properties)?, 0);
+    let mut writer = RowWriter::new(schema, stats_columns, properties)?;
+    let mut count = 0;
     for file in files {
-        let (mut decoder, mut is_last) = (file.decoder(0, PART_BYTES), false);
+        let mut decoder = file.decoder(0, PART_BYTES);
+        let mut is_last = false;
         while !is_last {
             let part = decoder.next_part().map_err(ParquetError::General)?;
-            part.mismatch
-                .map_or(Ok(()), |mismatch| Err(ParquetError::General(mismatch)))?;
+            if let Some(mismatch) = part.mismatch {
+                return Err(ParquetError::General(mismatch));
+            }
             for chunk in &part.chunks {
                 if let Data::Rows(rows) = &chunk.data {
                     writer.write(&rows.0)?;
@@ -74,7 +78,7 @@ fn write_rows(
 }
 
 /// Returns the merged file and its number of rows.
-fn write(files: Vec<Opened>) -> ParquetResult<(Encoded, u64)> {
+fn write_bytes(files: Vec<Opened>) -> ParquetResult<(Encoded, u64)> {
     let nullable = |file: &Opened| {
         let fields = file.footer.schema().fields().iter();
         Schema::new(
@@ -90,10 +94,9 @@ fn write(files: Vec<Opened>) -> ParquetResult<(Encoded, u64)> {
         .set_dictionary_enabled(false)
         .set_column_encoding(ColumnPath::from(PRODUCER), Encoding::DELTA_BINARY_PACKED)
         .set_column_encoding(ColumnPath::from(SEQ), Encoding::DELTA_BINARY_PACKED);
-    let (mut writer, mut rows) = (
-        ArrowWriter::try_new(Vec::new(), schema.clone(), Some(properties.build()))?,
-        0,
-    );
+    let mut writer = ArrowWriter::try_new(Vec::new(), schema.clone(), Some(properties.build()))?;
+
+    let mut rows = 0;
     for Opened { file, footer, .. } in files {
         for batch in ParquetRecordBatchReaderBuilder::new_with_metadata(file, footer).build()? {
             let batch = batch?;

@@ -1,4 +1,9 @@
-//! Data files, and what the footer of any writer's file says.
+//! Writes data files, and reads those of any writer.
+//!
+//! A damaged file costs no more than its own messages. Our files have a [`checksum`], [`guard`]
+//! refuses contents that would abort the process, and a panic of the Parquet crate becomes an
+//! error. [`open`] reads the footer, and a [`Decoder`] then decodes the rows in parts of bounded
+//! size. Fetching a damaged file again, or reporting it as lost, is left to the caller.
 
 pub(crate) mod checksum;
 mod decode;
@@ -107,14 +112,12 @@ impl Opened {
         let footer = match ArrowReaderMetadata::load(&file, options) {
             Ok(footer) => footer,
             Err(error) => {
-                return Self::read(
-                    guard::with_usual_lists(&file).ok_or_else(|| error.to_string())?,
-                    rows,
-                    layout,
-                );
+                let repaired = guard::with_usual_lists(&file).ok_or_else(|| error.to_string())?;
+                return Self::read(repaired, rows, layout);
             }
         };
         checksum::verify(&file, footer.metadata().file_metadata())?;
+
         // The number of rows is checked here before any row is decoded, and again for the decoded
         // rows.
         let of_the_file = footer.metadata().file_metadata().num_rows().max(0) as u64;
@@ -129,6 +132,7 @@ impl Opened {
             .map(|group| group.num_rows().max(0) as u64);
         expect_rows(groups.fold(0, u64::saturating_add), rows)
             .map_err(|problem| problem + ", the number in its footer")?;
+
         let found = Found::of(layout, &footer);
         let (footer, columns) = match layout.rows() {
             Some(rows) => {
@@ -159,9 +163,9 @@ impl Opened {
 
     /// Sets the partition values that are filled into the file's rows.
     pub(crate) fn in_partition(mut self, values: &PartitionValues) -> Self {
-        self.row_reader
-            .iter_mut()
-            .for_each(|reader| reader.partition_values.clone_from(values));
+        if let Some(reader) = &mut self.row_reader {
+            reader.partition_values.clone_from(values);
+        }
         self
     }
 
@@ -187,43 +191,36 @@ impl Opened {
     /// arrays, this is their `SizeStatistics`, or the size of their pages if these have neither a
     /// dictionary nor deltas, or the number that [`encode`] wrote.
     pub(crate) fn decoded_bytes(&self) -> Option<u64> {
-        let said_bytes = || self.value_of(DATA_BYTES)?.parse::<i64>().ok();
-        let bytes = self.column_chunks().map(|chunk| {
-            let column = chunk.column_descr();
-            let each = |bytes: i32| chunk.num_values().saturating_mul(bytes.into());
-            let values = match (chunk.unencoded_byte_array_data_bytes(), chunk.column_type()) {
-                // A decimal, however it is stored.
-                _ if column.type_precision() > 0 => Some(each(16)),
-                (_, Type::FIXED_LEN_BYTE_ARRAY) => {
-                    Some(each(column.type_length().saturating_add(4)))
-                }
-                // Each value also has an offset of four bytes.
-                (Some(bytes), _) => Some(bytes.saturating_add(each(4))),
-                (None, Type::BYTE_ARRAY) => {
-                    // Older writers list `BIT_PACKED` as the encoding of their levels.
-                    #[allow(deprecated)]
-                    let is_plain = |encoding| {
-                        matches!(
-                            encoding,
-                            Encoding::PLAIN | Encoding::RLE | Encoding::BIT_PACKED
-                        )
-                    };
-                    let written = || Some(said_bytes()?.saturating_add(each(4)));
-                    chunk
-                        .encodings()
-                        .all(is_plain)
-                        .then(|| chunk.uncompressed_size())
-                        .or_else(written)
-                }
-                (None, _) => Some(each(8)),
-            };
-            // The offsets of the lists and maps around the column.
-            Some(values?.saturating_add(each(4 * i32::from(column.max_rep_level()))))
-        });
-        let mut bytes = bytes.map(|bytes| u64::try_from(bytes?).ok());
-        bytes.try_fold(self.filled_bytes(), |sum, bytes| {
-            Some(sum.saturating_add(bytes?))
-        })
+        let mut total = self.filled_bytes();
+        for chunk in self.column_chunks() {
+            let bytes = u64::try_from(self.decoded_chunk_bytes(chunk)?).ok()?;
+            total = total.saturating_add(bytes);
+        }
+        Some(total)
+    }
+
+    /// How many bytes one column of one row group decodes to; `None` if the footer doesn't tell.
+    fn decoded_chunk_bytes(&self, chunk: &ColumnChunkMetaData) -> Option<i64> {
+        let column = chunk.column_descr();
+        let each = |bytes: i32| chunk.num_values().saturating_mul(bytes.into());
+        let values = match (chunk.unencoded_byte_array_data_bytes(), chunk.column_type()) {
+            // A decimal takes 16 bytes, however it is stored.
+            _ if column.type_precision() > 0 => each(16),
+            (_, Type::FIXED_LEN_BYTE_ARRAY) => each(column.type_length().saturating_add(4)),
+            // Each value also has an offset of four bytes.
+            (Some(bytes), _) => bytes.saturating_add(each(4)),
+            (None, Type::BYTE_ARRAY) if chunk.encodings().all(is_plain) => {
+                chunk.uncompressed_size()
+            }
+            (None, Type::BYTE_ARRAY) => {
+                let data_bytes: i64 = self.value_of(DATA_BYTES)?.parse().ok()?;
+                data_bytes.saturating_add(each(4))
+            }
+            (None, _) => each(8),
+        };
+        // Each list or map around the column adds its offsets.
+        let offsets = each(4 * i32::from(column.max_rep_level()));
+        Some(values.saturating_add(offsets))
     }
 
     /// The size of the partition values, and of the columns that were added to the table after the
@@ -309,6 +306,16 @@ impl Found {
         rows.columns()
             .get(self.all().filter(|other| *other < index).count())
     }
+}
+
+/// Whether an encoding stores byte arrays in full. Older writers list `BIT_PACKED` as the encoding
+/// of their levels.
+#[allow(deprecated)]
+fn is_plain(encoding: Encoding) -> bool {
+    matches!(
+        encoding,
+        Encoding::PLAIN | Encoding::RLE | Encoding::BIT_PACKED
+    )
 }
 
 fn expect_rows(found: u64, said: u64) -> Result<(), String> {

@@ -43,9 +43,9 @@ pub(super) fn write(writer: ArrowWriter<Vec<u8>>, rows: &RecordBatch) -> Result<
         .enumerate()
         .skip(1)
     {
-        compute_leaves(rows.schema().field(index), rows.column(index))?
-            .iter()
-            .try_for_each(|leaf| column.write(leaf))?;
+        for leaf in &compute_leaves(rows.schema().field(index), rows.column(index))? {
+            column.write(leaf)?;
+        }
         column.close()?.append_to_row_group(&mut group)?;
     }
     group.close()?;
@@ -65,33 +65,23 @@ struct Page {
 
 impl Page {
     fn new(messages: BinaryArray) -> Self {
-        // Thrift's compact protocol: the marks of a next field that is an i32, and of the struct
-        // two fields on.
-        const I32: u8 = 0x15;
+        // In Thrift's compact protocol, this byte begins a struct whose field id is two higher.
         const DATA_PAGE_HEADER: u8 = 0x2c;
         const DATA_PAGE: usize = 0;
         const PLAIN: usize = 0;
         const RLE: usize = 3;
-        let field = |number: usize| {
-            let sevens = std::iter::successors(Some(2 * number), |rest| {
-                (*rest >= 0x80).then_some(rest >> 7)
-            });
-            [I32].into_iter().chain(sevens.map(|rest| {
-                if rest < 0x80 {
-                    rest as u8
-                } else {
-                    rest as u8 | 0x80
-                }
-            }))
-        };
+
         let bytes = body_bytes(&messages);
-        let mut header = Vec::from_iter([DATA_PAGE, bytes, bytes].into_iter().flat_map(field));
+        let mut header = Vec::new();
+        // The type of the page, and its size before and after compression.
+        for value in [DATA_PAGE, bytes, bytes] {
+            push_i32_field(&mut header, value);
+        }
         header.push(DATA_PAGE_HEADER);
-        header.extend(
-            [messages.len(), PLAIN, RLE, RLE]
-                .into_iter()
-                .flat_map(field),
-        );
+        // The number of values, their encoding, and the encodings of both kinds of levels.
+        for value in [messages.len(), PLAIN, RLE, RLE] {
+            push_i32_field(&mut header, value);
+        }
         // The ends of both structs.
         header.extend([0, 0]);
         Self {
@@ -103,6 +93,18 @@ impl Page {
     }
 }
 
+/// Appends a struct's next field in Thrift's compact protocol: a zigzag number, seven bits a byte.
+fn push_i32_field(header: &mut Vec<u8>, value: usize) {
+    const NEXT_FIELD_IS_I32: u8 = 0x15;
+    header.push(NEXT_FIELD_IS_I32);
+    let mut rest = 2 * value;
+    while rest >= 0x80 {
+        header.push(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    header.push(rest as u8);
+}
+
 fn body_bytes(messages: &BinaryArray) -> usize {
     messages.values().len() + size_of::<u32>() * messages.len()
 }
@@ -112,7 +114,8 @@ impl Read for Page {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut filled = 0;
         while filled < buffer.len() && self.next < self.messages.len() {
-            let (message, room) = (self.messages.value(self.next), &mut buffer[filled..]);
+            let message = self.messages.value(self.next);
+            let room = &mut buffer[filled..];
             let length = (message.len() as u32).to_le_bytes();
             let whole = length.len() + message.len();
             let count = match self.offset {
@@ -124,9 +127,11 @@ impl Read for Page {
                 ..4 => (&length[self.offset..]).read(room)?,
                 _ => (&message[self.offset - 4..]).read(room)?,
             };
-            (filled, self.offset) = (filled + count, self.offset + count);
+            filled += count;
+            self.offset += count;
             if self.offset == whole {
-                (self.next, self.offset) = (self.next + 1, 0);
+                self.next += 1;
+                self.offset = 0;
             }
         }
         Ok(filled)

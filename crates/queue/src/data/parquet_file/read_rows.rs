@@ -14,7 +14,7 @@ use crate::data::columns::{DUE_US, PartitionValues, RowLayout};
 use crate::data::rows::{Rows, leaves};
 
 /// The most that a null takes in an array, in bytes.
-const BYTES_A_NULL: u64 = 16;
+const BYTES_PER_NULL: u64 = 16;
 
 /// Makes the table's rows from those of one file.
 pub(super) struct RowReader {
@@ -41,17 +41,15 @@ impl RowReader {
             .flat_map(|(_, value)| value)
             .map(String::len)
             .sum();
-        all.saturating_sub(leaves_read) as u64 * BYTES_A_NULL + values as u64
+        all.saturating_sub(leaves_read) as u64 * BYTES_PER_NULL + values as u64
     }
 
     /// Fails if the file's values aren't of the table's types.
     pub(super) fn conform(&self, rows: &RecordBatch) -> Result<RecordBatch, String> {
-        let converted = self
-            .calendar
-            .as_ref()
-            .map(|calendar| calendar.convert(rows))
-            .transpose()?;
-        let rows = converted.as_ref().unwrap_or(rows);
+        let rows = match &self.calendar {
+            Some(calendar) => &calendar.convert(rows)?,
+            None => rows,
+        };
         self.layout
             .schema
             .conform_file(rows, &self.partition_values)
@@ -84,17 +82,14 @@ impl RowReader {
 pub(super) fn with_int96_in_microseconds(
     footer: ArrowReaderMetadata,
 ) -> Result<ArrowReaderMetadata, String> {
-    let are_int96 = || {
-        footer
-            .parquet_schema()
-            .columns()
-            .iter()
-            .map(|leaf| leaf.physical_type() == Type::INT96)
-    };
-    if !are_int96().any(|is| is) {
+    let columns = footer.parquet_schema().columns();
+    let mut are_int96 = columns
+        .iter()
+        .map(|leaf| leaf.physical_type() == Type::INT96);
+    if !are_int96.clone().any(|is_int96| is_int96) {
         return Ok(footer);
     }
-    let mut are_int96 = are_int96();
+
     let fields: Vec<_> = footer
         .schema()
         .fields()
@@ -106,6 +101,8 @@ pub(super) fn with_int96_in_microseconds(
         .map_err(|error| error.to_string())
 }
 
+/// The field with its INT96 leaves as timestamps in microseconds.
+///
 /// `are_int96` has an item for each leaf, from the first of this field on.
 fn retyped(field: &FieldRef, are_int96: &mut impl Iterator<Item = bool>) -> FieldRef {
     let data_type = match field.data_type() {

@@ -16,14 +16,16 @@ pub(super) fn entry(stats: &str) -> KeyValue {
 /// The statistics in the last bytes of a file; `None` unless these bytes hold the whole footer, and
 /// the statistics are intact.
 pub(crate) fn statistics_in(end: &[u8]) -> Option<String> {
-    let (before, [a, b, c, d, ..]) = end.split_last_chunk::<8>()?;
-    let footer = &before[before
-        .len()
-        .checked_sub(u32::from_le_bytes([*a, *b, *c, *d]) as usize)?..];
+    let (rest, _magic) = end.split_last_chunk::<4>()?;
+    let (before, length) = rest.split_last_chunk()?;
+    let length = u32::from_le_bytes(*length) as usize;
+    let footer = &before[before.len().checked_sub(length)?..];
+
     guard::check_footer(end).ok()?;
     let decode =
         || ParquetMetaDataReader::decode_metadata(footer).map_err(|error| error.to_string());
     let footer = catch_panic(decode).ok()?;
+
     let entry = footer
         .file_metadata()
         .key_value_metadata()?

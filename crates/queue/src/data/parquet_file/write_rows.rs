@@ -43,6 +43,7 @@ impl RowWriter {
             .set_statistics_enabled(EnabledStatistics::Chunk)
             .set_dictionary_page_size_limit(DICTIONARY_BYTES)
             .set_offset_index_disabled(true);
+
         let mut deltas = 0..DELTA_COLUMNS;
         let leaves = ArrowSchemaConverter::new().convert(schema.arrow())?;
         for (index, leaf) in leaves.columns().iter().enumerate() {
@@ -65,6 +66,7 @@ impl RowWriter {
                 _ => properties,
             };
         }
+
         let options = ArrowWriterOptions::new()
             .with_properties(properties.build())
             .with_skip_arrow_metadata(true);
@@ -78,13 +80,12 @@ impl RowWriter {
     }
 
     pub(super) fn write(&mut self, rows: &RecordBatch) -> Result<()> {
-        let stored = self
-            .stored
-            .as_ref()
-            .map(|schema| schema.conform_file(rows, &[]))
-            .transpose();
-        let stored = stored.map_err(|error| ParquetError::General(error.to_string()))?;
-        let rows = stored.as_ref().unwrap_or(rows);
+        let rows = match &self.stored {
+            Some(schema) => &schema
+                .conform_file(rows, &[])
+                .map_err(|error| ParquetError::General(error.to_string()))?,
+            None => rows,
+        };
         self.stats.add(rows);
         self.writer.write(rows)
     }
