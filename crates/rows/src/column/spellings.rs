@@ -1,6 +1,6 @@
 //! Values that fit a column although they aren't in its own form: numbers in quotes, other
 //! spellings of times, and what the column's [`Settings`] allow. These are tried only once the
-//! column's own form has failed, so they cost that form nothing.
+//! column's own form has failed, so they cost that form nothing. They never apply to data files.
 
 use super::{Column, describe};
 use crate::error::RowError;

@@ -1,7 +1,7 @@
 //! Proposing a schema from a sample of rows.
 //!
 //! Each row is reduced to its [`Shape`], which is merged into the shape of the rows before it. No
-//! value is kept.
+//! value is kept. A `void` column is never proposed, since not all readers know that type.
 
 mod scalars;
 mod shape;
