@@ -43,6 +43,11 @@ pub(crate) async fn store_again_if_old(
         };
         let age = Duration::from_nanos(boottime_ns() - *sent_ns);
         if age > MIN_DELETED_FILE_RETENTION / 2 {
+            tracing::debug!(
+                path = file.path,
+                ?age,
+                "storing an old uncommitted file again"
+            );
             file.path = name(random::id());
             *sent_ns = boottime_ns();
             lake.write_file(&file.path, body.clone()).await?;

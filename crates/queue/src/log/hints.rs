@@ -77,6 +77,9 @@ impl Hints {
         }
 
         if self.latest == Some(version) {
+            if self.unproven == 1 {
+                tracing::debug!(log = self.log, version, "notifications arrive in time");
+            }
             self.unproven = self.unproven.saturating_sub(1);
         }
         self.first <= Some(version)
@@ -89,6 +92,13 @@ impl Hints {
     }
 
     fn fail(&mut self) {
+        if self.are_reliable() {
+            tracing::debug!(
+                log = self.log,
+                latest = self.latest,
+                "a notification was late or wrong, so the log is polled"
+            );
+        }
         self.unproven = PROBATION;
         self.has_failed = true;
     }

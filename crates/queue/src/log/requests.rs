@@ -102,6 +102,7 @@ impl Lake {
             if let Some(bytes) = self.read_entry(version).await? {
                 return Ok(Some(bytes));
             }
+            tracing::debug!(version, pause = ?LISTED_PAUSE, "waiting for a listed log entry");
             tokio::time::sleep(LISTED_PAUSE).await;
         }
         self.read_entry(version).await
@@ -373,6 +374,7 @@ impl Lake {
             // The size was right, so the store doesn't serve ranges. Without this note, each large
             // file would wait for the retries of its ranges.
             self.store().note_no_ranges();
+            tracing::debug!(size, "ranges failed, so large files now take a single GET");
         }
         Ok(file)
     }
