@@ -97,7 +97,12 @@ impl Sweep {
         }
     }
 
-    pub(super) fn side(&self, name: Option<String>) -> Side<'_> {
+    /// This sweep as the only side of an answer, which needs no name.
+    pub(super) fn side(&self) -> Side<'_> {
+        self.named_side(None)
+    }
+
+    fn named_side(&self, name: Option<String>) -> Side<'_> {
         Side {
             name,
             steps: self.steps().collect(),
@@ -312,7 +317,7 @@ impl ResultSet {
         let sides: Vec<_> = self
             .sweeps
             .iter()
-            .map(|sweep| sweep.side(self.side_name(sweep)))
+            .map(|sweep| sweep.named_side(self.side_name(sweep)))
             .collect();
         let mut answer = sides
             .iter()

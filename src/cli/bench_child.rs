@@ -12,7 +12,7 @@ use crate::exit::{Exit, Failure};
 use crate::launch::local::ROLE_VARIABLE;
 use crate::model::json;
 use crate::model::role::{Kind, Role};
-use crate::roles::process::{Connect, Process, report, until_stopped, usable_anchor};
+use crate::roles::process::{Connect, Process, report_failure, until_stopped, usable_anchor};
 use crate::transport::Topic;
 use crate::transport::delta::{Preload, Table, connect_store};
 use crate::transport::kafka::Cluster;
@@ -45,7 +45,7 @@ impl BenchChild {
 
             match &role.info.kafka {
                 Some(kafka) => {
-                    run_on_kafka(&role, &Cluster::for_child(kafka).map_err(report)?).await
+                    run_on_kafka(&role, &Cluster::for_child(kafka).map_err(report_failure)?).await
                 }
                 None => run_on_table(&role, args.storage).await,
             }
@@ -104,7 +104,7 @@ async fn preload(role: &Role, connect: Connect<'_, Table>) -> Result<Exit, Failu
 
 /// Reports that no bench can have started this process, and returns the failure.
 fn invalid_role(error: impl Display) -> Failure {
-    report(Failure::usage(format!(
+    report_failure(Failure::usage(format!(
         "{ROLE_VARIABLE} is not what `s3mq bench` sets ({error}); unset it"
     )))
 }

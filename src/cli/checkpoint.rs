@@ -13,7 +13,7 @@ use crate::exit::Exit;
 use crate::model::config::WriteArgs;
 use crate::model::events::Event;
 use crate::output::console::print_json;
-use crate::roles::process::report;
+use crate::roles::process::report_failure;
 use crate::system::signals;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;
@@ -73,7 +73,9 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         let (requests, outcome) = queue.make_checkpoint(version, options).await;
         Ok::<_, Failure>((queue.url(), requests, outcome))
     };
-    let (place, requests, outcome) = unless_interrupted(&stop, work).await.map_err(report)?;
+    let (place, requests, outcome) = unless_interrupted(&stop, work)
+        .await
+        .map_err(report_failure)?;
 
     match outcome {
         Ok(()) => {

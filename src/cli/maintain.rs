@@ -11,7 +11,7 @@ use crate::model::config::{DELETED_FILE_RETENTION, parse_deleted_file_retention,
 use crate::model::events::{Event, MaintenanceRound};
 use crate::model::units::{Seconds, grouped};
 use crate::output::console::{eprint_warning, eprint_wrapped, is_terminal, print_json};
-use crate::roles::process::report;
+use crate::roles::process::report_failure;
 use crate::system::signals;
 use crate::transport::delta::connect_store;
 use s3mq_clock::{monotonic_ns, wall_us};
@@ -81,7 +81,9 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         let queue = Queue::at(&connect_store(store).await?, args.lake_path.prefix.clone())?;
         run_rounds(&queue, &args).await
     };
-    unless_interrupted(&stop, work).await.map_err(report)
+    unless_interrupted(&stop, work)
+        .await
+        .map_err(report_failure)
 }
 
 /// Describes a round for a person at a terminal.

@@ -13,7 +13,7 @@ use crate::exit::Exit;
 use crate::model::units::parse_address;
 use crate::output::console::{print_faults, print_verbatim};
 use crate::system::signals;
-use crate::transport::delta::fired;
+use crate::transport::delta::fault_counts;
 use s3mq_server::{Config, Credentials, Limits, Server, Upstream};
 
 /// Run the embedded S3 server on its own
@@ -83,7 +83,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     args.print_instructions(&server, &bucket, model_name.as_deref());
 
     stop.cancelled().await;
-    print_faults("# ", &fired(server.fault_counts()));
+    print_faults("# ", &fault_counts(server.fault_counts()));
     server.shutdown().await;
     Ok(Exit::Interrupted)
 }

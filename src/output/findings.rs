@@ -102,7 +102,7 @@ pub(crate) fn render_comparison(comparison: &Comparison) -> String {
 
     let mut sentences = comparison.notes.clone();
     sentences.push(comparison.verdict("the first set", "the second"));
-    sentences.extend(comparison.pass());
+    sentences.extend(comparison.pass_sentence());
     text.push_str(&wrap_if_terminal(&sentences.join("\n"), std::io::stdout()));
     text
 }

@@ -15,7 +15,7 @@ pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
     main_points.extend(sentences.remarks);
 
     let mut further_points: Vec<_> = answer.figures.iter().map(ToString::to_string).collect();
-    further_points.extend(sentences.further);
+    further_points.extend(sentences.report_only);
     further_points.push(answer.measured.clone());
     further_points.extend(settings_lines(results));
 
@@ -60,7 +60,7 @@ pub(crate) fn render_comparison(comparison: &Comparison) -> String {
     for failure in &comparison.failures {
         notes.push(format!("failed: {failure}"));
     }
-    notes.extend(comparison.pass());
+    notes.extend(comparison.pass_sentence());
     notes.extend_from_slice(&comparison.notes);
 
     let verdict = comparison.verdict("the first set", "the second");

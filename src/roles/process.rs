@@ -186,11 +186,11 @@ pub(crate) async fn until_stopped<T>(
         outcome = work => outcome,
         () = given_up => Err(interrupted()),
     };
-    outcome.map_err(report)
+    outcome.map_err(report_failure)
 }
 
 /// Reports a failure as an event too.
-pub(crate) fn report(failure: Failure) -> Failure {
+pub(crate) fn report_failure(failure: Failure) -> Failure {
     print_json(&Event::Failed {
         error: failure.message.clone(),
         exit_code: failure.exit.code(),

@@ -38,15 +38,15 @@ pub(crate) struct Sentences {
     /// The other findings that matter most to the reader.
     pub(crate) remarks: Vec<String>,
     /// The remaining findings, for the report.
-    pub(crate) further: Vec<String>,
+    pub(crate) report_only: Vec<String>,
 }
 
 impl Findings {
     /// Puts the findings into words, and divides them between the short answer and the report.
     pub(super) fn sentences(&self) -> Sentences {
         let brief_caveats = self.caveats.brief_sentences();
-        let mut further = self.caveats.sentences();
-        further.retain(|sentence| !brief_caveats.contains(sentence));
+        let mut report_only = self.caveats.sentences();
+        report_only.retain(|sentence| !brief_caveats.contains(sentence));
 
         let mut remarks = Vec::new();
         for sort in self.possible_remarks() {
@@ -54,11 +54,11 @@ impl Findings {
                 if index == 0 && remarks.len() < MAX_REMARKS {
                     remarks.push(sentence);
                 } else {
-                    further.push(sentence);
+                    report_only.push(sentence);
                 }
             }
         }
-        further.extend(self.details.sentences());
+        report_only.extend(self.details.sentences());
 
         let mut caveats = Vec::new();
         for paragraph in [self.conditions.sentences(), brief_caveats] {
@@ -69,7 +69,7 @@ impl Findings {
         Sentences {
             caveats,
             remarks,
-            further,
+            report_only,
         }
     }
 
@@ -117,7 +117,7 @@ mod tests {
         let Sentences {
             caveats,
             remarks,
-            further,
+            report_only,
         } = found.sentences();
         assert_eq!(
             caveats,
@@ -125,7 +125,7 @@ mod tests {
         );
         assert_eq!(remarks, ["a and b: too slow.", "Try again."]);
         assert_eq!(
-            further,
+            report_only,
             [
                 "The capacity is unconfirmed: only short runs have tested it.",
                 "a: too dear."

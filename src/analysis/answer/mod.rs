@@ -151,7 +151,7 @@ impl std::fmt::Display for Answer {
         lines.extend(self.figures.iter().map(ToString::to_string));
         lines.extend(sentences.caveats);
         lines.extend(sentences.remarks);
-        lines.extend(sentences.further);
+        lines.extend(sentences.report_only);
         lines.push(self.measured.clone());
         f.write_str(&lines.join("\n"))
     }

@@ -25,7 +25,7 @@ impl Answer {
     pub(in crate::analysis) fn from_runs(runs: &[Sweep]) -> Option<Self> {
         let mut answers = Vec::new();
         for run in runs {
-            if let Some(answer) = Self::from_sweep(&run.side(None)) {
+            if let Some(answer) = Self::from_sweep(&run.side()) {
                 answers.push((run, answer));
             }
         }

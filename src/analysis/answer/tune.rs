@@ -57,7 +57,7 @@ impl Answer {
 
     /// Recommends `best`, which is the cheapest candidate that passes.
     fn from_cheapest(sweeps: &[Sweep], best: &Sweep) -> Self {
-        let side = best.side(None);
+        let side = best.side();
         let verdict = format!(
             "{}, the cheapest interval at which {}",
             recommendation(sweeps, best),
@@ -100,7 +100,7 @@ impl Answer {
         let sweep = fastest.or(sweeps.last())?;
 
         let step = sweep.first();
-        let side = sweep.side(None);
+        let side = sweep.side();
         let interval = sweep.context.commits_name();
         let verdict = format!(
             "no commit interval will do: with {interval}, {}",

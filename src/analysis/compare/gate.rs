@@ -14,7 +14,7 @@ use crate::model::units::Rate;
 
 impl Comparison {
     /// A sentence that says that the limits hold; `None` if there are no limits, or a limit fails.
-    pub(crate) fn pass(&self) -> Option<String> {
+    pub(crate) fn pass_sentence(&self) -> Option<String> {
         if self.limits.is_empty() || !self.failures.is_empty() {
             return None;
         }

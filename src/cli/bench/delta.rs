@@ -14,7 +14,7 @@ use crate::model::cost::PriceFile;
 use crate::model::result::RunInfo;
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::output::console::{print_faults, print_wrapped};
-use crate::transport::delta::{Tables, fired, floor};
+use crate::transport::delta::{Tables, fault_counts, floor};
 use s3mq_queue::storage::{self, Backend, Credentials, UploadSettings};
 use s3mq_server::Server;
 
@@ -56,7 +56,10 @@ impl SetupArgs {
         if connected.is_err()
             && let Some(server) = &server
         {
-            print_faults("before the first rate: ", &fired(server.fault_counts()));
+            print_faults(
+                "before the first rate: ",
+                &fault_counts(server.fault_counts()),
+            );
         }
         let store = connected?.with_hedging(info.hedging);
 

@@ -199,7 +199,7 @@ pub(super) fn plan(args: Args, length: RunLength) -> Result<Exit, Failure> {
         print_wrapped("this plan covers only the Delta side; the runs on Kafka take as long again");
     }
     if let Some(answer) = plan.answer(&objective) {
-        for sentence in &answer.sentences().further {
+        for sentence in &answer.sentences().report_only {
             print_wrapped(sentence);
         }
         print_verbatim(&format!("\n{}", short_answer(&answer, None)));

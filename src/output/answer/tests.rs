@@ -400,9 +400,11 @@ fn an_overloaded_machine_leaves_the_blame_of_a_stage_to_the_report() {
         .answer()
         .unwrap();
         let Sentences {
-            remarks, further, ..
+            remarks,
+            report_only,
+            ..
         } = answer.sentences();
-        let blames = [remarks, further].map(|said| {
+        let blames = [remarks, report_only].map(|said| {
             said.concat()
                 .contains("fetching the data file takes 900 ms")
         });

@@ -71,7 +71,7 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
                 header { (opening::opening(results, answer, &sentences, &lead_chart)) }
                 main {
                     (opening::key_figures(answer))
-                    (further_findings(&sentences.further))
+                    (further_findings(&sentences.report_only))
                     @if let Some(examples) = &answer.example_programs {
                         (in_production(examples))
                     }

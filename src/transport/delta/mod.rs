@@ -22,4 +22,4 @@ pub(crate) use queue_errors::{ReceiveError, consumer_failure, failure};
 pub(crate) use sender::TableSender;
 pub(crate) use store_errors::connect_store;
 pub(crate) use table::{Table, receiver, resolve_start};
-pub(crate) use tables::{Tables, fired};
+pub(crate) use tables::{Tables, fault_counts};

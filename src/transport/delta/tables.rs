@@ -185,7 +185,7 @@ impl Transport for Tables {
 
     fn faults(&self) -> Vec<FaultCount> {
         match &self.server {
-            Some(server) => fired(server.fault_counts()),
+            Some(server) => fault_counts(server.fault_counts()),
             None => Vec::new(),
         }
     }
@@ -247,7 +247,7 @@ async fn tidy(table: &Queue, grace: &mut Duration) {
 }
 
 /// The counts of all fault rules so far, in the format of the result files.
-pub(crate) fn fired(counts: Vec<s3mq_server::FaultCount>) -> Vec<FaultCount> {
+pub(crate) fn fault_counts(counts: Vec<s3mq_server::FaultCount>) -> Vec<FaultCount> {
     counts
         .into_iter()
         .map(|count| FaultCount {
