@@ -8,6 +8,25 @@
 //! A lease keeps rounds apart, but the table's correctness depends on the log alone: a round gives
 //! up a commit if another writer has removed files from the table meanwhile. A round may be
 //! interrupted at any moment, and the next one continues.
+//!
+//! - Retention deletes only what s3mq made (`docs/decisions/0008`, `0011`), and doesn't run on a
+//!   table that has deletion vectors.
+//! - A round lists the data files first, so that its checkpoint can leave out the files that are
+//!   already deleted.
+//! - A commit that expires messages has `s3mq.expired` in its `commitInfo`, so that consumers pass
+//!   over it.
+//! - `_s3mq/cleaned.json` names the deleted versions that held no messages, so that a consumer
+//!   doesn't report them as lost. It also shows that retention cut the log, and not another client.
+//!
+//! Compaction keeps the order of messages. Saved positions refer to a snapshot's files by their
+//! place, so a rule that sorts those files must never change: a new rule is a new `Order`, which
+//! the position names. Compaction therefore reads the order of the commits from the log, and gives
+//! the merged files dates that sort in the same order.
+//!
+//! - A file that can't be merged is added to the table again with such a date.
+//! - The statistics of a file that can't be read keep only its number of rows.
+//! - Releases up to 0.1.4 passed over large files. These files sort after the files that those
+//!   releases merged, and expire no earlier.
 
 mod age;
 mod append_only;
@@ -106,32 +125,38 @@ pub(crate) fn maintain<'a>(
         let lake = &lake.bound();
         let opened = open(lake).await?;
         check_writable(lake, &opened.protocol, &opened.metadata, false).await?;
+
         let holder = format!("process {}", std::process::id());
         let lease = Lease::take(lake.store(), lake.prefix().join(MAINTAINER), &holder, LEASE);
         let Some(lease) = lake.store().unless_full(lease).await else {
             return Err(make_room(lake, &opened, options).await?);
         };
-        let lease = lease
-            .map(Lease::released_on_drop)
-            .map_err(|error| match error {
-                CoreError::LeaseHeld { holder, .. } => {
-                    lake.cannot("maintain", format!("{holder} is already maintaining it"))
-                }
-                error => lake.cannot("maintain", error.to_string()),
-            })?;
+        let lease = match lease {
+            Ok(lease) => lease.released_on_drop(),
+            Err(CoreError::LeaseHeld { holder, .. }) => {
+                let problem = format!("{holder} is already maintaining it");
+                return Err(lake.cannot("maintain", problem));
+            }
+            Err(error) => return Err(lake.cannot("maintain", error.to_string())),
+        };
+
         let maintained = tokio::select! {
             biased;
             maintained = lake.store().unless_full(round(lake, options)) => match maintained {
                 Some(maintained) => maintained,
                 None => make_room(lake, &opened, options).await.and_then(Err),
             },
-            holder = lease.superseded() => Err(lake.cannot("maintain", format!("{holder} has taken over"))),
+            holder = lease.superseded() => {
+                Err(lake.cannot("maintain", format!("{holder} has taken over")))
+            }
         };
         lease.release().await;
         maintained
     })
 }
 
+/// Makes a checkpoint, expires and compacts files, and deletes old objects. The caller holds the
+/// lease.
 async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, CoreError> {
     let before = lake.store().requests();
     // The listing comes first: it takes long, and a producer's checkpoint meanwhile would supersede
@@ -141,20 +166,20 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     // doesn't know.
     let now_ms = lake.store().now_ms();
     let opened = open_for_removal(lake, options.clear_append_only).await?;
+
     // Later rounds clean the log up to this checkpoint, and this round reads the table's files from
     // it.
-    let entries = opened
-        .version
-        .saturating_sub(last_checkpoint(lake).await?.unwrap_or(0));
+    let checkpoint_version = last_checkpoint(lake).await?.unwrap_or(0);
+    let entries = opened.version.saturating_sub(checkpoint_version);
     let requests_at_once = requests_for(entries);
-    let making = CheckpointOptions {
+    let checkpoint_options = CheckpointOptions {
         requests_at_once,
         ..CheckpointOptions::default()
     };
     let listed = stored.clone();
     let is_deleted = Box::new(move |path: &str, removed_ms| listed.is_deleted(path, removed_ms));
-    let (mut checkpoints, made) =
-        make_checkpoint_without(lake, opened.version, making.clone(), is_deleted).await;
+    let (mut checkpoint_requests, made) =
+        make_checkpoint_without(lake, opened.version, checkpoint_options.clone(), is_deleted).await;
     made?;
     let files = TableFiles::read(lake, opened.version).await?;
 
@@ -163,7 +188,8 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     let mut committer =
         Committer::after(lake.clone(), opened.version, opened.asked).with_access(Access::Maintain);
     expire(lake, &mut committer, &expired, options.files_a_commit).await?;
-    let (expired_files, mut compacted_files) = (expired.len() as u64, 0);
+    let expired_files = expired.len() as u64;
+    let mut compacted_files = 0;
     if options.compact {
         compacted_files =
             compact(lake, &mut committer, &opened, &kept, options.files_a_commit).await?;
@@ -174,20 +200,19 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     // worth one.
     let named_files = (files.live.len() + files.removed.len()) as u64;
     let is_worth_a_checkpoint = compacted_files > named_files / 20;
-    let (deleted_log_files, deleted_data_files) =
-        delete_old(lake, files, &stored, now_ms, expires_ms).await?;
+    let deleted = delete_old(lake, files, &stored, now_ms, expires_ms).await?;
     if is_worth_a_checkpoint {
-        let (checkpoint, made) = make_checkpoint(lake, committer.tip(), making).await;
+        let (checkpoint, made) = make_checkpoint(lake, committer.tip(), checkpoint_options).await;
         made?;
-        checkpoints.add(&checkpoint);
+        checkpoint_requests.add(&checkpoint);
     }
     let mut requests = lake.store().requests().since(&before);
-    requests.add(&checkpoints);
+    requests.add(&checkpoint_requests);
     Ok(Maintained {
         expired_files,
         compacted_files,
-        deleted_log_files,
-        deleted_data_files,
+        deleted_log_files: deleted.log_files,
+        deleted_data_files: deleted.data_files,
         requests,
     })
 }
@@ -212,25 +237,32 @@ async fn expires_ms(
     Ok(expires_ms)
 }
 
+/// How many objects were deleted.
+#[derive(Default)]
+struct Deleted {
+    log_files: u64,
+    data_files: u64,
+}
+
 /// Cleans the log and deletes unused data files, given the files that the table had at `known_ms`.
-/// Returns how many log files and data files were deleted. Needs no room in the store.
+/// This needs no room in the store.
 async fn delete_old(
     lake: &Lake,
     files: TableFiles,
     stored: &StoredFiles,
     known_ms: i64,
     expires_ms: i64,
-) -> Result<(u64, u64), CoreError> {
-    let (of_log, oldest_ms) = log_cleanup::clean(lake, expires_ms).await?;
-    let Some(oldest_ms) = oldest_ms else {
-        return Ok((of_log, 0));
-    };
-    Ok((
-        of_log,
-        stored
-            .delete_unused(lake, files, oldest_ms.min(known_ms))
-            .await?,
-    ))
+) -> Result<Deleted, CoreError> {
+    let (log_files, oldest_ms) = log_cleanup::clean(lake, expires_ms).await?;
+    let mut data_files = 0;
+    if let Some(oldest_ms) = oldest_ms {
+        let before_ms = oldest_ms.min(known_ms);
+        data_files = stored.delete_unused(lake, files, before_ms).await?;
+    }
+    Ok(Deleted {
+        log_files,
+        data_files,
+    })
 }
 
 /// Does what a round can do on a full store, from the last checkpoint. Returns the error that says
@@ -241,24 +273,18 @@ async fn make_room(
     options: &RetentionOptions,
 ) -> Result<CoreError, CoreError> {
     let expires_ms = expires_ms(lake, table, options, lake.store().now_ms()).await?;
-    let mut deleted = (0, 0);
+    let mut deleted = Deleted::default();
     if let Some(&version) = lake.list_checkpoints(None).await?.last()
         && let Some(known_ms) = lake.written_ms(&lake.entry_key(version)).await?
     {
         let stored = StoredFiles::list(lake, options.deleted_file_retention).await?;
-        deleted = delete_old(
-            lake,
-            TableFiles::read(lake, version).await?,
-            &stored,
-            known_ms,
-            expires_ms,
-        )
-        .await?;
+        let files = TableFiles::read(lake, version).await?;
+        deleted = delete_old(lake, files, &stored, known_ms, expires_ms).await?;
     }
     let problem = format!(
-        "the store is full, and expiring messages takes a commit; {} unused objects were deleted; run it again once there \
-         is room",
-        deleted.0 + deleted.1
+        "the store is full, and expiring messages takes a commit; \
+         {} unused objects were deleted; run it again once there is room",
+        deleted.log_files + deleted.data_files
     );
     Ok(lake.cannot("maintain", problem))
 }

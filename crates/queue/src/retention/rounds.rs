@@ -62,17 +62,20 @@ impl Rounds {
         options: RetentionOptions,
         interval: Duration,
     ) -> Self {
-        let ((closing, closes), (catching_up, caught_up)) =
-            (oneshot::channel(), oneshot::channel());
-        let (place, lake, is_new) = (lake.describe(), lake.clone(), table.version == 0);
-        let task = JoinSet::from_iter([async move {
-            if timeout(MIN_PAUSE, closes).await.is_ok() && is_new {
+        let (closing, closes) = oneshot::channel();
+        let (catching_up, caught_up) = oneshot::channel();
+        let place = lake.describe();
+        let lake = lake.clone();
+        let is_new = table.version == 0;
+
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            let is_closing = timeout(MIN_PAUSE, closes).await.is_ok();
+            if is_closing && is_new {
                 return;
             }
-            let left = since_last_round(&lake)
-                .await
-                .and_then(|age| pause(&options, interval, Duration::ZERO).checked_sub(age));
-            let mut next = match left {
+
+            let mut next = match until_next_round(&lake, &options, interval).await {
                 Some(left) => left,
                 None => run_round(&lake, &options, interval).await,
             };
@@ -81,7 +84,7 @@ impl Rounds {
                 sleep(next).await;
                 next = run_round(&lake, &options, interval).await;
             }
-        }]);
+        });
         Self {
             place,
             task,
@@ -97,7 +100,8 @@ impl Rounds {
             let _ = self.closing.send(());
             if patience.wait_for(self.caught_up).await.is_none() {
                 tracing::warn!(
-                    "the producer of {} closes before its round of retention is done; run `s3mq maintain`",
+                    "the producer of {} closes before its round of retention is done; \
+                     run `s3mq maintain`",
                     self.place
                 );
             }
@@ -107,15 +111,30 @@ impl Rounds {
     }
 }
 
+/// The time until the next round is due; `None` if it is overdue.
+async fn until_next_round(
+    lake: &Lake,
+    options: &RetentionOptions,
+    interval: Duration,
+) -> Option<Duration> {
+    let elapsed = since_last_round(lake).await?;
+    pause(options, interval, Duration::ZERO).checked_sub(elapsed)
+}
+
 /// The time since any process last worked on a round; `None` if none has, or if it was killed in
 /// the round.
 async fn since_last_round(lake: &Lake) -> Option<Duration> {
     let lease = LeaseObject::<()>::new(lake.store(), lake.prefix().join(MAINTAINER));
     let (record, version) = lease.read_once().await.ok()??;
-    (record.holder.is_none() || version.age <= record.duration()).then_some(version.age)
+    let was_killed = record.holder.is_some() && version.age > record.duration();
+    if was_killed {
+        return None;
+    }
+    Some(version.age)
 }
 
-/// Returns the pause after the round. After a round that failed, the next one has more to do.
+/// Runs a round, and returns the pause after it. A failure is only logged, since the next round
+/// does the work that is left.
 async fn run_round(lake: &Lake, options: &RetentionOptions, interval: Duration) -> Duration {
     let began = Instant::now();
     if let Err(error) = maintain(lake, options).await {

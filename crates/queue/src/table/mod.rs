@@ -1,4 +1,19 @@
 //! A table as a whole: creating, opening, committing to, checkpointing and deleting it.
+//!
+//! A queue is an ordinary Delta table without partitions and with log cleanup off. s3mq obeys a
+//! table property only if the table's protocol has the feature that the property belongs to.
+//!
+//! - **Opening.** delta-rs's kernel opens the table from its last checkpoint. If that fails, an
+//!   earlier checkpoint is used, or all log entries are read. `reading` decides whether the table
+//!   has bytes or rows.
+//! - **Committing.** A commit is one conditional PUT, and any answer but success is checked against
+//!   the log.
+//! - **Schemas only grow.** `add_columns` commits a new schema. If another change of the table is
+//!   committed first, the producer opens the table again and derives the schema anew.
+//! - **Deleted rows.** `deletion_vectors` fetches a vector's bytes and has the kernel decode them.
+//!
+//! Single log entries are left to `log`, retries of requests to `storage`, and the removal of old
+//! messages to `retention`.
 
 pub(crate) mod access;
 pub(crate) mod add_columns;

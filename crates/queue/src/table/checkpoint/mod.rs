@@ -4,6 +4,11 @@
 //!
 //! `_last_checkpoint` is written after the checkpoint file, and that file appears whole or not at
 //! all, so a checkpoint that is interrupted at any moment is harmless.
+//!
+//! s3mq calls delta-rs's kernel directly, since `create_checkpoint` would read the log twice more.
+//! To save GETs, the producer passes on up to 16 MiB of log entries that it already knows. The
+//! first of them is compared with the copy in the store, in case the log was replaced. If a
+//! checkpoint of a deleted table lands in a new table's log, its writer deletes it.
 
 mod data_files;
 mod deleted_files;
@@ -57,12 +62,14 @@ pub(crate) fn requests_for(entries: u64) -> usize {
 
 /// The version that `_last_checkpoint` names.
 pub(crate) async fn last_checkpoint(lake: &Lake) -> Result<Option<u64>, CoreError> {
-    let last = lake
-        .read_file_twice(&lake.prefix().child("_delta_log").join(LAST_CHECKPOINT))
-        .await?;
-    Ok(last.and_then(|last| {
-        serde_json::from_slice::<serde_json::Value>(&last).ok()?["version"].as_u64()
-    }))
+    let key = lake.prefix().child("_delta_log").join(LAST_CHECKPOINT);
+    let Some(bytes) = lake.read_file_twice(&key).await? else {
+        return Ok(None);
+    };
+    let Ok(last) = serde_json::from_slice::<serde_json::Value>(&bytes) else {
+        return Ok(None);
+    };
+    Ok(last["version"].as_u64())
 }
 
 /// The first version after `version` that gets a checkpoint; `None` if `interval` is 0. It is at
@@ -71,12 +78,15 @@ pub(crate) async fn last_checkpoint(lake: &Lake) -> Result<Option<u64>, CoreErro
 /// all checkpoints would grow with the square of the number of versions. All producers of a table
 /// come to the same versions.
 pub(crate) fn next_due(version: u64, interval: u64) -> Option<u64> {
+    if interval == 0 {
+        return None;
+    }
     let mut due: u64 = 0;
-    while interval > 0 && due <= version {
+    while due <= version {
         let intervals = due.div_ceil(interval.saturating_mul(20)).max(1);
         due = due.saturating_add(interval.saturating_mul(intervals));
     }
-    (interval > 0).then_some(due)
+    Some(due)
 }
 
 #[cfg(test)]

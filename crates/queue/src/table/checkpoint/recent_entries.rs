@@ -26,7 +26,7 @@ struct EntryBuffer {
     bytes: usize,
     /// Whether a checkpoint is due at the last noted version. The entries after it are for the next
     /// one.
-    is_over: bool,
+    is_checkpoint_due: bool,
 }
 
 impl RecentEntries {
@@ -43,7 +43,7 @@ impl RecentEntries {
             return;
         }
         let mut noted = self.noted.lock();
-        if noted.is_over {
+        if noted.is_checkpoint_due {
             *noted = EntryBuffer::default();
         }
         if noted.bytes + entry.len() <= MAX_BYTES {
@@ -52,15 +52,13 @@ impl RecentEntries {
             // memory.
             noted.entries.insert(version, Bytes::copy_from_slice(entry));
         }
-        noted.is_over = version
-            .checked_sub(1)
-            .and_then(|before| next_due(before, self.checkpoint_interval))
-            == Some(version);
+        noted.is_checkpoint_due =
+            version > 0 && next_due(version - 1, self.checkpoint_interval) == Some(version);
     }
 
     /// Keeps the entries for the next checkpoint, because the one that was due is skipped.
     pub(crate) fn keep(&self) {
-        self.noted.lock().is_over = false;
+        self.noted.lock().is_checkpoint_due = false;
     }
 
     pub(crate) fn take(&self) -> BTreeMap<u64, Bytes> {

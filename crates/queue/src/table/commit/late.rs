@@ -23,34 +23,42 @@ pub(crate) async fn is_cleaned(lake: &Lake, version: u64) -> Result<bool, CoreEr
     if last_checkpoint(lake).await? <= Some(version) {
         return Ok(false);
     }
-    match lake
-        .oldest_checkpoint()
-        .await?
-        .filter(|oldest| *oldest > version)
-    {
-        Some(oldest) => Ok(lake.read_entry(0).await?.is_none() || is_later(lake, 0, oldest).await?),
-        None => Ok(false),
+    let Some(oldest) = oldest_checkpoint_if_after(lake, version).await? else {
+        return Ok(false);
+    };
+
+    // A cleaned log has no entry of version 0, unless that entry is late itself.
+    if lake.read_entry(0).await?.is_none() {
+        return Ok(true);
     }
+    was_written_long_after(lake, 0, oldest).await
 }
 
 /// Deletes an entry of ours if it is late. Consumers would begin with it and meet a gap.
 pub(crate) async fn take_back_if_late(lake: &Lake, version: u64) -> Result<(), CoreError> {
-    if let Some(oldest) = lake
-        .oldest_checkpoint()
-        .await?
-        .filter(|oldest| *oldest > version)
-        && is_later(lake, version, oldest).await?
+    if let Some(oldest) = oldest_checkpoint_if_after(lake, version).await?
+        && was_written_long_after(lake, version, oldest).await?
     {
-        delete(lake, stream::iter([Ok(lake.entry_key(version))]).boxed()).await?;
+        let keys = stream::iter([Ok(lake.entry_key(version))]);
+        delete(lake, keys.boxed()).await?;
     }
     Ok(())
 }
 
+/// The version of the log's oldest checkpoint, if that comes after `version`.
+async fn oldest_checkpoint_if_after(lake: &Lake, version: u64) -> Result<Option<u64>, CoreError> {
+    let oldest = lake.oldest_checkpoint().await?;
+    Ok(oldest.filter(|oldest| *oldest > version))
+}
+
 /// Whether the entry of `version` was written well after that of `other`.
-async fn is_later(lake: &Lake, version: u64, other: u64) -> Result<bool, CoreError> {
-    let times = lake
-        .written_ms(&lake.entry_key(version))
-        .await?
-        .zip(lake.written_ms(&lake.entry_key(other)).await?);
-    Ok(times.is_some_and(|(ms, other_ms)| ms > other_ms + LONG_PAUSE.as_millis() as i64))
+async fn was_written_long_after(lake: &Lake, version: u64, other: u64) -> Result<bool, CoreError> {
+    let written_ms = lake.written_ms(&lake.entry_key(version)).await?;
+    let other_ms = lake.written_ms(&lake.entry_key(other)).await?;
+    match (written_ms, other_ms) {
+        (Some(written_ms), Some(other_ms)) => {
+            Ok(written_ms > other_ms + LONG_PAUSE.as_millis() as i64)
+        }
+        _ => Ok(false),
+    }
 }

@@ -4,6 +4,18 @@
 //! Any answer except success is checked against the log. The next version is tried only if the
 //! entry of this one was read and is another writer's, or if no PUT of ours can have been applied
 //! and a listing shows later versions.
+//!
+//! The submodules deal with writers that compete or freeze:
+//!
+//! - `turns`: a producer that commits without a break pauses now and then, so that other producers
+//!   can win a version.
+//! - `waiting`: a writer that has never won isn't in the log, so it asks for a pause through an
+//!   object.
+//! - `late`: a frozen writer's entry may land in a part of the log that retention has deleted.
+//! - `stray`: a frozen writer's entry may land in the log of a new table at the same path.
+//!
+//! The contents of an entry, and whether they conflict with other entries, are up to its
+//! [`Proposal`].
 
 mod late;
 mod stray;
@@ -104,6 +116,7 @@ pub(crate) struct Committer {
     lake: Lake,
     /// The access that other writers' changes to the table must still allow.
     access: Access,
+    /// The version that the next PUT is for.
     next: u64,
     /// When the request was sent that showed the end of the log, the version before `next`. The
     /// time of the answer doesn't count: it may have been delayed, or this process suspended before
@@ -114,19 +127,19 @@ pub(crate) struct Committer {
     was_paused: bool,
     /// How old `tip_seen` may be when a PUT is sent.
     stale_after: Duration,
-    witness: IdentityCheck,
+    identity_check: IdentityCheck,
     /// The latest entry that we committed.
-    own: Bytes,
+    last_own_entry: Bytes,
     /// How long one version is tried, not counting outages of the store.
     timeout: Duration,
     /// Number of versions that others commit between two of ours, as a moving average.
-    others: f64,
+    mean_rival_versions: f64,
     /// Number of versions of others that were read since our last commit.
-    passed: u32,
+    rival_versions: u32,
     /// Number of PUTs that lost their version to another writer since our last commit.
     pub(crate) lost_puts: u32,
     /// Collects the entries that are written and read, for the next checkpoint.
-    recent: Option<RecentEntries>,
+    recent_entries: Option<RecentEntries>,
     turns: Turns,
 }
 
@@ -139,9 +152,9 @@ pub(crate) const TIP_MAY_BE_STALE: Duration = Duration::from_secs(2);
 const MAX_READS_AT_ONCE: u64 = 16;
 /// A producer that reads this many versions in a row has a backlog, and isn't just competing with
 /// other producers.
-const BEHIND: u64 = 64;
-/// The weight of the latest count in the moving average `others`.
-const OTHERS_GAIN: f64 = 0.25;
+const BACKLOG_VERSIONS: u64 = 64;
+/// The weight of the latest count in the moving average `mean_rival_versions`.
+const LATEST_COUNT_WEIGHT: f64 = 0.25;
 
 /// The number of refusals in a row after which a commit fails although each version turned out to
 /// be another writer's. Such a version doesn't show whether the refusal was a conflict, since it
@@ -165,13 +178,13 @@ impl Committer {
             tip_seen,
             was_paused: false,
             stale_after: TIP_MAY_BE_STALE,
-            witness: IdentityCheck::new(tip, tip_seen),
-            own: Bytes::new(),
+            identity_check: IdentityCheck::new(tip, tip_seen),
+            last_own_entry: Bytes::new(),
             timeout,
-            others: 0.0,
-            passed: 0,
+            mean_rival_versions: 0.0,
+            rival_versions: 0,
             lost_puts: 0,
-            recent: None,
+            recent_entries: None,
             turns: Turns::new(),
         }
     }
@@ -196,7 +209,7 @@ impl Committer {
     /// Collects the entries that the committer writes and reads in `recent`.
     pub(crate) fn with_recent_entries(self, recent: RecentEntries) -> Self {
         Self {
-            recent: Some(recent),
+            recent_entries: Some(recent),
             ..self
         }
     }
@@ -234,7 +247,7 @@ impl Committer {
         &mut self,
         proposal: &mut P,
     ) -> Result<Committed, P::Error> {
-        self.witness.keep_checking(&self.lake)?;
+        self.identity_check.keep_checking(&self.lake)?;
         self.turns.give_way_if_asked(&self.lake).await;
         let mut asking = Asking::begin();
         let committed = self.compete(proposal, &mut asking).await;
@@ -250,28 +263,29 @@ impl Committer {
     ) -> Result<Committed, P::Error> {
         let start = BootInstant::now();
         let store = self.lake.store().clone();
-        let mut tried = store.available_time();
+        let mut version_timer = store.available_time();
         let mut retries = 0;
         let mut backoff = Backoff(FIRST_PAUSE);
         // Whether a PUT of this version may have been applied without our knowing.
-        let mut unsure = false;
+        let mut may_be_ours = false;
         let mut refusals_in_a_row = 0;
         let mut entry;
         loop {
             if !self.tip_exists().await? {
                 let expected = self.next;
-                if let Err(detail) = self.look_up_tip(unsure).await? {
+                if let Err(detail) = self.look_up_tip(may_be_ours).await? {
                     return Err(failed(self.next, start, retries, detail).into());
                 }
                 debug_assert!(
-                    !unsure || self.next == expected,
+                    !may_be_ours || self.next == expected,
                     "a version that may be ours is never skipped"
                 );
                 if self.next > expected {
                     self.pass_remaining(expected, proposal).await?;
                 }
             }
-            if !unsure {
+
+            if !may_be_ours {
                 // A freeze after this is harmless: retention deletes a file only once later
                 // versions exist.
                 store_again_if_old(&self.lake, proposal.files_to_keep()).await?;
@@ -285,30 +299,19 @@ impl Committer {
             let (written, sent) = put.await?;
             let round_trip = put_began.elapsed();
             retries += sent - 1;
-            // While this process was suspended, another table may have replaced ours.
-            if self.tip_seen.elapsed() > self.stale_after
-                && let Err(gone @ CoreError::MadeAnew { .. }) = self.witness.check(&self.lake).await
-            {
-                stray::repair(
-                    &self.lake,
-                    &self.access,
-                    self.next,
-                    &entry,
-                    proposal.files_to_keep(),
-                )
-                .await;
-                return Err(gone.into());
-            }
+            self.fail_if_strayed(&entry, proposal).await?;
+
             let refusal = match written {
                 Written::Yes => break,
                 Written::Exists => None,
                 Written::Refused(problem) => Some(problem),
             };
-            refusals_in_a_row = if refusal.is_some() {
-                refusals_in_a_row + 1
+            if refusal.is_some() {
+                refusals_in_a_row += 1;
             } else {
-                0
-            };
+                refusals_in_a_row = 0;
+            }
+
             let tried_version = self.next;
             let found = self
                 .read_from_next(proposal, self.expected_entries() + 1, asking)
@@ -336,20 +339,21 @@ impl Committer {
                 (Err(error), _) => return Err(error),
                 (Ok(Found::Nothing), _) => {}
             }
+
             retries += 1;
             if !is_taken {
                 // The store says that the version exists, but it can't be read yet: it may be ours.
-                unsure = true;
-                if tried.elapsed() > self.timeout {
+                may_be_ours = true;
+                if version_timer.elapsed() > self.timeout {
                     let detail = "the store says that the version exists, but it can't be read";
                     return Err(refused(retries, detail.to_owned()));
                 }
                 backoff.pause(MAX_BACKOFF).await;
                 continue;
             }
-            unsure = false;
+            may_be_ours = false;
             // Others' commits succeed, so the store works: the timeout starts again.
-            tried = store.available_time();
+            version_timer = store.available_time();
             Box::pin(asking.lost(&self.lake, round_trip)).await;
             if self.lost_puts > 1 {
                 // After one lost PUT, try again at once, since the log was read to its end.
@@ -363,13 +367,38 @@ impl Committer {
                 }
             }
         }
-        if let Some(recent) = &self.recent {
+
+        if let Some(recent) = &self.recent_entries {
             recent.note(self.next, &entry);
         }
         let committed = self.confirm_commit(start, retries).await?;
-        self.own = entry;
+        self.last_own_entry = entry;
         self.turns.committed(start.elapsed());
         Ok(committed)
+    }
+
+    /// Fails if the table was replaced around the PUT of `entry`, after repairing the new log.
+    async fn fail_if_strayed<P: Proposal>(
+        &mut self,
+        entry: &Bytes,
+        proposal: &mut P,
+    ) -> Result<(), CoreError> {
+        // While this process was suspended, another table may have replaced ours.
+        if self.tip_seen.elapsed() > self.stale_after
+            && let Err(gone @ CoreError::MadeAnew { .. }) =
+                self.identity_check.check(&self.lake).await
+        {
+            stray::repair(
+                &self.lake,
+                &self.access,
+                self.next,
+                entry,
+                proposal.files_to_keep(),
+            )
+            .await;
+            return Err(gone);
+        }
+        Ok(())
     }
 
     /// Finishes a commit whose entry was written, after checking that readers can find it.
@@ -380,20 +409,22 @@ impl Committer {
     ) -> Result<Committed, CoreError> {
         let version = self.next;
         // The process may have been suspended between the last check and the PUT.
-        let is_passed = !self.tip_exists().await? && self.is_passed().await?;
-        if is_passed || (self.was_paused && is_cleaned(&self.lake, version).await?) {
+        let may_be_cleaned = !self.tip_exists().await? && self.log_continues().await?;
+        if may_be_cleaned || (self.was_paused && is_cleaned(&self.lake, version).await?) {
             take_back_if_late(&self.lake, version).await?;
             let detail =
                 "the log was cleaned up to this version meanwhile; readers may never see it";
             return Err(failed(version, start, retries + 1, detail.to_owned()));
         }
+
         self.next += 1;
         self.was_paused = false;
         self.tip_seen = self.tip_seen.max(start);
         // The count is capped, since the many versions that come during a long pause say nothing
         // about how many usually come between two of ours.
-        let passed = f64::from(std::mem::take(&mut self.passed)).min(MAX_READS_AT_ONCE as f64);
-        self.others += OTHERS_GAIN * (passed - self.others);
+        let passed = std::mem::take(&mut self.rival_versions);
+        let passed = f64::from(passed).min(MAX_READS_AT_ONCE as f64);
+        self.mean_rival_versions += LATEST_COUNT_WEIGHT * (passed - self.mean_rival_versions);
         let conflicts = std::mem::take(&mut self.lost_puts);
         Ok(Committed {
             version,
@@ -410,7 +441,7 @@ impl Committer {
 
     /// Fails if the table is gone or replaced.
     pub(crate) async fn check_table(&mut self) -> Result<(), CoreError> {
-        self.witness.check(&self.lake).await
+        self.identity_check.check(&self.lake).await
     }
 
     /// The latest version that the committer knows of.
@@ -421,7 +452,7 @@ impl Committer {
     /// Whether others commit as well, so that some of their versions usually come between two of
     /// ours.
     pub(crate) fn is_contended(&self) -> bool {
-        self.others >= 0.5
+        self.mean_rival_versions >= 0.5
     }
 
     /// Reads what others have committed, so that the next PUT is for a version that is free as far
@@ -432,19 +463,22 @@ impl Committer {
     pub(crate) async fn catch_up(&mut self) -> Result<(), CoreError> {
         // The GET that misses comes last: the later it is, the less time others have to take its
         // version.
-        self.read_without_commit(&mut Fixed::default(), self.expected_entries().max(1))
-            .await
-            .map(drop)
+        let at_once = self.expected_entries().max(1);
+        self.read_without_commit(&mut Fixed::default(), at_once)
+            .await?;
+        Ok(())
     }
 
     /// Like [`Committer::catch_up`] after a pause of any length, in which the log may have been
     /// cleaned.
     pub(crate) async fn find_tip(&mut self) -> Result<u64, CoreError> {
         if !self.tip_exists().await? {
-            // The inner error is only about a PUT.
-            let _ = self.look_up_tip(false).await?;
+            // No PUT is pending, so there can't be an inner error.
+            let may_be_ours = false;
+            let _ = self.look_up_tip(may_be_ours).await?;
         }
-        self.catch_up().await.map(|()| self.tip())
+        self.catch_up().await?;
+        Ok(self.tip())
     }
 
     /// Reads the log from `next` on, up to the first version that is ours or doesn't exist, which
@@ -470,7 +504,9 @@ impl Committer {
 
     /// How many unread entries others have probably committed since our last commit.
     fn expected_entries(&self) -> u64 {
-        (self.others - f64::from(self.passed)).max(0.0).round() as u64
+        (self.mean_rival_versions - f64::from(self.rival_versions))
+            .max(0.0)
+            .round() as u64
     }
 
     /// Requests `first` entries at once. Each GET beyond the end of the log is paid for, so later
@@ -481,8 +517,9 @@ impl Committer {
         first: u64,
         asking: &mut Asking,
     ) -> Result<Found, P::Error> {
-        let (mut at_once, mut then) = (first.min(MAX_READS_AT_ONCE), 1);
-        let mut behind_at = self.next + BEHIND;
+        let mut at_once = first.min(MAX_READS_AT_ONCE);
+        let mut next_at_once = 1;
+        let mut behind_at = self.next + BACKLOG_VERSIONS;
         loop {
             if self.next >= behind_at {
                 let mut backlog = Backlog::from(&self.lake, self.next);
@@ -491,7 +528,7 @@ impl Committer {
                         return Ok(found);
                     }
                 }
-                behind_at = self.next + BEHIND;
+                behind_at = self.next + BACKLOG_VERSIONS;
             }
             let asked = BootInstant::now();
             let lake = self.lake.clone();
@@ -513,12 +550,13 @@ impl Committer {
                 // The log may grow faster than a distant writer can read it.
                 Box::pin(asking.lost(&self.lake, asked.elapsed())).await;
             }
-            (at_once, then) = (then, (then * 2).min(MAX_READS_AT_ONCE));
+            at_once = next_at_once;
+            next_at_once = (next_at_once * 2).min(MAX_READS_AT_ONCE);
         }
     }
 
-    /// Goes past the entry of `next`, which a GET sent at `asked` has found, unless the reading
-    /// ends with it.
+    /// Moves past the entry of `next`, which a GET sent at `asked` has found. Returns `Some` without
+    /// moving if the reading ends here, because the entry is ours or may be late.
     async fn pass<P: Proposal>(
         &mut self,
         bytes: &Bytes,
@@ -535,9 +573,29 @@ impl Committer {
         if self.may_be_late(version).await? {
             return Ok(Some(Found::Nothing));
         }
+        self.check_access(version, &entry).await?;
+
+        if let Some(metadata) = &entry.metadata {
+            self.lake.found_metadata(version, metadata);
+        }
+        if let Some(recent) = &self.recent_entries {
+            recent.note(version, bytes);
+        }
+        self.next = version + 1;
+        self.saw_entry(asked);
+        self.rival_versions += 1;
+        self.turns.passed(&entry);
+        proposal.passed(version, &entry)?;
+        Ok(None)
+    }
+
+    /// Fails if another writer's entry changes the table so that our commits aren't allowed.
+    async fn check_access(&self, version: u64, entry: &Entry) -> Result<(), CoreError> {
         self.access
             .check(&self.lake, entry.protocol.as_ref(), None)?;
-        if let Some((protocol, metadata)) = entry.protocol.as_ref().zip(entry.metadata.as_ref()) {
+        if let Some(protocol) = &entry.protocol
+            && let Some(metadata) = &entry.metadata
+        {
             // Our files may have columns that were added after this version.
             let later = self
                 .lake
@@ -552,17 +610,7 @@ impl Committer {
             self.access
                 .check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
         }
-        if let Some(metadata) = &entry.metadata {
-            self.lake.found_metadata(version, metadata);
-        }
-        if let Some(recent) = &self.recent {
-            recent.note(version, bytes);
-        }
-        self.next = version + 1;
-        self.saw_entry(asked);
-        self.passed += 1;
-        self.turns.passed(&entry);
-        proposal.passed(version, &entry).map(|()| None)
+        Ok(())
     }
 
     /// Gives the proposal the versions from `first` to before `next` that a cleanup has left, the
@@ -574,17 +622,24 @@ impl Committer {
         proposal: &mut P,
     ) -> Result<(), P::Error> {
         let first = first.max(self.next.saturating_sub(MAX_READS_AT_ONCE));
-        let (mut entries, mut remaining) = (Entries::new(&self.lake, first..self.next), Vec::new());
+        let mut entries = Entries::new(&self.lake, first..self.next);
+        let mut remaining = Vec::new();
         while let Some(read) = entries.next().await? {
             match read.parse()? {
                 None => remaining.clear(),
                 Some(entry) => remaining.push((read.version, entry)),
             }
         }
-        proposal.skipped(remaining.first().map_or(self.next, |(version, _)| *version))?;
-        remaining
-            .iter()
-            .try_for_each(|(version, entry)| proposal.passed(*version, entry))
+
+        let first_remaining = match remaining.first() {
+            Some((version, _)) => *version,
+            None => self.next,
+        };
+        proposal.skipped(first_remaining)?;
+        for (version, entry) in &remaining {
+            proposal.passed(*version, entry)?;
+        }
+        Ok(())
     }
 
     /// Whether the version before `next` was seen recently or exists now. If not, the log was
@@ -597,15 +652,14 @@ impl Committer {
             }
             let asked = BootInstant::now();
             let tip = self.lake.read_entry(self.next - 1).await?;
-            if !tip
+            let is_same_table = tip
                 .as_ref()
-                .is_some_and(|tip| names_the_table(&self.lake, tip))
-            {
-                self.witness.check(&self.lake).await?;
+                .is_some_and(|tip| names_the_table(&self.lake, tip));
+            if !is_same_table {
+                self.identity_check.check(&self.lake).await?;
             }
-            if tip.as_ref() != Some(&self.own)
-                && (tip.is_none() || self.may_be_late(self.next - 1).await?)
-            {
+            let is_ours = tip.as_ref() == Some(&self.last_own_entry);
+            if !is_ours && (tip.is_none() || self.may_be_late(self.next - 1).await?) {
                 return Ok(false);
             }
             self.saw_entry(asked);
@@ -626,17 +680,17 @@ impl Committer {
 
     /// Whether the log continues after our version. Then the cleanup that removed the version
     /// before ours may have included ours.
-    async fn is_passed(&self) -> Result<bool, CoreError> {
+    async fn log_continues(&self) -> Result<bool, CoreError> {
         let before = Some(self.next - 1);
         let checkpoints = self.lake.list_checkpoints(before).await?;
         let versions = self.lake.list_versions(before, usize::MAX).await?;
         Ok(versions.last() > Some(&self.next) || checkpoints.last() >= Some(&self.next))
     }
 
-    /// LISTs the log to find its end, and checks that the table may still be written to. The inner
-    /// error means that it can no longer be determined whether an earlier PUT of this version was
-    /// applied.
-    async fn look_up_tip(&mut self, unsure: bool) -> Result<Result<(), String>, CoreError> {
+    /// LISTs the log to find its end, and checks that the table may still be written to.
+    /// `may_be_ours` says that an earlier PUT of `next` may have been applied. The inner error
+    /// means that the log no longer shows whether it was.
+    async fn look_up_tip(&mut self, may_be_ours: bool) -> Result<Result<(), String>, CoreError> {
         let asked = BootInstant::now();
         // List from the version before ours on. Its entry or its checkpoint exists, unless the log
         // was cleaned beyond it.
@@ -654,11 +708,12 @@ impl Committer {
             // The entry may be ours. The next PUT will be answered "exists", and then the entry is
             // read.
             Some(_)
-                if unsure
+                if may_be_ours
                     && versions.contains(&self.next)
                     && !self.may_be_late(self.next).await? => {}
-            Some(_) if unsure => {
-                let detail = "no answer came, and the log was cleaned beyond it meanwhile; it may be committed";
+            Some(_) if may_be_ours => {
+                let detail = "no answer came, and the log was cleaned beyond it meanwhile; \
+                              it may be committed";
                 return Ok(Err(detail.to_owned()));
             }
             Some(&tip) => {

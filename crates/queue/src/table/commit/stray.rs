@@ -4,6 +4,11 @@
 //! transaction identifiers. Its writer repairs the log. If others may have read the entry, the
 //! repair uses further commits: if the entry were deleted, its version could be committed again
 //! behind their backs.
+//!
+//! - If the entry is more than [`MAX_FILLED`] versions beyond the log's end, the writer deletes it.
+//! - Otherwise the writer fills any gap before the entry. It stores its own data files again if
+//!   they fit the new schema, and removes the entry's other files from the table. It also sets the
+//!   entry's transaction identifiers back.
 
 use std::collections::HashMap;
 
@@ -41,7 +46,8 @@ pub(super) fn repair<'a>(
     Box::pin(async move {
         if let Err(error) = try_repair(lake, access, version, entry, files).await {
             tracing::warn!(
-                "version {version} of {} may belong to the deleted table, and could not be repaired: {error}",
+                "version {version} of {} may belong to the deleted table, \
+                 and could not be repaired: {error}",
                 lake.describe()
             );
         }
@@ -55,62 +61,93 @@ async fn try_repair(
     entry: &Bytes,
     files: &[StoredFile],
 ) -> Result<(), CoreError> {
-    let (new, asked) = (
-        Lake::new(lake.store(), lake.prefix().clone())?.bound(),
-        BootInstant::now(),
-    );
-    if new.read_entry(version).await?.as_ref() != Some(entry) || !has_table(&new).await? {
+    let new_lake = Lake::new(lake.store(), lake.prefix().clone())?.bound();
+    let asked = BootInstant::now();
+    if new_lake.read_entry(version).await?.as_ref() != Some(entry) || !has_table(&new_lake).await? {
         return Ok(());
     }
-    let mut before = new
+
+    let mut before = new_lake
         .list_versions(version.checked_sub(MAX_FILLED + 1), MAX_FILLED as usize)
         .await?;
     before.retain(|listed| *listed < version);
-    let tip = before
-        .chunk_by(|a, b| a + 1 == *b)
-        .next()
-        .and_then(<[u64]>::last)
-        .copied();
-    let is_ours = is_made_by_s3mq(&new).await?;
-    if (tip.is_none() || !is_ours) && new.read_entry(version - 1).await?.is_none() {
-        return delete(&new, stream::iter([Ok(new.entry_key(version))]).boxed())
-            .await
-            .map(drop);
+    let tip = last_before_gap(&before);
+    let is_ours = is_made_by_s3mq(&new_lake).await?;
+    if (tip.is_none() || !is_ours) && new_lake.read_entry(version - 1).await?.is_none() {
+        let keys = stream::iter([Ok(new_lake.entry_key(version))]);
+        delete(&new_lake, keys.boxed()).await?;
+        return Ok(());
     }
     if !is_ours {
-        return Err(CoreError::ForeignTable(new.describe()));
+        return Err(CoreError::ForeignTable(new_lake.describe()));
     }
+
     let tip = tip.unwrap_or(version - 1);
-    if files.is_empty() || allows(&new, tip, access).await? {
+    if files.is_empty() || allows(&new_lake, tip, access).await? {
         for file in files {
             if let Some((body, _)) = &file.upload {
-                new.write_file(&file.path, body.clone()).await?;
+                new_lake.write_file(&file.path, body.clone()).await?;
             }
         }
     } else {
         // Files with other columns would give rows of nulls, or stop every reader.
-        let adds = Entry::parse(entry)
-            .map(|entry| entry.adds)
-            .unwrap_or_default();
-        let keys: Vec<_> = adds
-            .iter()
-            .map(|add| Ok(new.prefix().join(&add.path)))
-            .collect();
-        delete(&new, stream::iter(keys).boxed()).await?;
+        delete_added_files(&new_lake, entry).await?;
     }
-    let first = new
+
+    let first = new_lake
         .read_entry(before.first().copied().unwrap_or(tip))
         .await?;
     if let Some(id) = first.and_then(|first| Entry::parse(&first).ok()?.table_id) {
-        new.found_table(&id, false, tip)?;
+        new_lake.found_table(&id, false, tip)?;
     }
-    let mut committer = Committer::after(new.clone(), tip, asked).with_access(Access::Maintain);
+
+    // Empty commits fill the gap before the stray entry.
+    let mut committer =
+        Committer::after(new_lake.clone(), tip, asked).with_access(Access::Maintain);
     while committer.tip() + 1 < version {
         let commit_id = random::id();
-        let entry = commit_of_nothing(commit_id, new.store().now_ms());
+        let entry = commit_of_nothing(commit_id, new_lake.store().now_ms());
         committer.commit(entry.into(), commit_id).await?;
     }
-    undo(&new, version, entry).await
+    undo(&new_lake, version, entry).await
+}
+
+/// The last of the consecutive versions that `versions` begins with.
+fn last_before_gap(versions: &[u64]) -> Option<u64> {
+    let consecutive = versions.chunk_by(|a, b| a + 1 == *b).next()?;
+    consecutive.last().copied()
+}
+
+/// Deletes the data files that `entry` adds.
+async fn delete_added_files(lake: &Lake, entry: &Bytes) -> Result<(), CoreError> {
+    let adds = Entry::parse(entry)
+        .map(|entry| entry.adds)
+        .unwrap_or_default();
+    let keys: Vec<_> = adds
+        .iter()
+        .map(|add| Ok(lake.prefix().join(&add.path)))
+        .collect();
+    delete(lake, stream::iter(keys).boxed()).await?;
+    Ok(())
+}
+
+/// The data files that `actions` add and the store doesn't have.
+async fn missing_files(lake: &Lake, actions: &[Value]) -> Result<Vec<LiveFile>, CoreError> {
+    let mut gone = Vec::new();
+    for add in actions.iter().map(|action| &action["add"]) {
+        if let Some(path) = add["path"].as_str()
+            && let Some(size) = add["size"].as_u64()
+            && lake.head(&lake.prefix().join(path)).await?.is_none()
+        {
+            gone.push(LiveFile {
+                path: path.to_owned(),
+                size,
+                committed_ms: 0,
+                origin: None,
+            });
+        }
+    }
+    Ok(gone)
 }
 
 /// Whether the table allows `access` at a version, as far as is known.
@@ -129,41 +166,31 @@ async fn undo(lake: &Lake, version: u64, entry: &Bytes) -> Result<(), CoreError>
         .into_iter()
         .map_while(Result::ok)
         .collect();
-    let mut gone = Vec::new();
-    for add in actions.iter().map(|action| &action["add"]) {
-        if let Some((path, size)) = add["path"].as_str().zip(add["size"].as_u64())
-            && lake.head(&lake.prefix().join(path)).await?.is_none()
-        {
-            gone.push(LiveFile {
-                path: path.to_owned(),
-                size,
-                committed_ms: 0,
-                origin: None,
-            });
-        }
-    }
+    let gone = missing_files(lake, &actions).await?;
+
     let app_ids: Vec<_> = actions
         .iter()
         .filter_map(|action| Some(action["txn"]["appId"].as_str()?.to_owned()))
         .collect();
     let before = last_transactions(lake, version - 1, app_ids.iter().cloned().collect()).await?;
-    let as_before = |app_id: String| Txn {
-        version: before.get(&app_id).copied().unwrap_or(Txn::UNSET),
-        app_id,
-    };
-    let transactions: Vec<_> = app_ids.into_iter().map(as_before).collect();
+    let mut transactions = Vec::new();
+    for app_id in app_ids {
+        let version = before.get(&app_id).copied().unwrap_or(Txn::UNSET);
+        transactions.push(Txn { version, app_id });
+    }
+
+    let gone: Vec<_> = gone.iter().collect();
     let commit_id = random::id();
-    let entry = commit_of_expired(commit_id, lake.store().now_ms(), &Vec::from_iter(&gone)).into();
-    let (inner, last) = (Fixed { commit_id, entry }, &mut HashMap::new());
+    let entry = commit_of_expired(commit_id, lake.store().now_ms(), &gone).into();
     let mut proposal = TxnProposal {
         lake,
-        inner,
+        inner: Fixed { commit_id, entry },
         transactions: &transactions,
-        last,
+        last: &mut HashMap::new(),
     };
     Committer::after(lake.clone(), version, asked)
         .with_access(Access::Maintain)
         .commit_proposal(&mut proposal)
-        .await
-        .map(drop)
+        .await?;
+    Ok(())
 }

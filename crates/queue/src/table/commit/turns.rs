@@ -12,25 +12,29 @@ use super::waiting::Listening;
 use crate::log::entry::{Entry, ProducerEpoch};
 use crate::log::lake::Lake;
 
-/// A turn lasts at least this long, and for this many commits without a break.
+/// A turn lasts at least this long.
 const MIN_TURN: Duration = Duration::from_millis(500);
+/// A turn only ends after this many commits without a break.
 const MIN_STREAK: u32 = 4;
 /// A loser needs about this many round trips to read the log to its end and commit.
 const ROUND_TRIPS_TO_COMMIT: u32 = 4;
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
+/// Decides when a producer pauses for other writers.
 #[derive(Debug)]
 pub(super) struct Turns {
     /// Other producers that were seen to commit and haven't ended. A producer without rivals pauses
     /// only when it is asked to.
     rivals: HashSet<ProducerEpoch>,
-    /// When a rival's commit was last seen, and how long after that the next pause is due.
-    began: Instant,
-    length: Duration,
-    /// Rises with each commit that closely follows the last, and falls with each other one.
+    /// When our turn began, which is when a rival's commit was last seen.
+    turn_began: Instant,
+    /// How long after `turn_began` the next pause is due.
+    turn_length: Duration,
+    /// The streak rises with each commit that closely follows the last, and falls after each gap.
     streak: u32,
-    /// When our last commit ended, and how long a commit usually takes.
-    last: (Instant, Duration),
+    last_commit_ended: Instant,
+    /// How long a commit usually takes; zero before the first commit.
+    usual_commit_time: Duration,
     /// Whether we have paused since our last commit.
     has_paused: bool,
     listening: Listening,
@@ -41,10 +45,11 @@ impl Turns {
         let now = Instant::now();
         Self {
             rivals: HashSet::new(),
-            began: now,
-            length: MIN_TURN,
+            turn_began: now,
+            turn_length: MIN_TURN,
             streak: 0,
-            last: (now, Duration::ZERO),
+            last_commit_ended: now,
+            usual_commit_time: Duration::ZERO,
             has_paused: false,
             listening: Listening::default(),
         }
@@ -58,30 +63,34 @@ impl Turns {
         } else if let Some(origin) = entry.adds.first().and_then(|add| add.origin) {
             self.rivals.insert(origin.by);
             // A rival that got through without a pause needs none soon.
-            self.length = if self.has_paused {
+            self.turn_length = if self.has_paused {
                 MIN_TURN
             } else {
-                self.length.min(3 * MIN_TURN)
+                self.turn_length.min(3 * MIN_TURN)
             };
-            (self.began, self.streak) = (Instant::now(), 0);
+            self.turn_began = Instant::now();
+            self.streak = 0;
         }
     }
 
     /// Notes that our commit has just succeeded, and how long it `took`.
     pub(super) fn committed(&mut self, took: Duration) {
         self.listening.count_version();
-        let gap = self.last.0.elapsed().saturating_sub(took);
-        self.streak = self
-            .streak
-            .saturating_add_signed(if gap < 2 * took { 1 } else { -1 })
-            .min(MIN_STREAK);
+        let gap = self.last_commit_ended.elapsed().saturating_sub(took);
+        if gap < 2 * took {
+            self.streak = (self.streak + 1).min(MIN_STREAK);
+        } else {
+            self.streak = self.streak.saturating_sub(1);
+        }
+
         // One slow commit says little about a round trip.
-        let usual = if self.last.1.is_zero() {
+        self.usual_commit_time = if self.usual_commit_time.is_zero() {
             took
         } else {
-            took.min(self.last.1 * 5 / 4)
+            took.min(self.usual_commit_time * 5 / 4)
         };
-        (self.last, self.has_paused) = ((Instant::now(), usual), false);
+        self.last_commit_ended = Instant::now();
+        self.has_paused = false;
     }
 
     /// Pauses if a writer that never gets through has asked for it.
@@ -91,18 +100,25 @@ impl Turns {
         self.listening.look_if_due(lake, leaves_gaps);
     }
 
+    /// Whether we have committed without a break for a whole turn, while a rival may be waiting.
+    fn is_turn_over(&self) -> bool {
+        !self.rivals.is_empty()
+            && self.streak >= MIN_STREAK
+            && self.turn_began.elapsed() >= self.turn_length
+    }
+
     /// Pauses if our turn is over.
     pub(super) async fn give_way(&mut self) {
-        if self.rivals.is_empty() || self.streak < MIN_STREAK || self.began.elapsed() < self.length
-        {
+        if !self.is_turn_over() {
             return;
         }
-        let (ended, took) = self.last;
-        let pause = (MAX_PAUSE_AFTER_A_CONFLICT + ROUND_TRIPS_TO_COMMIT * took).min(MAX_PAUSE);
-        tokio::time::sleep_until(ended + pause).await;
+
+        let time_to_commit = ROUND_TRIPS_TO_COMMIT * self.usual_commit_time;
+        let pause = (MAX_PAUSE_AFTER_A_CONFLICT + time_to_commit).min(MAX_PAUSE);
+        tokio::time::sleep_until(self.last_commit_ended + pause).await;
         self.has_paused = true;
         // Pauses that nobody uses get rarer, since the rivals may be idle or dead.
-        self.length = 2 * self.began.elapsed();
+        self.turn_length = 2 * self.turn_began.elapsed();
     }
 }
 
@@ -119,13 +135,11 @@ mod tests {
             producer: 1,
             epoch: uuid::Uuid::nil(),
         };
-        let (mut turns, mut pauses) = (
-            Turns {
-                rivals: [by].into(),
-                ..Turns::new()
-            },
-            0,
-        );
+        let mut turns = Turns {
+            rivals: [by].into(),
+            ..Turns::new()
+        };
+        let mut pauses = 0;
         let end = has_rival_ended.then_some(EndOfStream {
             by,
             count: 0,
