@@ -158,6 +158,7 @@ pub(crate) fn maintain<'a>(
 /// Makes a checkpoint, expires and compacts files, and deletes old objects. The caller holds the
 /// lease.
 async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, CoreError> {
+    tracing::debug!(retention = ?options.retention, "a round of retention begins");
     let before = lake.store().requests();
     // The listing comes first: it takes long, and a producer's checkpoint meanwhile would supersede
     // this round's.
@@ -208,6 +209,13 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     }
     let mut requests = lake.store().requests().since(&before);
     requests.add(&checkpoint_requests);
+    tracing::debug!(
+        expired_files,
+        compacted_files,
+        deleted_log_files = deleted.log_files,
+        deleted_data_files = deleted.data_files,
+        "a round of retention is done"
+    );
     Ok(Maintained {
         expired_files,
         compacted_files,

@@ -348,12 +348,18 @@ impl Committer {
                     let detail = "the store says that the version exists, but it can't be read";
                     return Err(refused(retries, detail.to_owned()));
                 }
+                tracing::debug!(version = self.next, "the version can't be read yet");
                 backoff.pause(MAX_BACKOFF).await;
                 continue;
             }
             may_be_ours = false;
             // Others' commits succeed, so the store works: the timeout starts again.
             version_timer = store.available_time();
+            tracing::debug!(
+                version = tried_version,
+                lost_puts = self.lost_puts,
+                "another writer won the version"
+            );
             Box::pin(asking.lost(&self.lake, round_trip)).await;
             if self.lost_puts > 1 {
                 // After one lost PUT, try again at once, since the log was read to its end.

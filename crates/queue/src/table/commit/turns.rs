@@ -115,6 +115,11 @@ impl Turns {
 
         let time_to_commit = ROUND_TRIPS_TO_COMMIT * self.usual_commit_time;
         let pause = (MAX_PAUSE_AFTER_A_CONFLICT + time_to_commit).min(MAX_PAUSE);
+        tracing::debug!(
+            ?pause,
+            rivals = self.rivals.len(),
+            "pausing so that other producers can commit"
+        );
         tokio::time::sleep_until(self.last_commit_ended + pause).await;
         self.has_paused = true;
         // Pauses that nobody uses get rarer, since the rivals may be idle or dead.

@@ -96,6 +96,7 @@ impl Asking {
 
         let needed = ROUND_TRIPS_TO_COMMIT * round_trip;
         self.pause = needed.max(2 * self.pause).clamp(MIN_PAUSE, MAX_PAUSE);
+        tracing::debug!(pause = ?self.pause, "asking the busy producers for a pause");
         let request = Request {
             id: s3mq_seam::random::id(),
             pause_ms: self.pause.as_millis() as u64,
@@ -172,6 +173,7 @@ impl Listening {
             return;
         }
         self.granted = request.e_tag;
+        tracing::debug!(at_most = ?request.pause, "pausing because another writer asked for it");
         let has_helped = timeout(request.pause, Box::pin(withdrawn(lake)))
             .await
             .is_ok();
