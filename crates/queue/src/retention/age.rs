@@ -28,7 +28,8 @@ pub(super) async fn split<'a>(
     let is_sure =
         |file: &&LiveFile| file.origin.is_none() && file.committed_ms < before_ms - AGE_MARGIN_MS;
     let (mut expired, unsure): (Vec<_>, Vec<_>) = old.iter().partition(is_sure);
-    let mut kept = Vec::from_iter(young);
+    let mut kept: Vec<_> = young.iter().collect();
+
     let streams = streams(unsure);
     let searches: Vec<_> = streams
         .iter()
@@ -43,12 +44,14 @@ pub(super) async fn split<'a>(
         kept.extend(&files[older..]);
     }
     expired.sort_by_key(|file| file.committed_ms);
+
     let of_others = kept.iter().filter(|file| !is_data_file(&file.path)).count();
     if of_others > 0 {
         tracing::warn!(
-            "{of_others} data files of {} are another client's, and their age counts from when it wrote them: after its \
-             OPTIMIZE or DELETE, messages stay for longer than the retention, and only its VACUUM deletes these files; to \
-             merge files, let s3mq compact the table instead",
+            "{of_others} data files of {} are another client's, and their age counts from \
+             when it wrote them: after its OPTIMIZE or DELETE, messages stay for longer than \
+             the retention, and only its VACUUM deletes these files; to merge files, \
+             let s3mq compact the table instead",
             lake.describe()
         );
     }
@@ -58,11 +61,14 @@ pub(super) async fn split<'a>(
 /// How many files of a stream were written before `before_ms`.
 async fn count_older(lake: &Lake, files: &[&LiveFile], before_ms: i64) -> Result<usize, CoreError> {
     // A binary search that begins with the youngest file, which usually decides the result.
-    let (mut low, mut high, mut next) = (0, files.len(), files.len() - 1);
+    let mut low = 0;
+    let mut high = files.len();
+    let mut next = files.len() - 1;
     while low < high {
-        match written_ms(lake, files[next]).await? < before_ms {
-            true => low = next + 1,
-            false => high = next,
+        if written_ms(lake, files[next]).await? < before_ms {
+            low = next + 1;
+        } else {
+            high = next;
         }
         next = usize::midpoint(low, high);
     }
@@ -97,19 +103,19 @@ pub(super) fn streams<'a>(files: impl IntoIterator<Item = &'a LiveFile>) -> Vec<
             .or_default()
             .push(file);
     }
-    streams
-        .values_mut()
-        .for_each(|files| files.sort_by_key(|file| file.origin.map(|origin| origin.first_seq)));
+    for files in streams.values_mut() {
+        files.sort_by_key(|file| file.origin.map(|origin| origin.first_seq));
+    }
     streams.into_values().collect()
 }
 
 async fn written_ms(lake: &Lake, file: &LiveFile) -> Result<i64, CoreError> {
     // Our compacted files and dead letters have the store's time in the log.
-    let has_it = file.origin.is_none() && is_data_file(&file.path);
+    let log_has_store_time = file.origin.is_none() && is_data_file(&file.path);
     let path = percent_encoding::percent_decode_str(&file.path).decode_utf8_lossy();
     match lake.data_key(&path) {
         // A file that only seems to be missing must not expire early, nor the files before it.
-        Ok(key) if !has_it => Ok(lake
+        Ok(key) if !log_has_store_time => Ok(lake
             .written_ms(&key)
             .await?
             .unwrap_or(file.committed_ms + AGE_MARGIN_MS / 4)),

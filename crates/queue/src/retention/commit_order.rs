@@ -19,15 +19,16 @@ pub(super) async fn sort<'a>(
     version: u64,
     batches: Vec<&'a LiveFile>,
 ) -> Result<Vec<&'a LiveFile>, CoreError> {
-    let mut left: BTreeMap<_, _> = streams(batches)
+    let mut unplaced: BTreeMap<_, _> = streams(batches)
         .into_iter()
         .filter_map(|files| Some((files[0].origin?.by, files)))
         .collect();
-    let (mut newest_first, mut unread) = (Vec::new(), version + 1);
-    'log: while left.len() > 1 && unread > 0 {
+    let mut newest_first = Vec::new();
+    let mut unread = version + 1;
+    'log: while unplaced.len() > 1 && unread > 0 {
         let mut entries =
             Entries::new(lake, (unread.saturating_sub(ENTRIES_AT_ONCE)..unread).rev());
-        while left.len() > 1
+        while unplaced.len() > 1
             && let Some(read) = entries.next().await?
         {
             let Ok(Some(entry)) = read.parse() else {
@@ -39,7 +40,7 @@ pub(super) async fn sort<'a>(
                 continue;
             }
             for added in entry.adds.iter().rev().filter_map(|add| add.origin) {
-                let Some(files) = left.get_mut(&added.by) else {
+                let Some(files) = unplaced.get_mut(&added.by) else {
                     continue;
                 };
                 let earlier = files.partition_point(|file| {
@@ -48,13 +49,14 @@ pub(super) async fn sort<'a>(
                 });
                 newest_first.extend(files.drain(earlier..).rev());
                 if files.is_empty() {
-                    left.remove(&added.by);
+                    unplaced.remove(&added.by);
                 }
             }
         }
     }
+
     let mut oldest = Vec::new();
-    for files in left.into_values() {
+    for files in unplaced.into_values() {
         // A producer's files stay in sequence, though their times may come from the clocks of
         // several leaders.
         let mut latest_ms = i64::MIN;

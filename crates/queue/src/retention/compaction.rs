@@ -53,18 +53,20 @@ pub(super) async fn compact(
     files: &[&LiveFile],
     files_at_once: usize,
 ) -> Result<u64, CoreError> {
-    let layout = match has_rows(&table.metadata) {
-        true => schema_for_reading(&table.protocol, &table.metadata)
-            .map(|schema| RowLayout { schema, key: None }.into())
-            .map_err(|reason| Access::Maintain.refused(lake, reason))?,
-        false => Layout::OURS,
+    let layout = if has_rows(&table.metadata) {
+        let schema = schema_for_reading(&table.protocol, &table.metadata)
+            .map_err(|reason| Access::Maintain.refused(lake, reason))?;
+        RowLayout { schema, key: None }.into()
+    } else {
+        Layout::OURS
     };
+
     let batches: Vec<_> = files
         .iter()
         .copied()
         .filter(|file| file.origin.is_some())
         .collect();
-    // Sorting takes requests.
+    // Sorting takes requests, so it is skipped if there is nothing to merge.
     if groups(&batches, files_at_once).is_empty() {
         return Ok(0);
     }
@@ -96,20 +98,29 @@ fn is_small(file: &LiveFile) -> bool {
 
 /// The batches of each commit. The last batches are left over until enough of them are small.
 fn groups<'a>(batches: &'a [&'a LiveFile], files_at_once: usize) -> Vec<&'a [&'a LiveFile]> {
-    let (mut groups, mut ready, mut first) = (Vec::new(), 0, 0);
-    let (mut small, mut small_bytes, mut large) = (0, 0, 0);
+    let mut groups = Vec::new();
+    let mut ready = 0;
+    let mut first = 0;
+    let mut small = 0;
+    let mut small_bytes = 0;
+    let mut large = 0;
     for (last, file) in batches.iter().enumerate() {
-        match is_small(file) {
-            true => (small, small_bytes) = (small + 1, small_bytes + file.size),
-            false => large += 1,
+        if is_small(file) {
+            small += 1;
+            small_bytes += file.size;
+        } else {
+            large += 1;
         }
         let has_enough = small >= files_at_once || small_bytes + MAX_SMALL_BYTES > MAX_BYTES;
         if has_enough || large >= files_at_once {
             groups.push(&batches[first..=last]);
-            (first, large) = (last + 1, 0);
+            first = last + 1;
+            large = 0;
         }
         if has_enough {
-            (ready, small, small_bytes) = (groups.len(), 0, 0);
+            ready = groups.len();
+            small = 0;
+            small_bytes = 0;
         }
     }
     groups.truncate(ready);
@@ -241,7 +252,8 @@ async fn youngest_fetched_ms(
     batches: &[&LiveFile],
     fetched: &[Fetched],
 ) -> Result<i64, CoreError> {
-    let (mut served, mut refused_ms) = (Vec::new(), 0);
+    let mut served = Vec::new();
+    let mut refused_ms = 0;
     for (&file, fetched) in batches.iter().zip(fetched) {
         match fetched {
             Fetched::Refused(_) => refused_ms = (file.committed_ms + MAX_SKEW_MS).max(refused_ms),
@@ -262,13 +274,12 @@ async fn merge<'a>(
         return Ok(Vec::new());
     }
     let (files, opened): (Vec<_>, Vec<_>) = run.into_iter().unzip();
-    let (bytes, columns) = (
-        files.iter().map(|file| file.size as usize).sum(),
-        lake.stats_columns(),
-    );
+    let bytes = files.iter().map(|file| file.size as usize).sum();
+    let columns = lake.stats_columns();
     match offload(bytes, move || parquet_file::merge(opened, &columns)).await? {
         Ok(Encoded { body, stats }) => {
-            let (path, size) = (name(random::id()), body.len() as u64);
+            let path = name(random::id());
+            let size = body.len() as u64;
             lake.write_file(&path, body).await?;
             removed.extend(&files);
             Ok(vec![CompactedFile {
@@ -339,10 +350,8 @@ async fn open(
     file: &LiveFile,
     layout: Layout,
 ) -> Result<Result<Opened, String>, CoreError> {
-    let (key, rows) = (
-        lake.prefix().join(&file.path),
-        file.origin.map(|origin| origin.rows),
-    );
+    let key = lake.prefix().join(&file.path);
+    let rows = file.origin.map(|origin| origin.rows);
     let Some(body) = lake.read_file_twice(&key).await? else {
         return Ok(Err("it is no longer there".to_owned()));
     };

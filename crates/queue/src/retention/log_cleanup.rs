@@ -13,8 +13,7 @@ use crate::error::CoreError;
 use crate::log::cleaned::note_before;
 use crate::log::file_names::{checkpoint_name, version_of_entry, version_of_log_file};
 use crate::log::lake::Lake;
-use crate::table::objects::KEYS_A_DELETE;
-use crate::table::ownership::delete;
+use crate::table::objects::{KEYS_A_DELETE, delete};
 
 /// A longer gap in a listing is taken for a gap in the log, as after a late entry.
 const MAX_UNLISTED: u64 = 1_000;
@@ -36,7 +35,10 @@ async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), C
     let mut listing = lake.store().objects().list(Some(log.path()));
     // Files that were found and not deleted, with the version at the start of their names.
     let mut found: BTreeSet<(u64, Path)> = BTreeSet::new();
-    let (mut deleted, mut oldest_ms, mut checkpoint, mut next) = (0, None, None, oldest);
+    let mut deleted = 0;
+    let mut oldest_ms = None;
+    let mut checkpoint = None;
+    let mut next = oldest;
     let mut has_young = false;
     while let Some(object) = listing.next().await {
         let object = object.map_err(|error| {
@@ -58,11 +60,13 @@ async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), C
             // log begins, and be younger than the rest.
             oldest_ms = oldest_ms.map(|oldest_ms: i64| oldest_ms.min(written_ms));
             has_young |= written_ms >= before_ms;
-            match (has_young, checkpoint) {
-                (true, Some(_)) => break,
-                (true, None) => continue,
-                (false, _) => {}
+            if has_young {
+                if checkpoint.is_some() {
+                    break;
+                }
+                continue;
             }
+
             // An entry that the listing lacks would stay, with a gap after it.
             let unlisted = next.max(version.saturating_sub(MAX_UNLISTED))..version;
             found.extend(unlisted.map(|version| (version, lake.entry_key(version))));
@@ -76,10 +80,10 @@ async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), C
                     .transpose()?;
                 let kept = found.split_off(&(version, Path::default()));
                 let old = std::mem::replace(&mut found, kept);
-                deleted +=
-                    delete_before(lake, &object, old.into_iter().map(|(_, key)| key).collect())
-                        .await?;
-                (oldest, oldest_ms) = (version, Some(written_ms));
+                let old_keys = old.into_iter().map(|(_, key)| key).collect();
+                deleted += delete_before(lake, &object, old_keys).await?;
+                oldest = version;
+                oldest_ms = Some(written_ms);
             }
         }
         found.insert((version, object.location));

@@ -89,14 +89,15 @@ impl TableFiles {
                 );
             }
             files
-                .take(&rows)
+                .add_rows(&rows)
                 .ok_or("it has no `add.path`, or another column is missing or of another type")?;
         }
         files.live.sort_by_key(|file| file.committed_ms);
         Ok(files)
     }
 
-    fn take(&mut self, rows: &RecordBatch) -> Option<()> {
+    /// Adds the files in these rows of a checkpoint; `None` if a column is missing or mistyped.
+    fn add_rows(&mut self, rows: &RecordBatch) -> Option<()> {
         let adds = rows.column_by_name("add")?.as_struct_opt()?;
         let paths = adds.column_by_name("path")?.as_string_opt::<i32>()?;
         let sizes = adds
@@ -108,16 +109,15 @@ impl TableFiles {
         let tags = adds
             .column_by_name("tags")
             .and_then(|tags| tags.as_map_opt());
-        self.live.extend(
-            (0..rows.num_rows())
-                .filter(|&row| adds.is_valid(row))
-                .map(|row| LiveFile {
-                    path: paths.value(row).to_owned(),
-                    size: sizes.value(row) as u64,
-                    committed_ms: times.value(row),
-                    origin: tags.and_then(|tags| origin_of_tags(&tags_of(tags, row)?)),
-                }),
-        );
+        for row in (0..rows.num_rows()).filter(|&row| adds.is_valid(row)) {
+            self.live.push(LiveFile {
+                path: paths.value(row).to_owned(),
+                size: sizes.value(row) as u64,
+                committed_ms: times.value(row),
+                origin: tags.and_then(|tags| origin_of_tags(&tags_of(tags, row)?)),
+            });
+        }
+
         // A table from which nothing was ever removed may have no such column.
         let Some(removes) = rows.column_by_name("remove") else {
             return Some(());
@@ -135,11 +135,12 @@ impl TableFiles {
 }
 
 fn tags_of(tags: &MapArray, row: usize) -> Option<HashMap<String, Option<String>>> {
-    let tags = tags.is_valid(row).then(|| tags.value(row))?;
-    let (names, values) = (
-        tags.column(0).as_string_opt::<i32>()?,
-        tags.column(1).as_string_opt::<i32>()?,
-    );
+    if tags.is_null(row) {
+        return None;
+    }
+    let tags = tags.value(row);
+    let names = tags.column(0).as_string_opt::<i32>()?;
+    let values = tags.column(1).as_string_opt::<i32>()?;
     Some(
         names
             .iter()

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use crate::consume::position::Position;
 use crate::error::CoreError;
-use crate::log::entry::Add;
 use crate::log::lake::Lake;
 use crate::storage::remedy::Remedy;
 use crate::subscription::{mark_delete_positions, slowest_subscription};
@@ -59,7 +58,8 @@ pub(super) async fn warn_if_older(
         let mark = mark.max(Position::of_version(oldest.unwrap_or(0)));
         if let Some(version) = first_older(lake, mark, table.version, before_ms).await? {
             tracing::warn!(
-                "{}: messages expire that the subscription `{name}` has not acknowledged, from version {version} on; {}",
+                "{}: messages expire that the subscription `{name}` has not acknowledged, \
+                 from version {version} on; {}",
                 lake.describe(),
                 lake.store().words(Remedy::KeepUnacknowledged)
             );
@@ -80,14 +80,17 @@ async fn first_older(
         if read.written_ms >= before_ms {
             break;
         }
-        let end = |(file, add): (u32, Add)| Position {
-            version,
-            file,
-            message: add.rows.unwrap_or(u64::MAX),
-        };
+
         let adds = read.parse()?.map(|entry| entry.adds).unwrap_or_default();
-        if (0..).zip(adds).map(end).any(|end| end > mark) {
-            return Ok(Some(version));
+        for (file, add) in (0..).zip(adds) {
+            let end = Position {
+                version,
+                file,
+                message: add.rows.unwrap_or(u64::MAX),
+            };
+            if end > mark {
+                return Ok(Some(version));
+            }
         }
     }
     Ok(None)

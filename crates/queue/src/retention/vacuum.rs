@@ -6,6 +6,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, future, stream};
+use object_store::path::Path;
 
 use super::table_files::TableFiles;
 use crate::error::CoreError;
@@ -67,34 +68,34 @@ impl StoredFiles {
         files: TableFiles,
         oldest_ms: i64,
     ) -> Result<u64, CoreError> {
-        // The log may have a file's whole URI. Its name is unique, and has no characters that are
-        // encoded there.
-        fn name(path: &str) -> Option<&str> {
-            path.rsplit('/').next()
-        }
-        let mut unused: Vec<_> = {
-            let removed = files
-                .removed
-                .iter()
-                .filter(|(_, ms)| self.is_in_grace(*ms))
-                .map(|(path, _)| path);
-            let used: HashSet<_> = files
-                .live
-                .iter()
-                .map(|file| &file.path)
-                .chain(removed)
-                .map(|path| name(path))
-                .collect();
-            let old = self
-                .written_ms
-                .iter()
-                .filter(|(_, ms)| **ms < oldest_ms - self.grace_ms);
-            old.filter(|(path, _)| !used.contains(&name(path)))
-                .map(|(path, _)| lake.prefix().join(path))
-                .collect()
-        };
+        let mut unused = self.unused_keys(lake, &files, oldest_ms);
         // No request may depend on the order of a hash map.
         unused.sort_unstable();
         delete_all(lake, stream::iter(unused).map(Ok).boxed()).await
     }
+
+    /// The keys that [`Self::delete_unused`] deletes, in any order.
+    fn unused_keys(&self, lake: &Lake, files: &TableFiles, oldest_ms: i64) -> Vec<Path> {
+        let mut used: HashSet<_> = files.live.iter().map(|file| name(&file.path)).collect();
+        for (path, removed_ms) in &files.removed {
+            if self.is_in_grace(*removed_ms) {
+                used.insert(name(path));
+            }
+        }
+
+        let mut unused = Vec::new();
+        for (path, written_ms) in &self.written_ms {
+            let is_old = *written_ms < oldest_ms - self.grace_ms;
+            if is_old && !used.contains(&name(path)) {
+                unused.push(lake.prefix().join(path));
+            }
+        }
+        unused
+    }
+}
+
+/// Files are compared by name, since the log may have a file's whole URI. The name is unique, and
+/// has no characters that are encoded there.
+fn name(path: &str) -> Option<&str> {
+    path.rsplit('/').next()
 }

@@ -52,24 +52,21 @@ const WRITER_FEATURES: &[&str] = &[
 /// [`CREATED_BY`]. Their tables have exactly the columns and properties below; [`APPEND_ONLY`] may
 /// have been changed since.
 pub(crate) fn is_created_by_s3mq(metadata: &Metadata) -> bool {
-    let has = |name: &str, value: &str| {
-        metadata
-            .configuration
-            .get(name)
-            .is_some_and(|is| is == value)
-    };
-    let is_of_an_older_build = || {
-        let columns = declared(metadata).unwrap_or_default().fields;
-        let columns = columns
-            .iter()
-            .map(|field| (field.name.as_str(), field.type_name.as_str()));
-        columns.eq([(DATA, "binary"), (PRODUCER, "integer"), (SEQ, "long")])
-            && metadata.configuration.len() == 2
-            && metadata.configuration.contains_key(APPEND_ONLY)
-            && has("delta.enableExpiredLogCleanup", "false")
-    };
     let creator = metadata.configuration.get(CREATED_BY);
-    creator.is_some_and(|creator| creator.starts_with("s3mq/")) || is_of_an_older_build()
+    creator.is_some_and(|creator| creator.starts_with("s3mq/")) || is_of_an_older_build(metadata)
+}
+
+fn is_of_an_older_build(metadata: &Metadata) -> bool {
+    let columns = declared(metadata).unwrap_or_default().fields;
+    let columns = columns
+        .iter()
+        .map(|field| (field.name.as_str(), field.type_name.as_str()));
+    let properties = &metadata.configuration;
+    let log_cleanup = properties.get("delta.enableExpiredLogCleanup");
+    columns.eq([(DATA, "binary"), (PRODUCER, "integer"), (SEQ, "long")])
+        && properties.len() == 2
+        && properties.contains_key(APPEND_ONLY)
+        && log_cleanup.is_some_and(|value| value == "false")
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -120,10 +117,13 @@ impl Access {
         protocol: Option<&Protocol>,
         metadata: Option<&Metadata>,
     ) -> Result<(), String> {
-        protocol.map_or(Ok(()), |protocol| self.check_protocol(protocol))?;
-        metadata.map_or(Ok(()), |metadata| {
-            self.check_metadata(protocol.unwrap_or(&self.widest_protocol()), metadata)
-        })
+        if let Some(protocol) = protocol {
+            self.check_protocol(protocol)?;
+        }
+        if let Some(metadata) = metadata {
+            self.check_metadata(protocol.unwrap_or(&self.widest_protocol()), metadata)?;
+        }
+        Ok(())
     }
 
     /// The protocol with the most features that passes the check, for a table whose own protocol
@@ -137,21 +137,14 @@ impl Access {
     }
 
     fn check_protocol(&self, protocol: &Protocol) -> Result<(), String> {
-        let features = |list: &Option<Vec<String>>, allowed: &[&str], kind: &str| {
-            let missing = list
-                .iter()
-                .flatten()
-                .find(|name| !allowed.iter().any(|known| known.eq_ignore_ascii_case(name)));
-            missing.map_or(Ok(()), |name| {
-                Err(format!(
-                    "the table needs the {kind} feature `{name}`, which s3mq doesn't have"
-                ))
-            })
-        };
         match protocol.min_reader_version {
             ..=1 => {}
             2 => {} // column mapping
-            3 => features(&protocol.reader_features, READER_FEATURES, "reader")?,
+            3 => check_features(
+                protocol.reader_features.as_deref(),
+                READER_FEATURES,
+                "reader",
+            )?,
             other => {
                 return Err(format!(
                     "the table needs reader version {other}; s3mq supports 1 to 3"
@@ -161,10 +154,15 @@ impl Access {
         if *self != Self::Read {
             match protocol.min_writer_version {
                 ..=4 => {}
-                7 => features(&protocol.writer_features, WRITER_FEATURES, "writer")?,
+                7 => check_features(
+                    protocol.writer_features.as_deref(),
+                    WRITER_FEATURES,
+                    "writer",
+                )?,
                 other => {
                     return Err(format!(
-                        "the table needs writer version {other}; s3mq writes up to 4, and 7 with {WRITER_FEATURES:?}"
+                        "the table needs writer version {other}; \
+                         s3mq writes up to 4, and 7 with {WRITER_FEATURES:?}"
                     ));
                 }
             }
@@ -172,8 +170,24 @@ impl Access {
         Ok(())
     }
 
+    /// Checks the type of the column `data` in a table of bytes.
+    fn check_data_column(&self, schema: &s3mq_rows::Declared) -> Result<(), String> {
+        let data_type = match self {
+            Self::Read => schema.field(DATA).and_then(|field| field.primitive()),
+            _ => schema.type_of(DATA),
+        };
+        match data_type {
+            Some("binary") => Ok(()),
+            Some("string") if *self == Self::Read => Ok(()),
+            Some(other) => Err(format!("its column `data` is {other}, not binary")),
+            None => Err("it has no column `data` of binary or string".to_owned()),
+        }
+    }
+
     fn check_metadata(&self, protocol: &Protocol, metadata: &Metadata) -> Result<(), String> {
-        if let Some(mode) = mapping_mode(protocol, metadata).filter(|_| *self != Self::Read) {
+        if let Some(mode) = mapping_mode(protocol, metadata)
+            && *self != Self::Read
+        {
             return Err(format!(
                 "the table maps its columns (delta.columnMapping.mode={mode})"
             ));
@@ -184,17 +198,10 @@ impl Access {
             Self::WriteRows(_) => false,
             Self::Maintain => !has_rows(metadata),
         };
-        let data = match self {
-            Self::Read => schema.field(DATA).and_then(|field| field.primitive()),
-            _ => schema.type_of(DATA),
-        };
-        match data {
-            _ if !is_of_bytes => {}
-            Some("binary") => {}
-            Some("string") if *self == Self::Read => {}
-            Some(other) => return Err(format!("its column `data` is {other}, not binary")),
-            None => return Err("it has no column `data` of binary or string".to_owned()),
+        if is_of_bytes {
+            self.check_data_column(&schema)?;
         }
+
         // A column that the table is partitioned by is not in its files.
         let read = [schema.field(DATA), pathway_diff(&schema)];
         let is_read = |column| {
@@ -211,10 +218,12 @@ impl Access {
         if *self == Self::Read {
             return layout(protocol, metadata).map(drop);
         }
+
         for (name, expected) in [(PRODUCER, "integer"), (SEQ, "long")] {
             if is_of_bytes && schema.type_of(name) != Some(expected) {
                 return Err(format!(
-                    "it has no column `{name}` of type {expected}; s3mq writes only to tables that it made"
+                    "it has no column `{name}` of type {expected}; \
+                     s3mq writes only to tables that it made"
                 ));
             }
         }
@@ -222,10 +231,11 @@ impl Access {
             .configuration
             .keys()
             .find(|key| key.to_ascii_lowercase().starts_with("delta.constraints."))
-            .filter(|_| protocol.supports("checkConstraints", 3))
+            && protocol.supports("checkConstraints", 3)
         {
             return Err(format!("it has the constraint `{name}`"));
         }
+
         for field in &schema.fields {
             if field.metadata.get("delta.invariants").is_some()
                 && protocol.supports("invariants", 2)
@@ -256,6 +266,18 @@ impl Access {
             _ => Ok(()),
         }
     }
+}
+
+/// Fails if one of the `needed` features isn't `allowed`. `kind` is "reader" or "writer".
+fn check_features(needed: Option<&[String]>, allowed: &[&str], kind: &str) -> Result<(), String> {
+    for name in needed.unwrap_or_default() {
+        if !allowed.iter().any(|known| known.eq_ignore_ascii_case(name)) {
+            return Err(format!(
+                "the table needs the {kind} feature `{name}`, which s3mq doesn't have"
+            ));
+        }
+    }
+    Ok(())
 }
 
 impl OptionalColumn {

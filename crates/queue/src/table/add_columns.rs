@@ -25,19 +25,8 @@ pub(crate) fn with_columns(table: &Opened, given: &Schema) -> Result<Option<Stri
             .configuration
             .get("delta.enableChangeDataFeed")
             .is_some_and(|on| on.eq_ignore_ascii_case("true"));
-    let is_reserved = |name: &&String| {
-        CHANGE_FEED_COLUMNS
-            .iter()
-            .any(|own| own.eq_ignore_ascii_case(name))
-    };
-    if let Some(name) = given
-        .arrow()
-        .fields()
-        .iter()
-        .map(|field| field.name())
-        .find(is_reserved)
-        .filter(|_| has_feed)
-    {
+    let mut names = given.arrow().fields().iter().map(|field| field.name());
+    if has_feed && let Some(name) = names.find(|name| is_change_feed_column(name)) {
         return Err(format!(
             "its change data feed reserves the name `{name}`; rename that column"
         ));
@@ -46,6 +35,12 @@ pub(crate) fn with_columns(table: &Opened, given: &Schema) -> Result<Option<Stri
     given
         .added_to(schema_string(&table.metadata)?, allows_ntz)
         .map_err(|error| error.to_string())
+}
+
+fn is_change_feed_column(name: &str) -> bool {
+    CHANGE_FEED_COLUMNS
+        .iter()
+        .any(|column| column.eq_ignore_ascii_case(name))
 }
 
 /// Commits this schema, unless another writer has changed the table since it was opened. Open the
@@ -73,6 +68,7 @@ pub(crate) async fn try_commit_schema(
     }
 }
 
+/// An entry that is given up if another writer changes the protocol or the metadata first.
 struct NewSchema(Fixed);
 
 enum NotCommitted {

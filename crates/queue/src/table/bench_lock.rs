@@ -67,11 +67,13 @@ pub(crate) fn lock_out_benches<'a>(
         let mut locks = BTreeSet::new();
         let segments: Vec<_> = lake.prefix().path().parts().collect();
         for length in 1..=segments.len() {
-            let above = Path::from_iter(segments[..length].iter().cloned()).join(BENCH_LOCK);
+            let directory: Path = segments[..length].iter().cloned().collect();
+            let above = directory.join(BENCH_LOCK);
             if (whole && length == segments.len()) || is_visible(lake, &above).await? {
                 locks.insert(above);
             }
         }
+
         // A listing may lack a lock, which is overwritten all the time. So it is also looked for
         // above each table.
         let mut unlisted = BTreeSet::new();
@@ -83,21 +85,18 @@ pub(crate) fn lock_out_benches<'a>(
             if key.filename() == Some(BENCH_LOCK) {
                 locks.insert(key);
             } else if let Form::Ours(table) = form_of(&lake.relative(&key)) {
-                unlisted.extend(
-                    table
-                        .match_indices('/')
-                        .map(|(end, _)| table[..end].to_owned()),
-                );
+                for (end, _) in table.match_indices('/') {
+                    unlisted.insert(table[..end].to_owned());
+                }
             }
         }
-        for lock in unlisted
-            .iter()
-            .map(|above| lake.prefix().join(&format!("{above}/{BENCH_LOCK}")))
-        {
+        for above in &unlisted {
+            let lock = lake.prefix().join(&format!("{above}/{BENCH_LOCK}"));
             if !locks.contains(&lock) && is_visible(lake, &lock).await? {
                 locks.insert(lock);
             }
         }
+
         let mut leases = Vec::new();
         for lock in locks {
             // No bench can work on a store that is too full for a lock.

@@ -6,8 +6,8 @@ use futures::{StreamExt, TryStreamExt, future, stream};
 
 use super::commit::TIP_MAY_BE_STALE;
 use super::key_forms::{MARKER, is_of_this_directory};
-use super::objects::{delete_all, list};
-use super::ownership::{delete, is_made_by_s3mq, own_directory, write_marker};
+use super::objects::{delete, delete_all, list};
+use super::ownership::{is_made_by_s3mq, own_directory, write_marker};
 use crate::error::{CoreError, Foreign};
 use crate::log::lake::Lake;
 
@@ -54,29 +54,27 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
                         .await
                         .map(|deleted| deleted > 0)
                 };
-                match !is_made_anew && (is_in_use().await? || is_in_use().await?) {
-                    true => in_use.push(lake),
-                    false => delete_marker(lake).await?,
+                if !is_made_anew && (is_in_use().await? || is_in_use().await?) {
+                    in_use.push(lake);
+                } else {
+                    delete_marker(lake).await?;
                 }
             }
         }
         let advice = "some process keeps writing to it; stop that process, and delete it again";
-        in_use
-            .first()
-            .map_or(Ok(()), |lake| Err(lake.cannot("delete", advice.to_owned())))
+        match in_use.first() {
+            Some(lake) => Err(lake.cannot("delete", advice.to_owned())),
+            None => Ok(()),
+        }
     })
 }
 
 /// The proof that the directory is ours is deleted last: the marker or, if there is no room for
 /// one, the log.
 async fn delete_all_but_the_marker(lake: &Lake) -> Result<(), CoreError> {
-    if lake
-        .store()
-        .unless_full(write_marker(lake, true))
-        .await
-        .transpose()?
-        .is_none()
-    {
+    let marked = lake.store().unless_full(write_marker(lake, true)).await;
+    let is_store_full = marked.transpose()?.is_none();
+    if is_store_full {
         delete_where(lake, |key| !key.starts_with("_delta_log/")).await?;
         let first = lake.relative(&lake.entry_key(0));
         delete_where(lake, move |key| key != first).await?;
@@ -84,9 +82,8 @@ async fn delete_all_but_the_marker(lake: &Lake) -> Result<(), CoreError> {
     delete_where(lake, |_| true).await?;
     // Delete version 0 by name: a listing may lack it, and it would then look like the start of a
     // new table.
-    delete(lake, stream::iter([Ok(lake.entry_key(0))]).boxed())
-        .await
-        .map(drop)
+    delete(lake, stream::iter([Ok(lake.entry_key(0))]).boxed()).await?;
+    Ok(())
 }
 
 /// Deletes those of our objects that `is_due` chooses by their relative keys, except the marker.
@@ -106,7 +103,6 @@ async fn delete_where(
 }
 
 async fn delete_marker(lake: &Lake) -> Result<(), CoreError> {
-    delete(lake, stream::iter([Ok(lake.prefix().join(MARKER))]).boxed())
-        .await
-        .map(drop)
+    delete(lake, stream::iter([Ok(lake.prefix().join(MARKER))]).boxed()).await?;
+    Ok(())
 }

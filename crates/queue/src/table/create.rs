@@ -38,7 +38,9 @@ pub(crate) enum NewTable<'a> {
 impl<'a> NewTable<'a> {
     pub(crate) fn rows(schema: &'a Schema, key: Option<&'a str>) -> Result<Self, SchemaError> {
         schema.check_new_table()?;
-        key.map(|key| schema.check_key(key)).transpose()?;
+        if let Some(key) = key {
+            schema.check_key(key)?;
+        }
         Ok(Self::Rows { schema, key })
     }
 
@@ -47,9 +49,11 @@ impl<'a> NewTable<'a> {
             Self::Bytes(columns) => columns,
             Self::Rows { schema, .. } => return schema.to_json(),
         };
-        let column = |&(name, kind): &Column| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} });
         let of_every_message = [(DATA, "binary"), (PRODUCER, "integer"), (SEQ, "long")];
-        let fields: Vec<_> = of_every_message.iter().chain(columns).map(column).collect();
+        let mut fields = Vec::new();
+        for (name, kind) in of_every_message.iter().chain(columns) {
+            fields.push(json!({ "name": name, "type": kind, "nullable": true, "metadata": {} }));
+        }
         json!({ "type": "struct", "fields": fields }).to_string()
     }
 
@@ -108,7 +112,8 @@ pub(crate) async fn create(lake: &Lake, table: NewTable<'_>) -> Result<(), CoreE
     let tried = store.available_time();
     let mut backoff = Backoff(FIRST_PAUSE);
     loop {
-        let refusal = match lake.write_entry(0, entry.clone(), commit_id).await?.0 {
+        let (written, _) = lake.write_entry(0, entry.clone(), commit_id).await?;
+        let refusal = match written {
             Written::Yes => return Ok(()),
             Written::Exists => None,
             Written::Refused(problem) => Some(problem),
@@ -168,8 +173,9 @@ fn first_entry(commit_id: Uuid, table: NewTable<'_>, is_for_tests: bool) -> Stri
     }
     if let NewTable::Rows { key, .. } = table {
         properties[HAS_ROWS] = json!("true");
-        key.into_iter()
-            .for_each(|key| properties[KEY_COLUMN] = json!(key));
+        if let Some(key) = key {
+            properties[KEY_COLUMN] = json!(key);
+        }
     }
     actions.map(|action| action.to_string()).join("\n")
 }

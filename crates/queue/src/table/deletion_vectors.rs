@@ -3,6 +3,9 @@
 //!
 //! The kernel locates and decodes a vector, but the GET is ours. The kernel would fetch a file of
 //! many vectors whole for each of them, and would follow a URL in the log to any host.
+//!
+//! The marked rows are dropped before anything counts them, so positions, cursors and backlogs see
+//! only the rows that are left.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -50,8 +53,8 @@ pub(crate) async fn deleted_rows(lake: &Lake, add: &Add) -> Result<Option<IsDele
 async fn read(lake: &Lake, add: &Add, vector: &DeletionVector) -> Result<IsDeleted, CoreError> {
     let refused = |problem: Problem| {
         let reason = format!(
-            "the deletion vector of the data file {} can't be read ({}); restore it, or start from a snapshot of a \
-             version that no longer needs it",
+            "the deletion vector of the data file {} can't be read ({}); \
+             restore it, or start from a snapshot of a version that no longer needs it",
             shortened(&add.path),
             shortened(&problem.to_string())
         );
@@ -91,12 +94,13 @@ fn locate(
     lake: &Lake,
     vector: &DeletionVector,
 ) -> Result<(DeletionVectorDescriptor, Option<Path>), Problem> {
-    let (storage_type, text) = (vector.storage_type.parse()?, &vector.path_or_inline_dv);
+    let storage_type = vector.storage_type.parse()?;
+    let text = &vector.path_or_inline_dv;
     let is_inline = storage_type == DeletionVectorStorageType::Inline;
     if is_inline && text.len() < MIN_INLINE_CHARACTERS {
         return Err("it is cut off".into());
     }
-    let offset = vector.offset.filter(|_| !is_inline);
+    let offset = if is_inline { None } else { vector.offset };
     let descriptor = DeletionVectorDescriptor::try_new(
         storage_type,
         text,
@@ -108,13 +112,10 @@ fn locate(
         return Ok((descriptor, None));
     };
     let path = decode_path(url.as_str().strip_prefix(ROOT).unwrap_or(url.as_str()))?;
-    Ok((
-        descriptor,
-        Some(
-            lake.data_key(&path)
-                .map_err(|place| format!("it is {place}"))?,
-        ),
-    ))
+    let key = lake
+        .data_key(&path)
+        .map_err(|place| format!("it is {place}"))?;
+    Ok((descriptor, Some(key)))
 }
 
 /// `stored` is the vector's part of its file. `rows` is the number of rows in the data file, if the
@@ -133,9 +134,11 @@ async fn decode(
             )
             .await?;
         descriptor.storage_type = DeletionVectorStorageType::PersistedAbsolute;
-        (descriptor.path_or_inline_dv, descriptor.offset) = (format!("{ROOT}vector"), None);
+        descriptor.path_or_inline_dv = format!("{ROOT}vector");
+        descriptor.offset = None;
     }
-    let (root, cardinality) = (Url::parse(ROOT)?, descriptor.cardinality as u64);
+    let root = Url::parse(ROOT)?;
+    let cardinality = descriptor.cardinality as u64;
     let deleted =
         spawn_blocking(move || descriptor.read(engine_in_memory(memory).storage_handler(), &root))
             .await??;

@@ -22,25 +22,25 @@ pub(crate) enum HadId {
 /// Looks for `id` in the history of `table`. The log's entries are read only if the id has changed
 /// within them.
 pub(crate) async fn had_id(lake: &Lake, table: &Opened, id: &str) -> Result<HadId, CoreError> {
-    let (current, first) = (
-        table.metadata.id.as_str(),
-        table
-            .metadata
-            .configuration
-            .get(FIRST_ID)
-            .map(String::as_str),
-    );
+    let current = table.metadata.id.as_str();
+    let first = table
+        .metadata
+        .configuration
+        .get(FIRST_ID)
+        .map(String::as_str);
     if id == current {
         return Ok(HadId::Yes);
     }
     if first == Some(current) {
         return Ok(HadId::No);
     }
+
     let since = match lake.oldest_version().await? {
         Some(0) => 0,
         _ => lake.oldest_checkpoint().await?.unwrap_or(table.version),
     };
-    let (mut is_complete, mut unchanged_since) = (since == 0, None);
+    let mut is_complete = since == 0;
+    let mut unchanged_since = None;
     match protocol_and_metadata_at(lake, since).await? {
         Some((_, oldest)) if oldest.id == id => return Ok(HadId::Yes),
         Some((_, oldest)) if oldest.id == current => unchanged_since = Some(since),
@@ -55,10 +55,13 @@ pub(crate) async fn had_id(lake: &Lake, table: &Opened, id: &str) -> Result<HadI
             }
         }
     }
+
     // A complete log overrules the property, since a clone of a table copies its properties.
-    Ok(match (is_complete, first == Some(id)) {
-        (true, _) => HadId::No,
-        (false, true) => HadId::Yes,
-        (false, false) => HadId::Unknown { unchanged_since },
-    })
+    if is_complete {
+        Ok(HadId::No)
+    } else if first == Some(id) {
+        Ok(HadId::Yes)
+    } else {
+        Ok(HadId::Unknown { unchanged_since })
+    }
 }

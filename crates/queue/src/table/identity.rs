@@ -30,9 +30,10 @@ pub(crate) async fn refuse_replaced(lake: &Lake) -> Result<(), CoreError> {
     match open(lake).await {
         Err(error) if !error.is_broken_table() => Err(error),
         // A commit of ours may have put a gap into the new table's log.
-        Err(_) => metadata_of_broken_log(lake)
-            .await?
-            .map_or(Ok(()), |table| lake.found_table(&table.id, false, 0)),
+        Err(_) => match metadata_of_broken_log(lake).await? {
+            Some(table) => lake.found_table(&table.id, false, 0),
+            None => Ok(()),
+        },
         Ok(_) => Ok(()),
     }
 }
@@ -55,12 +56,11 @@ pub(crate) async fn check_entry(lake: &Lake, entry: &Entry) -> Result<(), CoreEr
     if other.is_some() {
         open(lake).await?;
     }
-    table.aliases.lock().extend(
-        other
-            .into_iter()
-            .chain(entry.metadata.as_ref().map(|new| &new.id))
-            .cloned(),
-    );
+
+    let new_id = entry.metadata.as_ref().map(|metadata| &metadata.id);
+    let mut aliases = table.aliases.lock();
+    aliases.extend(other.cloned());
+    aliases.extend(new_id.cloned());
     Ok(())
 }
 
@@ -117,15 +117,15 @@ impl IdentityCheck {
         }
         if self.running.is_empty() && self.checked.elapsed() >= CHECK_INTERVAL {
             self.checked = BootInstant::now();
-            let (lake, mut copy) = (
-                lake.clone(),
-                Self {
-                    known: self.known.clone(),
-                    ..Self::new(self.version, self.checked)
-                },
-            );
-            self.running
-                .spawn(async move { copy.check(&lake).await.map(|()| copy) });
+            let lake = lake.clone();
+            let mut copy = Self {
+                known: self.known.clone(),
+                ..Self::new(self.version, self.checked)
+            };
+            self.running.spawn(async move {
+                copy.check(&lake).await?;
+                Ok(copy)
+            });
         }
         Ok(())
     }
@@ -145,7 +145,10 @@ impl IdentityCheck {
             }
             None => match open(lake).await {
                 // Retention has cleaned the log.
-                Ok(opened) => (self.version, self.known) = (opened.version, None),
+                Ok(opened) => {
+                    self.version = opened.version;
+                    self.known = None;
+                }
                 Err(error) if error.is_broken_table() && !has_table(lake).await? => {
                     mark_remains(lake).await;
                     return Err(lake.made_anew(self.version));

@@ -38,7 +38,7 @@ pub(crate) enum Order {
 impl Order {
     /// Sorts what [`timed_live_files`] returns.
     pub(crate) fn sort(self, files: Vec<(i64, Add)>) -> Vec<(i64, Add)> {
-        let mut files = Vec::from_iter(sorting_times(&files).into_iter().zip(files));
+        let mut files: Vec<_> = sorting_times(&files).into_iter().zip(files).collect();
         if self == Self::ByTime {
             files.sort_by_key(|(ms, _)| *ms);
         }
@@ -59,14 +59,16 @@ impl Order {
 /// The files' times, raised so that those of our own files never fall.
 fn sorting_times(files: &[(i64, Add)]) -> Vec<i64> {
     let mut ours_ms = i64::MIN;
-    let time = |(ms, add): &(i64, Add)| {
-        if !is_data_file(&add.path) && add.origin.is_none() {
-            return *ms;
+    let mut times = Vec::with_capacity(files.len());
+    for (ms, add) in files {
+        if is_data_file(&add.path) || add.origin.is_some() {
+            ours_ms = ours_ms.max(*ms);
+            times.push(ours_ms);
+        } else {
+            times.push(*ms);
         }
-        ours_ms = ours_ms.max(*ms);
-        ours_ms
-    };
-    files.iter().map(time).collect()
+    }
+    times
 }
 
 /// The files of a version. Compaction dates its files so that their order is that of the commits.
@@ -75,11 +77,8 @@ pub(crate) async fn live_files(
     version: u64,
     order: Order,
 ) -> Result<Vec<Add>, CoreError> {
-    Ok(order
-        .sort(timed_live_files(lake, version).await?)
-        .into_iter()
-        .map(|(_, add)| add)
-        .collect())
+    let files = order.sort(timed_live_files(lake, version).await?);
+    Ok(files.into_iter().map(|(_, add)| add).collect())
 }
 
 /// The files of a version with the batches last, each with its modification time in Unix
@@ -100,13 +99,14 @@ pub(crate) async fn timed_live_files(
     // hosts.
     files.sort_by_key(|(_, add)| add.origin.map(|origin| (origin.by, origin.first_seq)));
     for next in 1..files.len() {
-        if files[next - 1]
-            .1
-            .origin
-            .zip(files[next].1.origin)
-            .is_some_and(|(a, b)| a.by == b.by)
+        let (earlier_ms, earlier) = &files[next - 1];
+        let earlier_ms = *earlier_ms;
+        let earlier_epoch = earlier.origin.map(|origin| origin.by);
+        let (ms, add) = &mut files[next];
+        if let Some(origin) = add.origin
+            && earlier_epoch == Some(origin.by)
         {
-            files[next].0 = files[next].0.max(files[next - 1].0);
+            *ms = earlier_ms.max(*ms);
         }
     }
     // Compacted files, which have no origin, hold older rows than the batches that are left.
@@ -123,8 +123,10 @@ pub(crate) async fn timed_live_files(
 
 /// Each file with its modification time. Blocks the thread.
 fn read(lake: &Lake, version: u64) -> Result<Vec<(i64, Add)>, Box<dyn Error + Send + Sync>> {
-    let (snapshot, engine) = (snapshot(lake, Some(version))?, engine(lake));
-    let (mut seen, mut files) = (HashSet::new(), Vec::new());
+    let snapshot = snapshot(lake, Some(version))?;
+    let engine = engine(lake);
+    let mut seen = HashSet::new();
+    let mut files = Vec::new();
     // The newest action of a file comes first, and decides.
     for batch in snapshot
         .log_segment()
@@ -143,7 +145,8 @@ fn read(lake: &Lake, version: u64) -> Result<Vec<(i64, Add)>, Box<dyn Error + Se
                     vector["offset"].as_i64(),
                 )
             });
-            if !seen.insert((file["path"].to_string(), vector)) || line.get("add").is_none() {
+            let is_newest = seen.insert((file["path"].to_string(), vector));
+            if !is_newest || line.get("add").is_none() {
                 continue;
             }
             files.push((
@@ -188,14 +191,16 @@ pub(crate) async fn survey(lake: &Lake, table: &Opened) -> Result<Survey, CoreEr
 
 /// Surveys the data files with the kernel. Blocks the thread.
 fn read_survey(lake: &Lake, snapshot: &Snapshot) -> delta_kernel::DeltaResult<Survey> {
-    let (mut survey, mut removed) = (Survey::default(), HashSet::new());
+    let mut survey = Survey::default();
+    let mut removed = HashSet::new();
     // The newest actions come first.
     for batch in snapshot
         .log_segment()
         .read_actions(&engine(lake), Arc::new(actions()))?
     {
         let batch = batch?;
-        let (is_of_entries, actions) = (batch.is_log_batch, batch.actions.try_into_record_batch()?);
+        let is_of_entries = batch.is_log_batch;
+        let actions = batch.actions.try_into_record_batch()?;
         // A checkpoint never removes a file that it adds.
         if is_of_entries {
             removed.extend(paths(&actions, "remove").map(|(_, path)| path.to_owned()));
@@ -232,10 +237,8 @@ fn paths<'a>(
     let paths = field(actions, action, "path").and_then(|paths| paths.as_string_opt::<i32>());
     let paths = paths.into_iter().flatten().enumerate();
     paths.filter_map(move |(row, path)| {
-        Some((
-            row,
-            path.filter(|_| rows.is_some_and(|rows| rows.is_valid(row)))?,
-        ))
+        let path = path?;
+        rows?.is_valid(row).then_some((row, path))
     })
 }
 

@@ -80,19 +80,16 @@ async fn split_keys(lake: &Lake) -> Result<Vec<Path>, CoreError> {
         return Ok(Vec::new());
     };
     let versions = latest_version(lake, oldest).await? - oldest;
-    let of_part = |part: u64| {
+    let mut cuts = Vec::new();
+    for part in 0..PARTS {
         let version = oldest + versions / PARTS * part;
-        let data_files = [
-            format!("{}/{version:020}", announcement::DIRECTORY),
-            format!("part-{part:x}"),
-        ];
         // No cut names a directory, which SeaweedFS would leave out.
-        data_files
-            .map(|start| lake.prefix().join(&format!("{start}-")))
-            .into_iter()
-            .chain([lake.entry_key(version)])
-    };
-    Ok((0..PARTS).flat_map(of_part).collect())
+        let announced = format!("{}/{version:020}-", announcement::DIRECTORY);
+        cuts.push(lake.prefix().join(&announced));
+        cuts.push(lake.prefix().join(&format!("part-{part:x}-")));
+        cuts.push(lake.entry_key(version));
+    }
+    Ok(cuts)
 }
 
 /// Deletes the objects with these keys, in any order. Returns how many keys there were.
@@ -106,13 +103,28 @@ pub(crate) async fn delete_all(
         async move {
             let keys = keys
                 .map_err(|error| lake.failed(format!("LIST of {}", lake.describe()), &error.1))?;
-            super::ownership::delete(&lake, stream::iter(keys).map(Ok).boxed()).await
+            delete(&lake, stream::iter(keys).map(Ok).boxed()).await
         }
     });
     let deleted = requests.buffer_unordered(DELETES_AT_ONCE).boxed();
     deleted
-        .try_fold(0, |all, some| future::ok(all + some))
+        .try_fold(0, |total, count| future::ok(total + count))
         .await
+}
+
+/// Deletes the objects with these keys, a thousand per request, in the order of `keys` (within a
+/// request, the store decides). Objects that don't exist are ignored. Returns how many keys there
+/// were.
+pub(crate) async fn delete(
+    lake: &Lake,
+    keys: BoxStream<'static, object_store::Result<Path>>,
+) -> Result<u64, CoreError> {
+    let deleted = lake.store().objects().delete_stream(keys);
+    let deleted = deleted
+        .try_fold(0, |count, _| future::ready(Ok(count + 1)))
+        .await;
+    deleted
+        .map_err(|error| lake.failed(format!("DELETE of objects in {}", lake.describe()), &error))
 }
 
 #[cfg(test)]

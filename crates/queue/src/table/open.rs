@@ -10,7 +10,6 @@ use s3mq_rows::Schema;
 use s3mq_seam::spawn_blocking;
 
 use super::access::{Access, check_columns, is_created_by_s3mq};
-use super::checkpoint::last_checkpoint;
 use super::create::{NewTable, create_if_absent};
 use super::ownership::{check_writable, refuse_while_deleting};
 use super::reading::has_rows;
@@ -29,6 +28,7 @@ pub(crate) struct Opened {
     pub version: u64,
     pub protocol: Protocol,
     pub metadata: Metadata,
+    /// When the opening began. `version` was the latest at some moment after that.
     pub asked: BootInstant,
     pub took: Duration,
     /// `None` if the kernel couldn't open the table.
@@ -44,10 +44,9 @@ impl Opened {
             .ok_or("Delta's kernel can't open it")?;
         let mut metadata = serde_json::to_value(snapshot.table_configuration().metadata())
             .map_err(|error| error.to_string())?;
-        metadata
-            .as_object_mut()
-            .into_iter()
-            .for_each(|fields| fields.retain(|_, value| !value.is_null()));
+        if let Some(fields) = metadata.as_object_mut() {
+            fields.retain(|_, value| !value.is_null());
+        }
         Ok(metadata)
     }
 }
@@ -125,7 +124,13 @@ async fn open_unboxed(lake: &Lake) -> Result<Opened, CoreError> {
     if latest.as_ref().is_err_and(CoreError::is_broken_table) {
         refuse_while_deleting(lake, "open").await?;
     }
-    let (version, protocol, metadata, snapshot) = latest?;
+
+    let State {
+        version,
+        protocol,
+        metadata,
+        snapshot,
+    } = latest?;
     lake.found_table(&metadata.id, is_created_by_s3mq(&metadata), version)?;
     lake.found_metadata(version, &metadata);
     Ok(Opened {
@@ -149,13 +154,19 @@ pub(crate) async fn protocol_and_metadata_at(
         .unless_stalled(what, state(lake, Some(version)))
         .await;
     match state.map_err(|outage| lake.stalled(what(), outage))? {
-        Ok((_, protocol, metadata, _)) => Ok(Some((protocol, metadata))),
+        Ok(state) => Ok(Some((state.protocol, state.metadata))),
         Err(error) if error.is_broken_table() => Ok(None),
         Err(error) => Err(error),
     }
 }
 
-type State = (u64, Protocol, Metadata, Option<SnapshotRef>);
+/// What the log says of a table at one version.
+struct State {
+    version: u64,
+    protocol: Protocol,
+    metadata: Metadata,
+    snapshot: Option<SnapshotRef>,
+}
 
 /// The table's state at a version, or at the latest version.
 async fn state(lake: &Lake, version: Option<u64>) -> Result<State, CoreError> {
@@ -168,7 +179,12 @@ async fn state(lake: &Lake, version: Option<u64>) -> Result<State, CoreError> {
     })?;
     let (protocol, metadata) =
         protocol_and_metadata(&snapshot).map_err(|error| lake.cannot("open", error.to_string()))?;
-    Ok((snapshot.version(), protocol, metadata, Some(snapshot)))
+    Ok(State {
+        version: snapshot.version(),
+        protocol,
+        metadata,
+        snapshot: Some(snapshot),
+    })
 }
 
 /// The `metaData` of the last checkpoint, for a table whose later entries can't be read.
@@ -178,9 +194,12 @@ pub(crate) async fn metadata_of_checkpoint(lake: &Lake) -> Result<Option<Metadat
     };
     let place = lake.clone();
     let snapshot = spawn_blocking(move || snapshot(&place, Some(version))).await?;
-    Ok(snapshot
-        .ok()
-        .and_then(|snapshot| Some(protocol_and_metadata(&snapshot).ok()?.1)))
+    if let Ok(snapshot) = snapshot
+        && let Ok((_, metadata)) = protocol_and_metadata(&snapshot)
+    {
+        return Ok(Some(metadata));
+    }
+    Ok(None)
 }
 
 pub(crate) fn protocol_and_metadata(
@@ -197,26 +216,39 @@ pub(crate) fn protocol_and_metadata(
 /// names a checkpoint that is missing or incomplete, the log is listed for another one. Blocks the
 /// thread.
 pub(crate) fn snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
-    let of_the_store = |error: &delta_kernel::Error| RequestFailed::among_causes(error).is_some();
+    let is_store_error = |error: &delta_kernel::Error| RequestFailed::among_causes(error).is_some();
     let problem = match build(lake, version) {
-        Err(problem) if !of_the_store(&problem) => problem,
+        Err(problem) if !is_store_error(&problem) => problem,
         built => return built,
     };
     match build(&lake.hiding(LAST_CHECKPOINT), version) {
         Ok(snapshot) => {
-            let (place, problem) = (lake.describe(), one_line(&problem));
+            let place = lake.describe();
+            let problem = one_line(&problem);
             tracing::warn!(
                 "{place}: {problem}; the log was listed without `_last_checkpoint` instead"
             );
             Ok(snapshot)
         }
-        Err(error) if of_the_store(&error) => Err(error),
+        Err(error) if is_store_error(&error) => Err(error),
         Err(_) => Err(problem),
     }
 }
 
 /// Names the last checkpoint (Delta protocol, "Last Checkpoint File").
 pub(crate) const LAST_CHECKPOINT: &str = "_last_checkpoint";
+
+/// The version that `_last_checkpoint` names.
+pub(crate) async fn last_checkpoint(lake: &Lake) -> Result<Option<u64>, CoreError> {
+    let key = lake.prefix().child("_delta_log").join(LAST_CHECKPOINT);
+    let Some(bytes) = lake.read_file_twice(&key).await? else {
+        return Ok(None);
+    };
+    let Ok(last) = serde_json::from_slice::<serde_json::Value>(&bytes) else {
+        return Ok(None);
+    };
+    Ok(last["version"].as_u64())
+}
 
 fn build(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
     let builder = Snapshot::builder_for(lake.log().root_url());
@@ -232,37 +264,24 @@ fn build(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
 async fn replay(lake: &Lake, problem: String) -> Result<State, CoreError> {
     let failed = |detail: String| lake.cannot("open", detail);
     let versions = lake.list_versions(None, usize::MAX).await?;
-    let Some((&first, &last)) = versions.first().zip(versions.last()) else {
+    let (Some(&first), Some(&last)) = (versions.first(), versions.last()) else {
         return Err(failed(problem));
     };
     let first = lake.first_of_run(first).await?;
-    let gap_before = |next: u64, from: u64| CoreError::Gap {
-        missing: from..=next - 1,
-        next,
-    };
+
     if first > 0 {
         // A cleaned log has a checkpoint for the missing entries, even if it can't be read. Without
         // one, the log has a gap.
-        let gap = gap_before(first, 0);
+        let gap = gap_error(0, first);
         return Err(match lake.list_checkpoints(None).await {
-            Ok(none) if none.is_empty() => gap,
+            Ok(checkpoints) if checkpoints.is_empty() => gap,
             _ => failed(format!("{problem}; {gap}")),
         });
     }
-    for gap in versions.windows(2).filter(|pair| pair[0] + 1 < pair[1]) {
-        // The listing may lack versions that exist.
-        let mut missing = gap[0] + 1;
-        while missing < gap[1] && lake.read_entry(missing).await?.is_some() {
-            missing += 1;
-        }
-        if missing < gap[1] {
-            return Err(gap_before(
-                lake.first_of_run(gap[1]).await?.max(missing + 1),
-                missing,
-            ));
-        }
-    }
-    let (mut protocol, mut metadata) = (None, None);
+    refuse_gaps(lake, &versions).await?;
+
+    let mut protocol = None;
+    let mut metadata = None;
     let mut entries = Entries::new(lake, 0..=last);
     while let Some(read) = entries.next().await? {
         let version = read.version;
@@ -277,13 +296,42 @@ async fn replay(lake: &Lake, problem: String) -> Result<State, CoreError> {
         protocol = entry.protocol.or(protocol);
         metadata = entry.metadata.or(metadata);
     }
-    let (protocol, metadata) = protocol
-        .zip(metadata)
-        .ok_or_else(|| failed(problem.clone()))?;
+    let (Some(protocol), Some(metadata)) = (protocol, metadata) else {
+        return Err(failed(problem));
+    };
+
     tracing::warn!(
         "{}: {problem}; all {} entries of its log were read instead",
         lake.describe(),
         last + 1
     );
-    Ok((last, protocol, metadata, None))
+    Ok(State {
+        version: last,
+        protocol,
+        metadata,
+        snapshot: None,
+    })
+}
+
+/// Fails if the log lacks a version between two of the `listed` versions.
+async fn refuse_gaps(lake: &Lake, listed: &[u64]) -> Result<(), CoreError> {
+    for &[before, after] in listed.array_windows() {
+        // The listing may lack versions that exist.
+        let mut missing = before + 1;
+        while missing < after && lake.read_entry(missing).await?.is_some() {
+            missing += 1;
+        }
+        if missing < after {
+            let next = lake.first_of_run(after).await?.max(missing + 1);
+            return Err(gap_error(missing, next));
+        }
+    }
+    Ok(())
+}
+
+fn gap_error(first_missing: u64, next: u64) -> CoreError {
+    CoreError::Gap {
+        missing: first_missing..=next - 1,
+        next,
+    }
 }

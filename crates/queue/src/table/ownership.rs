@@ -5,11 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use futures::StreamExt;
 use futures::future::BoxFuture;
-use futures::stream::BoxStream;
-use futures::{StreamExt, TryStreamExt, future};
 use object_store::ObjectMeta;
-use object_store::path::Path;
 use serde_json::{Value, json};
 
 use super::access::{Access, is_created_by_s3mq};
@@ -86,11 +84,7 @@ pub(crate) fn refuse_foreign<'a>(
             with_tables,
             folders,
         } = survey(lake).await?;
-        let is_below = |place: &str, other: &str| {
-            place
-                .strip_prefix(other)
-                .is_some_and(|rest| rest.starts_with('/'))
-        };
+
         for folder in folders {
             let is_used = |directory: &String| *directory == folder || is_below(directory, &folder);
             if !directories.iter().chain(by_directory.keys()).any(is_used) {
@@ -103,9 +97,9 @@ pub(crate) fn refuse_foreign<'a>(
         let mut foreign_directories = 0;
         for (directory, objects) in by_directory {
             if foreign_directories == MAX_FOREIGN_DIRECTORIES {
-                foreign
-                    .iter_mut()
-                    .for_each(|foreign| foreign.is_at_least = true);
+                if let Some(foreign) = &mut foreign {
+                    foreign.is_at_least = true;
+                }
                 break;
             }
             let contains = |used: &String| is_below(&directory, used) || is_below(used, &directory);
@@ -184,7 +178,8 @@ pub(crate) async fn own_directory(lake: &Lake) -> Result<(bool, Option<Foreign>)
     if is_ours {
         Ok((true, foreign))
     } else {
-        refuse(lake, foreign).map(|()| (false, None))
+        refuse(lake, foreign)?;
+        Ok((false, None))
     }
 }
 
@@ -200,7 +195,10 @@ async fn is_ours(
 
 fn refuse(lake: &Lake, foreign: Option<Foreign>) -> Result<(), CoreError> {
     let place = lake.describe();
-    foreign.map_or(Ok(()), |foreign| Err(CoreError::Foreign { place, foreign }))
+    match foreign {
+        Some(foreign) => Err(CoreError::Foreign { place, foreign }),
+        None => Ok(()),
+    }
 }
 
 /// Whether s3mq made the table in the directory of `lake` or, if there is no table, marked the
@@ -224,10 +222,8 @@ pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, CoreError> {
         return Ok(true);
     }
     let marker = read_marker(lake).await?;
-    Ok(marker["createdBy"]
-        .as_str()
-        .is_some_and(|creator| creator.starts_with("s3mq/"))
-        || has_only_stray_entries(lake).await?)
+    let creator = marker["createdBy"].as_str().unwrap_or_default();
+    Ok(creator.starts_with("s3mq/") || has_only_stray_entries(lake).await?)
 }
 
 /// Whether the log has a few commits of ours and nothing else. A producer leaves such a log if it
@@ -252,7 +248,10 @@ async fn has_only_stray_entries(lake: &Lake) -> Result<bool, CoreError> {
 }
 
 fn add(found: &mut Option<Foreign>, more: Foreign) {
-    *found = found.take().into_iter().chain([more]).reduce(Foreign::and);
+    *found = match found.take() {
+        Some(earlier) => Some(earlier.and(more)),
+        None => Some(more),
+    };
 }
 
 #[derive(Default)]
@@ -311,21 +310,19 @@ async fn survey_once(lake: &Lake) -> Result<Survey, CoreError> {
             }
             Err(error) => return Err(lake.failed(format!("LIST of {}", lake.describe()), &error)),
         };
-        let (relative, object) = (lake.relative(&key), Foreign::one(key.to_string()));
+        let relative = lake.relative(&key);
+        let object = Foreign::one(key.to_string());
         match form_of(&relative) {
             Form::Ours(directory) => {
                 let own = relative[directory.len()..].trim_start_matches('/');
-                if ![MAINTAINER, CLEANED].contains(&own)
-                    && table_of_announced(own).is_none()
-                    && !own.strip_prefix("_s3mq/").is_some_and(is_of_subscription)
-                {
+                if !may_outlive_table(own) {
                     survey.with_tables.insert(directory.to_owned());
                 }
-                let mut objects = survey.by_directory.remove(directory);
-                add(&mut objects, object);
-                survey
-                    .by_directory
-                    .extend(objects.map(|objects| (directory.to_owned(), objects)));
+                let objects = match survey.by_directory.remove(directory) {
+                    Some(earlier) => earlier.and(object),
+                    None => object,
+                };
+                survey.by_directory.insert(directory.to_owned(), objects);
             }
             Form::Temporary => {}
             Form::Foreign if size == 0 && !key.as_ref().contains('.') => {
@@ -333,10 +330,8 @@ async fn survey_once(lake: &Lake) -> Result<Survey, CoreError> {
             }
             Form::Foreign => add(&mut survey.foreign, object),
         }
-        if let Some(foreign) = survey
-            .foreign
-            .as_mut()
-            .filter(|foreign| foreign.count >= MAX_COUNTED)
+        if let Some(foreign) = &mut survey.foreign
+            && foreign.count >= MAX_COUNTED
         {
             foreign.is_at_least = true;
             break;
@@ -346,17 +341,15 @@ async fn survey_once(lake: &Lake) -> Result<Survey, CoreError> {
     Ok(survey)
 }
 
-/// Deletes the objects with these keys, a thousand per request, in the order of `keys` (within a
-/// request, the store decides). Objects that don't exist are ignored. Returns how many keys there
-/// were.
-pub(crate) async fn delete(
-    lake: &Lake,
-    keys: BoxStream<'static, object_store::Result<Path>>,
-) -> Result<u64, CoreError> {
-    let deleted = lake.store().objects().delete_stream(keys);
-    let deleted = deleted
-        .try_fold(0, |count, _| future::ready(Ok(count + 1)))
-        .await;
-    deleted
-        .map_err(|error| lake.failed(format!("DELETE of objects in {}", lake.describe()), &error))
+/// Whether a key, relative to its table, has a name that shows it to be ours without the table.
+fn may_outlive_table(key: &str) -> bool {
+    [MAINTAINER, CLEANED].contains(&key)
+        || table_of_announced(key).is_some()
+        || key.strip_prefix("_s3mq/").is_some_and(is_of_subscription)
+}
+
+/// Whether `path` lies inside `directory`.
+fn is_below(path: &str, directory: &str) -> bool {
+    path.strip_prefix(directory)
+        .is_some_and(|rest| rest.starts_with('/'))
 }

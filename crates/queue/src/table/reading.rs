@@ -17,17 +17,15 @@ pub(crate) const KEY_COLUMN: &str = "s3mq.key";
 
 /// Whether the messages of a table are its rows.
 pub(crate) fn has_rows(metadata: &Metadata) -> bool {
-    let lacks_data = |schema: Declared| {
-        !matches!(
-            schema.field(DATA).and_then(Declared::primitive),
-            Some("binary" | "string")
-        )
+    let property = metadata.configuration.get(HAS_ROWS);
+    if property.is_some_and(|value| value == "true") {
+        return true;
+    }
+    let Ok(schema) = declared(metadata) else {
+        return false;
     };
-    metadata
-        .configuration
-        .get(HAS_ROWS)
-        .is_some_and(|value| value == "true")
-        || declared(metadata).is_ok_and(lacks_data)
+    let data_type = schema.field(DATA).and_then(Declared::primitive);
+    !matches!(data_type, Some("binary" | "string"))
 }
 
 /// What a reader takes for the messages.
@@ -63,8 +61,8 @@ impl Reading {
     };
 
     pub(crate) fn choose_rows(&mut self, rows: bool) {
-        (self.content, self.rows_are_chosen) =
-            (if rows { Content::Rows } else { Content::Any }, rows);
+        self.content = if rows { Content::Rows } else { Content::Any };
+        self.rows_are_chosen = rows;
     }
 
     /// Where the table's files have the messages. Fails if they can't be read. The first call
@@ -119,7 +117,8 @@ impl Reading {
         let key = match (own, given) {
             (Some(own), Some(key)) if own != key => {
                 return Err(format!(
-                    "its key column is `{own}`, not `{key}`; leave the key out, or replace a subscription that has kept it"
+                    "its key column is `{own}`, not `{key}`; \
+                     leave the key out, or replace a subscription that has kept it"
                 ));
             }
             (None, None) if self.needs_key => {
@@ -145,7 +144,8 @@ pub(crate) fn schema_for_reading(
     protocol: &Protocol,
     metadata: &Metadata,
 ) -> Result<s3mq_rows::Schema, String> {
-    let (mapping, schema) = (mapping(protocol, metadata)?, schema_string(metadata)?);
+    let mapping = mapping(protocol, metadata)?;
+    let schema = schema_string(metadata)?;
     s3mq_rows::Schema::for_reading(schema, mapping, &metadata.partition_columns)
         .map_err(|error| error.to_string())
 }

@@ -79,7 +79,10 @@ impl Replay {
         let schema = schema_for_reading(&self.protocol, metadata).ok()?;
         let earlier = Stored::new(RowLayout { schema, key: None }, &self.protocol, metadata)?;
         let key = self.latest.key_in(&earlier);
-        (!self.latest.has_evolved_from(&earlier)).then_some(RowLayout {
+        if self.latest.has_evolved_from(&earlier) {
+            return None;
+        }
+        Some(RowLayout {
             key,
             ..earlier.rows
         })
@@ -91,15 +94,22 @@ impl Replay {
 struct Stored {
     rows: RowLayout,
     is_mapped: bool,
-    /// The physical name of each column, and its type unless that is nested.
-    columns: Vec<(String, Option<String>)>,
+    columns: Vec<StoredColumn>,
     /// The physical names of the partition columns, which a rename keeps.
     partition_columns: BTreeSet<String>,
 }
 
+#[derive(Debug)]
+struct StoredColumn {
+    physical_name: String,
+    /// `None` if the type is nested.
+    primitive_type: Option<String>,
+}
+
 impl Stored {
     fn new(rows: RowLayout, protocol: &Protocol, metadata: &Metadata) -> Option<Self> {
-        let (schema, mapping) = (declared(metadata).ok()?, mapping(protocol, metadata).ok()?);
+        let schema = declared(metadata).ok()?;
+        let mapping = mapping(protocol, metadata).ok()?;
         let is_mapped = mapping != ColumnMapping::None;
         let physical_name = |field: &Declared| {
             field
@@ -107,8 +117,10 @@ impl Stored {
                 .map_or(&*field.name, |(name, _)| name)
                 .to_owned()
         };
-        let column =
-            |field: &Declared| (physical_name(field), field.primitive().map(str::to_owned));
+        let column = |field: &Declared| StoredColumn {
+            physical_name: physical_name(field),
+            primitive_type: field.primitive().map(str::to_owned),
+        };
         let columns = schema.fields.iter().map(column).collect();
         let partition_columns = metadata
             .partition_columns
@@ -127,32 +139,40 @@ impl Stored {
     fn find(&self, physical_name: &str) -> Option<usize> {
         self.columns
             .iter()
-            .position(|(name, _)| name == physical_name)
+            .position(|column| column.physical_name == physical_name)
     }
 
     /// Whether columns were only added since, or, where they are mapped, also renamed or dropped.
     fn has_evolved_from(&self, earlier: &Self) -> bool {
         let keeps_columns = if self.is_mapped {
-            let keeps_type =
-                |(name, kind): &(String, _)| Some(self.columns[self.find(name)?].1 == *kind);
-            earlier
-                .columns
-                .iter()
-                .filter_map(keeps_type)
-                .reduce(|a, b| a && b)
-                .unwrap_or(false)
+            self.keeps_shared_types(earlier)
         } else {
             !earlier.is_mapped && self.rows.schema.check_columns(&earlier.rows.schema).is_ok()
         };
         keeps_columns && self.partition_columns == earlier.partition_columns
     }
 
+    /// Whether the versions share a column, and each shared column has kept its type.
+    fn keeps_shared_types(&self, earlier: &Self) -> bool {
+        let mut shares_a_column = false;
+        for column in &earlier.columns {
+            let Some(index) = self.find(&column.physical_name) else {
+                continue;
+            };
+            if self.columns[index].primitive_type != column.primitive_type {
+                return false;
+            }
+            shares_a_column = true;
+        }
+        shares_a_column
+    }
+
     /// The index that this version's key column had in `earlier`.
     fn key_in(&self, earlier: &Self) -> Option<usize> {
         let key = self.rows.key?;
         let renamed = earlier
-            .find(&self.columns[key].0)
-            .filter(|index| earlier.columns[*index].1.is_some());
+            .find(&self.columns[key].physical_name)
+            .filter(|index| earlier.columns[*index].primitive_type.is_some());
         renamed.or_else(|| {
             earlier
                 .rows

@@ -21,19 +21,20 @@ pub(super) fn declared(metadata: &Metadata) -> Result<Declared, String> {
 /// The column that marks retractions. Pathway puts the integers `time` and `diff` after the user's
 /// columns.
 pub(super) fn pathway_diff(schema: &Declared) -> Option<&Declared> {
-    let is = |field: &Declared, name| {
-        field.name == name
-            && matches!(
-                field.primitive(),
-                Some("long" | "integer" | "short" | "byte")
-            )
-    };
-    let pair = schema
-        .fields
-        .windows(2)
-        .skip(1)
-        .find(|pair| is(&pair[0], "time") && is(&pair[1], DIFF));
-    pair?.last()
+    for [time, diff] in schema.fields.array_windows().skip(1) {
+        if is_integer_named(time, "time") && is_integer_named(diff, DIFF) {
+            return Some(diff);
+        }
+    }
+    None
+}
+
+fn is_integer_named(field: &Declared, name: &str) -> bool {
+    field.name == name
+        && matches!(
+            field.primitive(),
+            Some("long" | "integer" | "short" | "byte")
+        )
 }
 
 /// The columns that are neither part of a message of bytes, nor the bookkeeping of s3mq or Pathway.
@@ -85,7 +86,8 @@ pub(super) fn mapping(protocol: &Protocol, metadata: &Metadata) -> Result<Column
 
 /// Where the data files of a table of bytes have the columns that consumers read.
 pub(crate) fn layout(protocol: &Protocol, metadata: &Metadata) -> Result<Layout, String> {
-    let (schema, mapping) = (declared(metadata)?, mapping(protocol, metadata)?);
+    let schema = declared(metadata)?;
+    let mapping = mapping(protocol, metadata)?;
     let physical = |field: &Declared| match field.physical(mapping) {
         Some((name, id)) => Ok(Physical {
             name: name.to_owned().into(),

@@ -62,13 +62,16 @@ pub(crate) async fn between_checkpoints(
         }
     };
     let (before, total) = futures::try_join!(before, total(lake, last))?;
-    let totals = |((first, before), total): ((u64, u64), u64)| {
-        Some(Totals {
-            versions: first..last + 1,
-            messages: total.checked_sub(before)?,
-        })
+    let (Some((first, before)), Some(total)) = (before, total) else {
+        return Ok(None);
     };
-    Ok(before.zip(total).and_then(totals))
+    let Some(messages) = total.checked_sub(before) else {
+        return Ok(None);
+    };
+    Ok(Some(Totals {
+        versions: first..last + 1,
+        messages,
+    }))
 }
 
 async fn first_checkpoint(lake: &Lake, versions: Range<u64>) -> Result<Option<u64>, CoreError> {
@@ -119,11 +122,13 @@ fn parse(checkpoint: Bytes) -> Option<u64> {
         .with_projection(columns)
         .build()
         .ok()?
-        .map(|rows| of_rows(&rows.ok()?))
+        .map(|rows| count_messages(&rows.ok()?))
         .sum()
 }
 
-fn of_rows(rows: &RecordBatch) -> Option<u64> {
+/// The messages that the `txn` actions in these rows count. The count is unknown if another
+/// client has written files, or if the table lets `txn` actions expire.
+fn count_messages(rows: &RecordBatch) -> Option<u64> {
     let field = |action: &str, field: &str| {
         let actions = rows.column_by_name(action)?.as_struct_opt()?;
         Some((
@@ -136,8 +141,9 @@ fn of_rows(rows: &RecordBatch) -> Option<u64> {
         .filter_map(|action| field(action, "path"))
     {
         let paths = paths.as_string_opt::<i32>()?;
-        rows.all(|row| is_data_file(paths.value(row)))
-            .then_some(())?;
+        if !rows.all(|row| is_data_file(paths.value(row))) {
+            return None;
+        }
     }
     let (_, properties) = field("metaData", "configuration")?;
     let mut properties = properties
@@ -146,21 +152,19 @@ fn of_rows(rows: &RecordBatch) -> Option<u64> {
         .as_string_opt::<i32>()?
         .iter()
         .flatten();
-    properties
-        .all(|name| name != "delta.setTransactionRetentionDuration")
-        .then_some(())?;
-    let ((rows, app_ids), (_, counts)) = field("txn", "appId").zip(field("txn", "version"))?;
-    let (app_ids, counts) = (
-        app_ids.as_string_opt::<i32>()?,
-        counts.as_primitive_opt::<Int64Type>()?,
-    );
+    if properties.any(|name| name == "delta.setTransactionRetentionDuration") {
+        return None;
+    }
+
+    let (rows, app_ids) = field("txn", "appId")?;
+    let (_, counts) = field("txn", "version")?;
+    let app_ids = app_ids.as_string_opt::<i32>()?;
+    let counts = counts.as_primitive_opt::<Int64Type>()?;
     // The `txn` actions of dead letters have other ids, and don't count messages.
     let of_epoch = |row: usize| {
         let (producer, epoch) = app_ids.value(row).split_once('/')?;
-        producer
-            .parse::<i32>()
-            .ok()
-            .zip(Uuid::try_parse(epoch).ok())?;
+        producer.parse::<i32>().ok()?;
+        Uuid::try_parse(epoch).ok()?;
         u64::try_from(counts.value(row)).ok()
     };
     rows.map(of_epoch).sum()

@@ -45,7 +45,8 @@ pub(crate) async fn find_transactions(
 ) -> Result<HashMap<String, i64>, CoreError> {
     let place = lake.clone();
     let read = spawn_blocking(move || {
-        let (table, engine) = (snapshot(&place, Some(version))?, engine(&place));
+        let table = snapshot(&place, Some(version))?;
+        let engine = engine(&place);
         let mut last = HashMap::new();
         // The newest actions come first.
         for actions in table
@@ -76,9 +77,11 @@ pub(crate) async fn has_producer(
     version: Option<u64>,
     producer: i32,
 ) -> Result<bool, CoreError> {
-    let (place, start) = (lake.clone(), format!("{producer}/"));
+    let place = lake.clone();
+    let start = format!("{producer}/");
     let read = spawn_blocking(move || {
-        let (table, engine) = (snapshot(&place, version)?, engine(&place));
+        let table = snapshot(&place, version)?;
+        let engine = engine(&place);
         for actions in table
             .log_segment()
             .read_actions(&engine, LOG_TXN_SCHEMA.clone())?
@@ -125,7 +128,8 @@ pub(crate) async fn append_once(
 ) -> Result<(u64, Vec<String>), CoreError> {
     let commit_id = random::id();
     let entry = commit_of_file(commit_id, lake.store().now_ms(), file);
-    let (entry, mut last) = (Bytes::from(entry), HashMap::new());
+    let entry = Bytes::from(entry);
+    let mut last = HashMap::new();
     let once = TxnProposal {
         lake,
         inner: Fixed { commit_id, entry },
@@ -136,10 +140,8 @@ pub(crate) async fn append_once(
         once,
         app_ids: Vec::new(),
     };
-    Ok((
-        committer.commit_proposal(&mut noting).await?.version,
-        noting.app_ids,
-    ))
+    let committed = committer.commit_proposal(&mut noting).await?;
+    Ok((committed.version, noting.app_ids))
 }
 
 /// Notes the applications in the entries that a proposal passes.
@@ -231,8 +233,9 @@ impl<P: Proposal> Proposal for TxnProposal<'_, P> {
         // Any application's version may have been set in versions that were removed before they
         // were read.
         self.last.clear();
-        self.transactions
-            .first()
-            .map_or(Ok(()), |txn| Err(conflict(self.lake, &txn.app_id)))
+        match self.transactions.first() {
+            Some(txn) => Err(conflict(self.lake, &txn.app_id)),
+            None => Ok(()),
+        }
     }
 }

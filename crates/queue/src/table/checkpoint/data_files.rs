@@ -77,11 +77,12 @@ impl EntriesRead {
             .filter(|line| !line.trim_ascii().is_empty());
         let mut changes = Vec::new();
         for line in lines.filter_map(|line| serde_json::from_slice::<Line>(line).ok()) {
-            changes.extend(
-                line.remove
-                    .map(|file| Change::Remove(self.hash(&file.path))),
-            );
-            changes.extend(line.add.map(|file| Change::Add(self.hash(&file.path))));
+            if let Some(file) = line.remove {
+                changes.push(Change::Remove(self.hash(&file.path)));
+            }
+            if let Some(file) = line.add {
+                changes.push(Change::Add(self.hash(&file.path)));
+            }
         }
         let mut noted = self.changes.lock();
         if noted.get(&first).is_none_or(|(noted, _)| *noted < last) {
@@ -111,19 +112,20 @@ impl Base {
         segment: &LogSegment,
     ) -> Result<Self, CoreError> {
         let log = lake.prefix().child("_delta_log");
-        let parts = segment
-            .listed
-            .checkpoint_parts
-            .iter()
-            .filter(|_| segment.checkpoint_version.is_some());
-        let mut left: Vec<_> = parts.map(|part| log.join(&part.filename)).collect();
+        let mut unread_parts = Vec::new();
+        if segment.checkpoint_version.is_some() {
+            for part in &segment.listed.checkpoint_parts {
+                unread_parts.push(log.join(&part.filename));
+            }
+        }
+
         let mut files = HashSet::new();
         let failed = |part: &Path, detail: String| CoreError::Request {
             what: format!("reading {part}"),
             detail,
             cause: Cause::Other,
         };
-        while let Some(part) = left.pop() {
+        while let Some(part) = unread_parts.pop() {
             let Some(bytes) = lake.read_file(&part).await? else {
                 return Err(failed(&part, "it isn't there".to_owned()));
             };
@@ -131,18 +133,12 @@ impl Base {
                 actions_with_paths(bytes).map_err(|error| failed(&part, error.to_string()))?
             {
                 let batch = batch.map_err(|error| failed(&part, error.to_string()))?;
-                files.extend(
-                    paths(&batch, "add")
-                        .into_iter()
-                        .flatten()
-                        .map(|path| entries.hash(path)),
-                );
-                left.extend(
-                    paths(&batch, "sidecar")
-                        .into_iter()
-                        .flatten()
-                        .map(|name| log.child("_sidecars").join(name)),
-                );
+                if let Some(added) = paths(&batch, "add") {
+                    files.extend(added.map(|path| entries.hash(path)));
+                }
+                if let Some(sidecars) = paths(&batch, "sidecar") {
+                    unread_parts.extend(sidecars.map(|name| log.child("_sidecars").join(name)));
+                }
             }
         }
         Ok(Self {

@@ -35,13 +35,17 @@ pub(super) fn respelled(
             continue;
         };
         let seconds = seconds(text).unwrap_or_else(|| {
-            tracing::warn!("the table's {name} is `{text}`, which s3mq takes as unlimited; write it like `interval 30 days`");
+            tracing::warn!(
+                "the table's {name} is `{text}`, which s3mq takes as unlimited; \
+                 write it like `interval 30 days`"
+            );
             CENTURY_SECONDS
         });
         metadata["configuration"][name] =
             format!("interval {} seconds", seconds.min(CENTURY_SECONDS).ceil()).into();
     }
-    let (protocol, root) = (table.protocol().clone(), snapshot.table_root().clone());
+    let protocol = table.protocol().clone();
+    let root = snapshot.table_root().clone();
     let table = TableConfiguration::try_new(
         serde_json::from_value(metadata)?,
         protocol,
@@ -53,23 +57,24 @@ pub(super) fn respelled(
 
 fn seconds(text: &str) -> Option<f64> {
     let text = text.to_lowercase();
-    let words = Vec::from_iter(
-        text.trim()
-            .trim_start_matches("interval")
-            .split_whitespace(),
-    );
-    let of_pair = |pair: &[&str]| {
-        let [number, unit] = pair else { return None };
-        let (_, seconds) = UNITS
-            .iter()
-            .find(|(name, _)| *name == unit.trim_end_matches('s'))?;
-        Some(number.parse::<f64>().ok()? * seconds)
-    };
-    words
-        .chunks(2)
-        .map(of_pair)
-        .sum::<Option<f64>>()
-        .filter(|sum| *sum >= 0.0 && !words.is_empty())
+    let words: Vec<_> = text
+        .trim()
+        .trim_start_matches("interval")
+        .split_whitespace()
+        .collect();
+    if words.is_empty() {
+        return None;
+    }
+    let total: Option<f64> = words.chunks(2).map(seconds_of_term).sum();
+    total.filter(|total| *total >= 0.0)
+}
+
+/// The seconds of a number and its unit, such as `30 days`.
+fn seconds_of_term(words: &[&str]) -> Option<f64> {
+    let [number, unit] = words else { return None };
+    let unit = unit.trim_end_matches('s');
+    let (_, seconds) = UNITS.iter().find(|(name, _)| *name == unit)?;
+    Some(number.parse::<f64>().ok()? * seconds)
 }
 
 #[cfg(test)]

@@ -21,10 +21,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::error::CoreError;
-use crate::log::lake::Lake;
 use crate::storage::Requests;
-use crate::table::open::LAST_CHECKPOINT;
 
+pub(crate) use super::open::last_checkpoint;
 pub(crate) use recent_entries::RecentEntries;
 pub(crate) use write::{make_checkpoint, make_checkpoint_without};
 
@@ -58,18 +57,6 @@ impl Default for CheckpointOptions {
 /// slow down commits.
 pub(crate) fn requests_for(entries: u64) -> usize {
     (entries / 64).clamp(1, 128) as usize
-}
-
-/// The version that `_last_checkpoint` names.
-pub(crate) async fn last_checkpoint(lake: &Lake) -> Result<Option<u64>, CoreError> {
-    let key = lake.prefix().child("_delta_log").join(LAST_CHECKPOINT);
-    let Some(bytes) = lake.read_file_twice(&key).await? else {
-        return Ok(None);
-    };
-    let Ok(last) = serde_json::from_slice::<serde_json::Value>(&bytes) else {
-        return Ok(None);
-    };
-    Ok(last["version"].as_u64())
 }
 
 /// The first version after `version` that gets a checkpoint; `None` if `interval` is 0. It is at

@@ -10,7 +10,7 @@ use crate::error::CoreError;
 use crate::log::MIN_RETENTION;
 use crate::log::lake::Lake;
 use crate::table::checkpoint::last_checkpoint;
-use crate::table::ownership::delete;
+use crate::table::objects::delete;
 
 /// After a shorter pause, what follows the end of the log can't have been cleaned away. Half of the
 /// shortest retention leaves room for the clocks of the store's nodes.

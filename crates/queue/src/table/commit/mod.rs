@@ -561,8 +561,8 @@ impl Committer {
         }
     }
 
-    /// Moves past the entry of `next`, which a GET sent at `asked` has found. Returns `Some` without
-    /// moving if the reading ends here, because the entry is ours or may be late.
+    /// Moves past the entry of `next`, which a GET sent at `asked` has found. Returns `Some`
+    /// without moving if the reading ends here, because the entry is ours or may be late.
     async fn pass<P: Proposal>(
         &mut self,
         bytes: &Bytes,

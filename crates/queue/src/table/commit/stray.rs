@@ -25,8 +25,9 @@ use crate::log::entry::{Entry, LiveFile, StoredFile, Txn, commit_of_expired, com
 use crate::log::lake::Lake;
 use crate::table::access::Access;
 use crate::table::identity::has_table;
+use crate::table::objects::delete;
 use crate::table::open::protocol_and_metadata_at;
-use crate::table::ownership::{delete, is_made_by_s3mq};
+use crate::table::ownership::is_made_by_s3mq;
 use crate::table::transaction::{TxnProposal, last_transactions};
 
 /// The longest gap that is filled. A stray entry that is further ahead is deleted before any reader

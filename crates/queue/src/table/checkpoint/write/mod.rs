@@ -26,8 +26,9 @@ use crate::log::file_names::checkpoint_name;
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::{ObservedReads, Requests};
+use crate::table::objects::delete;
 use crate::table::open::{LAST_CHECKPOINT, protocol_and_metadata, snapshot};
-use crate::table::ownership::{check_writable, delete};
+use crate::table::ownership::check_writable;
 
 /// The nice value of a checkpoint's threads, lower in priority than those that commit: on a busy
 /// machine a checkpoint waits, not a commit.
@@ -105,7 +106,11 @@ async fn on_own_runtime(work: BoxFuture<'static, ()>, is_beside_commits: bool) -
                 Err(error) => drop(fail.send(error)),
             }
         })?;
-    failure.await.map_or(Ok(()), Err)
+    match failure.await {
+        Ok(error) => Err(error),
+        // The thread drops the sender once it has a runtime.
+        Err(_) => Ok(()),
+    }
 }
 
 async fn connect_and_write(
@@ -138,7 +143,7 @@ async fn connect_and_write(
         };
         Ok((store.requests(), made))
     };
-    let _ = done.send(made.await.unwrap_or_else(|nothing| nothing));
+    let _ = done.send(made.await.unwrap_or_else(|failure| failure));
     // A kernel call that was given up still waits for its request, and would panic if the runtime
     // were gone.
     calls.recv().await;
@@ -200,11 +205,8 @@ async fn take_back_if_stray(
     entry: Option<ObjectMeta>,
 ) -> Result<(), CoreError> {
     let Some(entry) = entry else { return Ok(()) };
-    if lake
-        .head(&lake.entry_key(version))
-        .await?
-        .is_some_and(|now| now.e_tag == entry.e_tag)
-    {
+    let current = lake.head(&lake.entry_key(version)).await?;
+    if current.is_some_and(|now| now.e_tag == entry.e_tag) {
         return Ok(());
     }
     let log = lake.prefix().child("_delta_log");
@@ -252,16 +254,19 @@ fn write_counted(
     let base = block_on(Base::read(entries, lake, snapshot.log_segment()))?;
     let writer = respelled(snapshot)?.create_checkpoint_writer(engine)?;
     let data = writer.checkpoint_data(engine)?;
-    let (counted, mut file, mut actions) = (data.state(), None, 0);
+    let counted = data.state();
+    let mut file = None;
+    let mut actions = 0;
     for batch in data {
         let batch = leave_out(batch?.apply_selection_vector()?, &is_deleted)?;
         actions += batch.num_rows() as i64;
-        match &mut file {
+        let parquet = match &mut file {
             Some(file) => file,
             None => file.insert(new_file(&batch)?),
-        }
-        .write(&batch)?;
+        };
+        parquet.write(&batch)?;
     }
+
     let refused =
         |detail: String| lake.cannot("checkpoint", format!("{detail}; nothing was written"));
     let expected = entries
@@ -274,6 +279,7 @@ fn write_counted(
         ))
         .into());
     }
+
     let body = file.ok_or("the table has no actions")?.into_inner()?;
     let size_bytes = body.len() as u64;
     block_on(lake.write_file(
@@ -288,7 +294,12 @@ fn write_counted(
         return Ok(writer.finalize(engine, &stats)?);
     }
     // The kernel's `_last_checkpoint` would count the actions that were left out.
-    let hint = json!({ "version": version, "size": actions, "sizeInBytes": size_bytes, "numOfAddFiles": files });
+    let hint = json!({
+        "version": version,
+        "size": actions,
+        "sizeInBytes": size_bytes,
+        "numOfAddFiles": files,
+    });
     block_on(async {
         if last_checkpoint(lake).await? <= Some(version) {
             lake.write_file(
