@@ -2,9 +2,9 @@
 
 use std::ops::RangeInclusive;
 
-use super::consumer::{ConsumerOptions, Start};
 use super::follower::Snapshot;
 use super::history::History;
+use super::options::{ConsumerOptions, Start};
 use super::position::Position;
 use crate::error::{CoreError, ErrorKind};
 use crate::log::cleaned::held_no_message;

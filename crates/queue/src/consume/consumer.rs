@@ -16,7 +16,6 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::beginning::Beginning;
-use super::discovery::Poll;
 use super::fetch::Fetched;
 use super::follower::{FetchTask, Followed, Follower, Next, Selection};
 use super::inflight::{Bounds, ReadAhead};
@@ -28,74 +27,9 @@ use super::tail::Tail;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::storage::Direction;
-use crate::table::live_files::Order;
-use crate::table::reading::Reading;
 use crate::table::replay::Replay;
-use s3mq_clock::Anchor;
 
-/// Where in the log a consumer begins.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Start {
-    /// The oldest version that the log still has, or a [snapshot](crate::Consumer::snapshot) if the
-    /// log can't deliver the table's rows, as after another client's OPTIMIZE and VACUUM.
-    #[default]
-    Earliest,
-    /// After the version that is the latest now.
-    Latest,
-    /// This version.
-    Version(u64),
-}
-
-/// `crate::ConsumerOptions` documents the public fields.
-#[derive(Clone, Debug)]
-#[doc(hidden)]
-pub struct ConsumerOptions {
-    pub start: Start,
-    /// Whether to begin with the rows that the table has at `start`, instead of those that the
-    /// version adds.
-    pub from_snapshot: bool,
-    /// The order of a snapshot that was begun before.
-    pub(crate) resumed_order: Option<Order>,
-    /// Whether to deliver the ends of streams that precede the snapshot. Finding them takes a GET
-    /// for each version in the log.
-    pub with_earlier_ends: bool,
-    pub poll: Poll,
-    pub max_inflight_messages: usize,
-    pub max_inflight_bytes: usize,
-    /// Whether more bytes may be in flight while that raises the throughput.
-    pub widens: bool,
-    pub ignore_removes: bool,
-    /// Whether to deliver nothing of a version that removes rows.
-    pub skip_change_commits: bool,
-    /// Whether to read the messages' keys, which takes longer.
-    pub with_keys: bool,
-    pub(crate) reading: Reading,
-    pub(crate) left_out: LeftOutWarning,
-    pub anchor: Anchor,
-}
-
-impl Default for ConsumerOptions {
-    fn default() -> Self {
-        Self {
-            start: Start::default(),
-            from_snapshot: false,
-            resumed_order: None,
-            with_earlier_ends: true,
-            poll: Poll::Adaptive {
-                expected: Duration::from_secs(1),
-            },
-            max_inflight_messages: 2_000_000,
-            max_inflight_bytes: 64 << 20,
-            widens: true,
-            ignore_removes: false,
-            skip_change_commits: false,
-            with_keys: false,
-            reading: Reading::default(),
-            left_out: LeftOutWarning::new(),
-            anchor: Anchor::now().following_sleep(),
-        }
-    }
-}
+pub use super::options::{ConsumerOptions, Start};
 
 /// Receives the messages of a queue.
 #[derive(Debug)]
@@ -115,9 +49,13 @@ pub(crate) struct Consumer {
     is_at_end: watch::Receiver<bool>,
     /// The next item to deliver, while it is being fetched.
     head: Option<Next>,
-    /// When the wait for `head` began, and how long the previous wait for a fetch took.
-    fetching: (Option<Instant>, Duration),
+    /// When the wait for the fetch in `head` began.
+    fetch_awaited_since: Option<Instant>,
+    /// How long the previous wait for a fetch took.
+    fetch_took: Duration,
+    /// The items after `head`, in the order of delivery.
     coming: mpsc::Receiver<Next>,
+    /// Passes [`Consumer::ask`] on to the follower.
     asked: Arc<Notify>,
     /// The task that follows the log. Dropping the consumer aborts it.
     follower: JoinSet<()>,
@@ -164,8 +102,10 @@ impl Consumer {
         } = beginning;
         let latest = opened.as_ref().map(|opened| opened.version);
         let cold_open = opened.as_ref().map(|opened| opened.took);
+
         let (sender, coming) = mpsc::channel(MOST_AHEAD);
-        let (asked, is_full) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
+        let asked = Arc::new(Notify::new());
+        let is_full = Arc::new(AtomicBool::new(false));
         let prefetches = selection
             .as_ref()
             .is_none_or(|selection| selection.wants_all);
@@ -175,7 +115,7 @@ impl Consumer {
                 .window(Direction::Down, options.max_inflight_bytes, options.widens);
         let (bounds, read_ahead) = Bounds::new(options.max_inflight_messages, window);
         let mut follower = Follower {
-            tail: Tail::from(
+            tail: Tail::new(
                 lake.clone(),
                 latest,
                 next_entry,
@@ -200,7 +140,9 @@ impl Consumer {
             follower.replay = Replay::new(opened, &follower.tail.layout);
         }
         let is_at_end = follower.tail.is_at_end.subscribe();
-        let follower = JoinSet::from_iter([follower.run(keeping, first, snapshot)]);
+        let mut follower_task = JoinSet::new();
+        follower_task.spawn(follower.run(keeping, first, snapshot));
+
         Ok(Self {
             lake: lake.clone(),
             left_out: options.left_out,
@@ -213,10 +155,11 @@ impl Consumer {
             read_ahead,
             is_at_end,
             head: None,
-            fetching: (None, Duration::ZERO),
+            fetch_awaited_since: None,
+            fetch_took: Duration::ZERO,
             coming,
             asked,
-            follower,
+            follower: follower_task,
             failed: false,
         })
     }
@@ -268,7 +211,7 @@ impl Consumer {
 
     /// How long the last delivered batch was waited for while it was being fetched.
     pub(crate) fn fetch_took(&self) -> Duration {
-        self.fetching.1
+        self.fetch_took
     }
 
     /// How long it took to open the table; `None` if it didn't exist yet.
@@ -312,7 +255,7 @@ impl Consumer {
         if self.failed {
             return Err(stopped());
         }
-        let followed = self.following().await;
+        let followed = self.take_next().await;
         if followed.is_err() {
             self.failed = true;
             self.follower.abort_all();
@@ -342,12 +285,13 @@ impl Consumer {
         }
     }
 
-    async fn following(&mut self) -> Result<Followed, CoreError> {
+    /// Waits for the next item and for its fetch. Cancel safe.
+    async fn take_next(&mut self) -> Result<Followed, CoreError> {
         self.find_next().await;
         // A fetch stays in `head` until it is complete, so that it isn't lost if this call is
         // dropped.
         if let Some(Next::Fetching(FetchTask(fetch))) = &mut self.head {
-            let since = *self.fetching.0.get_or_insert_with(Instant::now);
+            let since = *self.fetch_awaited_since.get_or_insert_with(Instant::now);
             let Fetched {
                 received,
                 layout,
@@ -360,7 +304,8 @@ impl Consumer {
             if let Received::Batch(batch) = &received {
                 self.left_out.check(&self.lake, &layout, batch.nulls);
             }
-            self.fetching = (None, since.elapsed());
+            self.fetch_awaited_since = None;
+            self.fetch_took = since.elapsed();
             self.head = rest.map(|rest| Next::Fetching(FetchTask::spawn(*rest)));
             return Ok(Followed::Received(received));
         }

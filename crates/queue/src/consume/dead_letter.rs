@@ -8,6 +8,8 @@ use super::position::Position;
 
 /// Where a message of [`Queue::dead_letters`](crate::Queue::dead_letters) is from, and why it is
 /// there.
+///
+/// See the example of [`Queue::dead_letters`](crate::Queue::dead_letters).
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 #[non_exhaustive]
 pub struct DeadLetter {
@@ -31,40 +33,39 @@ impl DeadLetter {
         else {
             return None;
         };
-        let valid = |column: &ArrayRef| column.is_valid(row).then_some(row);
-        let text = |column: &ArrayRef| {
-            Some(
-                column
-                    .as_string_opt::<i32>()?
-                    .value(valid(column)?)
-                    .to_owned(),
-            )
-        };
-        let long = |column: &ArrayRef| {
-            u64::try_from(
-                column
-                    .as_primitive_opt::<Int64Type>()?
-                    .value(valid(column)?),
-            )
-            .ok()
-        };
-        let integer = |column: &ArrayRef| {
-            u32::try_from(
-                column
-                    .as_primitive_opt::<Int32Type>()?
-                    .value(valid(column)?),
-            )
-            .ok()
-        };
         Some(Self {
-            subscription: text(subscription)?,
+            subscription: text_at(subscription, row)?,
             position: Position {
-                version: long(version)?,
-                file: integer(file)?,
-                message: long(message)?,
+                version: u64_at(version, row)?,
+                file: u32_at(file, row)?,
+                message: u64_at(message, row)?,
             },
-            deliveries: integer(deliveries)?,
-            reason: text(reason)?,
+            deliveries: u32_at(deliveries, row)?,
+            reason: text_at(reason, row)?,
         })
     }
+}
+
+/// The value of a `string` column; `None` for a null or another type.
+fn text_at(column: &ArrayRef, row: usize) -> Option<String> {
+    let values = column.as_string_opt::<i32>()?;
+    values.is_valid(row).then(|| values.value(row).to_owned())
+}
+
+/// The value of a `long` column; `None` for a null, a negative number or another type.
+fn u64_at(column: &ArrayRef, row: usize) -> Option<u64> {
+    let values = column.as_primitive_opt::<Int64Type>()?;
+    if values.is_null(row) {
+        return None;
+    }
+    values.value(row).try_into().ok()
+}
+
+/// The value of an `integer` column; `None` for a null, a negative number or another type.
+fn u32_at(column: &ArrayRef, row: usize) -> Option<u32> {
+    let values = column.as_primitive_opt::<Int32Type>()?;
+    if values.is_null(row) {
+        return None;
+    }
+    values.value(row).try_into().ok()
 }

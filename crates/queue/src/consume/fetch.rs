@@ -92,6 +92,29 @@ pub(crate) struct Decoding {
     took_us: i64,
 }
 
+/// A decoded part of a data file. Its times are Unix microseconds.
+struct Part {
+    decoded: Decoded,
+    fetched_us: i64,
+    decoded_us: i64,
+}
+
+/// Checks a part of a producer's file against what the log says. The error is the difference.
+fn check_origin(part: &Decoded, origin: Origin) -> Result<(), String> {
+    // s3mq's producers write no rows without data.
+    if part.nulls > 0 {
+        return Err(format!("{} of its rows have no data", part.nulls));
+    }
+    let first_seq = part
+        .chunks
+        .first()
+        .and_then(|chunk| chunk.seq.as_ref()?.values().first().copied());
+    if first_seq.is_some_and(|seq| seq as u64 != origin.first_seq) {
+        return Err("its sequence numbers don't match the log".to_owned());
+    }
+    Ok(())
+}
+
 /// Runs `work`, and returns its result and the CPU time that it took on this thread, in
 /// microseconds.
 fn timed<T>(work: impl FnOnce() -> T) -> (T, i64) {
@@ -143,7 +166,7 @@ impl Fetch {
                 let Self {
                     lake, add, next, ..
                 } = &self;
-                let is_ours = |other: &Add| (&other.path, other.rows) == (&add.path, add.rows);
+                let is_ours = |other: &Add| other.path == add.path && other.rows == add.rows;
                 if !next.is_in_snapshot() {
                     Box::pin(confirm_entry(lake, next.version, |entry| {
                         entry.adds.iter().any(is_ours)
@@ -161,9 +184,7 @@ impl Fetch {
         // A lost file must take its turn to decode too, or the next file would never get a turn.
         self.room.decode(Some(0)).await;
         match part {
-            Ok((decoded, fetched_us, decoded_us)) => {
-                Ok(self.received(decoded, fetched_us, decoded_us))
-            }
+            Ok(part) => Ok(self.received(part)),
             Err(reason) => Ok(Fetched {
                 layout: self.layout.clone(),
                 received: self.lost(reason),
@@ -177,28 +198,31 @@ impl Fetch {
     async fn is_lost(&mut self, key: &Path, tries: u32) -> Result<bool, CoreError> {
         let what = |method| format!("{method} of data file {}", self.lake.describe_key(key));
         let listed = self.lake.store().listed_size(key).await;
-        match (
-            listed.map_err(|error| self.lake.failed(what("LIST"), &error))?,
-            self.fetched_bytes,
-        ) {
-            (listed, fetched) if listed == fetched => Ok(true),
-            _ if tries < MAX_TRIES => Ok(false),
+        let listed_bytes = listed.map_err(|error| self.lake.failed(what("LIST"), &error))?;
+        if listed_bytes == self.fetched_bytes {
+            return Ok(true);
+        }
+        if tries < MAX_TRIES {
+            return Ok(false);
+        }
+        match self.fetched_bytes {
             // Believe the GETs: they keep saying that the file is absent, and a listing can have
             // stale keys.
-            (_, None) => Ok(true),
-            (_, Some(bytes)) => Err(CoreError::Request {
+            None => Ok(true),
+            Some(bytes) => Err(CoreError::Request {
                 cause: Cause::Other,
                 what: what("GET"),
                 detail: format!(
-                    "its answer of {bytes} bytes is not the object that the store lists; check any gateway"
+                    "its answer of {bytes} bytes is not the object that the store lists; check any \
+                     gateway"
                 ),
             }),
         }
     }
 
-    /// Decodes the next part. Returns it, when the file was fetched, and when the part was decoded,
-    /// in Unix microseconds.
-    async fn part(&mut self, key: &Path, size: Option<u64>) -> Attempt<(Decoded, i64, i64)> {
+    /// Decodes the next part, after fetching the file if need be. If `size` is given, the file must
+    /// have that size.
+    async fn part(&mut self, key: &Path, size: Option<u64>) -> Attempt<Part> {
         let mut decoding = match self.decoding.take() {
             Some(decoding) => decoding,
             None => match self.fetch(key, size).await? {
@@ -213,40 +237,32 @@ impl Fetch {
             (part, decoding)
         };
         let (part, decoding) = offload(part_bytes, decode).await?;
-        let (fetched_us, decoded_us) =
-            (decoding.fetched_us, decoding.fetched_us + decoding.took_us);
+        let fetched_us = decoding.fetched_us;
+        let decoded_us = fetched_us + decoding.took_us;
         self.decoding = Some(decoding);
-        if let Ok(Decoded {
-            mismatch: Some(mismatch),
-            ..
-        }) = &part
-        {
-            let (version, path) = (self.next.version, shortened(&self.add.path));
+
+        let decoded = match part {
+            Ok(decoded) => decoded,
+            Err(problem) => return Ok(Err(problem)),
+        };
+        if let Some(mismatch) = &decoded.mismatch {
+            let version = self.next.version;
+            let path = shortened(&self.add.path);
             let reason = format!(
-                "the data file {path} of version {version} doesn't fit the table's schema ({mismatch}); start after that version"
+                "the data file {path} of version {version} doesn't fit the table's schema \
+                 ({mismatch}); start after that version"
             );
             return Err(Access::Read.refused(&self.lake, reason));
         }
-        let Some(origin) = self
-            .add
-            .origin
-            .map(|origin| origin.skip(self.rows_delivered))
-        else {
-            return Ok(part.map(|part| (part, fetched_us, decoded_us)));
-        };
-        Ok(part.and_then(|part| {
-            let first_seq = part
-                .chunks
-                .first()
-                .and_then(|chunk| chunk.seq.as_ref()?.values().first().copied());
-            match (part.nulls, first_seq) {
-                // s3mq's producers write no such rows.
-                (1.., _) => Err(format!("{} of its rows have no data", part.nulls)),
-                (_, Some(seq)) if seq as u64 != origin.first_seq => {
-                    Err("its sequence numbers don't match the log".to_owned())
-                }
-                _ => Ok((part, fetched_us, decoded_us)),
-            }
+        if let Some(origin) = self.add.origin
+            && let Err(problem) = check_origin(&decoded, origin.skip(self.rows_delivered))
+        {
+            return Ok(Err(problem));
+        }
+        Ok(Ok(Part {
+            decoded,
+            fetched_us,
+            decoded_us,
         }))
     }
 
@@ -262,31 +278,31 @@ impl Fetch {
         let Some(file) = file else {
             return Ok(Err("it is no longer there".to_owned()));
         };
-        let (fetched_us, took) = (self.anchor.now_us(), asked.elapsed());
+        let fetched_us = self.anchor.now_us();
+        let took = asked.elapsed();
         let file_bytes = file.len();
-        if let Some(size) = size.filter(|size| *size != file_bytes as u64) {
+        if let Some(size) = size
+            && size != file_bytes as u64
+        {
             return Ok(Err(format!("it has {file_bytes} bytes instead of {size}")));
         }
-        let (opening_bytes, rows, layout) = (
-            parquet_file::opening_bytes(&file),
-            self.add.rows,
-            self.layout.clone(),
-        );
+
+        let opening_bytes = parquet_file::opening_bytes(&file);
+        let rows = self.add.rows;
+        let layout = self.layout.clone();
         let open = move || timed(|| parquet_file::open(file, rows, &layout));
         let (opened, took_us) = offload(opening_bytes, open).await?;
         let opened = match opened {
             Ok(opened) => opened.in_partition(&self.add.partition_values),
             Err(problem) => return Ok(Err(problem)),
         };
-        if let Some(stamps) = self
-            .add
-            .stamps
-            .as_mut()
-            .filter(|stamps| stamps.handed_over.is_empty())
+        if let Some(stamps) = &mut self.add.stamps
+            && stamps.handed_over.is_empty()
         {
             stamps.handed_over = opened.handed_over(stamps.sealed_us);
         }
         let deleted = deleted_rows(&self.lake, &self.add).await?;
+
         let decoded_bytes = opened.decoded_bytes();
         let bytes = file_bytes.max(decoded_bytes.unwrap_or(0).min(u32::MAX.into()) as usize);
         self.download = Some(Download { bytes, took });
@@ -305,9 +321,10 @@ impl Fetch {
     }
 
     async fn get(&mut self, key: &Path) -> Result<Option<Bytes>, CoreError> {
-        let read = match self.is_backlog {
-            true => self.lake.read_backlog_file(key, self.add.size).await,
-            false => self.lake.read_data_file(key, self.add.size).await,
+        let read = if self.is_backlog {
+            self.lake.read_backlog_file(key, self.add.size).await
+        } else {
+            self.lake.read_data_file(key, self.add.size).await
         };
         match read {
             Ok(file) => Ok(file),
@@ -332,14 +349,20 @@ impl Fetch {
             cause: Cause::Other,
             what: format!("GET of data file {}", self.lake.describe_key(key)),
             detail: format!(
-                "{}; the log can be read and nothing was skipped, so check the store's health and start again \
-                 (docs/operating.md#lost-messages)",
+                "{}; the log can be read and nothing was skipped, so check the store's health and \
+                 start again (docs/operating.md#lost-messages)",
                 one_line(&error)
             ),
         }
     }
 
-    fn received(mut self, decoded: Decoded, fetched_us: i64, decoded_us: i64) -> Fetched {
+    /// Turns a part into a batch, and moves on to the rest of the file.
+    fn received(mut self, part: Part) -> Fetched {
+        let Part {
+            decoded,
+            fetched_us,
+            decoded_us,
+        } = part;
         let first = self.rows_delivered;
         let stamps = if decoded.is_last {
             self.add.stamps.take()
@@ -372,7 +395,8 @@ impl Fetch {
         };
         self.rows_delivered += decoded.rows;
         self.next = self.next.skip(batch.len() as u64);
-        let (layout, download) = (self.layout.clone(), self.download.take());
+        let layout = self.layout.clone();
+        let download = self.download.take();
         let rest = (!decoded.is_last).then(|| Box::new(self));
         Fetched {
             received: Received::Batch(batch),
@@ -382,6 +406,7 @@ impl Fetch {
         }
     }
 
+    /// Reports the messages that were not delivered as lost.
     fn lost(self, mut reason: String) -> Received {
         // Only our own files have a checksum that shows damage.
         if self.fetched_bytes == Some(self.add.size) && !is_data_file(&self.add.path) {

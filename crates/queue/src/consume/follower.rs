@@ -62,7 +62,7 @@ pub(super) enum Next {
     Fetching(FetchTask),
 }
 
-/// A fetch that ends when it is dropped, so that it leaves the line to the next consumer.
+/// A fetch that ends when it is dropped, so that it leaves the bandwidth to the next consumer.
 #[derive(Debug)]
 pub(super) struct FetchTask(pub JoinHandle<Result<Fetched, CoreError>>);
 
@@ -102,16 +102,21 @@ pub(super) struct Snapshot {
     pub ends: Vec<EndOfStream>,
 }
 
+/// A data file, and the time of its commit if that is known.
+struct CommittedFile {
+    add: Add,
+    committed_ms: Option<i64>,
+}
+
+/// The result of queueing an item, which fails once the consumer is dropped.
 type Sent = Result<(), mpsc::error::SendError<Next>>;
 
 impl Follower {
     /// `keeping` has the entries that were read to open the table.
     pub(super) async fn run(mut self, keeping: Lake, first: Position, snapshot: Option<Snapshot>) {
         // The first entry of a log has its schema.
-        if let Some(replay) = self
-            .replay
-            .as_mut()
-            .filter(|_| first != Position::of_version(0))
+        if let Some(replay) = &mut self.replay
+            && first != Position::of_version(0)
             && let Err(error) = Box::pin(replay.begin(&keeping, first.version)).await
         {
             let _ = self.coming.send(Next::Ready(Err(error))).await;
@@ -160,30 +165,25 @@ impl Follower {
         );
         // Compacted files don't say whose messages they hold, so the sequence numbers of the other
         // files would seem to have gaps.
-        let files = files.into_iter().map(|(ms, add)| {
-            (
-                add.origin.map(|_| ms),
-                Add {
-                    origin: None,
-                    ..add
-                },
-            )
+        let files = files.into_iter().map(|(time_ms, add)| CommittedFile {
+            committed_ms: add.origin.is_some().then_some(time_ms),
+            add: Add {
+                origin: None,
+                ..add
+            },
         });
         self.fetch(first, files.collect(), None).await?;
         self.finish(version, ends).await
     }
 
+    /// Queues all that a version holds: its files, the losses that it shows, and its end of stream.
     async fn dispatch(&mut self, version: u64, mut entry: Entry) -> Sent {
         if let Some(replay) = &mut self.replay {
             replay.pass(version, entry.protocol.as_ref(), entry.metadata.as_ref());
         }
         if entry.is_change() && self.skip_change_commits {
-            return self
-                .send(Followed::Skipped {
-                    version,
-                    files: entry.adds.len(),
-                })
-                .await;
+            let files = entry.adds.len();
+            return self.send(Followed::Skipped { version, files }).await;
         }
         if entry.is_restore && !entry.adds.is_empty() {
             tracing::warn!(
@@ -194,21 +194,25 @@ impl Follower {
         if entry.is_foreign {
             // Another client may add our files again with their tags, which then say nothing about
             // a producer's stream.
-            entry.adds.iter_mut().for_each(|add| add.origin = None);
+            for add in &mut entry.adds {
+                add.origin = None;
+            }
         }
-        let (holes, after_files) = (self.sequences.holes(&entry), entry.adds.len() as u32);
-        if !holes.is_empty()
-            && let Err(error) = Box::pin(confirm_entry(&self.lake, version, |again| {
-                again.adds == entry.adds
-            }))
-            .await
-        {
-            return self.coming.send(Next::Ready(Err(error))).await;
+
+        let holes = self.sequences.holes(&entry);
+        if !holes.is_empty() {
+            let has_same_files = |again: &Entry| again.adds == entry.adds;
+            if let Err(error) = Box::pin(confirm_entry(&self.lake, version, has_same_files)).await {
+                return self.coming.send(Next::Ready(Err(error))).await;
+            }
         }
+
+        let after_files = entry.adds.len() as u32;
+        let committed_ms = entry.committed_ms;
         let files = entry
             .adds
             .into_iter()
-            .map(|add| (entry.committed_ms, add))
+            .map(|add| CommittedFile { add, committed_ms })
             .collect();
         self.fetch(Position::of_version(version), files, entry.commit_sent_us)
             .await?;
@@ -220,25 +224,23 @@ impl Follower {
                 message: 0,
             };
             if self.wants(position) {
-                self.send(Followed::Received(Received::Lost(
-                    LostFile::missing_from_log(position, origin),
-                )))
-                .await?;
+                let lost = LostFile::missing_from_log(position, origin);
+                self.send(Followed::Received(Received::Lost(lost))).await?;
             }
         }
         self.finish(version, entry.end.map(|end| EndOfStream { version, ..end }))
             .await
     }
 
-    /// Fetches files, each given with the time of its commit.
+    /// Starts and queues the fetch of each wanted file, as soon as there is room for it.
     async fn fetch(
         &mut self,
         first: Position,
-        files: Vec<(Option<i64>, Add)>,
+        files: Vec<CommittedFile>,
         commit_sent_us: Option<i64>,
     ) -> Sent {
         let discovered_us = self.anchor.now_us();
-        for (file, (committed_ms, add)) in (first.file..).zip(files) {
+        for (file, CommittedFile { add, committed_ms }) in (first.file..).zip(files) {
             let next = Position { file, ..first };
             if !self.wants(next) {
                 continue;
@@ -278,6 +280,7 @@ impl Follower {
         Ok(())
     }
 
+    /// Queues the ends of streams, and tells a subscription that `version` is complete.
     async fn finish(&self, version: u64, ends: impl IntoIterator<Item = EndOfStream>) -> Sent {
         for end in ends {
             self.send(Followed::Received(Received::End(end))).await?;

@@ -1,6 +1,10 @@
 //! Decides whether a consumer that wants everything can replay the log, or has to begin with a
 //! snapshot of the table. The log is preferred: it has the order of the messages, and their
-//! sequence numbers show any loss.
+//! sequence numbers show any loss. In a snapshot, sequence numbers aren't checked, but a missing
+//! file is still reported as lost.
+//!
+//! The decision costs one more read of the log, unless s3mq created the table and its files show
+//! no sign of another client.
 
 use std::collections::HashSet;
 use std::ops::{Range, RangeInclusive};
@@ -111,10 +115,8 @@ impl History {
             .map(|path| is_gone(lake, path))
             .buffered(HEADS_AT_ONCE)
             .try_any(future::ready);
-        Ok(
-            (history.is_cut || history.has_deletion_vectors || is_vacuumed.await?)
-                .then_some(history),
-        )
+        let needs_snapshot = history.is_cut || history.has_deletion_vectors || is_vacuumed.await?;
+        Ok(needs_snapshot.then_some(history))
     }
 }
 
@@ -133,13 +135,14 @@ async fn is_first_file_gone(
             break;
         };
         for add in entry.adds {
-            let is_last = !files.has_compacted || add.size <= MAX_COMPACTED_BYTES;
-            if (std::mem::take(&mut is_first) || is_last) && is_gone(lake, add.path).await? {
+            let is_last_to_check = !files.has_compacted || add.size <= MAX_COMPACTED_BYTES;
+            if (is_first || is_last_to_check) && is_gone(lake, add.path).await? {
                 return Ok(true);
             }
-            if is_last {
+            if is_last_to_check {
                 return Ok(false);
             }
+            is_first = false;
         }
     }
     Ok(false)

@@ -8,9 +8,27 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::storage::Window;
 
-/// The permits of a file for messages, bytes and decoded bytes, held until all its messages are
-/// dropped. `None` if the file wasn't fetched within [`Bounds`]; the semaphores are never closed.
-pub(crate) type InFlight = Arc<[Option<OwnedSemaphorePermit>; 3]>;
+/// The permits of a file, held until all its messages are dropped.
+pub(crate) type InFlight = Arc<Permits>;
+
+/// A file's share of each bound. The semaphores are never closed, so a permit is `None` only if it
+/// wasn't requested.
+#[derive(Debug, Default)]
+pub(crate) struct Permits {
+    _messages: Option<OwnedSemaphorePermit>,
+    _bytes: Option<OwnedSemaphorePermit>,
+    decoded_bytes: Option<OwnedSemaphorePermit>,
+}
+
+impl Permits {
+    /// The permits of messages that count only towards a limit on bytes.
+    pub(super) fn for_bytes(permit: OwnedSemaphorePermit) -> Self {
+        Self {
+            _bytes: Some(permit),
+            ..Self::default()
+        }
+    }
+}
 
 /// Added to twice the decoded size that the footer says, so that the whole file is decoded as one
 /// part: its buffers have spare capacity.
@@ -30,32 +48,33 @@ impl Bounds {
     pub(crate) fn new(messages: usize, window: Window) -> (Self, ReadAhead) {
         // The first file has none to wait for: its sender is dropped at once.
         let (_, last) = oneshot::channel();
-        let pools = [window.bytes(); 2].map(Pool::new);
-        let [bytes, decoded_bytes] = pools.clone();
-        (
-            Self {
-                messages: Pool::new(messages),
-                bytes,
-                decoded_bytes,
-                last,
-            },
-            ReadAhead { window, pools },
-        )
+        let bounds = Self {
+            messages: Pool::new(messages),
+            bytes: Pool::new(window.bytes()),
+            decoded_bytes: Pool::new(window.bytes()),
+            last,
+        };
+        let read_ahead = ReadAhead {
+            window,
+            bytes: bounds.bytes.clone(),
+            decoded_bytes: bounds.decoded_bytes.clone(),
+        };
+        (bounds, read_ahead)
     }
 
     /// Waits until there is room to fetch a file. A file that is larger than a bound takes all of
     /// it, so no other is in flight.
     pub(crate) async fn take(&mut self, messages: u64, bytes: u64) -> Room {
-        let fetched = [
-            self.messages.take(messages).await,
-            self.bytes.take(bytes).await,
-        ];
+        let permits = Permits {
+            _messages: self.messages.take(messages).await,
+            _bytes: self.bytes.take(bytes).await,
+            decoded_bytes: None,
+        };
         let (next, last) = oneshot::channel();
         let before = std::mem::replace(&mut self.last, last);
         let pool = self.decoded_bytes.clone();
         Room {
-            fetched,
-            decoded: None,
+            permits,
             part_bytes: 0,
             pool,
             in_flight: None,
@@ -76,7 +95,8 @@ pub(crate) struct Download {
 #[derive(Debug)]
 pub(crate) struct ReadAhead {
     window: Window,
-    pools: [Pool; 2],
+    bytes: Pool,
+    decoded_bytes: Pool,
 }
 
 impl ReadAhead {
@@ -91,9 +111,8 @@ impl ReadAhead {
     }
 
     fn resize(&self) {
-        self.pools
-            .iter()
-            .for_each(|pool| pool.resize(self.window.bytes()));
+        self.bytes.resize(self.window.bytes());
+        self.decoded_bytes.resize(self.window.bytes());
     }
 }
 
@@ -102,12 +121,14 @@ impl ReadAhead {
 /// before anything can be delivered.
 #[derive(Debug)]
 pub(crate) struct Room {
-    fetched: [Option<OwnedSemaphorePermit>; 2],
-    decoded: Option<OwnedSemaphorePermit>,
+    /// The permits, until they move to `in_flight`.
+    permits: Permits,
     part_bytes: usize,
     pool: Pool,
     in_flight: Option<InFlight>,
+    /// Completes when the previous file has its room for decoding.
     before: oneshot::Receiver<()>,
+    /// Dropping this sender gives the next file its turn.
     next: Option<oneshot::Sender<()>>,
 }
 
@@ -119,14 +140,12 @@ impl Room {
     pub(crate) async fn decode(&mut self, bytes: Option<u64>) -> usize {
         if let Some(_passed_on) = self.next.take() {
             let _ = (&mut self.before).await;
-            self.decoded = self.pool.take(bytes.unwrap_or(u64::MAX)).await;
-            let room = self
-                .decoded
-                .as_ref()
-                .map_or(0, OwnedSemaphorePermit::num_permits);
-            self.part_bytes = match bytes.filter(|bytes| *bytes <= room as u64) {
-                Some(bytes) => 2 * bytes as usize + SPARE_BYTES,
-                None => (room / 2).max(1),
+            self.permits.decoded_bytes = self.pool.take(bytes.unwrap_or(u64::MAX)).await;
+            let permit = self.permits.decoded_bytes.as_ref();
+            let room = permit.map_or(0, OwnedSemaphorePermit::num_permits);
+            self.part_bytes = match bytes {
+                Some(bytes) if bytes <= room as u64 => 2 * bytes as usize + SPARE_BYTES,
+                _ => (room / 2).max(1),
             };
         }
         self.part_bytes
@@ -134,15 +153,13 @@ impl Room {
 
     /// The file's permits, which its messages hold until they are dropped.
     pub(crate) fn in_flight(&mut self) -> InFlight {
-        let (fetched, decoded) = (&mut self.fetched, &mut self.decoded);
-        let take = || {
-            let [messages, bytes] = std::mem::take(fetched);
-            Arc::new([messages, bytes, decoded.take()])
-        };
-        self.in_flight.get_or_insert_with(take).clone()
+        self.in_flight
+            .get_or_insert_with(|| Arc::new(std::mem::take(&mut self.permits)))
+            .clone()
     }
 }
 
+/// A semaphore that can shrink while its permits are taken.
 #[derive(Clone, Debug)]
 struct Pool {
     semaphore: Arc<Semaphore>,
@@ -167,7 +184,8 @@ impl Pool {
     }
 
     fn resize(&self, wanted: usize) {
-        let (mut size, wanted) = (self.size.lock(), wanted.clamp(1, u32::MAX as usize));
+        let mut size = self.size.lock();
+        let wanted = wanted.clamp(1, u32::MAX as usize);
         self.semaphore
             .add_permits(wanted.saturating_sub(size.issued));
         *size = Size {

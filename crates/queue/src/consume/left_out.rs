@@ -41,13 +41,16 @@ impl LeftOutWarning {
             return;
         }
         self.0.call_once(|| {
-            let columns = match layout.left_out.is_empty() {
-                true => String::new(),
-                false => format!("its other columns ({}) and ", shortened(&layout.left_out.join(", "))),
+            let columns = if layout.left_out.is_empty() {
+                String::new()
+            } else {
+                let names = shortened(&layout.left_out.join(", "));
+                format!("its other columns ({names}) and ")
             };
             tracing::warn!(
-                "{} is read as the bytes in its column `data`, which leaves out {columns}any row whose `data` is null; \
-                 for whole rows, use {} (a subscription then needs a new name)",
+                "{} is read as the bytes in its column `data`, which leaves out {columns}any row \
+                 whose `data` is null; for whole rows, use {} (a subscription then needs a new \
+                 name)",
                 lake.describe(),
                 lake.store().words(Remedy::Rows)
             );

@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::table::live_files::Order;
 
 /// The place of a message in a table. Positions sort in the order of delivery.
+///
+/// See the example of [`Queue::seek_position`](crate::Queue::seek_position).
 #[derive(
     Clone,
     Copy,
@@ -21,6 +23,9 @@ use crate::table::live_files::Order;
     Deserialize,
     schemars::JsonSchema,
 )]
+#[schemars(
+    description = "The place of a message in a table. Positions sort in the order of delivery."
+)]
 pub struct Position {
     /// The version that committed the message's data file.
     pub version: u64,
@@ -33,6 +38,13 @@ pub struct Position {
 }
 
 /// The error for text that isn't a [`Position`].
+///
+/// ```
+/// use s3mq_queue::Position;
+///
+/// assert!("17/0/3".parse::<Position>().is_ok());
+/// assert!("17".parse::<Position>().is_err());
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a position is three numbers, such as 17/0/3")]
 #[non_exhaustive]
@@ -62,6 +74,7 @@ impl FromStr for Position {
 /// whether it lies in a snapshot.
 const FIRST_OF_SNAPSHOT: u32 = 1 << 30;
 
+/// Replaces `FIRST_OF_SNAPSHOT` for [`Order::ByTime`], so that a position also names its order.
 const FIRST_OF_SNAPSHOT_BY_TIME: u32 = 1 << 31;
 
 impl Position {

@@ -8,7 +8,7 @@ use arrow_array::{Array, RecordBatch};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::dead_letter::DeadLetter;
-use super::inflight::InFlight;
+use super::inflight::{InFlight, Permits};
 use super::position::Position;
 use super::start_at::system_time;
 use crate::data::parquet_file::{Chunk, Data};
@@ -55,10 +55,7 @@ pub struct ReceivedBatch {
 impl ReceivedBatch {
     /// The number of messages.
     pub fn len(&self) -> usize {
-        self.chunks
-            .0
-            .last()
-            .map_or(0, |(first, chunk)| first + chunk.len())
+        self.chunks.0.last().map_or(0, PlacedChunk::end)
     }
 
     /// Whether the batch has no messages.
@@ -98,21 +95,26 @@ impl ReceivedBatch {
         if numbers.len() == self.len() {
             return Ok(self);
         }
-        let (mut wanted, mut chunks) = (numbers.iter().copied().peekable(), Vec::new());
-        for (first, chunk) in self.chunks.0 {
-            let of_chunk = first as u32..(first + chunk.len()) as u32;
+
+        let mut wanted = numbers.iter().copied().peekable();
+        let mut chunks = Vec::new();
+        for placed in self.chunks.0 {
+            let in_chunk = placed.first as u32..placed.end() as u32;
             let is_wanted = |number| Some(wanted.next_if_eq(&number).is_some());
-            chunks.push(chunk.keep(&of_chunk.map(is_wanted).collect())?);
+            let mask = in_chunk.map(is_wanted).collect();
+            chunks.push(placed.chunk.keep(&mask)?);
         }
+
         let mut stamps = self.stamps;
         if let Some(stamps) = &mut stamps {
             let runs = &mut stamps.producer.handed_over;
-            runs.iter_mut().for_each(|run| {
-                run.0 = numbers.partition_point(|number| u64::from(*number) < run.0) as u64
-            });
+            for (first, _) in runs.iter_mut() {
+                let kept_before = numbers.partition_point(|number| u64::from(*number) < *first);
+                *first = kept_before as u64;
+            }
             // If several runs now begin with the same message, it belongs to the last one.
             runs.reverse();
-            runs.dedup_by_key(|run| run.0);
+            runs.dedup_by_key(|(first, _)| *first);
             runs.reverse();
         }
         Ok(Self {
@@ -136,30 +138,23 @@ impl ReceivedBatch {
     /// no bytes.
     #[inline]
     pub(crate) fn bytes_and_key(&self, message: usize) -> (&[u8], Option<&str>) {
-        let (first, chunk) = &self.chunks.0[self
-            .chunks
-            .0
-            .partition_point(|(first, _)| *first <= message)
-            - 1];
+        let chunks = &self.chunks.0;
+        let index = chunks.partition_point(|placed| placed.first <= message) - 1;
+        let PlacedChunk { first, chunk } = &chunks[index];
         let row = message - first;
-        let key = chunk
-            .key
-            .as_ref()
-            .filter(|keys| keys.is_valid(row))
-            .map(|keys| keys.value(row));
-        (
-            chunk
-                .bytes()
-                .map(|data| data.value(row))
-                .unwrap_or_default(),
-            key,
-        )
+
+        let key = match &chunk.key {
+            Some(keys) if keys.is_valid(row) => Some(keys.value(row)),
+            _ => None,
+        };
+        let bytes = chunk.bytes().map(|data| data.value(row));
+        (bytes.unwrap_or_default(), key)
     }
 
     /// The origin and reason of a message, if it is a dead letter.
     pub(crate) fn dead_letter(&self, message: usize) -> Option<DeadLetter> {
         // All chunks have the same columns, so a table without dead letters needs no search.
-        self.chunks.0.first()?.1.dead_letter.as_ref()?;
+        self.chunks.first()?.dead_letter.as_ref()?;
         let (chunk, rows) = self.part(message..message + 1).chunks().next()?;
         DeadLetter::from_row(chunk.dead_letter.as_deref()?, rows.start)
     }
@@ -185,8 +180,8 @@ pub struct BatchPart<'a> {
 impl<'a> BatchPart<'a> {
     /// The messages without a copy, if they are rows ([`crate::Lake::with_rows`]).
     pub fn record_batch(&self) -> Option<RecordBatch> {
-        self.rows()
-            .map(|(rows, range)| rows.0.slice(range.start, range.len()))
+        let (rows, range) = self.rows()?;
+        Some(rows.0.slice(range.start, range.len()))
     }
 
     /// The bytes of each message, in order; nothing for [rows](Self::record_batch).
@@ -194,10 +189,8 @@ impl<'a> BatchPart<'a> {
         self.chunks()
             .filter_map(|(chunk, rows)| Some((chunk.bytes()?, rows)))
             .flat_map(|(data, rows)| {
-                let (offsets, bytes) = (
-                    &data.value_offsets()[rows.start..=rows.end],
-                    data.value_data(),
-                );
+                let offsets = &data.value_offsets()[rows.start..=rows.end];
+                let bytes = data.value_data();
                 offsets
                     .windows(2)
                     .map(|ends| &bytes[ends[0] as usize..ends[1] as usize])
@@ -206,7 +199,7 @@ impl<'a> BatchPart<'a> {
 
     /// The chunk of the rows and their range in it; `None` if the messages are bytes.
     pub(crate) fn rows(&self) -> Option<(&'a Rows, Range<usize>)> {
-        match &self.batch.chunks.0.first()?.1.data {
+        match &self.batch.chunks.first()?.data {
             Data::Rows(rows) => Some((rows, self.messages.clone())),
             Data::Bytes(_) => None,
         }
@@ -219,17 +212,16 @@ impl<'a> BatchPart<'a> {
 
     /// When each message was due, in Unix microseconds; `None` if the file has no column `due_us`.
     pub fn due_us(&self) -> Option<impl Iterator<Item = Option<i64>> + use<'a>> {
-        let has_them = self.chunks().any(|(chunk, _)| chunk.due_us.is_some());
-        has_them.then(|| {
-            self.chunks().flat_map(|(chunk, rows)| {
-                let due_us = chunk.due_us.as_ref();
-                rows.map(move |row| {
-                    due_us
-                        .filter(|due_us| due_us.is_valid(row))
-                        .map(|due_us| due_us.value(row))
-                })
+        if self.chunks().all(|(chunk, _)| chunk.due_us.is_none()) {
+            return None;
+        }
+        Some(self.chunks().flat_map(|(chunk, rows)| {
+            let column = chunk.due_us.as_ref();
+            rows.map(move |row| match column {
+                Some(due_us) if due_us.is_valid(row) => Some(due_us.value(row)),
+                _ => None,
             })
-        })
+        }))
     }
 
     /// The messages' sequence numbers within their producer epoch, one slice for each chunk that
@@ -244,9 +236,9 @@ impl<'a> BatchPart<'a> {
     pub fn keys(&self) -> impl Iterator<Item = Option<&'a str>> + use<'a> {
         self.chunks().flat_map(|(chunk, rows)| {
             let keys = chunk.key.as_ref();
-            rows.map(move |row| {
-                keys.filter(|keys| keys.is_valid(row))
-                    .map(|keys| keys.value(row))
+            rows.map(move |row| match keys {
+                Some(keys) if keys.is_valid(row) => Some(keys.value(row)),
+                _ => None,
             })
         })
     }
@@ -260,69 +252,89 @@ impl<'a> BatchPart<'a> {
             .chunks()
             .map(|(chunk, rows)| chunk.copy(rows))
             .collect::<Result<_, _>>()?;
-        let numbers: Option<Vec<u32>> = (self.batch.numbers.as_ref()).map(|all| {
-            all[self.messages.clone()]
-                .iter()
-                .map(|number| number - before as u32)
-                .collect()
+
+        // The copy counts its messages from its own first message.
+        let numbers: Option<Vec<u32>> = self.batch.numbers.as_ref().map(|all| {
+            let copied = &all[self.messages.clone()];
+            copied.iter().map(|number| number - before as u32).collect()
         });
-        let last = numbers.as_ref().and_then(|numbers| numbers.last());
-        let rows = last.map_or(self.messages.len() as u64, |last| u64::from(*last) + 1);
+        let rows = match numbers.as_deref() {
+            Some([.., last]) => u64::from(*last) + 1,
+            _ => self.messages.len() as u64,
+        };
         Ok(ReceivedBatch {
             origin: self.batch.origin.map(|origin| Origin {
                 rows,
                 ..origin.skip(before)
             }),
             numbers,
-            stamps: (self.batch.stamps.clone()).map(|stamps| Stamps {
+            stamps: self.batch.stamps.clone().map(|stamps| Stamps {
                 producer: stamps.producer.skip(before),
                 ..stamps
             }),
             committed_ms: self.batch.committed_ms,
-            _in_flight: InFlight::new([None, Some(permit), None]),
+            _in_flight: InFlight::new(Permits::for_bytes(permit)),
             ..ReceivedBatch::of_chunks(position, chunks)
         })
     }
 
     /// The chunks that contain the messages, each with the range of their rows in it.
     fn chunks(&self) -> impl Iterator<Item = (&'a Chunk, Range<usize>)> + use<'a> {
-        let (Range { start, end }, chunks) = (self.messages.clone(), &self.batch.chunks.0);
+        let Range { start, end } = self.messages;
+        let chunks = &self.batch.chunks.0;
         // Binary search, because a part may be one message in a batch of thousands of chunks.
         let begins_in = chunks
-            .partition_point(|(first, _)| *first <= start)
+            .partition_point(|placed| placed.first <= start)
             .saturating_sub(1);
-        let chunks = chunks[begins_in..]
+        chunks[begins_in..]
             .iter()
-            .take_while(move |(first, _)| *first < end);
-        chunks.map(move |(first, chunk)| {
-            (
-                chunk,
-                start.max(*first) - first..end.min(first + chunk.len()) - first,
-            )
-        })
+            .take_while(move |placed| placed.first < end)
+            .map(move |placed| {
+                let first_row = start.max(placed.first) - placed.first;
+                let end_row = end.min(placed.end()) - placed.first;
+                (&placed.chunk, first_row..end_row)
+            })
+    }
+}
+
+/// A chunk, and its place in a batch.
+#[derive(Debug)]
+struct PlacedChunk {
+    /// The index of the chunk's first message in the batch.
+    first: usize,
+    chunk: Chunk,
+}
+
+impl PlacedChunk {
+    /// The index after the chunk's last message.
+    #[inline]
+    fn end(&self) -> usize {
+        self.first + self.chunk.len()
     }
 }
 
 /// The decoded chunks of a data file, each with the index of its first message. No chunk is empty.
 /// If the messages are rows, there is at most one chunk.
 #[derive(Debug, Default)]
-pub(crate) struct Chunks(Vec<(usize, Chunk)>);
+pub(crate) struct Chunks(Vec<PlacedChunk>);
+
+impl Chunks {
+    #[inline]
+    fn first(&self) -> Option<&Chunk> {
+        self.0.first().map(|placed| &placed.chunk)
+    }
+}
 
 impl FromIterator<Chunk> for Chunks {
     fn from_iter<T: IntoIterator<Item = Chunk>>(chunks: T) -> Self {
-        let mut next = 0;
-        let with_first = |chunk: Chunk| {
-            let first = next;
-            next += chunk.len();
-            (first, chunk)
-        };
-        Self(
-            chunks
-                .into_iter()
-                .filter(|chunk| chunk.len() > 0)
-                .map(with_first)
-                .collect(),
-        )
+        let mut placed = Vec::new();
+        for chunk in chunks {
+            if chunk.len() > 0 {
+                let first = placed.last().map_or(0, PlacedChunk::end);
+                placed.push(PlacedChunk { first, chunk });
+            }
+        }
+        Self(placed)
     }
 }
 
@@ -366,22 +378,24 @@ impl LostFile {
 
 impl fmt::Display for LostFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (path, version, reason) =
-            (shortened(&self.path), self.version, shortened(&self.reason));
+        let path = shortened(&self.path);
+        let version = self.version;
+        let reason = shortened(&self.reason);
         let rows = match self.rows {
             None => "an unknown number of messages".to_owned(),
             Some(1) => "1 message".to_owned(),
             Some(rows) => format!("{rows} messages"),
         };
-        match path.is_empty() {
-            true => write!(
+        if path.is_empty() {
+            write!(
                 f,
                 "version {version} shows that a data file is lost ({reason}): {rows}"
-            ),
-            false => write!(
+            )
+        } else {
+            write!(
                 f,
                 "data file {path} of version {version} is lost ({reason}): {rows}"
-            ),
+            )
         }
     }
 }

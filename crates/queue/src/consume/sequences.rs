@@ -16,27 +16,21 @@ pub(super) struct Sequences(HashMap<ProducerEpoch, u64>);
 impl Sequences {
     /// The holes that the next entry shows, each with its messages if these are known.
     pub(super) fn holes(&mut self, entry: &Entry) -> Vec<Option<Origin>> {
-        let origins = entry.adds.iter().filter_map(|add| add.origin);
-        let mut holes: Vec<_> = origins
-            .filter_map(|file| self.pass(file))
-            .map(Some)
-            .collect();
+        let mut holes = Vec::new();
+        for file in entry.adds.iter().filter_map(|add| add.origin) {
+            if let Some(hole) = self.pass(file) {
+                holes.push(Some(hole));
+            }
+        }
+
         if entry.missing_adds > 0 {
-            let counts = entry
-                .transactions
-                .iter()
-                .filter_map(Txn::committed_messages);
-            holes.extend(
-                counts
-                    .filter_map(|(by, count)| {
-                        self.pass(Origin {
-                            by,
-                            first_seq: count,
-                            rows: 0,
-                        })
-                    })
-                    .map(Some),
-            );
+            for txn in &entry.transactions {
+                if let Some((by, count)) = Txn::committed_messages(txn)
+                    && let Some(hole) = self.pass_count(by, count)
+                {
+                    holes.push(Some(hole));
+                }
+            }
             if entry.transactions.is_empty() {
                 // The lost file's producer is unknown. Forget all producers, or that producer's
                 // next file would report the hole again.
@@ -46,29 +40,32 @@ impl Sequences {
                 holes.push(None);
             }
         }
+
         if let Some(end) = entry.end {
-            holes.extend(
-                self.pass(Origin {
-                    by: end.by,
-                    first_seq: end.count,
-                    rows: 0,
-                })
-                .map(Some),
-            );
+            if let Some(hole) = self.pass_count(end.by, end.count) {
+                holes.push(Some(hole));
+            }
             self.0.remove(&end.by);
         }
         holes
     }
 
+    /// Notes that an epoch has committed `count` messages, and returns those that are missing.
+    fn pass_count(&mut self, by: ProducerEpoch, count: u64) -> Option<Origin> {
+        self.pass(Origin {
+            by,
+            first_seq: count,
+            rows: 0,
+        })
+    }
+
     /// Notes these messages, and returns those that are missing before them.
-    fn pass(
-        &mut self,
-        Origin {
+    fn pass(&mut self, messages: Origin) -> Option<Origin> {
+        let Origin {
             by,
             first_seq,
             rows,
-        }: Origin,
-    ) -> Option<Origin> {
+        } = messages;
         let next = self.0.entry(by).or_insert(first_seq);
         let hole = (*next < first_seq).then(|| Origin {
             by,
@@ -102,7 +99,8 @@ mod tests {
             first_seq: messages.start,
             rows: messages.end - messages.start,
         };
-        let (path, stamps) = ("part".to_owned(), ProducerStamps::parse("0 0 0 0").unwrap());
+        let path = "part".to_owned();
+        let stamps = ProducerStamps::parse("0 0 0 0").unwrap();
         let file = StoredFile {
             path,
             size: 1,

@@ -2,6 +2,12 @@
 //! nothing comes, an occasional check distinguishes an idle table from a gap, a log that was
 //! cleaned and another log in its place. A message may be late, never skipped.
 //!
+//! The first check comes after ten commit intervals without a commit, and at least a second. Before
+//! each further check, the consumer waits as long as the log has been idle, but at least 5 s and at
+//! most a minute. Up to version 1,000, a check is a LIST if the store lists in order. Otherwise it
+//! is 18 GETs, and a LIST follows only if they show something wrong, or before the consumer gives
+//! up.
+//!
 //! A consumer that is behind reads ahead (`log::backlog`). The schedule of the polls only hears
 //! that those versions passed.
 
@@ -14,8 +20,8 @@ use s3mq_clock::BootInstant;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use super::consumer::ConsumerOptions;
 use super::discovery::{Prefetched, RequestTimes, Schedule};
+use super::options::ConsumerOptions;
 use crate::data::columns::Layout;
 use crate::error::CoreError;
 use crate::log::backlog::{Backlog, MIN_BACKLOG};
@@ -39,6 +45,7 @@ pub(crate) struct Tail {
     pub layout: Arc<Layout>,
     reading: Reading,
     with_keys: bool,
+    /// The awaited version.
     next: u64,
     /// The version that was read last, and its entry.
     read: Option<(u64, Bytes)>,
@@ -99,7 +106,7 @@ enum LogProbe {
 }
 
 impl Tail {
-    pub(crate) fn from(
+    pub(crate) fn new(
         lake: Lake,
         opened: Option<u64>,
         next: u64,
@@ -114,17 +121,13 @@ impl Tail {
             ..
         } = options;
         let idle_after = (poll.interval() * 10).max(Duration::from_secs(1));
+        let prefetch_bytes = if prefetches {
+            max_inflight_bytes as u64
+        } else {
+            0
+        };
         Self {
-            schedule: Schedule::new(
-                &lake,
-                poll,
-                if prefetches {
-                    max_inflight_bytes as u64
-                } else {
-                    0
-                },
-                &options.anchor,
-            ),
+            schedule: Schedule::new(&lake, poll, prefetch_bytes, &options.anchor),
             lake,
             opened,
             protocol: Access::Read.widest_protocol(),
@@ -190,7 +193,9 @@ impl Tail {
                     () = self.asked.notified() => self.is_asked = true,
                 }
             }
-            let (version, at_ns) = (self.next, monotonic_ns());
+
+            let version = self.next;
+            let at_ns = monotonic_ns();
             let (answer, was_overtaken) = match self.lake.poll_entry(version).await {
                 Ok(answer) => answer,
                 Err(error) => return Err(self.unreadable_error(version, error).await),
@@ -215,7 +220,8 @@ impl Tail {
                         self.schedule.passed(version, &entry);
                         return Ok(Some((version, entry)));
                     }
-                    LogProbe::Nothing if std::mem::take(&mut self.is_asked) => {
+                    LogProbe::Nothing if self.is_asked => {
+                        self.is_asked = false;
                         self.verify_last_entry().await?;
                         return Ok(None);
                     }
@@ -229,7 +235,8 @@ impl Tail {
     async fn next_of_backlog(&mut self) -> Result<Option<Bytes>, CoreError> {
         if self.found_at_once >= self.look_after {
             self.look_after = (2 * self.look_after).min(MAX_LOOK_AFTER);
-            (self.backlog, self.found_at_once) = (Some(Backlog::from(&self.lake, self.next)), 0);
+            self.backlog = Some(Backlog::from(&self.lake, self.next));
+            self.found_at_once = 0;
         }
         let Some(backlog) = &mut self.backlog else {
             return Ok(None);
@@ -245,13 +252,10 @@ impl Tail {
         // checking this entry covers the later ones.
         if asked.max(self.confirmed_at).elapsed() > TIP_MAY_BE_STALE {
             self.confirmed_at = BootInstant::now();
-            return Ok(self
-                .lake
-                .read_entry(self.next)
-                .await
-                .ok()
-                .flatten()
-                .filter(|now| *now == bytes));
+            return match self.lake.read_entry(self.next).await {
+                Ok(Some(current)) if current == bytes => Ok(Some(current)),
+                _ => Ok(None),
+            };
         }
         Ok(Some(bytes))
     }
@@ -261,9 +265,12 @@ impl Tail {
         self.schedule.prefetched(path)
     }
 
+    /// Parses and checks an entry that was read, and moves on to the next version.
     async fn found(&mut self, version: u64, bytes: Bytes) -> Result<(u64, Entry), CoreError> {
         self.is_at_end.send_replace(false);
-        (self.check_at, self.probed) = (Instant::now() + self.idle_after, 0);
+        self.check_at = Instant::now() + self.idle_after;
+        self.probed = 0;
+
         let entry =
             Entry::parse(&bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
         self.check_table(version, &entry).await?;
@@ -271,20 +278,22 @@ impl Tail {
         // table was opened, and older entries may have been without `data`. If the `metaData` has
         // no schema yet, a later entry will bring it.
         if self.opened.is_none_or(|opened| version > opened) {
-            let metadata = entry
-                .metadata
-                .as_ref()
-                .filter(|metadata| metadata.schema_string.is_some());
             if let Some(protocol) = &entry.protocol {
                 self.protocol = protocol.clone();
             }
             Access::Read.check(&self.lake, Some(&self.protocol), None)?;
-            metadata.map_or(Ok(()), |metadata| self.use_schema(metadata))?;
+            if let Some(metadata) = &entry.metadata
+                && metadata.schema_string.is_some()
+            {
+                self.use_schema(metadata)?;
+            }
         }
         if entry.removes_rows && self.stops_at_removes {
             return Err(CoreError::RowsRemoved { version });
         }
-        (self.next, self.read) = (version + 1, Some((version, bytes)));
+
+        self.next = version + 1;
+        self.read = Some((version, bytes));
         Ok((version, entry))
     }
 
@@ -319,7 +328,8 @@ impl Tail {
                 detail,
                 ..
             } => format!(
-                "{detail} failed: the store {answer} to it for {seconds:.0} s, and answers other requests"
+                "{detail} failed: the store {answer} to it for {seconds:.0} s, and answers other \
+                 requests"
             ),
             _ => return error,
         };
@@ -335,19 +345,16 @@ impl Tail {
         }
     }
 
-    /// Looks for the awaited version and later ones in a listing of the log, or by requesting them.
-    async fn probe_log(&mut self) -> Result<LogProbe, CoreError> {
+    /// Returns some versions that exist around the awaited one, from a listing or from GETs. Fails
+    /// if the log has been deleted, or replaced by a shorter log.
+    async fn nearby_versions(&mut self) -> Result<Vec<u64>, CoreError> {
         let awaited = self.next;
         // The latest version that is known to have existed. It is there unless the log was cleaned
         // or replaced.
         let known = self.read.as_ref().map(|(read, _)| *read).max(self.opened);
         let from = known.map_or(awaited, |known| known.min(awaited.saturating_sub(1)));
         let lists = (self.is_asked || awaited <= SHORT_LOG) && self.lake.store().lists_in_order();
-        self.check_at = Instant::now()
-            + self
-                .read_at
-                .elapsed()
-                .clamp(MIN_CHECK_PAUSE, IDLE_LIST_INTERVAL);
+
         let mut found = if lists {
             Vec::new()
         } else {
@@ -356,13 +363,27 @@ impl Tail {
         if lists || known.is_some_and(|known| !found.contains(&known)) {
             found = self.lake.list_versions(from.checked_sub(1), 3).await?;
         }
-        if let Some(known) = known.filter(|known| found.iter().all(|&version| version < awaited.min(*known)))
-            // The listing may lack an entry that exists.
+
+        let Some(known) = known else { return Ok(found) };
+        let expected = awaited.min(known);
+        let ends_early = |versions: &[u64]| versions.iter().all(|&version| version < expected);
+        // A listing may lack an entry that exists, so a GET and a second listing have to agree.
+        if ends_early(&found)
             && self.lake.read_entry(known).await?.is_none()
-            && self.lake.list_versions(from.checked_sub(1), 3).await?.iter().all(|&version| version < awaited.min(known))
+            && ends_early(&self.lake.list_versions(from.checked_sub(1), 3).await?)
         {
             return Err(self.lake.made_anew(known));
         }
+        Ok(found)
+    }
+
+    /// Checks whether the log is idle, or has the awaited version or later ones after all.
+    async fn probe_log(&mut self) -> Result<LogProbe, CoreError> {
+        let awaited = self.next;
+        let idle_for = self.read_at.elapsed();
+        self.check_at = Instant::now() + idle_for.clamp(MIN_CHECK_PAUSE, IDLE_LIST_INTERVAL);
+
+        let found = self.nearby_versions().await?;
         if found.iter().all(|&version| version < awaited) {
             return Ok(LogProbe::Nothing);
         }
@@ -381,7 +402,15 @@ impl Tail {
                 detail,
             });
         };
+        self.cross_gap(later).await
+    }
+
+    /// Handles a log that lacks the awaited version and has a `later` one. A confirmed gap is an
+    /// error, unless its versions were cleaned away and held no messages.
+    async fn cross_gap(&mut self, later: u64) -> Result<LogProbe, CoreError> {
+        let awaited = self.next;
         refuse_replaced(&self.lake).await?;
+
         // If the store doesn't list in order, a listing is read to its end anyway, so use all of
         // it: the first version that `probe` found need not be the first after the gap.
         let most = if self.lake.store().lists_in_order() {
@@ -400,34 +429,35 @@ impl Tail {
         if later <= awaited {
             return Ok(LogProbe::Late);
         }
-        match listed.first() {
-            // A log without a first entry or a checkpoint is the remains of a deleted table.
-            Some(&oldest)
-                if oldest > awaited
-                    && (self.lake.table_id().is_some() || has_table(&self.lake).await?) =>
-            {
-                let gone = awaited..=later - 1;
-                if !held_no_message(&self.lake, &gone).await? {
-                    return Err(CoreError::CleanedAway {
-                        gone,
-                        oldest: later,
-                    });
-                }
-                self.next = later;
-                Ok(LogProbe::Late)
-            }
-            _ => Err(CoreError::Gap {
-                missing: awaited..=later - 1,
+
+        let gone = awaited..=later - 1;
+        let begins_later = listed.first().is_some_and(|&oldest| oldest > awaited);
+        // A log without a first entry or a checkpoint is the remains of a deleted table.
+        let is_cleaned =
+            begins_later && (self.lake.table_id().is_some() || has_table(&self.lake).await?);
+        if !is_cleaned {
+            return Err(CoreError::Gap {
+                missing: gone,
                 next: later,
-            }),
+            });
         }
+        if !held_no_message(&self.lake, &gone).await? {
+            return Err(CoreError::CleanedAway {
+                gone,
+                oldest: later,
+            });
+        }
+        self.next = later;
+        Ok(LogProbe::Late)
     }
 
     /// Requests `known` and some versions from the awaited one on, and returns those that exist. A
     /// gap of up to 2^15 versions is found once as many versions follow it. Each call tries other
     /// versions, so a gap with fewer versions after it is found eventually.
     async fn probe(&mut self, known: Option<u64>) -> Result<Vec<u64>, CoreError> {
-        let (lake, next, turn) = (&self.lake, self.next, self.probed);
+        let lake = &self.lake;
+        let next = self.next;
+        let turn = self.probed;
         self.probed += 1;
         let ahead = (0..PROBES)
             .map(|doublings| next.saturating_add((1 << doublings) + turn % (1 << doublings)));
@@ -435,7 +465,8 @@ impl Tail {
         versions.sort_unstable();
         versions.dedup();
         let is_there = |version| async move {
-            Ok::<_, CoreError>(lake.poll_entry(version).await?.0.map(|_| version))
+            let (entry, _) = lake.poll_entry(version).await?;
+            Ok::<_, CoreError>(entry.is_some().then_some(version))
         };
         let found = stream::iter(versions)
             .map(is_there)

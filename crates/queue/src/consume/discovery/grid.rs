@@ -28,7 +28,7 @@ pub(super) struct Due {
 
 /// The quantiles of `values` at the given eighths: 4 gives the median. `values` must not be empty.
 fn eighths<const N: usize>(values: impl Iterator<Item = f64>, eighths: [usize; N]) -> [f64; N] {
-    let mut sorted = Vec::from_iter(values);
+    let mut sorted: Vec<_> = values.collect();
     sorted.sort_unstable_by(f64::total_cmp);
     eighths.map(|eighths| sorted[((sorted.len() - 1) * eighths + 3) / 8])
 }
@@ -46,19 +46,22 @@ impl Grid {
     /// The mean time between two commits; `None` while there were too few to tell if they have a
     /// grid.
     pub(super) fn mean_gap_ns(&self) -> Option<f64> {
-        let (last, first) = self
-            .0
-            .front()
-            .zip(self.0.back())
-            .filter(|_| self.0.len() >= FEWEST_COMMITS)?;
+        if self.0.len() < FEWEST_COMMITS {
+            return None;
+        }
+        let last = self.0.front()?;
+        let first = self.0.back()?;
         Some((last.at_ns - first.at_ns) / (self.0.len() - 1) as f64)
     }
 
     /// Predicts the next commit; `None` if the commits are irregular.
     pub(super) fn due(&self) -> Option<Due> {
-        let last = self.last().filter(|_| self.0.len() >= FEWEST_COMMITS)?;
-        let pairs = || self.0.iter().zip(self.0.iter().skip(1));
-        let gaps = pairs().map(|(later, earlier)| later.sealed_ns - earlier.sealed_ns);
+        if self.0.len() < FEWEST_COMMITS {
+            return None;
+        }
+        let last = self.last()?;
+        let pairs = self.0.iter().zip(self.0.iter().skip(1));
+        let gaps = pairs.map(|(later, earlier)| later.sealed_ns - earlier.sealed_ns);
         let [short_ns, period_ns, long_ns] = eighths(gaps, [2, 4, 6]);
         if long_ns - short_ns >= period_ns / 3.0 {
             return None;

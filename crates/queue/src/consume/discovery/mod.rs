@@ -1,6 +1,14 @@
 //! Decides when a consumer requests the next version (`docs/decisions/0004`): when a notification
 //! names it, and otherwise by polling. All of this only affects how soon a version is found, and
 //! for how many requests. The log alone says what is delivered.
+//!
+//! If a poll finds a commit before its notification arrives, the consumer stops relying on
+//! notifications. It trusts them again once three in a row have arrived in time.
+//!
+//! MinIO locks a key while it is written. A GET that meets the lock sleeps and then succeeds, so
+//! the poll takes a slow success as a sign that it asked too early. A store is assumed to lock keys
+//! unless it says that it has no stream of notifications. An adaptive poll finds that out with one
+//! request, even if notifications are turned off.
 
 mod grid;
 mod poll;
@@ -45,9 +53,9 @@ pub(crate) struct Schedule {
     timer: Timer,
     /// Unix time minus monotonic time, on the clock that the producers' stamps are compared with.
     unix_ns: f64,
-    /// Whether a notification prompted the current request, and whether the previous request was a
-    /// miss.
+    /// Whether a notification prompted the current request.
     is_prompted: bool,
+    /// Whether the previous request was a miss.
     has_missed: bool,
 }
 
@@ -88,20 +96,22 @@ impl Schedule {
     /// Waits until `version` should be requested. Cancel safe.
     pub(crate) async fn until_due(&mut self, version: u64) {
         let is_at_the_tip = self.has_missed || self.poll_at_ns > monotonic_ns();
-        // A late event would name a file that was delivered already.
-        let (prefetch, is_in_time) = (&mut self.prefetch, self.hints.are_reliable());
-        let stored = |file| _ = is_in_time && prefetch.start(file);
+        let notifications_are_timely = self.hints.are_reliable();
+        let on_file_stored = |file| {
+            // A late notification would name a file that was delivered already.
+            if notifications_are_timely {
+                self.prefetch.start(file);
+            }
+        };
         self.is_prompted = tokio::select! {
             biased;
-            () = self.hints.wait_for_version(version, stored) => true,
+            () = self.hints.wait_for_version(version, on_file_stored) => true,
             () = self.timer.until_ns(self.poll_at_ns) => false,
         };
         // Where keys are locked, a guess would get in the way of the file's PUT.
         if is_at_the_tip
-            && self
-                .predictor
-                .as_ref()
-                .is_some_and(|predictor| !predictor.locks)
+            && let Some(predictor) = &self.predictor
+            && !predictor.locks
         {
             self.prefetch.guess();
         }
@@ -121,10 +131,12 @@ impl Schedule {
             self.locks_until = self.locks_until.max(version + LOCK_REMEMBERED);
         }
         let sent = self.sent(entry);
-        self.poll_at_ns = match (self.poll, self.predictor(version)) {
-            (_, Some(predictor)) => predictor.hit(asked, sent),
-            (Poll::Fixed { .. }, _) => asked.answered_ns,
-            (poll, _) => SlowPoll::new(poll.interval()).hit(version, asked, sent),
+        self.poll_at_ns = match self.predictor(version) {
+            Some(predictor) => predictor.hit(asked, sent),
+            None => match self.poll {
+                Poll::Fixed { .. } => asked.answered_ns,
+                Poll::Adaptive { expected } => SlowPoll::new(expected).hit(version, asked, sent),
+            },
         };
     }
 
@@ -132,7 +144,9 @@ impl Schedule {
     pub(crate) fn passed(&mut self, version: u64, entry: &Entry) {
         self.lake.count_discovery(self.hints.found(version));
         self.prefetch.passed(version, entry);
-        (self.poll_at_ns, self.is_prompted, self.has_missed) = (0, false, false);
+        self.poll_at_ns = 0;
+        self.is_prompted = false;
+        self.has_missed = false;
     }
 
     /// Notes that `version` isn't there.
@@ -141,10 +155,12 @@ impl Schedule {
             self.hints.note_false_hint();
         }
         self.has_missed = true;
-        self.poll_at_ns = match (self.poll, self.predictor(version)) {
-            (_, Some(predictor)) => predictor.miss(asked),
-            (Poll::Fixed { interval }, _) => asked.answered_ns + interval.as_nanos() as u64,
-            (poll, _) => SlowPoll::new(poll.interval()).miss(asked),
+        self.poll_at_ns = match self.predictor(version) {
+            Some(predictor) => predictor.miss(asked),
+            None => match self.poll {
+                Poll::Fixed { interval } => asked.answered_ns + interval.as_nanos() as u64,
+                Poll::Adaptive { expected } => SlowPoll::new(expected).miss(asked),
+            },
         };
     }
 
@@ -162,11 +178,11 @@ impl Schedule {
             .commit_sent_us
             .or(entry.committed_ms.map(|ms| ms.saturating_mul(1_000)))?;
         let monotonic = |unix_us: i64| unix_us as f64 * 1e3 - self.unix_ns;
+        let put_us = stamps.map_or(0, |stamps| stamps.stored_us.abs_diff(stamps.encoded_us));
         Some(Sent {
             sealed_ns: monotonic(stamps.map_or(sent_us, |stamps| stamps.sealed_us)),
             at_ns: monotonic(sent_us),
-            put_ns: stamps.map_or(0, |stamps| stamps.stored_us.abs_diff(stamps.encoded_us)) as f64
-                * 1e3,
+            put_ns: put_us as f64 * 1e3,
         })
     }
 

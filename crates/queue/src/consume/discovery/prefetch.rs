@@ -1,6 +1,7 @@
 //! Fetches data files while their commit is on its way, which takes a round trip out of the
 //! latency. A name comes from a notification, or follows from the last file of a table's only
-//! producer. Nothing is delivered unless the log adds it.
+//! producer: the UUID in `part-UUID.parquet` is derived from the epoch and the first sequence
+//! number. Nothing is delivered unless the log adds it.
 
 use std::time::Duration;
 
@@ -36,14 +37,22 @@ pub(super) struct Prefetch {
     lake: Lake,
     max_bytes: u64,
     files: Vec<File>,
-    /// The latest version that was read, and the producer of the latest data file.
+    /// The latest version that was read.
     version: u64,
+    /// The producer of the latest data file.
     producer: Option<ProducerEpoch>,
     /// How many commits in a row that producer has made.
     in_a_row: u32,
-    /// The predicted next file of `producer`, with the size of its last file, and how many more
-    /// GETs may be sent for it.
-    predicted: Option<(Created, u32)>,
+    predicted: Option<Prediction>,
+}
+
+/// The file that a table's only producer will probably store next.
+#[derive(Debug)]
+struct Prediction {
+    /// The file's key, with the size of the producer's last file.
+    object: Created,
+    /// How many more GETs may be sent for the file.
+    guesses_left: u32,
 }
 
 #[derive(Debug)]
@@ -71,6 +80,7 @@ impl Prefetch {
     /// Starts to fetch an object if it is a data file, isn't fetched yet, and there is room.
     /// Returns whether it did.
     pub(super) fn start(&mut self, object: Created) -> bool {
+        // Forget the GETs that have ended without a file.
         self.files
             .retain(|file| file.body.clone().now_or_never() != Some(None));
         let free_bytes =
@@ -79,30 +89,35 @@ impl Prefetch {
             && object.size < free_bytes
             && is_data_file(&self.lake.relative(&object.key))
             && self.files.iter().all(|file| file.object.key != object.key);
-        if is_wanted {
-            let (lake, Created { key, size }) = (self.lake.clone(), object.clone());
-            // Dropping the set ends the download.
-            let mut get =
-                tokio::task::JoinSet::from_iter([
-                    async move { lake.read_data_file(&key, size).await },
-                ]);
-            let body = async move { get.join_next().await?.ok()?.ok()? }
-                .boxed()
-                .shared();
-            self.files.push(File {
-                object,
-                after_version: self.version,
-                body,
-            });
+        if !is_wanted {
+            return false;
         }
-        is_wanted
+
+        let lake = self.lake.clone();
+        let Created { key, size } = object.clone();
+        // Dropping the set ends the download.
+        let mut get = tokio::task::JoinSet::new();
+        get.spawn(async move { lake.read_data_file(&key, size).await });
+        let body = async move { get.join_next().await?.ok()?.ok()? }
+            .boxed()
+            .shared();
+        self.files.push(File {
+            object,
+            after_version: self.version,
+            body,
+        });
+        true
     }
 
     /// Requests the file that the next commit probably adds.
     pub(super) fn guess(&mut self) {
-        if let Some((object, guesses @ 1..)) = self.predicted.take() {
-            let is_sent = self.start(object.clone());
-            self.predicted = Some((object, guesses - u32::from(is_sent)));
+        if let Some(mut prediction) = self.predicted.take()
+            && prediction.guesses_left > 0
+        {
+            if self.start(prediction.object.clone()) {
+                prediction.guesses_left -= 1;
+            }
+            self.predicted = Some(prediction);
         }
     }
 
@@ -111,7 +126,10 @@ impl Prefetch {
         self.version = version;
         self.files
             .retain(|file| version < file.after_version + MAX_VERSIONS);
-        self.predicted.take_if(|_| entry.end.is_some());
+        if entry.end.is_some() {
+            self.predicted = None;
+        }
+
         let Some(add) = entry.adds.last() else { return };
         let before = std::mem::replace(&mut self.producer, add.origin.map(|origin| origin.by));
         self.in_a_row = if before == self.producer {
@@ -120,19 +138,21 @@ impl Prefetch {
             1
         };
         let pays = self.in_a_row >= ALONE_AFTER && self.lake.store().usual_get() >= Some(SLOW_GET);
-        let last = add
-            .origin
-            .filter(|last| pays && add.path == predictable_name(last.by, last.first_seq));
-        self.predicted = last.map(|last| {
+        self.predicted = None;
+        if pays
+            && let Some(last) = add.origin
+            && add.path == predictable_name(last.by, last.first_seq)
+        {
             let name = predictable_name(last.by, last.first_seq.saturating_add(last.rows));
-            (
-                Created {
-                    key: self.lake.prefix().join(&name),
-                    size: add.size,
-                },
-                MAX_GUESSES,
-            )
-        });
+            let object = Created {
+                key: self.lake.prefix().join(&name),
+                size: add.size,
+            };
+            self.predicted = Some(Prediction {
+                object,
+                guesses_left: MAX_GUESSES,
+            });
+        }
     }
 
     /// Hands over the GET of a file that the log has added at `path`, if one was sent.

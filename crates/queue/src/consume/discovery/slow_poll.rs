@@ -39,12 +39,12 @@ impl SlowPoll {
             AUDIT_EVERY
         };
         let is_audit = version % every == every - 1;
-        asked.at_ns
-            + if is_audit {
-                self.pause_ns - early_ns
-            } else {
-                self.pause_ns * 3 / 2
-            }
+        let pause_ns = if is_audit {
+            self.pause_ns - early_ns
+        } else {
+            self.pause_ns * 3 / 2
+        };
+        asked.at_ns + pause_ns
     }
 
     pub(super) fn miss(&self, asked: RequestTimes) -> u64 {

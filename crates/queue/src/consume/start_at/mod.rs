@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use chrono::{DateTime, NaiveDate, NaiveTime, SecondsFormat};
 
-use super::consumer::Start;
+use super::options::Start;
 use crate::error::shortened;
 
 /// The names of the units of an age, and their seconds.
@@ -26,6 +26,8 @@ const UNITS: [(&[&str], f64); 6] = [
 /// A `StartAt` parses from `earliest`, `latest`, `snapshot`, a version (`17`), a time
 /// (`2026-12-24T08:00:00Z`, `2026-12-24T09:00:00+01:00`), a date (`2026-12-24`, from midnight UTC)
 /// or an age (`2h`, `1h30m`).
+///
+/// See the example of [`Queue::seek`](crate::Queue::seek).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StartAt {
@@ -68,6 +70,11 @@ pub struct BeforeOldest {
 }
 
 /// The error for text that isn't a [`StartAt`].
+///
+/// ```
+/// let error = "2026-12-24T08:00".parse::<s3mq_queue::StartAt>().unwrap_err();
+/// assert!(error.to_string().contains("has no time zone"));
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` {problem}")]
 pub struct ParseStartError {
@@ -80,8 +87,10 @@ fn millis(duration: Duration) -> i64 {
 }
 
 fn unix_ms(time: SystemTime) -> i64 {
-    time.duration_since(UNIX_EPOCH)
-        .map_or_else(|before| -millis(before.duration()), millis)
+    match time.duration_since(UNIX_EPOCH) {
+        Ok(since) => millis(since),
+        Err(before) => -millis(before.duration()),
+    }
 }
 
 /// Converts Unix milliseconds; `None` outside the years 1970 to 9999: other writers may put
@@ -118,28 +127,41 @@ impl FromStr for StartAt {
             ("latest", Self::Latest),
             ("snapshot", Self::Snapshot),
         ];
-        let named = named
-            .into_iter()
-            .find(|(name, _)| word.eq_ignore_ascii_case(name))
-            .map(|(_, start)| start);
-        let start = named.or(word.parse().ok().map(Self::Version));
-        start.or(time(word).map(Self::Time)).or(age(word).map(Self::Age)).ok_or_else(|| ParseStartError {
+        for (name, start) in named {
+            if word.eq_ignore_ascii_case(name) {
+                return Ok(start);
+            }
+        }
+        if let Ok(version) = word.parse() {
+            return Ok(Self::Version(version));
+        }
+        if let Some(time) = time(word) {
+            return Ok(Self::Time(time));
+        }
+        if let Some(age) = age(word) {
+            return Ok(Self::Age(age));
+        }
+
+        let problem = if time(&format!("{word}Z")).is_some() {
+            "has no time zone; add Z for UTC, or an offset such as +01:00"
+        } else {
+            "is not earliest, latest, snapshot, a version (17), a time (2026-12-24T08:00:00Z), a \
+             date (2026-12-24) or an age (2h)"
+        };
+        Err(ParseStartError {
             text: shortened(text),
-            problem: match time(&format!("{word}Z")) {
-                Some(_) => "has no time zone; add Z for UTC, or an offset such as +01:00",
-                None => {
-                    "is not earliest, latest, snapshot, a version (17), a time (2026-12-24T08:00:00Z), a date (2026-12-24) \
-                     or an age (2h)"
-                }
-            },
+            problem,
         })
     }
 }
 
+/// Parses a date, or a time with its zone.
 fn time(text: &str) -> Option<SystemTime> {
     // The year has four digits, so that 24-12-26 isn't a day in the year 24.
-    text.get(..4)
-        .filter(|year| year.bytes().all(|byte| byte.is_ascii_digit()))?;
+    let year = text.get(..4)?;
+    if !year.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
     if let Ok(date) = NaiveDate::parse_from_str(text, "%Y-%m-%d") {
         return Some(date.and_time(NaiveTime::MIN).and_utc().into());
     }
@@ -153,7 +175,13 @@ fn time(text: &str) -> Option<SystemTime> {
 
 /// Parses an age such as `1h30m`. The units must descend.
 fn age(text: &str) -> Option<Duration> {
-    let (mut rest, mut seconds, mut larger) = (text, 0.0, f64::INFINITY);
+    if text.is_empty() {
+        return None;
+    }
+    let mut rest = text;
+    let mut seconds = 0.0;
+    // The length of the previous unit, in seconds.
+    let mut larger = f64::INFINITY;
     while !rest.is_empty() {
         let (number, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
         let after = after.trim_start();
@@ -168,15 +196,11 @@ fn age(text: &str) -> Option<Duration> {
         let (_, factor) = UNITS
             .iter()
             .find(|(names, factor)| *factor < larger && names.iter().any(is_it))?;
-        (rest, seconds, larger) = (
-            after.trim_start(),
-            seconds + number.parse::<f64>().ok()? * factor,
-            *factor,
-        );
+        seconds += number.parse::<f64>().ok()? * factor;
+        larger = *factor;
+        rest = after.trim_start();
     }
-    Duration::try_from_secs_f64(seconds)
-        .ok()
-        .filter(|_| larger.is_finite())
+    Duration::try_from_secs_f64(seconds).ok()
 }
 
 impl fmt::Display for StartAt {
@@ -194,10 +218,12 @@ impl fmt::Display for StartAt {
 
 impl fmt::Display for BeforeOldest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (version, committed) = (self.version, rfc_3339(self.committed));
+        let version = self.version;
+        let committed = rfc_3339(self.committed);
         write!(
             f,
-            "that time is before the oldest version ({version}, committed at {committed}); starting from the earliest"
+            "that time is before the oldest version ({version}, committed at {committed}); \
+             starting from the earliest"
         )
     }
 }

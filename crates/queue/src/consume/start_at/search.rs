@@ -9,7 +9,7 @@
 use futures::future::BoxFuture;
 
 use super::{BeforeOldest, ResolvedStart, StartAt, millis, system_time, unix_ms};
-use crate::consume::consumer::Start;
+use crate::consume::options::Start;
 use crate::error::CoreError;
 use crate::log::entries::{Entries, ReadEntry, latest_version, search};
 use crate::log::lake::Lake;
@@ -58,11 +58,11 @@ impl StartAt {
                 return at(Start::Version(first));
             }
             let read = lake.read_backlog_entry(oldest).await?;
-            // If the entry was cleaned away just now, its time is unknown.
-            let committed_ms = read
-                .bytes
-                .as_ref()
-                .map_or(time_ms, |_| stamp_ms(&read).unwrap_or(read.written_ms));
+            let committed_ms = match read.bytes {
+                Some(_) => stamp_ms(&read).unwrap_or(read.written_ms),
+                // The entry was cleaned away just now, so its time is unknown.
+                None => time_ms,
+            };
             let before_oldest = system_time(committed_ms).map(|committed| BeforeOldest {
                 version: oldest,
                 committed,
@@ -89,7 +89,8 @@ async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, Core
     let mut first = search(lake, oldest..end, is_since).await?;
     // `copied` is the last version before `first` that adds rows and counts as older than
     // `time_ms`, although the store received it later.
-    let (mut unread, mut copied) = (first, None);
+    let mut copied = None;
+    let mut unread = first;
     while unread > oldest.max(first.saturating_sub(LOOK_BACK)) {
         let versions = oldest.max(first.saturating_sub(LOOK_BACK))..unread;
         unread = versions.start;
@@ -98,7 +99,8 @@ async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, Core
             // A gap may hide messages since that time. Start at the gap, so that the consumer
             // reports it.
             if is_since(&read) || (read.bytes.is_none() && read.version + 1 == first) {
-                (first, copied) = (read.version, None);
+                first = read.version;
+                copied = None;
             } else if stored_by_ms(&read) >= time_ms
                 && matches!(read.parse(), Ok(Some(entry)) if !entry.adds.is_empty())
             {
@@ -108,8 +110,9 @@ async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, Core
     }
     if let Some(version) = copied {
         tracing::warn!(
-            "{}: skipping version {version} and all earlier versions; the store received it after the start time, but its \
-             writer dated it over 15 minutes earlier, which is normal in a copied table; if the writer's clock was wrong, start earlier",
+            "{}: skipping version {version} and all earlier versions; the store received it after \
+             the start time, but its writer dated it over 15 minutes earlier, which is normal in a \
+             copied table; if the writer's clock was wrong, start earlier",
             lake.describe()
         );
     }

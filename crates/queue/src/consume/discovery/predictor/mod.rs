@@ -58,9 +58,16 @@ pub(super) struct Predictor {
     is_measured: bool,
     /// When the last commit was found, or else the first GET answered.
     found_ns: Option<f64>,
-    /// When the GET for the awaited version is due, and how much of that is margin; `None` if that
-    /// can't be predicted.
-    aim_ns: Option<(f64, f64)>,
+    /// `None` if the time of the awaited version can't be predicted.
+    aim: Option<Aim>,
+}
+
+/// When the GET for the awaited version is due.
+#[derive(Clone, Copy, Debug)]
+struct Aim {
+    at_ns: f64,
+    /// How much of `at_ns` was added to be surer of a hit.
+    margin_ns: f64,
 }
 
 impl Predictor {
@@ -74,14 +81,15 @@ impl Predictor {
             was_early: false,
             is_measured: false,
             found_ns: None,
-            aim_ns: None,
+            aim: None,
         }
     }
 
     /// Notes a hit; `sent` is `None` for a commit that says nothing of the producers' pace. Returns
     /// when to request the next version.
     pub(super) fn hit(&mut self, asked: RequestTimes, sent: Option<Sent>) -> u64 {
-        let (now_ns, answer_ns) = (asked.answered_ns as f64, self.answered(asked));
+        let now_ns = asked.answered_ns as f64;
+        let answer_ns = self.answered(asked);
         // A GET that meets the commit's lock sleeps and then hits. If such a hit counted as well
         // timed, more and more GETs would meet the lock.
         let has_slept = self.locks && asked.took_ns() > SLEPT_ANSWERS * answer_ns;
@@ -91,15 +99,15 @@ impl Predictor {
         };
         self.found_ns = Some(now_ns);
         self.is_measured |= was_missed;
-        if self
-            .grid
-            .last()
-            .is_some_and(|last| sent.at_ns < last.at_ns - self.expected_ns)
+        if let Some(last) = self.grid.last()
+            && sent.at_ns < last.at_ns - self.expected_ns
         {
             // The producer's clock was set back, or another host commits.
-            (self.grid, self.lag) = Default::default();
+            self.grid = Grid::default();
+            self.lag = None;
         }
         self.grid.push(sent);
+
         let seen_ns = asked.at_ns as f64 - sent.at_ns;
         let due = self.grid.due().filter(|_| self.is_measured);
         let wait_ns = self.longest_wait_ns(0.0);
@@ -110,15 +118,18 @@ impl Predictor {
         // A miss says nothing against the lag unless the GET was timed for this commit, not for an
         // empty interval.
         let was_aimed_at = self
-            .aim_ns
-            .is_some_and(|(aim_ns, _)| sent.at_ns + lag.ns < aim_ns + period_ns / 2.0);
-        match (has_slept, was_missed && was_aimed_at) {
-            (true, _) => lag.slept(seen_ns, answer_ns),
-            (_, true) => lag.missed(seen_ns, answer_ns / 2.0 + HITS_A_MISS * drift_ns),
-            _ => lag.hit(seen_ns, drift_ns),
+            .aim
+            .is_some_and(|aim| sent.at_ns + lag.ns < aim.at_ns + period_ns / 2.0);
+        if has_slept {
+            lag.slept(seen_ns, answer_ns);
+        } else if was_missed && was_aimed_at {
+            lag.missed(seen_ns, answer_ns / 2.0 + HITS_A_MISS * drift_ns);
+        } else {
+            lag.hit(seen_ns, drift_ns);
         }
         let lag_ns = lag.ns;
-        self.aim_ns = None;
+
+        self.aim = None;
         let Some(Due {
             at_ns, spread_ns, ..
         }) = due
@@ -126,11 +137,10 @@ impl Predictor {
             // The next commit came after this one, so its wait counts from then. A commit that
             // looks younger than any before has no known age, and may be part of a backlog.
             let has_age = self.is_measured && age_ns >= 0.0;
-            return if has_age {
-                (asked.at_ns as f64 - age_ns + wait_ns).max(now_ns)
-            } else {
-                now_ns
-            } as u64;
+            if !has_age {
+                return now_ns as u64;
+            }
+            return (asked.at_ns as f64 - age_ns + wait_ns).max(now_ns) as u64;
         };
         let safe_ns = 2.0 * (spread_ns + answer_ns);
         let margin_ns = if self.locks {
@@ -138,73 +148,79 @@ impl Predictor {
         } else {
             spread_ns.min(period_ns * UNNOTICED)
         };
-        self.aim_ns = Some((at_ns + lag_ns + margin_ns, margin_ns));
+        let aim = Aim {
+            at_ns: at_ns + lag_ns + margin_ns,
+            margin_ns,
+        };
+        self.aim = Some(aim);
+
         // A commit that has waited for longer than planned was off the grid, or part of a backlog.
         let may_have_more = seen_ns - lag_ns > margin_ns + safe_ns.min(period_ns / 4.0);
         if may_have_more {
             asked.answered_ns
         } else {
-            self.within_reach(at_ns + lag_ns + margin_ns, now_ns)
+            self.within_reach(aim.at_ns, now_ns)
         }
     }
 
     /// Notes a miss. Returns when to request the version again.
     pub(super) fn miss(&mut self, asked: RequestTimes) -> u64 {
-        let (now_ns, answer_ns) = (asked.answered_ns as f64, self.answered(asked));
-        if let Some((aim_ns, _)) = self
-            .aim_ns
-            .filter(|(aim_ns, _)| *aim_ns > asked.at_ns as f64)
+        let now_ns = asked.answered_ns as f64;
+        let answer_ns = self.answered(asked);
+        if let Some(aim) = self.aim
+            && aim.at_ns > asked.at_ns as f64
         {
-            return self.within_reach(aim_ns, now_ns);
+            return self.within_reach(aim.at_ns, now_ns);
         }
+
         self.was_early = true;
         let silent_ns = now_ns - *self.found_ns.get_or_insert(now_ns);
         // The pause doubles while a commit is overdue.
-        let overdue_ns = self.aim_ns.map_or(f64::INFINITY, |(aim_ns, margin_ns)| {
-            (now_ns - aim_ns).max(margin_ns)
-        });
+        let overdue_ns = match self.aim {
+            Some(aim) => (now_ns - aim.at_ns).max(aim.margin_ns),
+            None => f64::INFINITY,
+        };
         let least_ns = if self.locks {
             LOCKED_ANSWERS * answer_ns
         } else {
             MIN_PAUSE.as_nanos() as f64
         };
-        (now_ns
-            + overdue_ns
-                .min(self.longest_wait_ns(silent_ns))
-                .max(least_ns)
-                .min(self.expected_ns)) as u64
+        let pause_ns = overdue_ns
+            .min(self.longest_wait_ns(silent_ns))
+            .max(least_ns)
+            .min(self.expected_ns);
+        (now_ns + pause_ns) as u64
     }
 
     /// How long a commit that can't be predicted may wait, when none has come for `silent_ns`.
     fn longest_wait_ns(&self, silent_ns: f64) -> f64 {
-        match self.grid.mean_gap_ns() {
-            _ if silent_ns > IDLE_INTERVALS * self.expected_ns => self.expected_ns,
-            None => LEAST_WAIT * self.expected_ns,
-            Some(gap_ns) => {
-                let wait_ns =
-                    WAIT_NS.clamp(LEAST_WAIT * self.expected_ns, MOST_WAIT * self.expected_ns);
-                (WAIT_COMMITS * gap_ns).max(silent_ns).min(wait_ns)
-            }
+        if silent_ns > IDLE_INTERVALS * self.expected_ns {
+            return self.expected_ns;
         }
+        let Some(gap_ns) = self.grid.mean_gap_ns() else {
+            return LEAST_WAIT * self.expected_ns;
+        };
+        let wait_ns = WAIT_NS.clamp(LEAST_WAIT * self.expected_ns, MOST_WAIT * self.expected_ns);
+        (WAIT_COMMITS * gap_ns).max(silent_ns).min(wait_ns)
     }
 
     /// Returns `aim_ns`, or one expected interval from now if `aim_ns` is much further away.
     fn within_reach(&self, aim_ns: f64, now_ns: f64) -> u64 {
         let is_far = aim_ns - now_ns > 1.25 * self.expected_ns;
-        (if is_far {
-            now_ns + self.expected_ns
+        if is_far {
+            (now_ns + self.expected_ns) as u64
         } else {
-            aim_ns.max(now_ns)
-        }) as u64
+            aim_ns.max(now_ns) as u64
+        }
     }
 
     /// Notes a response time, and returns the usual one. Fixed steps keep sleeping GETs from
     /// counting much.
     fn answered(&mut self, asked: RequestTimes) -> f64 {
         let usual_ns = self.answer_ns.unwrap_or(asked.took_ns()).max(1.0);
-        *self
-            .answer_ns
-            .insert(asked.took_ns().clamp(usual_ns / 1.1, usual_ns * 1.1))
+        let answer_ns = asked.took_ns().clamp(usual_ns / 1.1, usual_ns * 1.1);
+        self.answer_ns = Some(answer_ns);
+        answer_ns
     }
 }
 
@@ -256,16 +272,20 @@ impl Lag {
     }
 
     fn step_to(&mut self, ns: f64, seen_ns: f64) {
-        [self.ns, self.set_ns, self.lowest_ns] =
-            [ns, self.set_ns, self.lowest_ns].map(|ns| ns.min(seen_ns));
+        self.ns = ns.min(seen_ns);
+        self.set_ns = self.set_ns.min(seen_ns);
+        self.lowest_ns = self.lowest_ns.min(seen_ns);
+
         self.since_failure = self.since_failure.saturating_add(1);
         let retry_at = RETRY_AFTER << (2 * self.failures.clamp(1, 5) - 2);
         if self.early_ns.len() == EARLY_IN_A_ROW {
             self.ns = self.early_ns.drain(..).fold(f64::INFINITY, f64::min);
-            (self.set_ns, self.failures, self.since_failure) =
-                (self.ns, self.failures.saturating_add(1), 0);
+            self.set_ns = self.ns;
+            self.failures = self.failures.saturating_add(1);
+            self.since_failure = 0;
         } else if self.failures > 0 && self.since_failure == retry_at {
-            (self.ns, self.set_ns) = (self.lowest_ns, self.lowest_ns);
+            self.ns = self.lowest_ns;
+            self.set_ns = self.lowest_ns;
         } else if self.since_failure == retry_at + RETRY_AFTER {
             self.failures = 0;
         }
