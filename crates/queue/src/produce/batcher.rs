@@ -44,10 +44,10 @@ impl Batcher {
     /// closed first.
     #[inline]
     pub fn fits(&self, count: usize, bytes: usize, key_bytes: usize) -> bool {
-        (self.fits_bytes(bytes)
+        let has_room = self.fits_bytes(bytes)
             && self.batch.len() + count <= Cadence::MAX_BATCH_MESSAGES
-            && self.key_bytes + key_bytes <= MAX_KEY_BYTES)
-            || self.batch.is_empty()
+            && self.key_bytes + key_bytes <= MAX_KEY_BYTES;
+        has_room || self.batch.is_empty()
     }
 
     /// Like [`fits`](Self::fits), for messages so large that their bytes fill a batch before their
@@ -60,10 +60,11 @@ impl Batcher {
     /// Whether the open batch is to be closed because its interval is over. `is_held_up` says that
     /// an earlier batch hasn't progressed far enough (see `Cadence::progress`).
     pub fn is_due(&mut self, now_ns: u64, is_held_up: bool) -> bool {
-        now_ns >= self.cadence.boundary_ns()
-            && self
-                .cadence
-                .closes(now_ns, self.batch.is_empty(), is_held_up)
+        if now_ns < self.cadence.boundary_ns() {
+            return false;
+        }
+        self.cadence
+            .closes(now_ns, self.batch.is_empty(), is_held_up)
     }
 
     /// Returns the open batch, and opens the next one. After a lost race, later intervals end

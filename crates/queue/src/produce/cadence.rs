@@ -8,9 +8,6 @@ use std::time::Duration;
 
 use s3mq_clock::Anchor;
 use s3mq_seam::random;
-use tokio::sync::watch;
-
-use super::producer::Producer;
 
 /// Limits of the retry interval while earlier batches wait for their commit. It is a tenth of the
 /// commit interval.
@@ -52,25 +49,9 @@ impl Cadence {
     /// How long before `now_ns` the interval of a group commit began. Multiples of the interval in
     /// Unix time are the same for all producers, whenever each was started.
     pub fn into_shared_interval_ns(anchor: &Anchor, now_ns: u64, interval_ns: u64) -> u64 {
-        anchor
-            .at_us(now_ns)
-            .rem_euclid((interval_ns / 1_000).max(1) as i64) as u64
-            * 1_000
-    }
-
-    /// How many of a producer's batches have progressed far enough for the next batch to be closed.
-    pub(crate) fn progress(
-        producer: &Producer,
-        interval: Duration,
-        is_in_group: bool,
-    ) -> watch::Receiver<u64> {
-        // At the shortest interval, batches that overlap would load the store until each request is
-        // slow.
-        if interval <= Self::MIN_INTERVAL && !is_in_group {
-            producer.committed()
-        } else {
-            producer.committing()
-        }
+        let interval_us = (interval_ns / 1_000).max(1) as i64;
+        let elapsed_us = anchor.at_us(now_ns).rem_euclid(interval_us);
+        elapsed_us as u64 * 1_000
     }
 
     /// When [`Cadence::closes`] is to be asked next.

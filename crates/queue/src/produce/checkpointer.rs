@@ -1,67 +1,38 @@
 //! Decides when a producer makes a checkpoint, and makes it beside the commits.
+//!
+//! To save GETs, the producer passes on up to 16 MiB of log entries that it already knows. Writing
+//! the checkpoint is left to `table::checkpoint` (`docs/decisions/0005`).
 
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
-use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
 
 use super::notice::{Notice, notify};
+use super::options::ProducerOptions;
 use super::patience::Patience;
-use super::producer::{ProducerOptions, Tip};
+use super::progress::Tip;
 use crate::log::lake::Lake;
 use crate::storage::Requests;
 use crate::table::checkpoint::{
-    CheckpointAnswer, CheckpointOptions, RecentEntries, make_checkpoint, next_due, requests_for,
+    CheckpointOptions, RecentEntries, make_checkpoint, next_due, requests_for,
 };
 use s3mq_clock::monotonic_ns;
 
-/// A checkpoint that was due.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Checkpoint {
-    /// The checkpoint's version.
-    pub version: u64,
-    /// When the checkpoint began, in Unix microseconds of the producer's clock.
-    pub started_us: i64,
-    /// How long the checkpoint took, in seconds.
-    pub seconds: f64,
-    /// How the checkpoint ended.
-    pub outcome: CheckpointOutcome,
-    /// The requests that the checkpoint sent. The producer's store doesn't count them.
-    pub requests: Requests,
-}
-
-/// How a checkpoint ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum CheckpointOutcome {
-    /// The checkpoint exists.
-    Made,
-    /// The store or delta-rs failed; a warning says why.
-    Failed,
-    /// The previous checkpoint was still being made.
-    Skipped,
-    /// The producer had finished and didn't wait any longer.
-    Abandoned,
-}
-
-/// Does the same as [`make_checkpoint`], in another process for example. Its future may be dropped.
-#[derive(Clone)]
-pub(crate) struct CheckpointHook(
-    pub Arc<dyn Fn(u64, CheckpointOptions) -> BoxFuture<'static, CheckpointAnswer> + Send + Sync>,
-);
-
-impl fmt::Debug for CheckpointHook {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("CheckpointHook")
-    }
-}
+pub use super::notice::{Checkpoint, CheckpointOutcome};
+pub(crate) use super::options::CheckpointHook;
 
 /// How long a producer that has finished waits for its running checkpoint.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The checkpoint that was started last.
+#[derive(Debug)]
+struct Running {
+    /// What is known of the checkpoint if it has to be abandoned.
+    begun: Checkpoint,
+    task: JoinHandle<()>,
+}
 
 /// Makes the checkpoints of one producer.
 #[derive(Debug)]
@@ -69,8 +40,7 @@ pub(crate) struct Checkpointer {
     lake: Lake,
     options: ProducerOptions,
     entries: RecentEntries,
-    /// The checkpoint that was started last, as it is reported if it is abandoned, and its task.
-    running: Option<(Checkpoint, JoinHandle<()>)>,
+    running: Option<Running>,
     /// Whether a checkpoint is being made. The task may run a little longer than that, to report
     /// it.
     is_busy: Arc<AtomicBool>,
@@ -109,7 +79,8 @@ impl Checkpointer {
         let due = version
             .checked_sub(1)
             .and_then(|before| next_due(before, self.options.checkpoint_interval));
-        if !std::mem::take(&mut self.is_overdue) && due != Some(version) {
+        let was_overdue = std::mem::take(&mut self.is_overdue);
+        if !was_overdue && due != Some(version) {
             return;
         }
         let begun = Checkpoint {
@@ -119,22 +90,31 @@ impl Checkpointer {
             outcome: CheckpointOutcome::Skipped,
             requests: Requests::default(),
         };
-        let (lake, notices) = (self.lake.clone(), self.options.notices.clone());
         if self.is_busy.swap(true, Relaxed) {
             self.entries.keep();
-            notify(&notices, Notice::Checkpoint(begun));
+            notify(&self.options.notices, Notice::Checkpoint(begun));
             return;
         }
-        let by = self.options.checkpoint_hook.clone();
+        self.start(begun);
+    }
+
+    /// Makes a checkpoint in a task, which reports the outcome.
+    fn start(&mut self, begun: Checkpoint) {
+        let version = begun.version;
+        let lake = self.lake.clone();
+        let notices = self.options.notices.clone();
+        let hook = self.options.checkpoint_hook.clone();
         let options = CheckpointOptions {
             append_to_existing: self.options.append_to_existing,
             entries: self.entries.take(),
             requests_at_once: requests_for(std::mem::take(&mut self.earlier_entries)),
         };
-        let (started_ns, started_us) = (monotonic_ns(), begun.started_us);
+        let started_ns = monotonic_ns();
+        let started_us = begun.started_us;
         let is_busy = self.is_busy.clone();
+
         let task = tokio::spawn(async move {
-            let (requests, made) = match by {
+            let (requests, made) = match hook {
                 None => make_checkpoint(&lake, version, options).await,
                 Some(CheckpointHook(make)) => make(version, options).await,
             };
@@ -160,13 +140,13 @@ impl Checkpointer {
             is_busy.store(false, Relaxed);
             notify(&notices, Notice::Checkpoint(checkpoint));
         });
-        self.running = Some((begun, task));
+        self.running = Some(Running { begun, task });
     }
 
     /// Ends the checkpointer once the producer has finished: waits for a checkpoint that is still
     /// being made.
     pub(crate) async fn finish(&mut self) {
-        let Some((begun, mut task)) = self.running.take() else {
+        let Some(Running { begun, mut task }) = self.running.take() else {
             return;
         };
         let patience = self
@@ -174,28 +154,31 @@ impl Checkpointer {
             .patience
             .clone()
             .unwrap_or_else(|| Patience::new(FINISH_TIMEOUT));
-        if patience.wait_for(&mut task).await.is_none() {
-            // The checkpoint's thread ends with the checkpoint or with the process, whichever comes
-            // first.
-            task.abort();
-            if task.await.is_err() {
-                let seconds = (self.options.anchor.now_us() - begun.started_us) as f64 / 1e6;
-                if self.options.notices.is_none() {
-                    tracing::warn!(
-                        "the producer of {} closes before its checkpoint is done; a later producer makes one",
-                        self.lake.describe()
-                    );
-                }
-                let outcome = CheckpointOutcome::Abandoned;
-                notify(
-                    &self.options.notices,
-                    Notice::Checkpoint(Checkpoint {
-                        seconds,
-                        outcome,
-                        ..begun
-                    }),
-                );
-            }
+        if patience.wait_for(&mut task).await.is_some() {
+            return;
         }
+
+        // The checkpoint's thread ends with the checkpoint or with the process, whichever comes
+        // first.
+        task.abort();
+        if task.await.is_ok() {
+            // The task ended just in time, and has reported the checkpoint itself.
+            return;
+        }
+
+        let seconds = (self.options.anchor.now_us() - begun.started_us) as f64 / 1e6;
+        if self.options.notices.is_none() {
+            tracing::warn!(
+                "the producer of {} closes before its checkpoint is done; a later producer makes \
+                 one",
+                self.lake.describe()
+            );
+        }
+        let abandoned = Checkpoint {
+            seconds,
+            outcome: CheckpointOutcome::Abandoned,
+            ..begun
+        };
+        notify(&self.options.notices, Notice::Checkpoint(abandoned));
     }
 }

@@ -11,7 +11,7 @@ use s3mq_clock::BootInstant;
 use s3mq_seam::random;
 use uuid::Uuid;
 
-use super::producer::{Progress, Tip};
+use super::progress::{Progress, Tip};
 use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, commit_of_end};
 use crate::log::lake::Lake;
@@ -36,6 +36,7 @@ pub(crate) struct Fenced {
     pub has_unread_versions: bool,
 }
 
+/// The proposal of the end of stream. It counts the epoch's messages in the versions it passes.
 #[derive(Debug)]
 struct End {
     by: ProducerEpoch,
@@ -89,18 +90,14 @@ impl Fence {
         let asked = BootInstant::now();
         self.end.sent_us = self.anchor.now_us();
         let version = self.committer.commit_proposal(&mut self.end).await?.version;
-        let (found, has_unread_versions) = (
-            std::mem::take(&mut self.end.found),
-            self.end.has_unread_versions,
-        );
         Ok(Fenced {
             tip: Tip {
                 version,
                 asked,
                 checkpoint: None,
             },
-            found,
-            has_unread_versions: has_unread_versions || self.end.next < version,
+            found: std::mem::take(&mut self.end.found),
+            has_unread_versions: self.end.has_unread_versions || self.end.next < version,
         })
     }
 }
@@ -130,8 +127,9 @@ impl Proposal for End {
         if let Some(progress) = Progress::in_entry(self.by, version, entry) {
             self.messages = progress.messages;
             // The versions of the epoch's earlier messages may be among the unread ones.
-            self.found
-                .extend((!self.has_unread_versions).then_some(progress));
+            if !self.has_unread_versions {
+                self.found.push(progress);
+            }
         }
         Ok(())
     }

@@ -1,4 +1,8 @@
 //! Limits on the batches that are being encoded or uploaded, or wait for their commit.
+//!
+//! The store's `Window` decides how many bytes may be in flight, and this module enforces that. It
+//! also halves the number of concurrent uploads when one takes more than 10 s, unless the single
+//! connections are what is slow.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,7 +16,7 @@ use crate::storage::{Direction, SLOW_TRANSFER, Store, Window};
 /// In the window, a batch counts for at least this size, since each takes a socket too.
 const MIN_BATCH_BYTES: usize = 4 << 20;
 /// Uploads that run together should end within this time. A file is stored again if half of the
-/// retention has passed since its upload began, and the speed of the line is only an estimate.
+/// retention has passed since its upload began, and the bandwidth is only an estimate.
 const MAX_UPLOAD_SECONDS: f64 = 0.4 * MIN_DELETED_FILE_RETENTION.as_secs_f64();
 
 pub(super) struct InFlight {
@@ -22,8 +26,8 @@ pub(super) struct InFlight {
     usual_batches: usize,
     pub(super) window: Window,
     uploads: usize,
-    /// On a thin line uploads only delay each other, and a file that waits minutes for its commit
-    /// has to be stored again.
+    /// The limit on concurrent uploads. With little bandwidth, uploads only delay each other, and a
+    /// file that waits minutes for its commit has to be stored again.
     max_uploads: usize,
     /// When `max_uploads` was last halved, in Unix microseconds.
     halved_us: i64,
@@ -95,12 +99,13 @@ impl InFlight {
     }
 
     pub(super) fn stored(&mut self, file: &StoredFile) {
-        let took =
-            Duration::from_micros((file.stamps.stored_us - file.stamps.encoded_us).max(0) as u64);
+        let took_us = (file.stamps.stored_us - file.stamps.encoded_us).max(0);
+        let took = Duration::from_micros(took_us as u64);
         self.window.passed(file.data_bytes as usize, took, took);
         self.uploads -= 1;
-        let is_line_full = took > SLOW_TRANSFER && !self.window.has_slow_connections();
-        if !is_line_full {
+
+        let is_saturated = took > SLOW_TRANSFER && !self.window.has_slow_connections();
+        if !is_saturated {
             self.max_uploads = self.usual_batches.min(self.max_uploads.saturating_add(1));
         } else if file.stamps.encoded_us >= self.halved_us {
             // An upload that began before the last halving doesn't show whether that has helped.

@@ -24,8 +24,13 @@ impl Patience {
     /// Ends all waits after `time` at the latest.
     pub(crate) fn end_within(&self, time: Duration) {
         let end = Instant::now().checked_add(time);
-        self.deadline
-            .send_modify(|deadline| *deadline = deadline.iter().copied().chain(end).min());
+        self.deadline.send_modify(|deadline| {
+            if let Some(end) = end
+                && deadline.is_none_or(|current| end < current)
+            {
+                *deadline = Some(end);
+            }
+        });
     }
 
     /// Returns `None` if the patience ends before the work does.
@@ -33,9 +38,14 @@ impl Patience {
         self.end_within(self.limit);
         let mut deadline = self.deadline.subscribe();
         let over = async {
-            while let Some(end) = { *deadline.borrow_and_update() }
-                && timeout_at(end, deadline.changed()).await.is_ok()
-            {}
+            loop {
+                let Some(end) = *deadline.borrow_and_update() else {
+                    break;
+                };
+                if timeout_at(end, deadline.changed()).await.is_err() {
+                    break;
+                }
+            }
         };
         tokio::select! {
             biased;

@@ -83,31 +83,19 @@ pub(crate) async fn preload(
         epoch: random::id(),
     };
     let epochs: Vec<_> = (0..writers.producers.get()).map(epoch).collect();
-    let turns: Vec<_> = epochs
-        .chunks(if writers.group_commit {
-            epochs.len()
-        } else {
-            1
-        })
-        .collect();
-    let (before, last) = (opened.version, opened.version + options.versions);
-    let making = CheckpointOptions {
-        requests_at_once: AT_ONCE,
-        append_to_existing: options.append_to_existing,
-        ..CheckpointOptions::default()
+    // The producers of each version, in rotation.
+    let files_per_version = if writers.group_commit {
+        epochs.len()
+    } else {
+        1
     };
-    let checkpoint = |version, entries| {
-        let (lake, making) = (
-            lake.clone(),
-            CheckpointOptions {
-                entries,
-                ..making.clone()
-            },
-        );
-        tokio::spawn(async move { make_checkpoint(&lake, version, making).await })
-    };
+    let turns: Vec<_> = epochs.chunks(files_per_version).collect();
+    let before = opened.version;
+    let last = before + options.versions;
+
     // One checkpoint at a time, made while the versions after it are written.
-    let (mut running, mut checkpoints) = (None, 0);
+    let mut running = None;
+    let mut checkpoints = 0;
     let mut done = before;
     while done < last {
         let stretch =
@@ -115,21 +103,23 @@ pub(crate) async fn preload(
         let until = stretch.min(last);
         let messages = (done + 1..=until).map_while(|version| Some((version, message()?)));
         let versions = futures::stream::iter(messages).map(|(version, message)| {
-            let (number, anchor) = (version - before - 1, options.anchor.clone());
-            let (epochs, seq) = (
-                turns[number as usize % turns.len()],
-                number / turns.len() as u64,
-            );
-            let naming = match writers.group_commit {
-                true => Naming::Announced(After::new(&opened.metadata.id, version - 1)),
-                false => Naming::Predictable,
+            let number = version - before - 1;
+            let anchor = options.anchor.clone();
+            let epochs = turns[number as usize % turns.len()];
+            let seq = number / turns.len() as u64;
+            let naming = if writers.group_commit {
+                Naming::Announced(After::new(&opened.metadata.id, version - 1))
+            } else {
+                Naming::Predictable
             };
             add_version(lake, version, epochs, seq, message, anchor, naming)
         });
         let mut versions = versions.buffer_unordered(AT_ONCE);
-        let (mut added, mut entries) = (done - before, BTreeMap::new());
+
+        let mut added = done - before;
+        let mut entries = BTreeMap::new();
         while let Some((version, entry)) = versions.try_next().await? {
-            if entries.len() * turns[0].len() < MAX_KNOWN_FILES {
+            if entries.len() * files_per_version < MAX_KNOWN_FILES {
                 entries.insert(version, entry);
             }
             added += 1;
@@ -141,7 +131,7 @@ pub(crate) async fn preload(
         }
         if options.checkpoint_interval > 0 {
             checkpoints += finished(lake, running.take()).await?;
-            running = Some(checkpoint(done, entries));
+            running = Some(start_checkpoint(lake.clone(), &options, done, entries));
         }
     }
     checkpoints += finished(lake, running).await?;
@@ -149,6 +139,21 @@ pub(crate) async fn preload(
         last_version: done,
         checkpoints,
     })
+}
+
+/// Makes the checkpoint of `version` in a task. `entries` are log entries that it needn't fetch.
+fn start_checkpoint(
+    lake: Lake,
+    options: &PreloadOptions,
+    version: u64,
+    entries: BTreeMap<u64, Bytes>,
+) -> JoinHandle<CheckpointAnswer> {
+    let options = CheckpointOptions {
+        entries,
+        requests_at_once: AT_ONCE,
+        append_to_existing: options.append_to_existing,
+    };
+    tokio::spawn(async move { make_checkpoint(&lake, version, options).await })
 }
 
 /// Commits `version` with a data file from each of `epochs`. Returns the version and its log entry.
@@ -164,7 +169,8 @@ fn add_version<'a>(
     Box::pin(async move {
         let mut files = Vec::new();
         for &by in epochs {
-            let (batch, format) = (Batch::from_iter([&message]), DataFormat::default());
+            let batch: Batch = std::iter::once(&message).collect();
+            let format = DataFormat::default();
             files.push(
                 store_batch(lake.clone(), by, format, anchor.clone(), seq, batch, naming).await?,
             );
@@ -189,6 +195,6 @@ async fn finished(
 ) -> Result<u64, CoreError> {
     let Some(running) = running else { return Ok(0) };
     let (_, made) = running.await?;
-    made.map_err(|error| lake.cannot("checkpoint", error.to_string()))
-        .map(|()| 1)
+    made.map_err(|error| lake.cannot("checkpoint", error.to_string()))?;
+    Ok(1)
 }

@@ -8,7 +8,8 @@ use futures::future::BoxFuture;
 use s3mq_seam::random;
 
 use super::checkpointer::Checkpointer;
-use super::producer::{ProducerOptions, check_batch};
+use super::options::ProducerOptions;
+use super::producer::check_batch;
 use super::upload::{Append, Naming, store_batch};
 use crate::data::batch::Batch;
 use crate::error::CoreError;
@@ -123,25 +124,21 @@ impl TransactionalProducer {
                     "is empty, and there is no transaction identifier to set".to_owned(),
                 ));
             }
-            let (lake, anchor) = (self.lake.clone(), self.options.anchor.clone());
+
+            let lake = self.lake.clone();
+            let anchor = self.options.anchor.clone();
             let mut table = self.take_table().await?;
-            table
-                .look_up(
-                    &lake,
-                    &transactions
-                        .iter()
-                        .map(|one| one.app_id)
-                        .collect::<Vec<_>>(),
-                )
-                .await?;
-            if let Some(other) = transactions
-                .iter()
-                .find(|one| table.last[one.app_id] != one.expected)
-            {
-                return Err(conflict(&lake, other.app_id));
+            let app_ids: Vec<_> = transactions.iter().map(|txn| txn.app_id).collect();
+            table.look_up(&lake, &app_ids).await?;
+            for txn in transactions {
+                if table.last[txn.app_id] != txn.expected {
+                    return Err(conflict(&lake, txn.app_id));
+                }
             }
+
             batch.sealed_us.get_or_insert_with(|| anchor.now_us());
-            let (rows, mut files) = (batch.len() as u64, Vec::new());
+            let rows = batch.len() as u64;
+            let mut files = Vec::new();
             if rows > 0 {
                 let format = self.options.data_format;
                 let stored = store_batch(
@@ -155,39 +152,44 @@ impl TransactionalProducer {
                 );
                 files.push(stored.await?);
             }
-            let of_txn = |one: &Transaction<'_>| Txn {
-                app_id: one.app_id.to_owned(),
-                version: one.next,
-            };
-            let (commit_id, ours) = (
-                random::id(),
-                transactions.iter().map(of_txn).collect::<Vec<_>>(),
-            );
+
+            let commit_id = random::id();
+            let ours: Vec<_> = transactions
+                .iter()
+                .map(|txn| Txn {
+                    app_id: txn.app_id.to_owned(),
+                    version: txn.next,
+                })
+                .collect();
             let inner = Append {
                 commit_id,
                 sent_us: anchor.now_us(),
                 files,
             };
-            let mut once = TxnProposal {
+            let mut proposal = TxnProposal {
                 lake: &lake,
                 inner,
                 transactions: &ours,
                 last: &mut table.last,
             };
-            table.version = table.committer.commit_proposal(&mut once).await?.version;
+            let committed = table.committer.commit_proposal(&mut proposal).await?;
+
+            table.version = committed.version;
             table.appended += rows;
-            table
-                .last
-                .extend(ours.into_iter().map(|txn| (txn.app_id, Some(txn.version))));
+            for txn in ours {
+                table.last.insert(txn.app_id, Some(txn.version));
+            }
             self.checkpoints.committed(table.version);
-            Ok(self.table.insert(table).version)
+            self.table = Some(table);
+            Ok(committed.version)
         })
     }
 
     /// Commits the end of the stream, for consumers that wait for it.
     pub(crate) fn finish(mut self) -> BoxFuture<'static, Result<(), CoreError>> {
         Box::pin(async move {
-            let (mut table, commit_id) = (self.take_table().await?, random::id());
+            let mut table = self.take_table().await?;
+            let commit_id = random::id();
             let end = EndOfStream {
                 by: table.by,
                 count: table.appended,
@@ -206,6 +208,15 @@ impl TransactionalProducer {
 }
 
 impl Table {
+    /// The identifiers among `app_ids` whose versions have not been looked up.
+    fn unknown(&self, app_ids: &[&str]) -> Vec<String> {
+        app_ids
+            .iter()
+            .filter(|app_id| !self.last.contains_key(**app_id))
+            .map(|app_id| (*app_id).to_owned())
+            .collect()
+    }
+
     /// Makes sure that `last` has the versions of `app_ids`.
     fn look_up<'a>(
         &'a mut self,
@@ -213,14 +224,10 @@ impl Table {
         app_ids: &'a [&'a str],
     ) -> BoxFuture<'a, Result<(), CoreError>> {
         Box::pin(async move {
-            let unknown = |last: &HashMap<_, _>| -> Vec<String> {
-                let unknown = app_ids.iter().filter(|app_id| !last.contains_key(**app_id));
-                unknown.map(|app_id| (*app_id).to_owned()).collect()
-            };
             // Usually, one of the newest entries has all the identifiers. The kernel would fetch
             // many entries at once.
             let mut version = self.version;
-            while !unknown(&self.last).is_empty()
+            while !self.unknown(app_ids).is_empty()
                 && version > self.version.saturating_sub(NEWEST_ENTRIES)
                 && let Some(entry) = lake.read_entry(version).await?
             {
@@ -231,15 +238,16 @@ impl Table {
                 }
                 version -= 1;
             }
-            let unknown = unknown(&self.last);
+
+            let unknown = self.unknown(app_ids);
             if !unknown.is_empty() {
                 let found =
                     last_transactions(lake, self.version, unknown.iter().cloned().collect())
                         .await?;
-                self.last.extend(unknown.into_iter().map(|app_id| {
+                for app_id in unknown {
                     let version = found.get(&app_id).copied();
-                    (app_id, version)
-                }));
+                    self.last.insert(app_id, version);
+                }
             }
             Ok(())
         })

@@ -43,7 +43,8 @@ pub(crate) async fn store_batch(
     mut batch: Batch,
     naming: Naming,
 ) -> Result<StoredFile, CoreError> {
-    let (rows, bytes) = (batch.len() as u64, batch.bytes());
+    let rows = batch.len() as u64;
+    let bytes = batch.bytes();
     // The producer that commits an announced file doesn't know the hand-over times, so they are
     // stored in the file.
     let handed_over = match naming {
@@ -63,6 +64,7 @@ pub(crate) async fn store_batch(
     let encoded_us = anchor.now_us();
     // Waiting for room, for a thread or for the processor doesn't count as encoding.
     let queued_us = (encoded_us - encoding_us).max(sealed_us.min(encoded_us));
+
     let size = body.len() as u64;
     let origin = Origin {
         by,
@@ -72,6 +74,7 @@ pub(crate) async fn store_batch(
     let put = |is_hedge: bool| {
         let path = match naming {
             Naming::Announced(after) => {
+                // The extra microsecond gives the hedge a name of its own.
                 let stamps_us = [sealed_us, queued_us, encoded_us + i64::from(is_hedge)];
                 Announcement {
                     after,
@@ -84,7 +87,8 @@ pub(crate) async fn store_batch(
             Naming::Predictable if !is_hedge => predictable_name(by, first_seq),
             Naming::Predictable | Naming::Random => name(random::id()),
         };
-        let (lake, body) = (lake.clone(), body.clone());
+        let lake = lake.clone();
+        let body = body.clone();
         async move { lake.write_file(&path, body).await.map(|()| path) }
     };
     let upload = Some((body.clone(), boottime_ns()));

@@ -26,6 +26,14 @@ const MIN_PAUSE: Duration = Duration::from_millis(1);
 /// producers: retention deletes files that no commit adds.
 const STALE_AFTER: Duration = Duration::from_secs(30);
 
+/// A stored file of another producer.
+#[derive(Debug)]
+struct Gathered {
+    /// The version that the file was announced after.
+    after_version: u64,
+    file: StoredFile,
+}
+
 #[derive(Debug)]
 pub(super) struct Gatherer {
     lake: Lake,
@@ -34,16 +42,15 @@ pub(super) struct Gatherer {
     table: u32,
     interval: Duration,
     pub peers: Peers,
-    /// Recent files of others by producer and first sequence number, with the version that each was
-    /// announced after.
-    files: BTreeMap<(ProducerEpoch, u64), (u64, StoredFile)>,
+    /// Recent files of others, by producer and first sequence number.
+    files: BTreeMap<(ProducerEpoch, u64), Gathered>,
     /// The store's notifications of new files; `None` while another producer leads.
     events: Option<mpsc::Receiver<Created>>,
     /// The first sequence number of our own latest file that an event named.
     heard_own: Option<u64>,
     /// Whether the event of our own file came within the last round. If so, the events of other
     /// producers' files are relied on.
-    hears: bool,
+    relies_on_events: bool,
     list_delay: Duration,
     /// When files were last gathered, on the boot-time clock.
     gathered_ns: u64,
@@ -67,7 +74,7 @@ impl Gatherer {
             files: BTreeMap::new(),
             events: None,
             heard_own: None,
-            hears: false,
+            relies_on_events: false,
             list_delay: Duration::ZERO,
             gathered_ns: 0,
         }
@@ -85,17 +92,17 @@ impl Gatherer {
             self.stop_listening();
         }
         self.gathered_ns = boottime_ns();
-        self.events.get_or_insert_with(|| {
-            self.lake
-                .store()
-                .listen(&self.lake.prefix().child(DIRECTORY))
-        });
+        if self.events.is_none() {
+            let directory = self.lake.prefix().child(DIRECTORY);
+            self.events = Some(self.lake.store().listen(&directory));
+        }
+
         self.peers.begin_round(own.stamps.sealed_us);
         let deadline = Instant::now() + (self.interval / 2).min(STALE_AFTER / 2);
         // If an irregular producer has a file at all, its PUT takes about as long as ours.
         let put = Duration::from_micros(own.stamps.stored_us.abs_diff(own.stamps.encoded_us));
         let grace = (put * 2).min(self.interval / 4);
-        if self.hears {
+        if self.relies_on_events {
             self.listen(deadline, Instant::now() + grace).await;
             if self.peers.missing() == Missing::Regular {
                 self.list(&versions).await?;
@@ -104,16 +111,17 @@ impl Gatherer {
             self.list_until(deadline, grace, &versions).await?;
         }
         self.peers.end_round();
+
         self.files
-            .retain(|_, (after, _)| *after >= *versions.start());
-        Ok(self.files.values().map(|(_, file)| file))
+            .retain(|_, gathered| gathered.after_version >= *versions.start());
+        Ok(self.files.values().map(|gathered| &gathered.file))
     }
 
     /// Notes that the round of `own` is committed. If files were left out because of gaps, an event
     /// was lost.
     pub(super) fn committed(&mut self, own: &StoredFile, has_gaps: bool) {
         self.take_events();
-        self.hears = !has_gaps && self.heard_own >= Some(own.origin.first_seq);
+        self.relies_on_events = !has_gaps && self.heard_own >= Some(own.origin.first_seq);
     }
 
     pub(super) fn is_stale(&self) -> bool {
@@ -122,17 +130,23 @@ impl Gatherer {
 
     /// Stops listening, and forgets the files.
     pub(super) fn stop_listening(&mut self) {
-        (self.events, self.hears) = (None, false);
+        self.events = None;
+        self.relies_on_events = false;
         self.files.clear();
     }
 
+    /// Takes notifications until no file is missing, or until the deadline for the kind of producer
+    /// that still owes a file.
     async fn listen(&mut self, for_regular: Instant, for_irregular: Instant) {
         loop {
             self.take_events();
-            let (events, deadline) = match (&mut self.events, self.peers.missing()) {
-                (None, _) | (_, Missing::Nobody) => return,
-                (Some(events), Missing::Irregular) => (events, for_irregular),
-                (Some(events), Missing::Regular) => (events, for_regular),
+            let Some(events) = &mut self.events else {
+                return;
+            };
+            let deadline = match self.peers.missing() {
+                Missing::Nobody => return,
+                Missing::Irregular => for_irregular,
+                Missing::Regular => for_regular,
             };
             let Ok(Some(created)) = timeout_at(deadline, events.recv()).await else {
                 return;
@@ -142,10 +156,8 @@ impl Gatherer {
     }
 
     fn take_events(&mut self) {
-        while let Some(created) = self
-            .events
-            .as_mut()
-            .and_then(|events| events.try_recv().ok())
+        while let Some(events) = &mut self.events
+            && let Ok(created) = events.try_recv()
         {
             self.on_created(created);
         }
@@ -192,15 +204,15 @@ impl Gatherer {
     }
 
     async fn list(&mut self, versions: &RangeInclusive<u64>) -> Result<(), CoreError> {
-        let (lake, after) = (&self.lake, &format!("{:020}", versions.start()));
+        let lake = &self.lake;
+        let after = &format!("{:020}", versions.start());
         let list = |directory: String| async move {
             lake.list_files(&directory, after, STALE_AFTER).await
         };
         let listed = futures::future::try_join_all(directories(versions).map(list)).await?;
-        listed
-            .into_iter()
-            .flatten()
-            .for_each(|file| self.note(file));
+        for file in listed.into_iter().flatten() {
+            self.note(file);
+        }
         Ok(())
     }
 
@@ -221,30 +233,33 @@ impl Gatherer {
         }
         self.peers.saw(origin.by, sealed_us);
         // A hedged file has two names. Either will do.
-        self.files
-            .entry((origin.by, origin.first_seq))
-            .or_insert_with(|| {
-                let stored_us = self.anchor.now_us();
-                let stamps = ProducerStamps {
-                    handed_over: Vec::new(),
-                    sealed_us,
-                    queued_us,
-                    encoded_us,
-                    stored_us,
-                };
-                (
-                    after.version,
-                    StoredFile {
-                        path: self.lake.relative(&key),
-                        size,
-                        data_bytes: 0,
-                        upload: None,
-                        stats: None,
-                        origin,
-                        stamps,
-                    },
-                )
-            });
+        let id = (origin.by, origin.first_seq);
+        if self.files.contains_key(&id) {
+            return;
+        }
+
+        let stored_us = self.anchor.now_us();
+        let stamps = ProducerStamps {
+            handed_over: Vec::new(),
+            sealed_us,
+            queued_us,
+            encoded_us,
+            stored_us,
+        };
+        let file = StoredFile {
+            path: self.lake.relative(&key),
+            size,
+            data_bytes: 0,
+            upload: None,
+            stats: None,
+            origin,
+            stamps,
+        };
+        let gathered = Gathered {
+            after_version: after.version,
+            file,
+        };
+        self.files.insert(id, gathered);
     }
 }
 

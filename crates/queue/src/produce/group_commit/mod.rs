@@ -28,7 +28,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use self::gather::Gatherer;
-use super::producer::Progress;
+use super::progress::Progress;
 use crate::error::CoreError;
 use crate::log::MIN_RETENTION;
 use crate::log::announcement::{After, Announcement, table_of_announced};
@@ -62,6 +62,13 @@ impl KnownTip {
     }
 }
 
+/// A commit that another producer made.
+#[derive(Clone, Copy, Debug)]
+struct PeerCommit {
+    version: u64,
+    commit_id: Uuid,
+}
+
 /// What one producer knows from the log about the files of all producers.
 #[derive(Debug)]
 pub(crate) struct GroupCommit {
@@ -81,13 +88,12 @@ pub(crate) struct GroupCommit {
     gatherer: Gatherer,
     /// Notifications of the leader's commits; `None` while this producer leads.
     hints: Option<Hints>,
-    /// Our own files that aren't committed, and those of others that were gathered for the next
-    /// commit.
+    /// Our own files that aren't committed.
     own: Vec<StoredFile>,
+    /// The files of other producers that were gathered for the next commit.
     others: Vec<StoredFile>,
-    /// The latest version in which another producer committed files of ours, and the commit id of
-    /// its entry.
-    committed_by_another: (u64, Uuid),
+    /// The latest commit in which another producer added files of ours.
+    committed_by_another: PeerCommit,
     /// All versions in which other producers committed our files, since the last call of
     /// `take_progress`.
     progress: Vec<Progress>,
@@ -149,7 +155,10 @@ impl GroupCommit {
             hints: None,
             own: Vec::new(),
             others: Vec::new(),
-            committed_by_another: (version, Uuid::nil()),
+            committed_by_another: PeerCommit {
+                version,
+                commit_id: Uuid::nil(),
+            },
             progress: Vec::new(),
             commit_id: Uuid::nil(),
             commit_sent_us: 0,
@@ -184,7 +193,7 @@ impl GroupCommit {
         match committed {
             Ok(committed) => Ok(CommittedBy::Us(committed, self.commit_id)),
             Err(NotCommitted::Unneeded) => {
-                let (version, commit_id) = self.committed_by_another;
+                let PeerCommit { version, commit_id } = self.committed_by_another;
                 let conflicts = std::mem::take(&mut committer.lost_puts);
                 Ok(CommittedBy::Another {
                     version,
@@ -207,39 +216,74 @@ impl GroupCommit {
         while self.leader.is_some() && self.tip.get().version < is_listed_before {
             self.wait_for_the_leader().await;
             committer.read_to_tip(self).await?;
-            self.leader = self
-                .leader
-                .filter(|_| stored.elapsed() <= self.interval * LEADER_TIMEOUT_INTERVALS);
-        }
-        // If there still is a leader, it no longer lists files as old as ours, so we commit only
-        // our own files.
-        let leads_with = self.own.last().filter(|_| self.leader.is_none()).cloned();
-        self.others.clear();
-        if let Some(own) = &leads_with {
-            self.hints = None;
-            let tip = self.tip.get().version;
-            let versions = tip.saturating_sub(MAX_VERSIONS_AGO).max(self.read_after)..=tip;
-            let is_new = |origin: Origin| Some(&origin.first_seq) >= self.next_seqs.get(&origin.by);
-            let gathered = self.gatherer.gather(own, versions).await?;
-            self.others
-                .extend(gathered.filter(|file| is_new(file.origin)).cloned());
-            // Only files of rows have statistics.
-            if own.stats.is_some() {
-                statistics::fetch(&self.lake, &mut self.others).await;
+            if self.leader.is_some() && stored.elapsed() > self.interval * LEADER_TIMEOUT_INTERVALS
+            {
+                self.leader = None;
             }
         }
-        (self.commit_id, self.commit_sent_us) = (random::id(), self.anchor.now_us());
+
+        let leads_with = match self.leader {
+            // The leader no longer lists files as old as ours, so we commit only our own files.
+            Some(_) => None,
+            None => self.own.last().cloned(),
+        };
+        self.others.clear();
+        if let Some(own) = &leads_with {
+            self.gather_others(own).await?;
+        }
+
+        self.commit_id = random::id();
+        self.commit_sent_us = self.anchor.now_us();
         let committed = committer.commit_proposal(self).await?;
-        self.files()
-            .iter()
-            .for_each(|file| self.committed(file.origin));
+
+        for file in self.files() {
+            self.committed(file.origin);
+        }
         self.tip.version.store(committed.version, Relaxed);
         let has_gaps = self
             .others
             .iter()
             .any(|file| file.origin.first_seq > self.next_seq(file.origin.by));
-        leads_with.inspect(|own| self.gatherer.committed(own, has_gaps));
+        if let Some(own) = &leads_with {
+            self.gatherer.committed(own, has_gaps);
+        }
         Ok(committed)
+    }
+
+    /// As the leader, collects the uncommitted files that go into one commit with `own`.
+    async fn gather_others(&mut self, own: &StoredFile) -> Result<(), CoreError> {
+        self.hints = None;
+        let tip = self.tip.get().version;
+        let versions = tip.saturating_sub(MAX_VERSIONS_AGO).max(self.read_after)..=tip;
+        let is_new = |origin: Origin| Some(&origin.first_seq) >= self.next_seqs.get(&origin.by);
+        let gathered = self.gatherer.gather(own, versions).await?;
+        self.others
+            .extend(gathered.filter(|file| is_new(file.origin)).cloned());
+        // Only files of rows have statistics.
+        if own.stats.is_some() {
+            statistics::fetch(&self.lake, &mut self.others).await;
+        }
+        Ok(())
+    }
+
+    /// The age of our oldest uncommitted file, in microseconds; 0 if there is none.
+    fn oldest_own_age_us(&self) -> i64 {
+        let sealed_us = self
+            .own
+            .iter()
+            .map(|file| file.stamps.sealed_us)
+            .min()
+            .unwrap_or(i64::MAX);
+        // An anchor may not count the time in which the machine slept.
+        let sent_ns = self
+            .own
+            .iter()
+            .filter_map(|file| Some(file.upload.as_ref()?.1))
+            .min()
+            .unwrap_or(u64::MAX);
+        let since_upload_us = (s3mq_clock::boottime_ns().saturating_sub(sent_ns) / 1_000) as i64;
+        let since_sealed_us = self.anchor.now_us().saturating_sub(sealed_us);
+        since_sealed_us.max(since_upload_us)
     }
 
     /// Waits until the leader has probably committed. No message waits for this, so consumers get
@@ -282,34 +326,25 @@ impl GroupCommit {
         self.next_seqs.get(&by).copied().unwrap_or(0)
     }
 
-    fn committed(
-        &mut self,
-        Origin {
-            by,
-            first_seq,
-            rows,
-        }: Origin,
-    ) {
-        self.next_seqs
-            .insert(by, self.next_seq(by).max(first_seq.saturating_add(rows)));
+    /// Notes that these messages are in the log.
+    fn committed(&mut self, messages: Origin) {
+        let end = messages.first_seq.saturating_add(messages.rows);
+        let next_seq = self.next_seq(messages.by).max(end);
+        self.next_seqs.insert(messages.by, next_seq);
     }
 
     /// The files of the next commit: our own, and those of each other epoch that follow its
     /// committed messages without a gap.
     fn files(&self) -> Vec<StoredFile> {
         let mut files = self.own.clone();
-        let mut next = None;
+        let mut last_taken: Option<Origin> = None;
         for file in &self.others {
-            let Origin {
-                by,
-                first_seq,
-                rows,
-            } = file.origin;
-            let expected = next
-                .filter(|(epoch, _)| *epoch == by)
-                .map_or_else(|| self.next_seq(by), |(_, seq)| seq);
-            if first_seq == expected {
-                next = Some((by, first_seq + rows));
+            let expected = match last_taken {
+                Some(last) if last.by == file.origin.by => last.first_seq + last.rows,
+                _ => self.next_seq(file.origin.by),
+            };
+            if file.origin.first_seq == expected {
+                last_taken = Some(file.origin);
                 files.push(file.clone());
             }
         }
@@ -346,63 +381,52 @@ impl Proposal for GroupCommit {
         if let Some(hints) = &mut self.hints {
             hints.found(version);
         }
-        let sealed = entry
-            .adds
-            .iter()
-            .filter(|add| table_of_announced(&add.path).is_some())
-            .filter_map(|add| Some((add.origin?.by, add.stamps.as_ref()?.sealed_us)));
-        sealed
-            .filter(|(by, _)| *by != self.by)
-            .for_each(|(by, sealed_us)| self.gatherer.peers.saw(by, sealed_us));
+
+        for add in &entry.adds {
+            if table_of_announced(&add.path).is_some()
+                && let Some(origin) = add.origin
+                && let Some(stamps) = &add.stamps
+                && origin.by != self.by
+            {
+                self.gatherer.peers.saw(origin.by, stamps.sealed_us);
+            }
+        }
         if let Some(end) = entry.end {
             self.gatherer.peers.ended(end.by);
             // No file begins with this number, so no further file of the ended epoch is committed.
             self.next_seqs.insert(end.by, u64::MAX);
+            // A leader that has ended its stream commits nothing more.
+            if self.leader == Some(end.by) {
+                self.leader = None;
+            }
         }
-        // A leader that has ended its stream commits nothing more.
-        self.leader = self
-            .leader
-            .filter(|leader| entry.end.is_none_or(|end| end.by != *leader));
+
         let origins = || entry.adds.iter().filter_map(|add| add.origin);
-        origins().for_each(|origin| self.committed(origin));
+        for origin in origins() {
+            self.committed(origin);
+        }
         let Some(progress) = Progress::in_entry(self.by, version, entry) else {
             return Ok(());
         };
         self.progress.push(progress);
         // In an entry, the files of the producer that committed it come first.
         self.leader = origins().next().map(|origin| origin.by);
-        self.committed_by_another = (version, entry.commit_id.unwrap_or_default());
+        self.committed_by_another = PeerCommit {
+            version,
+            commit_id: entry.commit_id.unwrap_or_default(),
+        };
         self.drop_committed()
     }
 
     fn skipped(&mut self, next: u64) -> Result<(), NotCommitted> {
-        let sealed_us = self
-            .own
-            .iter()
-            .map(|file| file.stamps.sealed_us)
-            .min()
-            .unwrap_or(i64::MAX);
-        // Half of the shortest retention, because the process that cleans the log may have a
-        // different clock.
+        // A version that was cleaned away can't have added a file that is younger than the shortest
+        // retention. Only half of that time counts, because the process that cleans the log may
+        // have a different clock.
         let min_cleaned_age_us = (MIN_RETENTION / 2).as_micros() as i64;
-        // An anchor may not count the time in which the machine slept.
-        let sent_ns = self
-            .own
-            .iter()
-            .filter_map(|file| Some(file.upload.as_ref()?.1))
-            .min()
-            .unwrap_or(u64::MAX);
-        let since_upload_us = (s3mq_clock::boottime_ns().saturating_sub(sent_ns) / 1_000) as i64;
-        if self
-            .anchor
-            .now_us()
-            .saturating_sub(sealed_us)
-            .max(since_upload_us)
-            > min_cleaned_age_us
-        {
+        if self.oldest_own_age_us() > min_cleaned_age_us {
             let place = self.lake.describe();
-            let detail = "versions were cleaned away before this producer had read them; another producer may have \
-                          committed this producer's messages in those versions";
+            let detail = "versions were cleaned away before this producer had read them; another \
+                          producer may have committed this producer's messages in those versions";
             return Err(CoreError::CommitUnknown {
                 place,
                 detail: detail.to_owned(),

@@ -42,8 +42,10 @@ pub(super) enum Missing {
 
 impl Peer {
     fn missing(&self, round: f64) -> Missing {
+        if self.has_ended {
+            return Missing::Nobody;
+        }
         match round - self.round {
-            _ if self.has_ended => Missing::Nobody,
             ..0.5 => Missing::Nobody,
             ..2.5 if self.strikes <= MAX_STRIKES => Missing::Regular,
             _ => Missing::Irregular,
@@ -84,9 +86,9 @@ impl Peers {
     }
 
     pub(super) fn ended(&mut self, by: ProducerEpoch) {
-        self.peers
-            .entry(by)
-            .and_modify(|peer| peer.has_ended = true);
+        if let Some(peer) = self.peers.get_mut(&by) {
+            peer.has_ended = true;
+        }
     }
 
     pub(super) fn missing(&self) -> Missing {
@@ -105,11 +107,11 @@ impl Peers {
 
     /// Ends the round. Producers that were waited for in vain get a strike.
     pub(super) fn end_round(&mut self) {
-        let late = self
-            .peers
-            .values_mut()
-            .filter(|peer| peer.missing(self.round) == Missing::Regular);
-        late.for_each(|peer| peer.strikes += 1.0);
+        for peer in self.peers.values_mut() {
+            if peer.missing(self.round) == Missing::Regular {
+                peer.strikes += 1.0;
+            }
+        }
     }
 }
 

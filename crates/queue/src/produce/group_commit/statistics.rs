@@ -18,11 +18,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// query can skip it.
 pub(super) async fn fetch(lake: &Lake, files: &mut [StoredFile]) {
     let gets: Vec<_> = files.iter_mut().map(|file| fetch_one(lake, file)).collect();
-    let _ = timeout(
-        TIMEOUT,
-        stream::iter(gets).buffer_unordered(GETS_AT_ONCE).count(),
-    )
-    .await;
+    let all_ended = stream::iter(gets).buffer_unordered(GETS_AT_ONCE).count();
+    let _ = timeout(TIMEOUT, all_ended).await;
 }
 
 async fn fetch_one(lake: &Lake, file: &mut StoredFile) {

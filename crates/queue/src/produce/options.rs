@@ -1,0 +1,94 @@
+//! The settings of a producer.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use s3mq_clock::Anchor;
+use s3mq_rows::Schema;
+use tokio::sync::mpsc;
+
+use super::notice::Notice;
+use super::patience::Patience;
+use crate::data::columns::OptionalColumn;
+use crate::data::parquet_file::DataFormat;
+use crate::error::CoreError;
+use crate::log::lake::Lake;
+use crate::table::checkpoint::{CheckpointAnswer, CheckpointOptions};
+use crate::table::open::{Opened, open_for_rows, open_for_writing};
+
+/// `crate::ProducerOptions` documents the public fields.
+#[derive(Clone, Debug)]
+#[doc(hidden)]
+pub struct ProducerOptions {
+    pub producer_id: i32,
+    pub data_format: DataFormat,
+    pub columns: Vec<OptionalColumn>,
+    /// The table's schema, if its messages are rows.
+    pub schema: Option<Schema>,
+    /// The column with the keys of the rows.
+    pub key: Option<String>,
+    pub max_inflight_batches: usize,
+    /// Whether more batches may be in flight while that raises the throughput.
+    pub(crate) widens: bool,
+    pub anchor: Anchor,
+    pub checkpoint_interval: u64,
+    pub(crate) checkpoint_hook: Option<CheckpointHook>,
+    pub group_commit: Option<Duration>,
+    pub append_to_existing: bool,
+    pub notices: Option<mpsc::UnboundedSender<Notice>>,
+    /// Whether a [`Fence`](super::fence::Fence) and another epoch may follow a failure.
+    pub(crate) may_be_fenced: bool,
+    /// How long closing waits for a checkpoint; `None` for two seconds.
+    pub(crate) patience: Option<Patience>,
+}
+
+impl ProducerOptions {
+    /// Opens the table for appending, and creates it if it doesn't exist.
+    pub(crate) fn open_table<'a>(
+        &'a self,
+        lake: &'a Lake,
+    ) -> BoxFuture<'a, Result<Opened, CoreError>> {
+        match &self.schema {
+            Some(schema) => {
+                open_for_rows(lake, schema, self.key.as_deref(), self.append_to_existing)
+            }
+            None => open_for_writing(lake, &self.columns, self.append_to_existing),
+        }
+    }
+}
+
+impl Default for ProducerOptions {
+    fn default() -> Self {
+        Self {
+            producer_id: 0,
+            data_format: DataFormat::default(),
+            columns: Vec::new(),
+            schema: None,
+            key: None,
+            max_inflight_batches: 4,
+            widens: true,
+            anchor: Anchor::now().following_sleep(),
+            checkpoint_interval: 1000,
+            checkpoint_hook: None,
+            group_commit: None,
+            append_to_existing: false,
+            notices: None,
+            may_be_fenced: false,
+            patience: None,
+        }
+    }
+}
+
+/// Does the same as `make_checkpoint`, in another process for example. Its future may be dropped.
+#[derive(Clone)]
+pub(crate) struct CheckpointHook(
+    pub Arc<dyn Fn(u64, CheckpointOptions) -> BoxFuture<'static, CheckpointAnswer> + Send + Sync>,
+);
+
+impl fmt::Debug for CheckpointHook {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("CheckpointHook")
+    }
+}

@@ -1,0 +1,304 @@
+//! The task behind a producer, which uploads batches and commits their files in order.
+//!
+//! Batches are encoded and uploaded while an earlier commit is in flight. All files that finished
+//! uploading meanwhile share the next commit. So if the store is slower than the batches come,
+//! commits get larger, not more numerous.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::future::{BoxFuture, OptionFuture};
+use futures::stream::FuturesOrdered;
+use s3mq_clock::Anchor;
+use s3mq_seam::random;
+use tokio::sync::{mpsc, watch};
+use uuid::Uuid;
+
+use super::checkpointer::Checkpointer;
+use super::first_commit::FirstCommit;
+use super::group_commit::{CommittedBy, GroupCommit, KnownTip};
+use super::inflight::InFlight;
+use super::notice::{Notice, notify};
+use super::options::ProducerOptions;
+use super::progress::{Appended, Progress};
+use super::upload::{Append, Naming, store_batch};
+use crate::data::batch::Batch;
+use crate::error::CoreError;
+use crate::log::entry::{EndOfStream, ProducerEpoch, StoredFile, commit_of_end};
+use crate::log::lake::Lake;
+use crate::table::commit::Committer;
+
+/// A batch, and the sequence number of its first message.
+pub(super) struct NumberedBatch {
+    pub first_seq: u64,
+    pub batch: Batch,
+}
+
+pub(super) struct Pipeline {
+    pub lake: Lake,
+    pub by: ProducerEpoch,
+    pub options: ProducerOptions,
+    /// The values of `Producer::committing`, `Producer::committed` and `Producer::totals`.
+    pub committing: watch::Sender<u64>,
+    pub committed: watch::Sender<u64>,
+    pub totals: watch::Sender<Appended>,
+    pub on_commit: Box<dyn Fn(Progress) + Send + Sync>,
+    pub has_collided: Arc<AtomicBool>,
+    /// The version that data files are announced after; `None` without group commit.
+    pub announced_after: Option<KnownTip>,
+    pub appended: Appended,
+    pub first: Option<FirstCommit>,
+    pub checkpoints: Checkpointer,
+}
+
+/// A commit in flight, or a read of what others have committed. Returns the [`Commits`] that it has
+/// used.
+type Commit = BoxFuture<'static, (Commits, Result<Option<CommittedBy>, CoreError>)>;
+
+/// Commits the files of a producer.
+pub(super) struct Commits {
+    pub committer: Committer,
+    /// `None` without group commit.
+    pub group: Option<GroupCommit>,
+}
+
+impl Commits {
+    /// Commits stored files. With group commit, another producer may do it.
+    async fn commit(
+        &mut self,
+        files: Vec<StoredFile>,
+        anchor: &Anchor,
+    ) -> Result<CommittedBy, CoreError> {
+        if let Some(group) = &mut self.group {
+            return group.commit(&mut self.committer, files).await;
+        }
+        self.committer.give_way().await;
+        let mut append = Append {
+            commit_id: random::id(),
+            sent_us: anchor.now_us(),
+            files,
+        };
+        let committed = self.committer.commit_proposal(&mut append).await?;
+        Ok(CommittedBy::Us(committed, append.commit_id))
+    }
+
+    async fn commit_entry(
+        &mut self,
+        entry: Vec<u8>,
+        commit_id: Uuid,
+    ) -> Result<CommittedBy, CoreError> {
+        let committed = self.committer.commit(Bytes::from(entry), commit_id).await?;
+        Ok(CommittedBy::Us(committed, commit_id))
+    }
+}
+
+impl Pipeline {
+    /// Commits all batches of `incoming`, and then the end of the stream.
+    pub(super) async fn run(
+        mut self,
+        commits: Commits,
+        mut incoming: mpsc::Receiver<NumberedBatch>,
+    ) -> Result<Appended, CoreError> {
+        let mut in_flight = InFlight::new(
+            self.lake.store(),
+            self.options.max_inflight_batches,
+            self.options.widens,
+        );
+        // `Commits` is either in `idle` or owned by `commit`, so one commit runs at a time.
+        let mut idle = Some(commits);
+        let mut commit: Option<Commit> = None;
+        // A file moves from `uploads` to `stored`, and then to `committing`.
+        let mut committing: Vec<StoredFile> = Vec::new();
+        let mut stored: Vec<StoredFile> = Vec::new();
+        // The schema of the latest batch, until the committer knows it.
+        let mut new_schema = None;
+        let mut uploads = FuturesOrdered::new();
+        let mut is_open = true;
+        let mut has_read_ahead = false;
+
+        loop {
+            if !stored.is_empty()
+                && let Some(mut commits) = idle.take()
+            {
+                if let Some(schema) = new_schema.take() {
+                    commits.committer.set_schema(schema)?;
+                }
+                committing = std::mem::take(&mut stored);
+                if self.announced_after.is_none() {
+                    self.committing
+                        .send_modify(|batches| *batches += committing.len() as u64);
+                }
+                let files = committing.clone();
+                let anchor = self.options.anchor.clone();
+                commit = Some(Box::pin(async move {
+                    let landed = commits.commit(files, &anchor).await;
+                    (commits, landed.map(Some))
+                }));
+                has_read_ahead = false;
+            }
+            // Read the log while a file is being uploaded, so that the version for its commit is
+            // known once it is stored.
+            if !has_read_ahead
+                && !uploads.is_empty()
+                && let Some(commits) = idle
+                    .take_if(|commits| commits.group.is_none() && commits.committer.is_contended())
+            {
+                has_read_ahead = true;
+                commit = Some(catch_up(commits));
+            }
+
+            tokio::select! {
+                biased;
+                Some(ended) = OptionFuture::from(commit.as_mut()), if commit.is_some() => {
+                    let (mut commits, committed) = ended;
+                    commit = None;
+                    self.report_commits_by_others(&mut commits);
+                    idle = Some(commits);
+                    if let Some(landed) = committed? {
+                        self.count(landed, &committing);
+                        in_flight.committed(committing.len());
+                        committing.clear();
+                    }
+                }
+                Some(file) = uploads.next(), if !uploads.is_empty() => {
+                    let file = file?;
+                    in_flight.stored(&file);
+                    stored.push(file);
+                    // With group commit, any producer may commit the file from now on.
+                    if self.announced_after.is_some() {
+                        self.committing.send_modify(|batches| *batches += 1);
+                    }
+                }
+                batch = incoming.recv(), if is_open && in_flight.has_room() => match batch {
+                    Some(NumberedBatch { first_seq, batch }) => {
+                        if batch.schema() != self.options.schema.as_ref() {
+                            new_schema = batch.schema().cloned();
+                            self.options.schema.clone_from(&new_schema);
+                        }
+                        in_flight.began(&batch);
+                        uploads.push_back(self.upload(first_seq, batch));
+                    }
+                    None => is_open = false,
+                },
+                () = in_flight.window.narrow_when_idle(), if is_open => {}
+                else => break,
+            }
+        }
+
+        if let Some(mut commits) = idle {
+            self.commit_end(&mut commits).await?;
+        }
+        let verified = match (&self.first, self.appended.last_version) {
+            (Some(first), Some(last)) => first.verify(&self.lake, last).await,
+            _ => Ok(()),
+        };
+        self.checkpoints.finish().await;
+        self.lake.store().hedged_puts_ended().await;
+        verified?;
+        Ok(self.appended)
+    }
+
+    /// Returns the future that encodes and stores a batch.
+    fn upload(
+        &self,
+        first_seq: u64,
+        batch: Batch,
+    ) -> impl Future<Output = Result<StoredFile, CoreError>> + use<> {
+        let lake = self.lake.clone();
+        let format = self.options.data_format;
+        let anchor = self.options.anchor.clone();
+        let naming = match &self.announced_after {
+            Some(tip) => Naming::Announced(tip.get()),
+            None => Naming::Predictable,
+        };
+        store_batch(lake, self.by, format, anchor, first_seq, batch, naming)
+    }
+
+    /// Reports the versions in which a group's leader has committed our files.
+    fn report_commits_by_others(&self, commits: &mut Commits) {
+        if let Some(group) = &mut commits.group {
+            for progress in group.take_progress() {
+                (self.on_commit)(progress);
+            }
+        }
+    }
+
+    /// Commits the end of the stream.
+    async fn commit_end(&mut self, commits: &mut Commits) -> Result<(), CoreError> {
+        let commit_id = random::id();
+        let end = EndOfStream {
+            by: self.by,
+            count: self.appended.messages,
+            committed_us: None,
+            version: 0,
+        };
+        let entry = commit_of_end(commit_id, end, self.options.anchor.now_us());
+        let landed = commits.commit_entry(entry, commit_id).await?;
+        self.count(landed, &[]);
+        Ok(())
+    }
+
+    /// Adds a commit of `files` to the totals, and tells everyone who waits for it.
+    fn count(&mut self, by: CommittedBy, files: &[StoredFile]) {
+        let appended = &mut self.appended;
+        appended.messages += files.iter().map(|file| file.origin.rows).sum::<u64>();
+        appended.files += files.len() as u64;
+        appended.data_bytes += files.iter().map(|file| file.data_bytes).sum::<u64>();
+        appended.file_bytes += files.iter().map(|file| file.size).sum::<u64>();
+        let (version, commit_id, took_us) = match by {
+            CommittedBy::Us(committed, commit_id) => {
+                appended.commits += 1;
+                appended.commit_retries += u64::from(committed.retries);
+                self.has_collided.fetch_or(committed.conflicts > 0, Relaxed);
+                appended.conflicts += u64::from(committed.conflicts);
+                (committed.version, commit_id, Some(committed.took_us))
+            }
+            CommittedBy::Another {
+                version,
+                commit_id,
+                conflicts,
+            } => {
+                appended.conflicts += u64::from(conflicts);
+                (version, commit_id, None)
+            }
+        };
+        appended.last_version = Some(version);
+
+        (self.on_commit)(Progress {
+            messages: appended.messages,
+            version,
+        });
+        self.totals.send_replace(*appended);
+        self.committed.send_replace(appended.files);
+        if self.first.is_none() {
+            self.first = Some(FirstCommit::new(version, commit_id, files));
+        }
+        notify(
+            &self.options.notices,
+            Notice::Committed { version, took_us },
+        );
+        // The producer that commits a version makes its checkpoint. The checkpoint starts only now,
+        // so that its notice follows the notice of the commit.
+        if took_us.is_some() {
+            self.checkpoints.committed(version);
+        }
+
+        // This event shows which commits a producer knew of before it was killed.
+        let messages = appended.messages;
+        let epoch = self.by.epoch;
+        tracing::debug!("committed version={version} messages={messages} epoch={epoch}");
+    }
+}
+
+/// Reads what other producers have committed.
+fn catch_up(mut commits: Commits) -> Commit {
+    Box::pin(async move {
+        // The commit will run into the same error and report it.
+        if let Err(error) = commits.committer.catch_up().await {
+            tracing::debug!("what others commit could not be read ahead of a commit: {error}");
+        }
+        (commits, Ok(None))
+    })
+}

@@ -1,0 +1,74 @@
+//! How far a producer and its table have got.
+
+use s3mq_clock::BootInstant;
+
+use crate::log::entry::{Entry, ProducerEpoch};
+use crate::table::open::Opened;
+
+/// What a producer has committed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Appended {
+    /// The number of messages.
+    pub messages: u64,
+    /// The number of data files.
+    pub files: u64,
+    /// Bytes of the messages.
+    pub data_bytes: u64,
+    /// Bytes of the files.
+    pub file_bytes: u64,
+    /// Commits that the producer made itself, the end of stream included.
+    pub commits: u64,
+    /// PUTs of log entries that had to be sent again.
+    pub commit_retries: u64,
+    /// PUTs of log entries that lost their version to another producer.
+    pub conflicts: u64,
+    /// The last version that has messages of this producer, or its end of stream.
+    pub last_version: Option<u64>,
+}
+
+/// The latest version of a table, according to a request that was sent at `asked`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Tip {
+    pub version: u64,
+    pub asked: BootInstant,
+    /// The version of the checkpoint that the table was opened from, or 0; `None` if it is unknown.
+    pub checkpoint: Option<u64>,
+}
+
+impl From<&Opened> for Tip {
+    fn from(opened: &Opened) -> Self {
+        let checkpoint = opened
+            .snapshot
+            .as_ref()
+            .map(|table| table.log_segment().checkpoint_version.unwrap_or(0));
+        Self {
+            version: opened.version,
+            asked: opened.asked,
+            checkpoint,
+        }
+    }
+}
+
+/// The total number of messages that an epoch has committed as of a version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Progress {
+    pub messages: u64,
+    pub version: u64,
+}
+
+impl Progress {
+    /// The epoch's progress according to an entry; `None` if the entry adds no file of this epoch.
+    pub(super) fn in_entry(by: ProducerEpoch, version: u64, entry: &Entry) -> Option<Self> {
+        let files = entry
+            .adds
+            .iter()
+            .filter_map(|add| add.origin)
+            .filter(|file| file.by == by);
+        files
+            .map(|file| Self {
+                messages: file.first_seq.saturating_add(file.rows),
+                version,
+            })
+            .max()
+    }
+}
