@@ -3,10 +3,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
 use s3mq_clock::Anchor;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use super::fetch::{Fetch, Fetched, confirm_entry};
 use super::inflight::Bounds;
@@ -21,6 +23,9 @@ use crate::table::replay::Replay;
 
 /// The files of a version beyond this many are fetched like a backlog, as are those of a snapshot.
 const MANY_FILES: u32 = 64;
+
+/// A shorter wait for room is not logged, because each file of a backlog waits a little.
+const LOGGED_WAIT: Duration = Duration::from_millis(100);
 
 /// What a subscription reads from a table.
 pub(crate) struct Selection {
@@ -246,8 +251,19 @@ impl Follower {
                 continue;
             }
             self.is_full.store(true, Relaxed);
+            let waiting_since = Instant::now();
             let room = self.bounds.take(add.rows.unwrap_or(1), add.size).await;
             self.is_full.store(false, Relaxed);
+            let waited = waiting_since.elapsed();
+            if waited >= LOGGED_WAIT {
+                tracing::debug!(
+                    version = next.version,
+                    file,
+                    ?waited,
+                    "a fetch waited for room within the in-flight limits"
+                );
+            }
+
             let fetch = Fetch {
                 lake: self.lake.clone(),
                 anchor: self.anchor.clone(),

@@ -165,6 +165,7 @@ impl Tail {
     /// Reads ahead up to `latest`, a version that exists.
     pub(crate) fn read_ahead(&mut self, lake: &Lake, latest: u64) {
         if latest.saturating_sub(self.next) >= MIN_BACKLOG {
+            tracing::debug!(version = self.next, latest, "catching up with the log");
             self.backlog = Some(Backlog::of(lake, self.next..latest + 1));
         }
     }
@@ -388,6 +389,10 @@ impl Tail {
             return Ok(LogProbe::Nothing);
         }
         if let Some(bytes) = self.lake.read_listed_entry(awaited).await? {
+            tracing::debug!(
+                version = awaited,
+                "a check of the log found a version that the poll missed"
+            );
             return Ok(LogProbe::Awaited(bytes));
         }
         let Some(&later) = found.iter().find(|&&version| version > awaited) else {
@@ -447,6 +452,11 @@ impl Tail {
                 oldest: later,
             });
         }
+        tracing::debug!(
+            awaited,
+            next = later,
+            "passing over cleaned versions without messages"
+        );
         self.next = later;
         Ok(LogProbe::Late)
     }

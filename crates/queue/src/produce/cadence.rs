@@ -73,7 +73,9 @@ impl Cadence {
         if self.boundary_ns > now_ns + self.interval_ns {
             return;
         }
-        self.boundary_ns += (self.interval_ns as f64 * random::fraction() / 10.0) as u64;
+        let delay_ns = (self.interval_ns as f64 * random::fraction() / 10.0) as u64;
+        tracing::debug!(delay_ns, "postponing the next batch after a lost race");
+        self.boundary_ns += delay_ns;
         self.start_ns = self.boundary_ns.saturating_sub(self.interval_ns);
     }
 

@@ -90,6 +90,12 @@ impl Fence {
         let asked = BootInstant::now();
         self.end.sent_us = self.anchor.now_us();
         let version = self.committer.commit_proposal(&mut self.end).await?.version;
+        tracing::debug!(
+            version,
+            epoch = %self.end.by.epoch,
+            messages = self.end.messages,
+            "ended a failed epoch"
+        );
         Ok(Fenced {
             tip: Tip {
                 version,

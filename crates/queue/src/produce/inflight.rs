@@ -111,6 +111,11 @@ impl InFlight {
             // An upload that began before the last halving doesn't show whether that has helped.
             self.max_uploads = (self.max_uploads / 2).max(1);
             self.halved_us = file.stamps.stored_us;
+            tracing::debug!(
+                ?took,
+                max_uploads = self.max_uploads,
+                "an upload was slow; limiting the concurrent uploads"
+            );
         }
     }
 

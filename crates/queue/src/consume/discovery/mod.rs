@@ -128,6 +128,12 @@ impl Schedule {
         self.passed(version, entry);
         self.overtaken = self.overtaken << 1 | u8::from(was_overtaken);
         if self.overtaken.count_ones() >= OVERTAKEN_OF_EIGHT {
+            if version >= self.locks_until {
+                tracing::debug!(
+                    version,
+                    "hedges overtake the polls; assuming that the store locks keys"
+                );
+            }
             self.locks_until = self.locks_until.max(version + LOCK_REMEMBERED);
         }
         let sent = self.sent(entry);

@@ -218,6 +218,11 @@ impl GroupCommit {
             committer.read_to_tip(self).await?;
             if self.leader.is_some() && stored.elapsed() > self.interval * LEADER_TIMEOUT_INTERVALS
             {
+                tracing::debug!(
+                    waited = ?stored.elapsed(),
+                    "the leader has not committed our files; taking the lead"
+                );
+
                 self.leader = None;
             }
         }
@@ -397,6 +402,8 @@ impl Proposal for GroupCommit {
             self.next_seqs.insert(end.by, u64::MAX);
             // A leader that has ended its stream commits nothing more.
             if self.leader == Some(end.by) {
+                tracing::debug!(version, "the leader has ended its stream");
+
                 self.leader = None;
             }
         }
@@ -410,7 +417,11 @@ impl Proposal for GroupCommit {
         };
         self.progress.push(progress);
         // In an entry, the files of the producer that committed it come first.
-        self.leader = origins().next().map(|origin| origin.by);
+        let leader = origins().next().map(|origin| origin.by);
+        if leader != self.leader {
+            tracing::debug!(version, ?leader, "following a new leader");
+        }
+        self.leader = leader;
         self.committed_by_another = PeerCommit {
             version,
             commit_id: entry.commit_id.unwrap_or_default(),

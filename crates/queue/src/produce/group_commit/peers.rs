@@ -107,9 +107,13 @@ impl Peers {
 
     /// Ends the round. Producers that were waited for in vain get a strike.
     pub(super) fn end_round(&mut self) {
-        for peer in self.peers.values_mut() {
+        for (by, peer) in &mut self.peers {
             if peer.missing(self.round) == Missing::Regular {
                 peer.strikes += 1.0;
+                tracing::debug!(
+                    producer = by.producer,
+                    "the group commit waited in vain for a file"
+                );
             }
         }
     }

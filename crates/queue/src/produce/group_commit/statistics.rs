@@ -19,7 +19,12 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) async fn fetch(lake: &Lake, files: &mut [StoredFile]) {
     let gets: Vec<_> = files.iter_mut().map(|file| fetch_one(lake, file)).collect();
     let all_ended = stream::iter(gets).buffer_unordered(GETS_AT_ONCE).count();
-    let _ = timeout(TIMEOUT, all_ended).await;
+    if timeout(TIMEOUT, all_ended).await.is_err() {
+        tracing::debug!(
+            waited = ?TIMEOUT,
+            "committing without the statistics of some files"
+        );
+    }
 }
 
 async fn fetch_one(lake: &Lake, file: &mut StoredFile) {
