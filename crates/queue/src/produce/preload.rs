@@ -83,12 +83,12 @@ pub(crate) async fn preload(
         epoch: random::id(),
     };
     let epochs: Vec<_> = (0..writers.producers.get()).map(epoch).collect();
-    // The producers of each version, in rotation.
     let files_per_version = if writers.group_commit {
         epochs.len()
     } else {
         1
     };
+    // Each turn has the producers of one version.
     let turns: Vec<_> = epochs.chunks(files_per_version).collect();
     let before = opened.version;
     let last = before + options.versions;

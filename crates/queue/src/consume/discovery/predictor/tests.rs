@@ -68,11 +68,13 @@ fn follow(
         locks: store.locks,
         ..Predictor::new(expected_ms * MS)
     };
-    let (mut random, mut now_ns) = (SmallRng::seed_from_u64(1), 0.0);
+    let mut now_ns = 0.0;
+    let mut random = SmallRng::seed_from_u64(1);
     let mut chance = SmallRng::seed_from_u64(3);
     let mut draw = |ms: f64| ms * MS * store.jitter.powf(random.random_range(-1.0..1.0));
     let find = |(sealed_ms, slower_ms): Commit| {
-        let (sealed_ns, put_ns) = (sealed_ms * MS, draw(store.put_ms));
+        let sealed_ns = sealed_ms * MS;
+        let put_ns = draw(store.put_ms);
         let sent_ns = sealed_ns + put_ns;
         let visible_ns = sent_ns + draw(store.put_ms) + slower_ms * MS;
         let sent = Sent {
@@ -83,18 +85,14 @@ fn follow(
         for gets in 1.. {
             let at_ns = now_ns;
             let met_the_lock = store.locks && (sent_ns..visible_ns).contains(&at_ns);
-            let get_ms = store.get_ms
-                * if chance.random_bool(store.slow_gets) {
-                    5.0
-                } else {
-                    1.0
-                };
-            let answered_ns = draw(get_ms)
-                + if met_the_lock {
-                    visible_ns + 10.0 * MS
-                } else {
-                    at_ns
-                };
+            let is_slow = chance.random_bool(store.slow_gets);
+            let slowdown = if is_slow { 5.0 } else { 1.0 };
+            let served_ns = if met_the_lock {
+                visible_ns + 10.0 * MS
+            } else {
+                at_ns
+            };
+            let answered_ns = draw(store.get_ms * slowdown) + served_ns;
             let asked = RequestTimes {
                 at_ns: at_ns as u64,
                 answered_ns: answered_ns as u64,
@@ -292,7 +290,7 @@ fn an_idle_table_costs_a_get_in_an_interval_also_without_a_first_commit() {
 fn a_backlog_is_read_without_pauses() {
     for (before, ahead_ns) in [(0, 0.0), (0, 1e12), (20, 0.0), (20, 1e12)] {
         for commits in [
-            Vec::from_iter(every(1e3).take(70)),
+            every(1e3).take(70).collect::<Vec<_>>(),
             at_random(1e3).take(70).collect(),
         ] {
             let mut predictor = Predictor::new(1e9);
