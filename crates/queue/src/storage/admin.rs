@@ -70,7 +70,8 @@ impl Admin {
     pub(crate) fn ensure_bucket(&self) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
             if self.config.is_directory_bucket() {
-                let problem = "s3mq doesn't create directory buckets; use the AWS console or `aws s3api create-bucket`";
+                let problem = "s3mq doesn't create directory buckets; use the AWS console \
+                    or `aws s3api create-bucket`";
                 return Err(StoreError::other(problem.to_owned()));
             }
             let mut request = self.client.create_bucket().bucket(&self.config.bucket);

@@ -35,7 +35,7 @@ impl std::panic::UnwindSafe for Availability {}
 
 #[derive(Debug, Default)]
 struct State {
-    asking: u32,
+    waiting_requests: u32,
     /// If requests are waiting: since when there has been no answer, in nanoseconds of the
     /// monotonic clock.
     unanswered_since_ns: u64,
@@ -44,10 +44,17 @@ struct State {
     failure: Option<Failure>,
     kept: Vec<Outage>,
     kept_ns: u64,
-    /// The start and the grace of each large upload that is under way.
-    uploads: Vec<(u64, Grace)>,
+    /// The large uploads that are under way.
+    uploads: Vec<RunningUpload>,
     /// The freezes of this process that happened while a request waited.
     freezes: Freezes,
+}
+
+/// A large upload, whose silence is no outage until its grace has passed.
+#[derive(Debug)]
+struct RunningUpload {
+    began_ns: u64,
+    grace: Grace,
 }
 
 /// How a retryable attempt failed.
@@ -103,15 +110,17 @@ pub(super) struct PendingRequest<'a>(&'a Availability);
 pub(super) type Grace = Arc<Mutex<Duration>>;
 
 /// Marks a large upload, until this is dropped.
-pub(super) struct Excused<'a>(&'a Availability, Grace);
+pub(super) struct Excused<'a> {
+    availability: &'a Availability,
+    grace: Grace,
+}
 
 impl Drop for Excused<'_> {
     fn drop(&mut self) {
-        self.0
-            .state
-            .lock()
+        let mut state = self.availability.state.lock();
+        state
             .uploads
-            .retain(|(_, grace)| !Arc::ptr_eq(grace, &self.1));
+            .retain(|upload| !Arc::ptr_eq(&upload.grace, &self.grace));
     }
 }
 
@@ -119,8 +128,9 @@ impl Availability {
     /// Calls `use_it` with the state and the current time, after taking any freeze out of the
     /// current outage.
     fn with_state<T>(&self, use_it: impl FnOnce(&mut State, u64) -> T) -> T {
-        let (mut state, now_ns) = (self.state.lock(), monotonic_ns());
-        if state.asking == 0 {
+        let mut state = self.state.lock();
+        let now_ns = monotonic_ns();
+        if state.waiting_requests == 0 {
             state.freezes.resume(now_ns);
         }
         state.unanswered_since_ns += state.freezes.look(now_ns);
@@ -137,11 +147,14 @@ impl Availability {
     /// Leaves up to `grace` of an upload's silence out of the current outage. If the upload fails,
     /// that time counts after all.
     pub(super) fn excuse(&self, grace: Grace) -> Excused<'_> {
-        self.state
-            .lock()
-            .uploads
-            .push((monotonic_ns(), grace.clone()));
-        Excused(self, grace)
+        self.state.lock().uploads.push(RunningUpload {
+            began_ns: monotonic_ns(),
+            grace: grace.clone(),
+        });
+        Excused {
+            availability: self,
+            grace,
+        }
     }
 
     /// Sleeps, and shows meanwhile that this process runs.
@@ -232,16 +245,16 @@ impl Drop for PendingRequest<'_> {
 
 impl State {
     fn begin_request(&mut self, now_ns: u64) {
-        if self.asking == 0 {
+        if self.waiting_requests == 0 {
             self.unanswered_since_ns = now_ns;
             self.is_warned_of = false;
         }
-        self.asking += 1;
+        self.waiting_requests += 1;
     }
 
     fn leave(&mut self, now_ns: u64) {
-        self.asking -= 1;
-        if self.asking == 0 {
+        self.waiting_requests -= 1;
+        if self.waiting_requests == 0 {
             // If the request was given up without an answer, that was an outage too.
             self.keep(now_ns);
         }
@@ -251,7 +264,7 @@ impl State {
     fn answered(&mut self, now_ns: u64) -> Option<Outage> {
         let was_warned_of = std::mem::take(&mut self.is_warned_of);
         self.failure = None;
-        if self.asking == 0 {
+        if self.waiting_requests == 0 {
             return None;
         }
         let outage = self.keep(now_ns);
@@ -261,16 +274,16 @@ impl State {
 
     /// The time since the last answer, without what an upload excuses.
     fn silence_ns(&self, now_ns: u64) -> u64 {
-        let excused = self.uploads.iter().map(|(began_ns, grace)| {
-            now_ns
-                .saturating_sub(*began_ns)
-                .min(grace.lock().as_nanos() as u64)
+        let excused = self.uploads.iter().map(|upload| {
+            let running_ns = now_ns.saturating_sub(upload.began_ns);
+            running_ns.min(upload.grace.lock().as_nanos() as u64)
         });
         now_ns
             .saturating_sub(self.unanswered_since_ns)
             .saturating_sub(excused.max().unwrap_or(0))
     }
 
+    /// Ends the current outage, and keeps it if it is long enough to count.
     fn keep(&mut self, now_ns: u64) -> Outage {
         let length_ns = self.silence_ns(now_ns);
         let outage = Outage {
@@ -285,7 +298,7 @@ impl State {
     }
 
     fn outage(&self, now_ns: u64) -> Duration {
-        let is_asked = self.asking > 0;
+        let is_asked = self.waiting_requests > 0;
         Duration::from_nanos(if is_asked { self.silence_ns(now_ns) } else { 0 })
     }
 

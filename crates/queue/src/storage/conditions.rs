@@ -11,8 +11,8 @@ use super::preflight::{PREFLIGHT, check_cleanup, refused};
 use super::races::{not_atomic, races_on};
 use super::{Prefix, RequestFailed, Store, StoreError};
 
-/// A race shows a fault of its first PUT. If one PUT in twenty has it, this many races miss it once
-/// in 700 times.
+/// Each race tests one PUT: the first to arrive, which the others must lose against. If the store
+/// mishandles one PUT in twenty, this many races miss that once in 700 times.
 const MANY_RACES: usize = 128;
 const RACES_AT_ONCE: usize = 8;
 
@@ -35,9 +35,11 @@ pub(crate) async fn check_conditions(
     stop: BoxFuture<'_, ()>,
 ) -> Result<Option<Conditions>, StoreError> {
     let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
-    let mut keys =
-        Vec::from_iter((0..MANY_RACES).map(|key| directory.join(&format!("race-{key}"))));
-    let (objects, single) = (store.objects().as_ref(), directory.join("object"));
+    let mut keys: Vec<_> = (0..MANY_RACES)
+        .map(|key| directory.join(&format!("race-{key}")))
+        .collect();
+    let objects = store.objects().as_ref();
+    let single = directory.join("object");
     let has_if_match = has_if_match(store, &single)
         .await
         .map_err(|error| refused(store, "PUT", error))?;
@@ -51,13 +53,16 @@ pub(crate) async fn check_conditions(
         .delete_stream(stream::iter(keys).map(Ok).boxed())
         .try_for_each(|_| future::ready(Ok(())));
     check_cleanup(store, &directory, deleted.await).await?;
-    Ok((races.len() == MANY_RACES).then(|| Conditions {
+    if races.len() != MANY_RACES {
+        return Ok(None);
+    }
+
+    let decided_races = races.iter().filter(|race| **race == Ok(true)).count();
+    let broken_condition = races.iter().find_map(|race| race.err());
+    Ok(Some(Conditions {
         has_if_match,
-        are_decided: races.iter().filter(|race| **race == Ok(true)).count() > MANY_RACES / 2,
-        violation: races
-            .iter()
-            .find_map(|race| race.err())
-            .map(|condition| not_atomic(store, condition).to_string()),
+        are_decided: decided_races > MANY_RACES / 2,
+        violation: broken_condition.map(|condition| not_atomic(store, condition).to_string()),
     }))
 }
 
@@ -79,7 +84,7 @@ async fn has_if_match(store: &Store, key: &Path) -> Result<bool, Error> {
 
 /// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before
 /// September 2025.
-pub(crate) fn check_if_match<'a>(
+pub(crate) fn if_match_creates_objects<'a>(
     store: &'a Store,
     prefix: &'a Prefix,
 ) -> BoxFuture<'a, Result<bool, StoreError>> {

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::availability::{Availability, Failure};
 use super::hedge::Hedging;
-use super::line::Line;
+use super::line::Bandwidth;
 use super::outcome::{NO_SUCH_KEY, Outcome, is_transient};
 use super::purpose::{Purpose, Target};
 use super::requests::{RequestBreakdown, RequestRow};
@@ -45,7 +45,7 @@ pub(super) struct ConnectionState {
     pub(super) full: tokio::sync::watch::Sender<()>,
     pub(super) hedging: Hedging,
     pub(super) throttle: Throttle,
-    pub(super) line: Line,
+    pub(super) bandwidth: Bandwidth,
     /// Why the store refused to send notifications.
     pub(super) notifications_refused: OnceLock<Refusal>,
     /// Whether the store was asked for notifications.

@@ -50,24 +50,31 @@ impl Drop for Cancelled<'_> {
     }
 }
 
+impl CountingService {
+    /// Learns what an answer's headers say about the store. Returns the length of the body.
+    fn note_answer(&self, method: &http::Method, headers: &http::HeaderMap, asked_us: i64) -> u64 {
+        self.state.inspect_headers(headers, asked_us);
+        if method == http::Method::PUT {
+            self.state.note_encryption(headers);
+        }
+        let length = text(headers, CONTENT_LENGTH).and_then(|length| length.parse().ok());
+        length.unwrap_or(0)
+    }
+}
+
 #[async_trait]
 impl HttpService for CountingService {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let (method, uri) = (request.method().clone(), request.uri().clone());
+        let method = request.method().clone();
+        let uri = request.uri().clone();
         let sent = request.body().content_length() as u64;
         let target = Target::new(uri.path(), uri.query());
-        // The other half of the stall timeout is left for a retry.
         let upload = if is_large(sent) {
-            Some(
-                self.state
-                    .line
-                    .upload(
-                        sent,
-                        matches!(target, Target::DataFile),
-                        self.stall_timeout / 2,
-                    )
-                    .await,
-            )
+            // The other half of the stall timeout is left for a retry.
+            let max_grace = self.stall_timeout / 2;
+            let is_data_file = target == Target::DataFile;
+            let bandwidth = &self.state.bandwidth;
+            Some(bandwidth.upload(sent, is_data_file, max_grace).await)
         } else {
             None
         };
@@ -114,13 +121,8 @@ impl HttpService for CountingService {
             .and_then(|error| Mismatch::of(error));
         let (status, received) = match &response {
             Ok(response) => {
-                self.state.inspect_headers(response.headers(), asked_us);
-                if method == http::Method::PUT {
-                    self.state.note_encryption(response.headers());
-                }
-                let length =
-                    text(response.headers(), CONTENT_LENGTH).and_then(|length| length.parse().ok());
-                (Some(response.status().as_u16()), length.unwrap_or(0))
+                let length = self.note_answer(&method, response.headers(), asked_us);
+                (Some(response.status().as_u16()), length)
             }
             Err(error) => {
                 self.state.availability.failed(Failure::NoAnswer(
@@ -176,14 +178,16 @@ async fn inspect_response(
     };
     let header = |name: &str| parts.headers.get(name)?.to_str().ok();
     let status = parts.status.as_u16();
-    let mut outcome = match is_listing || status >= 300 {
-        true => Outcome::of(status, header, &body),
-        false => Outcome::from_deletion(status, &body),
+    let mut outcome = if is_listing || status >= 300 {
+        Outcome::of(status, header, &body)
+    } else {
+        Outcome::from_deletion(status, &body)
     };
     if is_listing && parts.status.is_success() && outcome.code.is_some() {
-        parts.status = match outcome.is_temporary() {
-            true => http::StatusCode::INTERNAL_SERVER_ERROR,
-            false => http::StatusCode::BAD_REQUEST,
+        parts.status = if outcome.is_temporary() {
+            http::StatusCode::INTERNAL_SERVER_ERROR
+        } else {
+            http::StatusCode::BAD_REQUEST
         };
         outcome.status = Some(parts.status.as_u16());
     }

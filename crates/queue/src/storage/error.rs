@@ -125,10 +125,8 @@ impl StoreError {
             return Self::other(format!("{place}: {}", one_line(error)));
         };
         let header = |name: &str| response.headers().get(name);
-        let (status, body) = (
-            response.status().as_u16(),
-            response.body().bytes().unwrap_or_default(),
-        );
+        let status = response.status().as_u16();
+        let body = response.body().bytes().unwrap_or_default();
         let answer = Outcome::of(status, header, body);
         let body = String::from_utf8_lossy(body);
         if answer.mismatch.is_some() {
@@ -172,7 +170,8 @@ impl StoreError {
 
     /// A probe got no answer within the stall timeout.
     pub(super) fn silent(config: &Settings) -> Self {
-        let (seconds, place) = (config.stall_timeout.as_secs_f64(), config.describe());
+        let seconds = config.stall_timeout.as_secs_f64();
+        let place = config.describe();
         let detail = format!("timed out after {seconds} s (the stall timeout)");
         Self::new(
             Cause::Unreachable,
@@ -189,7 +188,8 @@ impl StoreError {
 
     fn no_s3_server(place: &str, how: &str) -> Self {
         Self::other(format!(
-            "the server at {place} is not an S3 server (it {how}); check the endpoint, including its path"
+            "the server at {place} is not an S3 server (it {how}); check the endpoint, \
+             including its path"
         ))
     }
 
@@ -200,6 +200,33 @@ impl StoreError {
             config.describe()
         ))
         .with(Remedy::Region)
+    }
+
+    /// The error for a redirect to `location`.
+    fn redirected(config: &Settings, location: &str) -> Self {
+        let place = config.describe();
+        let scheme = if location.starts_with("//") {
+            "http:"
+        } else {
+            ""
+        };
+        let target = Url::parse(&format!("{scheme}{location}"));
+        let host = target
+            .as_ref()
+            .map(|target| &target[..Position::AfterPort])
+            .unwrap_or_default();
+        // A redirect within the same host leads to a login page.
+        let is_here = config
+            .endpoint
+            .as_ref()
+            .is_some_and(|own| &own[..Position::AfterPort] == host);
+        if host.is_empty() || is_here {
+            return Self::no_s3_server(&place, &format!("redirects to {location}"));
+        }
+        Self::other(format!(
+            "{place} redirects to {host}, where signed requests are not sent; if the store is \
+             there, give that as the endpoint"
+        ))
     }
 
     /// The error for a refusal whose cause is known from the status, code or headers of the answer.
@@ -227,41 +254,17 @@ impl StoreError {
         {
             return Some(Self::wrong_region(config, &format!("it is in {region}")));
         }
-        let location = answer
-            .location
-            .as_deref()
-            .filter(|location| !location.is_empty());
-        if let Some(location) = location.filter(|_| redirect.is_some()) {
-            let scheme = if location.starts_with("//") {
-                "http:"
-            } else {
-                ""
-            };
-            let target = Url::parse(&format!("{scheme}{location}"));
-            let host = target
-                .as_ref()
-                .map(|target| &target[..Position::AfterPort])
-                .unwrap_or_default();
-            // A redirect within the same host leads to a login page.
-            let is_here = config
-                .endpoint
-                .as_ref()
-                .is_some_and(|own| &own[..Position::AfterPort] == host);
-            if host.is_empty() || is_here {
-                return Some(Self::no_s3_server(
-                    place,
-                    &format!("redirects to {location}"),
-                ));
-            }
-            return Some(Self::other(format!(
-                "{place} redirects to {host}, where signed requests are not sent; if the store is there, give that as \
-                 the endpoint"
-            )));
+        if redirect.is_some()
+            && let Some(location) = &answer.location
+            && !location.is_empty()
+        {
+            return Some(Self::redirected(config, location));
         }
         // On AWS, some kinds of credentials renew themselves.
-        let renewing = match config.is_aws() {
-            true => "; credentials from a profile, SSO or an instance role renew themselves",
-            false => "",
+        let renewing = if config.is_aws() {
+            "; credentials from a profile, SSO or an instance role renew themselves"
+        } else {
+            ""
         };
         let text = match code {
             "AuthorizationHeaderMalformed" if message.contains("region") => {
@@ -289,16 +292,19 @@ impl StoreError {
                 );
             }
             "InvalidToken" | "InvalidTokenId" => format!(
-                "the store rejects the credentials ({said}): temporary keys for {place} need their token in \
-                 AWS_SESSION_TOKEN, MINIO_S3_SESSION_TOKEN or AWS_S3_SESSION_TOKEN, beside the access key"
+                "the store rejects the credentials ({said}): temporary keys for {place} \
+                 need their token in AWS_SESSION_TOKEN, MINIO_S3_SESSION_TOKEN or \
+                 AWS_S3_SESSION_TOKEN, beside the access key"
             ),
             "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "AuthorizationHeaderMalformed" => {
                 format!(
-                    "the store rejects the credentials ({said}): check the access key and the secret key for {place}"
+                    "the store rejects the credentials ({said}): check the access key and \
+                     the secret key for {place}"
                 )
             }
             "ExpiredToken" | "ExpiredTokenException" | "TokenRefreshRequired" => format!(
-                "the credentials for {place} have expired ({said}); renew them and start again{renewing}"
+                "the credentials for {place} have expired ({said}); renew them and start \
+                 again{renewing}"
             ),
             // Signatures contain the time, which the store compares with its own clock.
             "RequestTimeTooSkewed" => {
@@ -316,11 +322,14 @@ impl StoreError {
                 } else {
                     format!(" ({said})")
                 };
-                return Some(Self::other(format!(
-                    "{place} answers {status}{said}, a redirect that doesn't say where to; check the endpoint, and \
-                     on AWS {}",
-                    config.words(Remedy::Region)
-                )).with(Remedy::Region));
+                return Some(
+                    Self::other(format!(
+                        "{place} answers {status}{said}, a redirect that doesn't say where to; \
+                     check the endpoint, and on AWS {}",
+                        config.words(Remedy::Region)
+                    ))
+                    .with(Remedy::Region),
+                );
             }
         };
         Some(Self::new(Cause::Credentials, text))

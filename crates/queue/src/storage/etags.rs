@@ -13,10 +13,9 @@ use s3mq_seam::random;
 use super::{PREFLIGHT, Store, one_line};
 
 pub(super) fn unquote(version: &mut UpdateVersion) {
-    version
-        .e_tag
-        .iter_mut()
-        .for_each(|tag| tag.retain(|character| character != '"'));
+    if let Some(tag) = &mut version.e_tag {
+        tag.retain(|character| character != '"');
+    }
 }
 
 impl Store {
@@ -25,9 +24,9 @@ impl Store {
     pub(crate) async fn switch_to_bare_etags(&self, key: &Path) -> bool {
         if !self.state.takes_bare_etags.load(Relaxed) {
             let directories = key.parts().take(key.parts().count().saturating_sub(1));
-            let table = Path::from_iter(
-                directories.take_while(|part| !["_s3mq", PREFLIGHT].contains(&part.as_ref())),
-            );
+            let table: Path = directories
+                .take_while(|part| !["_s3mq", PREFLIGHT].contains(&part.as_ref()))
+                .collect();
             let key = table.join(PREFLIGHT).join(random::id().to_string());
             let is_needed = Box::pin(self.needs_bare_etags(&key))
                 .await

@@ -123,10 +123,8 @@ impl SessionSigner {
             secret_access_key: String,
             session_token: String,
         }
-        let (url, created) = (
-            format!("{}?session", self.config.bucket_url()),
-            BootInstant::now(),
-        );
+        let url = format!("{}?session", self.config.bucket_url());
+        let created = BootInstant::now();
         let mut request = http::Request::get(url)
             .body(HttpRequestBody::empty())
             .map_err(failed)?;
@@ -159,7 +157,8 @@ impl SessionSigner {
                 status: Some(501),
                 ..Default::default()
             });
-            let problem = "the answer to CreateSession has no keys; only a directory bucket's name may end in --x-s3";
+            let problem = "the answer to CreateSession has no keys; only a directory \
+                bucket's name may end in --x-s3";
             return Err(failed(std::io::Error::other(problem)));
         };
         HeaderValue::try_from(&credentials.access_key_id).map_err(failed)?;

@@ -60,7 +60,7 @@ impl Hedge {
 
     /// The most hedges of one request. A GET gets two, since its first hedge may meet the same lock
     /// as the GET did.
-    fn most(self) -> u32 {
+    fn max_hedges(self) -> u32 {
         match self {
             Self::Get => 2,
             Self::BacklogGet | Self::Put => 1,
@@ -128,10 +128,13 @@ impl Recent {
         }
     }
 
+    /// Takes one hedge from the budget. Returns false if the budget is used up.
     fn spend(&mut self) -> bool {
-        let can = self.debt + 1.0 <= BURST;
-        self.debt += f64::from(can);
-        can
+        let is_affordable = self.debt + 1.0 <= BURST;
+        if is_affordable {
+            self.debt += 1.0;
+        }
+        is_affordable
     }
 }
 
@@ -148,7 +151,8 @@ impl Store {
     where
         F: Future<Output = Result<T, E>> + Send + 'static,
     {
-        let (hedging, sent) = (&self.state.hedging, Instant::now());
+        let hedging = &self.state.hedging;
+        let sent = Instant::now();
         // Trait objects keep `FuturesUnordered` and the spawned task from being compiled again for
         // each caller.
         let mut first = send(false).boxed();
@@ -156,16 +160,19 @@ impl Store {
             return Ok((first.await?, false));
         };
         let recent = &hedging.recent[hedge as usize][class];
-        let delay = recent
-            .lock()
-            .percentiles
-            .filter(|_| self.hedges)
-            .map(|(p50, p90)| hedge.delay(p50, p90));
-        let (mut hedges, mut turn) = (FuturesUnordered::new(), 0);
+        let percentiles = recent.lock().percentiles;
+        let delay = match percentiles {
+            Some((p50, p90)) if self.hedges => Some(hedge.delay(p50, p90)),
+            _ => None,
+        };
+
+        let mut hedges = FuturesUnordered::new();
+        let mut turn = 0;
         let (answer, is_of_a_hedge) = loop {
-            let due = delay
-                .filter(|_| turn < hedge.most())
-                .map(|delay| sent + delay * 3_u32.pow(turn));
+            let due = match delay {
+                Some(delay) if turn < hedge.max_hedges() => Some(sent + delay * 3_u32.pow(turn)),
+                _ => None,
+            };
             tokio::select! {
                 biased;
                 answer = &mut first => break (answer, false),

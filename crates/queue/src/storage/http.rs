@@ -31,12 +31,8 @@ use super::transfer::timed;
 
 /// The client of the simulated world; `None` in the real one.
 fn simulated(read_timeout: Duration) -> Option<HttpClient> {
-    Some(
-        *s3mq_seam::world()?
-            .http_client(read_timeout)
-            .downcast()
-            .ok()?,
-    )
+    let client = s3mq_seam::world()?.http_client(read_timeout);
+    Some(*client.downcast().ok()?)
 }
 
 /// The HTTP clients for the queue's requests and for the SDK's.

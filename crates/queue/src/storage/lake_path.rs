@@ -78,7 +78,8 @@ impl FromStr for Prefix {
             // slashes for the whole bucket.
             Ok(path) if path.as_ref() == trimmed => Ok(Self(path)),
             _ => Err(format!(
-                "`{text}` has an empty, `.` or `..` segment, or a character that S3 keys should not have"
+                "`{text}` has an empty, `.` or `..` segment, or a character that S3 keys \
+                 should not have"
             )),
         }
     }

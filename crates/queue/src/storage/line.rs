@@ -1,5 +1,5 @@
-//! What large transfers show of the line to the store: how busy it is, and how long the next upload
-//! may take.
+//! What large transfers show of the bandwidth to the store: how much of it is in use, and how long
+//! the next upload may take.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(crate) enum Direction {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Line {
+pub(super) struct Bandwidth {
     usage: [Mutex<Usage>; 2],
     upload_speeds: Mutex<UploadSpeeds>,
     /// After a timeout, data files take turns until one succeeds. Together, they might time out
@@ -90,7 +90,7 @@ impl Usage {
     }
 }
 
-impl Line {
+impl Bandwidth {
     pub(super) fn begin(&self, direction: Direction) {
         let mut usage = self.usage[direction as usize].lock();
         let transfers = usage.transfers + 1;
@@ -193,7 +193,7 @@ impl Line {
         let grace = self.longest_upload_time(bytes).min(max_grace);
         self.begin(Direction::Up);
         Uploading {
-            line: self,
+            bandwidth: self,
             bytes,
             grace,
             began: Instant::now(),
@@ -205,7 +205,7 @@ impl Line {
 
 /// A large upload that is under way.
 pub(super) struct Uploading<'a> {
-    line: &'a Line,
+    bandwidth: &'a Bandwidth,
     bytes: u64,
     /// Time that is added to the request timeout, because the end of an upload sits unseen in
     /// buffers. This first value follows from the previous upload's speed.
@@ -218,25 +218,25 @@ pub(super) struct Uploading<'a> {
 
 impl Uploading<'_> {
     pub(super) fn succeeded(&self) {
-        self.line.carried(Direction::Up, self.bytes);
+        self.bandwidth.carried(Direction::Up, self.bytes);
         let took = self.began.elapsed();
-        let summed_time = self.line.summed_upload_time() - self.summed_time_before;
-        self.line.upload_speeds.lock().add(Upload {
+        let summed_time = self.bandwidth.summed_upload_time() - self.summed_time_before;
+        self.bandwidth.upload_speeds.lock().add(Upload {
             bytes: self.bytes,
             took,
             concurrency: summed_time.div_duration_f64(took),
         });
-        self.line.takes_turns.store(false, Relaxed);
+        self.bandwidth.takes_turns.store(false, Relaxed);
     }
 
     pub(super) fn timed_out(&self) {
-        self.line.upload_speeds.lock().timed_out();
-        self.line.takes_turns.store(true, Relaxed);
+        self.bandwidth.upload_speeds.lock().timed_out();
+        self.bandwidth.takes_turns.store(true, Relaxed);
     }
 }
 
 impl Drop for Uploading<'_> {
     fn drop(&mut self) {
-        self.line.end(Direction::Up);
+        self.bandwidth.end(Direction::Up);
     }
 }

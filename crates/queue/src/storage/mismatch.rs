@@ -63,7 +63,8 @@ impl Mismatch {
                 "its certificate was issued for a different host name: is the endpoint right?"
             }
             Self::NotForServers => {
-                "its certificate may be a CA certificate; give the server its own certificate, signed by that CA"
+                "its certificate may be a CA certificate; give the server its own \
+                 certificate, signed by that CA"
             }
         }
     }

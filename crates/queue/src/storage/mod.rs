@@ -2,6 +2,11 @@
 //! carries the queue's traffic and the AWS SDK one that administers the bucket, so that both talk
 //! to the same endpoint with the same credentials. They take nothing from the environment except
 //! the variables that [`Config::resolve`] and [`UploadSettings`] name, and [`Credentials`].
+//!
+//! Every request of the queue, including those of delta-rs, is retried in one place, and each
+//! attempt is counted. A request whose answer was lost is sent again, so the caller of a
+//! conditional PUT has to find out whose object it met. A listing may lack a key, and a 404 may be
+//! wrong: callers must not delete or give up anything because of one such answer.
 
 mod admin;
 mod availability;
@@ -63,7 +68,7 @@ pub use admin::Admin;
 pub use availability::{Availability, AvailableTime, Outage, StoreStalls};
 #[doc(hidden)]
 pub use conditions::Conditions;
-pub(crate) use conditions::{check_conditions, check_if_match};
+pub(crate) use conditions::{check_conditions, if_match_creates_objects as check_if_match};
 pub(crate) use config::Settings;
 pub use config::{Addressing, Backend, Config, ConfigError, Credentials, Overrides, Trust};
 pub(crate) use error::{CHECK, Cause, StoreError};
@@ -119,6 +124,40 @@ impl HttpConnector for PrebuiltConnector {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(self.0.clone())
     }
+}
+
+/// Builds the client that administers the bucket.
+fn sdk_client(
+    config: &Config,
+    http_client: aws_sdk_s3::config::SharedHttpClient,
+    keys: credentials::Keys,
+    state: &Arc<ConnectionState>,
+) -> aws_sdk_s3::Client {
+    let timeouts = aws_sdk_s3::config::timeout::TimeoutConfig::builder()
+        .connect_timeout(config.connect_timeout())
+        .operation_attempt_timeout(config.request_timeout)
+        .operation_timeout(config.retry_timeout);
+    let mut builder = aws_sdk_s3::config::Builder::new()
+        .behavior_version(BehaviorVersion::latest())
+        .region(Region::new(config.region.clone()))
+        .http_client(http_client)
+        .credentials_provider(keys)
+        .identity_cache(IdentityCache::no_cache())
+        .force_path_style(config.path_style())
+        // Some S3-compatible servers don't know the checksums the SDK adds by default.
+        .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
+        .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
+        // A simulated store sends simulated dates, but checks signatures by the machine's
+        // clock.
+        .disable_clock_skew_correction(s3mq_seam::is_simulated().then_some(true))
+        .timeout_config(timeouts.build())
+        .interceptor(CountingInterceptor(state.clone()));
+    if let Some(endpoint) = &config.endpoint {
+        let endpoint = endpoint.as_str().trim_end_matches('/');
+        // The SDK appends the bucket to a path without adding a slash.
+        builder = builder.endpoint_url(format!("{endpoint}/"));
+    }
+    aws_sdk_s3::Client::from_conf(builder.build())
 }
 
 impl Store {
@@ -178,10 +217,6 @@ impl Store {
             })
             .with_allow_http(config.plain_http())
             .with_http_connector(PrebuiltConnector(client));
-        let endpoint = config
-            .endpoint
-            .as_ref()
-            .map(|url| url.as_str().trim_end_matches('/'));
         if let Some(endpoint) = config.bucket_endpoint() {
             builder = builder.with_endpoint(endpoint);
         }
@@ -191,30 +226,7 @@ impl Store {
             .and_then(AmazonS3Builder::build)
             .map_err(|error| StoreError::other(one_line(&error)))?;
 
-        let timeouts = aws_sdk_s3::config::timeout::TimeoutConfig::builder()
-            .connect_timeout(config.connect_timeout())
-            .operation_attempt_timeout(config.request_timeout)
-            .operation_timeout(config.retry_timeout);
-        let mut builder = aws_sdk_s3::config::Builder::new()
-            .behavior_version(BehaviorVersion::latest())
-            .region(Region::new(config.region.clone()))
-            .http_client(of_sdk)
-            .credentials_provider(keys)
-            .identity_cache(IdentityCache::no_cache())
-            .force_path_style(config.path_style())
-            // Some S3-compatible servers don't know the checksums the SDK adds by default.
-            .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
-            .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
-            // A simulated store sends simulated dates, but checks signatures by the machine's
-            // clock.
-            .disable_clock_skew_correction(s3mq_seam::is_simulated().then_some(true))
-            .timeout_config(timeouts.build())
-            .interceptor(CountingInterceptor(state.clone()));
-        if let Some(endpoint) = endpoint {
-            // The SDK appends the bucket to a path without adding a slash.
-            builder = builder.endpoint_url(format!("{endpoint}/"));
-        }
-        let client = aws_sdk_s3::Client::from_conf(builder.build());
+        let client = sdk_client(&config, of_sdk, keys, &state);
 
         let config = Arc::new(config);
         let objects = Arc::new(objects);
@@ -346,8 +358,10 @@ impl Store {
     pub(crate) fn age_of(&self, object: &object_store::ObjectMeta) -> Option<Duration> {
         // `object_store` gives 1970 for an answer without `Last-Modified`.
         let written_ms = object.last_modified.timestamp_millis();
-        let age_ms =
-            (written_ms > 0 && self.clock().is_some()).then(|| self.now_ms() - written_ms)?;
+        if written_ms <= 0 || self.clock().is_none() {
+            return None;
+        }
+        let age_ms = self.now_ms() - written_ms;
         age_ms.try_into().ok().map(Duration::from_millis)
     }
 
@@ -424,7 +438,8 @@ impl Store {
         what: impl Fn() -> String,
         requests: impl Future<Output = T>,
     ) -> Result<T, Duration> {
-        let (availability, timeout) = (self.availability(), self.config.stall_timeout);
+        let availability = self.availability();
+        let timeout = self.config.stall_timeout;
         let _waiting = availability.begin_request();
         tokio::select! {
             biased;
@@ -470,7 +485,7 @@ impl Store {
     /// The large uploads and the large downloads.
     #[doc(hidden)]
     pub fn transfers(&self) -> [Transferred; 2] {
-        self.state.line.totals()
+        self.state.bandwidth.totals()
     }
 
     /// The attempts so far, by the kind of object that they concern.

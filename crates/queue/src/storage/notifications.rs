@@ -59,7 +59,8 @@ impl Store {
         let (events, receiver) = mpsc::channel(MAX_UNREAD);
         if self.why_no_notifications().is_none() {
             self.state.has_listened.store(true, Relaxed);
-            let (store, directory) = (self.clone(), directory.directory());
+            let store = self.clone();
+            let directory = directory.directory();
             tokio::spawn(async move {
                 tokio::select! {
                     biased;
@@ -92,20 +93,25 @@ impl Store {
     /// already. The credentials must allow listing `directory`.
     pub fn probe_key_lock(&self, directory: &Prefix) {
         if self.refusal().is_none() && !self.state.has_listened.swap(true, Relaxed) {
-            let (store, directory) = (self.clone(), directory.directory());
-            tokio::spawn(async move {
-                let mut backoff = Backoff(FIRST_PAUSE);
-                loop {
-                    match store.open_stream(&directory).await {
-                        Ok(_) => return,
-                        Err(Ended::Refused(why)) => {
-                            return drop(store.state.notifications_refused.set(why));
-                        }
-                        Err(Ended::Broken(_)) if backoff.0 >= MAX_PAUSE => return,
-                        Err(Ended::Broken(_)) => backoff.pause(MAX_PAUSE).await,
-                    }
+            let store = self.clone();
+            let directory = directory.directory();
+            tokio::spawn(async move { store.probe_stream(&directory).await });
+        }
+    }
+
+    /// Asks for the stream until the store accepts or refuses, or the pauses have grown too long.
+    async fn probe_stream(&self, directory: &str) {
+        let mut backoff = Backoff(FIRST_PAUSE);
+        loop {
+            match self.open_stream(directory).await {
+                Ok(_) => return,
+                Err(Ended::Refused(why)) => {
+                    let _ = self.state.notifications_refused.set(why);
+                    return;
                 }
-            });
+                Err(Ended::Broken(_)) if backoff.0 >= MAX_PAUSE => return,
+                Err(Ended::Broken(_)) => backoff.pause(MAX_PAUSE).await,
+            }
         }
     }
 
@@ -115,15 +121,17 @@ impl Store {
             WITHOUT_A_STREAM.iter().any(|name| server.starts_with(name))
                 && !server.contains("modelled")
         });
-        match has_none || self.config.is_aws() || self.config.is_directory_bucket() {
-            true => Some(&Refusal::NotOffered),
-            false => self.state.notifications_refused.get(),
+        if has_none || self.config.is_aws() || self.config.is_directory_bucket() {
+            Some(&Refusal::NotOffered)
+        } else {
+            self.state.notifications_refused.get()
         }
     }
 
     async fn keep_listening(&self, directory: &str, events: &mpsc::Sender<Created>) {
         let _place = super::pool::STREAMS.acquire().await;
-        let (mut backoff, mut has_worked) = (Backoff(FIRST_PAUSE), false);
+        let mut backoff = Backoff(FIRST_PAUSE);
+        let mut has_worked = false;
         loop {
             let ended = match self.open_stream(directory).await {
                 Ok(stream) => {
@@ -201,7 +209,8 @@ impl Store {
 }
 
 async fn read_events(stream: HttpResponse, mut forward: impl FnMut(Created)) -> Ended {
-    let (mut chunks, mut unread) = (stream.into_body().bytes_stream(), Vec::new());
+    let mut chunks = stream.into_body().bytes_stream();
+    let mut unread = Vec::new();
     while unread.len() <= MAX_LINE_BYTES {
         match chunks.next().await {
             Some(Ok(chunk)) => unread.extend_from_slice(&chunk),
@@ -212,10 +221,11 @@ async fn read_events(stream: HttpResponse, mut forward: impl FnMut(Created)) -> 
             .iter()
             .rposition(|byte| *byte == b'\n')
             .map_or(0, |last| last + 1);
-        unread[..whole]
-            .split_inclusive(|byte| *byte == b'\n')
-            .flat_map(parse)
-            .for_each(&mut forward);
+        for line in unread[..whole].split_inclusive(|byte| *byte == b'\n') {
+            for created in parse(line) {
+                forward(created);
+            }
+        }
         unread.drain(..whole);
     }
     Ended::Broken("a line has no end".to_owned())

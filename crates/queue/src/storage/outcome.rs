@@ -177,7 +177,8 @@ impl Outcome {
 
     /// The result of a DeleteObjects request for which the client returned `error`.
     pub(super) fn deletion(&self, error: object_store::Error) -> object_store::Result<()> {
-        let (path, source) = (String::new(), self.code_and_message().into());
+        let path = String::new();
+        let source = self.code_and_message().into();
         match self.code.as_deref() {
             _ if self.is_deleted => Ok(()),
             None => Err(error),
@@ -270,9 +271,10 @@ pub(super) fn is_transient(status: u16) -> bool {
 
 /// The store's reason for refusing a request, and what helps.
 pub(super) fn refusal(method: &str, answer: &Outcome, has_sessions: bool) -> String {
-    let said = Some(answer.code_and_message())
-        .filter(|said| !said.is_empty())
-        .unwrap_or_else(|| "no reason given".to_owned());
+    let mut said = answer.code_and_message();
+    if said.is_empty() {
+        said = "no reason given".to_owned();
+    }
     let status = answer.status.unwrap_or_default();
     // These causes have no code of their own.
     let mentions = |words: [&str; 2]| words.iter().any(|word| said.to_lowercase().contains(word));
@@ -281,17 +283,20 @@ pub(super) fn refusal(method: &str, answer: &Outcome, has_sessions: bool) -> Str
             "; if the bucket requires checksums, set AWS_CHECKSUM_ALGORITHM=SHA256"
         }
         "PUT" if mentions(["encrypt", "kms"]) => {
-            "; check AWS_SERVER_SIDE_ENCRYPTION, AWS_SSE_KMS_KEY_ID and the permission to use that key"
+            "; check AWS_SERVER_SIDE_ENCRYPTION, AWS_SSE_KMS_KEY_ID and the permission to \
+             use that key"
         }
         _ if !answer.is_denied() => "",
         _ if has_sessions => {
             "; the policy must allow s3express:CreateSession, in ReadWrite mode for a writer"
         }
         "PUT" => {
-            "; the policy must allow s3:PutObject there, and if it requires encryption, set AWS_SERVER_SIDE_ENCRYPTION"
+            "; the policy must allow s3:PutObject there, and if it requires encryption, set \
+             AWS_SERVER_SIDE_ENCRYPTION"
         }
         "GET" => {
-            "; the policy must allow s3:GetObject there, and s3:ListBucket to see that a key is absent"
+            "; the policy must allow s3:GetObject there, and s3:ListBucket to see that a \
+             key is absent"
         }
         "LIST" => "; the policy must allow s3:ListBucket for that prefix",
         "DELETE" => "; the policy must allow s3:DeleteObject there",

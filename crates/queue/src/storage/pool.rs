@@ -204,7 +204,8 @@ impl HttpService for Pooled {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let Ok(place) = self.0.steady_places.clone().try_acquire_owned() else {
             // Dropping the set cancels the request.
-            let mut task = JoinSet::from_iter([self.0.clone().send_in_burst(request)]);
+            let mut task = JoinSet::new();
+            task.spawn(self.0.clone().send_in_burst(request));
             let ended = task
                 .join_next()
                 .await

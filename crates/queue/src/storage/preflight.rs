@@ -148,12 +148,34 @@ async fn run_checks(
         }
         Ok(()) | Err(Error::AlreadyExists { .. }) => {
             return fails(
-                "ignores `If-None-Match: *` on PUT: two producers would overwrite each other's commits",
+                "ignores `If-None-Match: *` on PUT: two producers would overwrite each \
+                 other's commits",
             );
         }
         Err(error) => return Err(refused("a second PUT with If-None-Match: *")(error)),
     }
 
+    let has_if_match = check_replacing(store, key, version, report).await;
+    check_races(store, raced, has_if_match, report).await?;
+    check_listing(store, directory, others, report).await?;
+    report("GET returns what was written");
+
+    match objects.get(&key.clone().join("absent")).await {
+        Err(Error::NotFound { .. }) => report("GET of an absent key returns 404"),
+        Ok(_) => return fails("returns an object that nobody wrote"),
+        Err(error) => return Err(refused("GET of an absent key")(error)),
+    }
+    Ok(is_versioned)
+}
+
+/// Replaces `version` of an object twice. Returns whether only the first PUT succeeded.
+async fn check_replacing(
+    store: &Store,
+    key: &Path,
+    version: UpdateVersion,
+    report: &mut impl FnMut(&'static str),
+) -> bool {
+    let objects = store.objects().as_ref();
     let replace = |body: &'static str| {
         let mode = PutMode::Update(version.clone());
         objects.put_opts(key, PutPayload::from_static(body.as_bytes()), mode.into())
@@ -173,7 +195,17 @@ async fn run_checks(
         }
         (Err(_), _) => "PUT with If-Match is refused: only one bench can ever lock a prefix",
     });
+    has_if_match
+}
 
+/// Fails if a race of conditional PUTs on one of the `raced` keys has several winners.
+async fn check_races(
+    store: &Store,
+    raced: &[Path],
+    has_if_match: bool,
+    report: &mut impl FnMut(&'static str),
+) -> Result<(), StoreError> {
+    let objects = store.objects().as_ref();
     let mut races = Vec::new();
     // Handshakes spread the first round's PUTs apart. The second round finds its connections open.
     for keys in raced.chunks(RACES / 2) {
@@ -192,8 +224,20 @@ async fn run_checks(
             )
         }
     }
+    Ok(())
+}
 
-    for key in others {
+/// Writes `keys`, and fails unless the next listing has them all.
+async fn check_listing(
+    store: &Store,
+    directory: &Prefix,
+    keys: &[Path],
+    report: &mut impl FnMut(&'static str),
+) -> Result<(), StoreError> {
+    let objects = store.objects().as_ref();
+    let fails = |how: &str| Err(StoreError::unsuitable(&store.config, how));
+    let refused = |what| move |error| refused(store, what, error);
+    for key in keys {
         objects
             .put(key, PutPayload::from_static(b"x"))
             .await
@@ -205,28 +249,23 @@ async fn run_checks(
         .await
         .map_err(refused("LIST"))?;
     // A cluster may leave out a key that is overwritten, and the queue allows for that.
-    if others
+    if keys
         .iter()
         .any(|key| listed.iter().all(|object| object.location != *key))
     {
         return fails(
-            "does not list an object that was just written, though a queue needs consistent listings",
+            "does not list an object that was just written, though a queue needs consistent \
+             listings",
         );
     }
     report("objects are listed at once");
     if !store.lists_in_order() {
         report(
-            "they are listed in an order of the store's own: listings are read to their end and sorted",
+            "they are listed in an order of the store's own: listings are read to their end \
+             and sorted",
         );
     }
-    report("GET returns what was written");
-
-    match objects.get(&key.clone().join("absent")).await {
-        Err(Error::NotFound { .. }) => report("GET of an absent key returns 404"),
-        Ok(_) => return fails("returns an object that nobody wrote"),
-        Err(error) => return Err(refused("GET of an absent key")(error)),
-    }
-    Ok(is_versioned)
+    Ok(())
 }
 
 pub(super) async fn create(

@@ -12,8 +12,8 @@ const RACERS: usize = 3;
 
 pub(super) fn not_atomic(store: &Store, condition: &str) -> StoreError {
     let fault = format!(
-        "lets several simultaneous PUTs with `{condition}` win: its conditional PUT is not atomic, so commits \
-         or acknowledgements would vanish"
+        "lets several simultaneous PUTs with `{condition}` win: its conditional PUT is not \
+         atomic, so commits or acknowledgements would vanish"
     );
     StoreError::unsuitable(&store.config, &fault)
 }

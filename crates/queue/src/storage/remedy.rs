@@ -95,8 +95,9 @@ impl Remedy {
             Self::AddColumns => "set add_columns to add it",
             Self::NoKeys => "send no keys, or use another table",
             Self::IgnoreRemoves => {
-                "skip_change_commits passes over such versions and any rows that they add; ignore_removes delivers those \
-                 rows, and rewritten rows again; to leave deleted rows out, start from a snapshot, or seek a subscription to one"
+                "skip_change_commits passes over such versions and any rows that they add; \
+                 ignore_removes delivers those rows, and rewritten rows again; to leave \
+                 deleted rows out, start from a snapshot, or seek a subscription to one"
             }
             Self::LongerRetention => "set a longer retention",
             Self::NoDueTimes => "send no due times, or use another table",

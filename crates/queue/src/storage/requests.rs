@@ -88,7 +88,9 @@ impl Requests {
 
     /// Adds the counts of `other`.
     pub fn add(&mut self, other: &Self) {
-        other.rows.iter().for_each(|row| self.add_row(*row));
+        for row in &other.rows {
+            self.add_row(*row);
+        }
     }
 
     fn add_row(&mut self, row: RequestRow) {

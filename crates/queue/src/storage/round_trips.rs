@@ -87,8 +87,8 @@ impl RoundTrip {
 pub fn advice_on_slow_gets(get_us: u64, put_us: u64) -> Option<&'static str> {
     let is_delayed = (35_000..60_000).contains(&get_us) && put_us < get_us / 3;
     is_delayed.then_some(
-        "GETs take about 40 ms and PUTs far less: the store delays small answers (Nagle's algorithm); set \
-         TCP_NODELAY there (Ceph: tcp_nodelay=1 in rgw_frontends), or on its proxy",
+        "GETs take about 40 ms and PUTs far less: the store delays small answers (Nagle's \
+         algorithm); set TCP_NODELAY there (Ceph: tcp_nodelay=1 in rgw_frontends), or on its proxy",
     )
 }
 
@@ -155,9 +155,12 @@ async fn measure(
         let half_a_put_ns = Trip::ConditionalPut
             .among(&all)
             .map_or(0, |put| put.percentile_us(50.0) * 500);
-        let (mut times_us, mut missed, mut events) = (Vec::with_capacity(count + 1), 0, None);
+        let mut times_us = Vec::with_capacity(count + 1);
+        let mut missed = 0;
+        let mut events = None;
         while times_us.len() <= count && missed <= MAX_MISSED_EVENTS {
-            let (i, start_ns) = (times_us.len() + missed, monotonic_ns());
+            let i = times_us.len() + missed;
+            let start_ns = monotonic_ns();
             let now = |()| Some(monotonic_ns());
             let ended_ns = match trip {
                 Trip::Put => objects
@@ -177,13 +180,13 @@ async fn measure(
                         objects.list_with_offset(Some(directory.path()), &key("put-", 0));
                     listing.try_next().await.map(drop).map(now)
                 }
-                Trip::GetDuringPut => collide(
-                    objects,
-                    &key("during", i),
-                    start_ns + half_a_put_ns * (i as u64 % 3 + 1) / 3,
-                )
-                .await
-                .map(now),
+                Trip::GetDuringPut => {
+                    // The GETs take turns at three moments in the first half of the PUT.
+                    let get_at_ns = start_ns + half_a_put_ns * (i as u64 % 3 + 1) / 3;
+                    collide(objects, &key("during", i), get_at_ns)
+                        .await
+                        .map(now)
+                }
                 Trip::Notification => {
                     let events = events.get_or_insert_with(|| store.listen(directory));
                     notified(objects, &key("notified", i), events).await

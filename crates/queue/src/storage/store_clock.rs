@@ -43,9 +43,10 @@ impl OffsetBounds {
     /// Narrows the bounds with an answer: its `Date` header, and when its request was sent and the
     /// answer was received by our wall clock.
     pub(super) fn observe(&mut self, date: Date, asked_us: i64, received_us: i64) {
-        let new = (date.earliest_us - received_us, date.latest_us - asked_us);
-        let (lower_us, upper_us) = self.0.unwrap_or(new);
-        self.0 = Some((lower_us.max(new.0), upper_us.min(new.1)));
+        let new_lower_us = date.earliest_us - received_us;
+        let new_upper_us = date.latest_us - asked_us;
+        let (lower_us, upper_us) = self.0.unwrap_or((new_lower_us, new_upper_us));
+        self.0 = Some((lower_us.max(new_lower_us), upper_us.min(new_upper_us)));
     }
 
     /// The estimate from the answers so far; `None` before the first one.

@@ -65,9 +65,8 @@ impl Throttle {
         if state.shrunk_at < Some(sent) {
             state.size = (state.size / 2.0).max(MIN_IN_FLIGHT as f64);
             state.shrunk_at = Some(Instant::now());
-            state.issued -= self
-                .permits
-                .forget_permits(state.issued.saturating_sub(state.size as usize));
+            let surplus = state.issued.saturating_sub(state.size as usize);
+            state.issued -= self.permits.forget_permits(surplus);
         }
     }
 
@@ -75,7 +74,9 @@ impl Throttle {
         // The semaphore is never closed.
         let permit = self.permits.acquire().await.ok();
         let answer = request.await;
-        permit.into_iter().for_each(|permit| self.release(permit));
+        if let Some(permit) = permit {
+            self.release(permit);
+        }
         answer
     }
 

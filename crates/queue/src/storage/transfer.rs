@@ -101,7 +101,7 @@ impl HttpService for Timed {
             None
         };
         if let Some(state) = &state {
-            state.line.begin(Direction::Down);
+            state.bandwidth.begin(Direction::Down);
         }
         Ok(answer.map(|body| {
             HttpResponseBody::new(Download {
@@ -117,7 +117,8 @@ impl HttpService for Timed {
 struct Attempt {
     state: Option<Arc<ConnectionState>>,
     began: Instant,
-    /// Never in the future, so that a fast start doesn't pay for a dead connection.
+    /// The time up to which the body's bytes have paid. It is never in the future, so that a fast
+    /// start doesn't pay for a dead connection.
     paid_until: Mutex<Instant>,
     /// The bytes of the upload that the buffers took at once.
     buffered: AtomicUsize,
@@ -132,11 +133,10 @@ impl Attempt {
         let sharing = self
             .state
             .as_ref()
-            .map_or(1, |state| state.line.transfers(direction).max(1));
+            .map_or(1, |state| state.bandwidth.transfers(direction).max(1));
+        let paid = Duration::from_secs_f64(bytes as f64 / MIN_BYTES_PER_SECOND) * sharing;
         let mut paid_until = self.paid_until.lock();
-        *paid_until = Instant::now().min(
-            *paid_until + Duration::from_secs_f64(bytes as f64 / MIN_BYTES_PER_SECOND) * sharing,
-        );
+        *paid_until = Instant::now().min(*paid_until + paid);
     }
 
     /// Counts bytes that have crossed the line towards its throughput.
@@ -144,7 +144,7 @@ impl Attempt {
         if bytes > 0
             && let Some(state) = &self.state
         {
-            state.line.note_uploaded(bytes as u64);
+            state.bandwidth.note_uploaded(bytes as u64);
         }
     }
 
@@ -267,7 +267,7 @@ impl Body for Download {
         {
             attempt.moved(Direction::Down, data.len());
             if let Some(state) = state {
-                state.line.carried(Direction::Down, data.len() as u64);
+                state.bandwidth.carried(Direction::Down, data.len() as u64);
                 state.availability.answered();
             }
         }
@@ -282,7 +282,7 @@ impl Body for Download {
 impl Drop for Download {
     fn drop(&mut self) {
         if let Some(state) = &self.state {
-            state.line.end(Direction::Down);
+            state.bandwidth.end(Direction::Down);
         }
     }
 }

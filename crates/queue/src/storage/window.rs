@@ -4,7 +4,8 @@
 //!
 //! A window decides after each *round*, in which about its size has passed through it. It doubles
 //! if much of it was in transfer, and the program waited for that. It halves if little was in
-//! transfer, or if the last doubling has only made each transfer slower.
+//! transfer, or if the last doubling has only made each transfer slower. It judges by the times of
+//! transfers alone, and leaves it to `produce` and `consume` to enforce the size.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -140,13 +141,13 @@ impl Window {
 
     /// Whether each transfer is slow by itself, so that more of them at once carry more.
     pub(crate) fn has_slow_connections(&self) -> bool {
-        let line = &self.connection.line;
-        line.connection_speed(self.direction).is_some()
+        let bandwidth = &self.connection.bandwidth;
+        bandwidth.connection_speed(self.direction).is_some()
     }
 
     /// The bytes a second of all uploads together; `None` unless they have kept the line busy.
     pub(crate) fn upload_throughput(&self) -> Option<f64> {
-        self.connection.line.upload_throughput()
+        self.connection.bandwidth.upload_throughput()
     }
 
     /// Gives all widenings back once no round has ended for long. Never completes if there are
@@ -158,7 +159,8 @@ impl Window {
         // On slow connections, no round can end sooner than a transfer does.
         let longest_round = MAX_ROUND.max(self.last_transfer);
         tokio::time::sleep_until(round.began + 2 * longest_round).await;
-        (self.widenings, self.round) = (Vec::new(), None);
+        self.widenings = Vec::new();
+        self.round = None;
     }
 
     /// Notes a file whose transfer `took` so long, and how long the program `waited` for it. A
@@ -183,25 +185,35 @@ impl Window {
         self.round = Some(round);
     }
 
+    /// Narrows or widens the window after a round.
     fn adjust(&mut self, round: &Round) {
-        let (each, length) = (round.took / round.transfers, round.began.elapsed());
-        let in_transfer = round.byte_seconds / length.max(each).as_secs_f64();
+        let mean_transfer = round.took / round.transfers;
+        let length = round.began.elapsed();
+        let in_transfer = round.byte_seconds / length.max(mean_transfer).as_secs_f64();
         let speed = round.bytes as f64 / round.took.as_secs_f64();
         self.resting_rounds = self.resting_rounds.saturating_sub(1);
-        if self
-            .widenings
-            .pop_if(|last| speed < last.min_speed)
-            .is_some()
+
+        // The last widening was in vain if it has only made each transfer slower.
+        if let Some(last) = self.widenings.last()
+            && speed < last.min_speed
         {
+            self.widenings.pop();
             self.resting_rounds = RESTING_ROUNDS;
         }
-        while in_transfer < IDLE * self.bytes() as f64 && self.widenings.pop().is_some() {}
+        while self.is_widened() && in_transfer < IDLE * self.bytes() as f64 {
+            self.widenings.pop();
+        }
+
         let is_narrow = in_transfer > BUSY * self.bytes() as f64
             && round.waited > length.mul_f64(MIN_WAIT)
             && self.resting_rounds == 0
-            && (each < SLOW_TRANSFER / 4 || self.has_slow_connections());
-        if is_narrow && !self.widen(speed) {
-            self.connection.line.held_back(self.direction, length);
+            && (mean_transfer < SLOW_TRANSFER / 4 || self.has_slow_connections());
+        if !is_narrow {
+            return;
+        }
+        let has_widened = self.widen(speed);
+        if !has_widened {
+            self.connection.bandwidth.held_back(self.direction, length);
         }
     }
 
@@ -219,11 +231,9 @@ impl Window {
         }
         let share = more as f64 / self.bytes() as f64;
         let min_speed = speed * (1.0 + MIN_GAIN * share) / (1.0 + share);
-        self.widenings.extend(
-            budget
-                .try_acquire_many_owned(more as u32)
-                .map(|bytes| Widening { bytes, min_speed }),
-        );
+        if let Ok(bytes) = budget.try_acquire_many_owned(more as u32) {
+            self.widenings.push(Widening { bytes, min_speed });
+        }
         true
     }
 }
@@ -300,7 +310,7 @@ mod tests {
         for (demand, seconds) in [(20e6, 0), (ANY, 10)] {
             assert_eq!(settle(&mut window, ANY, demand).await, [32, 32]);
             assert_eq!(
-                window.connection.line.totals()[1].held_back.as_secs(),
+                window.connection.bandwidth.totals()[1].held_back.as_secs(),
                 seconds
             );
         }

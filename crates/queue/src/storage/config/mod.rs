@@ -159,7 +159,8 @@ pub enum ConfigError {
     Authorities(String),
     /// The bucket's name breaks S3's naming rules.
     #[error(
-        "`{0}` is not a bucket name: 3 to 63 of a-z, 0-9, `-` and `.`, beginning and ending with a letter or digit"
+        "`{0}` is not a bucket name: 3 to 63 of a-z, 0-9, `-` and `.`, beginning and ending \
+         with a letter or digit"
     )]
     Bucket(String),
 }
@@ -234,16 +235,7 @@ impl Config {
                 )
             }
             Backend::S3 => {
-                let (access, secret) = ("AWS_S3_ACCESS_KEY", "AWS_S3_SECRET_ACCESS_KEY");
-                let credentials = match (get(access), get(secret)) {
-                    (Some(access_key), Some(secret_key)) => Credentials::Static {
-                        access_key,
-                        secret_key,
-                    },
-                    (None, None) => Credentials::Chain,
-                    (Some(_), None) => return Err(ConfigError::HalfAKey(access, secret)),
-                    (None, Some(_)) => return Err(ConfigError::HalfAKey(secret, access)),
-                };
+                let credentials = aws_credentials(get)?;
                 (
                     overrides.endpoint.clone().or(aws.endpoint.clone()),
                     bucket("AWS_S3_BUCKET")?,
@@ -252,24 +244,7 @@ impl Config {
             }
         };
         let endpoint = endpoint.as_deref().map(parse_endpoint).transpose()?;
-        if let Some(url) = &endpoint
-            && url.scheme() == "http"
-            && overrides.trust != Trust::System
-        {
-            return Err(ConfigError::NoCertificates(url.clone()));
-        }
-        overrides
-            .trust
-            .authorities()
-            .map_err(ConfigError::Authorities)?;
-        let has_tls = endpoint.as_ref().is_none_or(|url| url.scheme() == "https");
-        let trust = match &aws.ca_bundle {
-            Some(path) if has_tls && overrides.trust == Trust::System => read_bundle(path)
-                .map_err(|problem| {
-                    ConfigError::Authorities(format!("AWS CA bundle {path}: {problem}"))
-                })?,
-            _ => overrides.trust.clone(),
-        };
+        let trust = resolve_trust(endpoint.as_ref(), &overrides.trust, &aws)?;
         let bucket = validate_bucket(bucket)?;
         let Address {
             endpoint,
@@ -406,6 +381,44 @@ impl Config {
                 self.bucket, self.region
             ),
         }
+    }
+}
+
+/// The fixed keys of the S3 backend, or the default chain if neither key is set.
+fn aws_credentials(variable: impl Fn(&str) -> Option<String>) -> Result<Credentials, ConfigError> {
+    const ACCESS: &str = "AWS_S3_ACCESS_KEY";
+    const SECRET: &str = "AWS_S3_SECRET_ACCESS_KEY";
+    match (variable(ACCESS), variable(SECRET)) {
+        (Some(access_key), Some(secret_key)) => Ok(Credentials::Static {
+            access_key,
+            secret_key,
+        }),
+        (None, None) => Ok(Credentials::Chain),
+        (Some(_), None) => Err(ConfigError::HalfAKey(ACCESS, SECRET)),
+        (None, Some(_)) => Err(ConfigError::HalfAKey(SECRET, ACCESS)),
+    }
+}
+
+/// Checks the `chosen` trust. AWS's CA bundle applies only if the user has kept the default.
+fn resolve_trust(
+    endpoint: Option<&Url>,
+    chosen: &Trust,
+    aws: &AwsSettings,
+) -> Result<Trust, ConfigError> {
+    if let Some(url) = endpoint
+        && url.scheme() == "http"
+        && *chosen != Trust::System
+    {
+        return Err(ConfigError::NoCertificates(url.clone()));
+    }
+    chosen.authorities().map_err(ConfigError::Authorities)?;
+
+    let has_tls = endpoint.is_none_or(|url| url.scheme() == "https");
+    match &aws.ca_bundle {
+        Some(path) if has_tls && *chosen == Trust::System => read_bundle(path).map_err(|problem| {
+            ConfigError::Authorities(format!("AWS CA bundle {path}: {problem}"))
+        }),
+        _ => Ok(chosen.clone()),
     }
 }
 

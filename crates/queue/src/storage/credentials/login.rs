@@ -85,7 +85,8 @@ impl Login {
     /// while the result lives. Without locks, or after [`LONGEST_TURN`], it goes ahead all the
     /// same.
     pub(super) async fn turn(&self) -> Option<RenewalLock> {
-        let (directory, deadline) = (File::open(&self.cache).ok()?, Instant::now() + LONGEST_TURN);
+        let directory = File::open(&self.cache).ok()?;
+        let deadline = Instant::now() + LONGEST_TURN;
         while self.is_due() {
             match directory.try_lock() {
                 Ok(()) => return Some(RenewalLock(directory)),
@@ -135,22 +136,24 @@ impl Token {
             .decode(cached["idToken"].as_str()?.split('.').nth(1)?)
             .ok()?;
         let claims: Value = serde_json::from_slice(&claims).ok()?;
-        let region = || {
-            Some(
-                claims["iss"]
-                    .as_str()?
-                    .strip_prefix("https://")?
-                    .split_once(".signin.")?
-                    .0
-                    .to_owned(),
-            )
-        };
-        let expiry =
-            || DateTime::parse_from_rfc3339(cached["accessToken"]["expiresAt"].as_str()?).ok();
-        (claims["sub"] == session).then(|| Self {
-            region: region(),
-            expiry: expiry().map(SystemTime::from),
+        if claims["sub"] != session {
+            return None;
+        }
+        Some(Self {
+            region: Self::issuing_region(&claims),
+            expiry: Self::expiry(&cached),
         })
+    }
+
+    fn issuing_region(claims: &Value) -> Option<String> {
+        let issuer = claims["iss"].as_str()?.strip_prefix("https://")?;
+        let (region, _) = issuer.split_once(".signin.")?;
+        Some(region.to_owned())
+    }
+
+    fn expiry(cached: &Value) -> Option<SystemTime> {
+        let text = cached["accessToken"]["expiresAt"].as_str()?;
+        Some(DateTime::parse_from_rfc3339(text).ok()?.into())
     }
 }
 

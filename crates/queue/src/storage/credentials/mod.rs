@@ -133,9 +133,9 @@ struct Times {
 impl Times {
     fn new(expiry: SystemTime, now: SystemTime, jitter: Duration) -> Self {
         let left = expiry.duration_since(now).unwrap_or_default();
+        let renewal_margin = (RENEW_BEFORE_EXPIRY - jitter).min(left / 2);
         Self {
-            renew_at: now
-                + (left - (RENEW_BEFORE_EXPIRY - jitter).min(left / 2)).max(RENEW_AGAIN_AFTER),
+            renew_at: now + (left - renewal_margin).max(RENEW_AGAIN_AFTER),
             wait_from: now + (left - WAIT_BEFORE_EXPIRY.min(left / 4)),
             expiry,
         }
@@ -148,10 +148,12 @@ fn now() -> SystemTime {
 
 /// Rejects control characters, on which the signer panics.
 fn fits_headers(texts: &[&str]) -> Result<(), StoreError> {
-    let problem = "the access key, session token or region contains a line break or control character; remove it";
-    match texts.iter().any(|text| text.contains(char::is_control)) {
-        true => Err(StoreError::new(Cause::Credentials, problem.to_owned())),
-        false => Ok(()),
+    let problem = "the access key, session token or region contains a line break or control \
+        character; remove it";
+    if texts.iter().any(|text| text.contains(char::is_control)) {
+        Err(StoreError::new(Cause::Credentials, problem.to_owned()))
+    } else {
+        Ok(())
     }
 }
 
@@ -200,7 +202,8 @@ impl Source {
             }
         };
         StoreError::other(format!(
-            "no AWS credentials found ({cause}); set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
+            "no AWS credentials found ({cause}); set AWS_ACCESS_KEY_ID and \
+             AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
         ))
     }
 }

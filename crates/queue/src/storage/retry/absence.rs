@@ -39,7 +39,8 @@ impl RetryingStore {
         key: &Path,
         options: GetOptions,
     ) -> Result<GetResult> {
-        let (is_head, is_poll) = (options.head, options.extensions.get::<IsPoll>().is_some());
+        let is_head = options.head;
+        let is_poll = options.extensions.get::<IsPoll>().is_some();
         let mut answer = self.get(key.clone(), options).await;
         if is_head && matches!(answer, Err(StoreError::NotFound { .. })) {
             // Boxed, like the listing below: every GET would otherwise have room for these rare
@@ -51,14 +52,15 @@ impl RetryingStore {
             let outcome = OUTCOME.with(|noted| noted.borrow().clone());
             let is_absent = !self.state.names_absence.load(Relaxed)
                 && (is_poll || (self.lists_keys() && Box::pin(self.is_unlisted(key)).await?));
-            note(match is_absent {
-                true => Outcome {
+            if is_absent {
+                note(Outcome {
                     status: Some(404),
                     code: Some(NO_SUCH_KEY.to_owned()),
                     ..Outcome::default()
-                },
-                false => outcome,
-            });
+                });
+            } else {
+                note(outcome);
+            }
         }
         answer
     }
@@ -70,7 +72,8 @@ impl RetryingStore {
 
     async fn is_unlisted(&self, key: &Path) -> Result<bool> {
         let is_overwritten = key.parts().any(|part| part.as_ref() == "_s3mq");
-        for _ in 1..if is_overwritten { LISTINGS } else { 1 } {
+        let listings = if is_overwritten { LISTINGS } else { 1 };
+        for _ in 1..listings {
             if self.list_key(key).await?.is_some() {
                 return Ok(false);
             }

@@ -72,8 +72,9 @@ struct Listing {
 impl Listing {
     /// If the store refuses `start-after`, lists from the beginning instead.
     async fn first_page(&mut self) -> Result<PaginatedListResult> {
-        self.after
-            .take_if(|_| self.store.state.lacks_start_after.load(Relaxed));
+        if self.store.state.lacks_start_after.load(Relaxed) {
+            self.after = None;
+        }
         let is_unsupported = |failed: &RequestFailed| {
             !failed.is_retryable && matches!(failed.outcome.status, Some(400 | 501))
         };
@@ -94,7 +95,8 @@ impl Listing {
     async fn page(&self, page_token: Option<String>) -> Result<PaginatedListResult> {
         let place = self.prefix.as_deref().unwrap_or_default();
         let page = || {
-            let (page_token, offset) = (page_token.clone(), self.after.clone());
+            let page_token = page_token.clone();
+            let offset = self.after.clone();
             let options = PaginatedListOptions {
                 offset,
                 page_token,
@@ -138,25 +140,23 @@ fn in_order(
 ) -> impl Stream<Item = Result<ObjectMeta>> + Send {
     let checked = pages.and_then(move |objects| {
         let before = last.take();
-        let follows = objects
-            .first()
-            .zip(before.as_ref())
-            .is_none_or(|(first, last)| first.location > *last);
+        let follows = match (objects.first(), &before) {
+            (Some(first), Some(before)) => first.location > *before,
+            _ => true,
+        };
         last = objects
             .last()
             .map(|object| object.location.clone())
             .or(before);
-        future::ready(match follows && is_sorted(&objects) {
-            true => Ok(objects),
-            false => {
-                state.is_unsorted.store(true, Relaxed);
-                let source = "a page of the listing is out of order".into();
-                Err(StoreError::Generic {
-                    store: "S3",
-                    source,
-                })
-            }
-        })
+        if follows && is_sorted(&objects) {
+            return future::ready(Ok(objects));
+        }
+        state.is_unsorted.store(true, Relaxed);
+        let source = "a page of the listing is out of order".into();
+        future::ready(Err(StoreError::Generic {
+            store: "S3",
+            source,
+        }))
     });
     checked
         .map_ok(|objects| stream::iter(objects.into_iter().map(Ok)))

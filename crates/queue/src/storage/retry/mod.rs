@@ -2,7 +2,11 @@
 //!
 //! Every request of `object_store`'s client goes through [`RetryingStore`], including those of
 //! delta-rs and its kernel; the client's own retries are off. The outcome of an attempt is recorded
-//! where the answer is seen (`counting`).
+//! where the answer is seen (`counting`). An outage concerns the whole store, so an answer to any
+//! request ends it.
+//!
+//! A 404 without the code `NoSuchKey` may come from a gateway, so [`absence`] confirms or retries
+//! it. Whether a retried conditional PUT met its own object is left to the caller.
 
 mod absence;
 mod listing;
@@ -115,8 +119,9 @@ impl RetryingStore {
                 source: "it is hidden".into(),
             });
         }
-        let (inner, is_head, is_whole) =
-            (self.inner.clone(), options.head, options.range.is_none());
+        let inner = self.inner.clone();
+        let is_head = options.head;
+        let is_whole = options.range.is_none();
         let reads = self.reads.clone().filter(|_| is_whole && !is_head);
         if let Some(kept) = reads.as_ref().and_then(|reads| reads.take(&location)) {
             return Ok(kept.into());
@@ -126,11 +131,9 @@ impl RetryingStore {
             if is_head {
                 return Ok(result);
             }
-            let (meta, range, attributes) = (
-                result.meta.clone(),
-                result.range.clone(),
-                result.attributes.clone(),
-            );
+            let meta = result.meta.clone();
+            let range = result.range.clone();
+            let attributes = result.attributes.clone();
             let body = result.bytes().await.inspect_err(|_| {
                 let _ = OUTCOME.try_with(|noted| noted.borrow_mut().is_cut_off = true);
             })?;
@@ -171,7 +174,8 @@ impl RetryingStore {
         F: Future<Output = Result<T>>,
     {
         let request = || format!("{method} {key}");
-        let (availability, started_ns) = (&self.state.availability, monotonic_ns());
+        let availability = &self.state.availability;
+        let started_ns = monotonic_ns();
         let _waiting = availability.begin_request();
         let tried = AvailableTime::begin(availability, self.config.stall_timeout);
         let mut stall = pin!(stall(availability, self.config.stall_timeout, request));
@@ -194,7 +198,8 @@ impl RetryingStore {
                 is_timed_out: false,
             }
         };
-        let (mut attempts, mut last) = (0, Outcome::default());
+        let mut attempts = 0;
+        let mut last = Outcome::default();
         let mut retry_timeout = self.config.retry_timeout;
         loop {
             attempts += 1;
@@ -214,12 +219,7 @@ impl RetryingStore {
                 let Err(error) = result else {
                     return Some(result);
                 };
-                let reads_as_absent = matches!(
-                    (method, &error),
-                    ("GET" | "HEAD", object_store::Error::NotFound { .. })
-                );
-                let is_doubtful_404 =
-                    outcome.is_foreign_404() || (reads_as_absent && outcome.is_unproven_404());
+                let is_doubtful_404 = is_doubtful_404(method, &error, &outcome);
                 let is_retryable = is_retryable(method, &error, &outcome)
                     || (is_doubtful_404
                         && (self.has_succeeded.load(Relaxed) || tried.elapsed() < FIRST_404S));
@@ -234,33 +234,9 @@ impl RetryingStore {
                     return None;
                 }
                 let is_no_answer = is_retryable || last.is_of_kms() || is_doubtful_404;
-                Some(Err(wrapped(error, is_no_answer, |error| {
+                Some(Err(with_failed_request(error, is_no_answer, |error| {
                     let is_timed_out = is_timeout(error);
-                    let advice = if is_timed_out {
-                        self.timeout_advice()
-                    } else {
-                        Mismatch::advice(last.mismatch, self.config.wording)
-                    };
-                    // The client reports every 409 as an object that exists.
-                    let detail = match (last.status, last.is_temporary()) {
-                        (Some(status), true) => {
-                            format!("the store answers {status}, {}", last.code_and_message())
-                        }
-                        _ if last.is_foreign_404() => {
-                            let code = last
-                                .code
-                                .as_ref()
-                                .map(|code| format!(" ({code})"))
-                                .unwrap_or_default();
-                            format!(
-                                "a 404 that is not from the store{code}; check the endpoint and any gateway in between"
-                            )
-                        }
-                        (Some(_), false) if last.code.is_some() || last.is_denied() => {
-                            refusal(method, &last, self.config.is_directory_bucket())
-                        }
-                        _ => one_line(error) + &advice,
-                    };
+                    let detail = self.describe_failure(method, error, &last);
                     RequestFailed {
                         is_timed_out,
                         ..failed(attempts, last.clone(), None, is_retryable, detail)
@@ -288,16 +264,55 @@ impl RetryingStore {
         }
     }
 
+    /// Says why a request failed for good, and what helps. `last` is its last attempt's outcome.
+    fn describe_failure(&self, method: &str, error: &StoreError, last: &Outcome) -> String {
+        // The store's own words come first, since the client reports every 409 as an object that
+        // exists.
+        if let Some(status) = last.status
+            && last.is_temporary()
+        {
+            return format!("the store answers {status}, {}", last.code_and_message());
+        }
+        if last.is_foreign_404() {
+            let code = last
+                .code
+                .as_ref()
+                .map(|code| format!(" ({code})"))
+                .unwrap_or_default();
+            return format!(
+                "a 404 that is not from the store{code}; check the endpoint \
+                                 and any gateway in between"
+            );
+        }
+        if last.status.is_some() && (last.code.is_some() || last.is_denied()) {
+            return refusal(method, last, self.config.is_directory_bucket());
+        }
+        let advice = if is_timeout(error) {
+            self.timeout_advice()
+        } else {
+            Mismatch::advice(last.mismatch, self.config.wording)
+        };
+        one_line(error) + &advice
+    }
+
     /// What to do if attempts time out before the whole answer has come.
     fn timeout_advice(&self) -> String {
-        let [one, all] = [self.config.request_timeout, self.config.retry_timeout]
-            .map(|limit| limit.as_secs_f64());
+        let one = self.config.request_timeout.as_secs_f64();
+        let all = self.config.retry_timeout.as_secs_f64();
         format!(
-            "; an attempt may go without progress for {one} s {}, and all attempts together {all} s {}",
+            "; an attempt may go without progress for {one} s {}, and all attempts together \
+             {all} s {}",
             self.config.words(Remedy::RequestTimeout),
             self.config.words(Remedy::RetryTimeout)
         )
     }
+}
+
+/// Whether an attempt got a 404 that doesn't prove that the object is absent.
+fn is_doubtful_404(method: &str, error: &StoreError, outcome: &Outcome) -> bool {
+    let reads_as_absent =
+        matches!(method, "GET" | "HEAD") && matches!(error, StoreError::NotFound { .. });
+    outcome.is_foreign_404() || (reads_as_absent && outcome.is_unproven_404())
 }
 
 /// Whether the same request may succeed a little later, with nothing else changed.
@@ -328,7 +343,7 @@ fn is_timeout(error: &(dyn Error + 'static)) -> bool {
 /// Returns the error with a [`RequestFailed`] as its source. Answers such as "not found" are
 /// returned unchanged. A failure that only has the status of such an answer becomes a generic
 /// error.
-fn wrapped(
+fn with_failed_request(
     error: StoreError,
     is_no_answer: bool,
     failed: impl FnOnce(&StoreError) -> RequestFailed,
@@ -369,15 +384,17 @@ pub(super) async fn stall(
         if outage >= timeout {
             return outage;
         }
-        next = if outage < WARN_AFTER {
+        let next_limit = if outage < WARN_AFTER {
             WARN_AFTER.min(timeout)
         } else {
             timeout
-        } - outage;
+        };
+        next = next_limit - outage;
         if outage >= WARN_AFTER && availability.take_warning() {
             let (answer, said) = availability.failure();
             tracing::warn!(
-                "the store {answer} for {:.0} s: {}{said}; retrying for another {:.0} s (the stall timeout)",
+                "the store {answer} for {:.0} s: {}{said}; retrying for another {:.0} s \
+                 (the stall timeout)",
                 outage.as_secs_f64(),
                 request(),
                 next.as_secs_f64()
