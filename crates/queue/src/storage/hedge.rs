@@ -138,6 +138,10 @@ impl Recent {
     }
 }
 
+fn log_hedge(kind: Hedge, bytes: u64, sent: Instant) {
+    tracing::debug!(?kind, bytes, waited = ?sent.elapsed(), "hedging a slow request");
+}
+
 impl Store {
     /// Runs the request that `send(false)` makes, with a body of about `bytes`, and `send(true)`
     /// beside it if it is slow. Returns the first answer, and whether it came from a hedge. The
@@ -182,6 +186,7 @@ impl Store {
                 () = sleep_until(due.unwrap_or(sent)), if due.is_some() => {
                     turn += 1;
                     if !hedging.is_paused() && recent.lock().spend() {
+                        log_hedge(hedge, bytes, sent);
                         hedges.push(HEDGE.scope((), send(true).boxed()));
                     }
                 }

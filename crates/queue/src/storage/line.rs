@@ -232,6 +232,10 @@ impl Uploading<'_> {
     pub(super) fn timed_out(&self) {
         self.bandwidth.upload_speeds.lock().timed_out();
         self.bandwidth.takes_turns.store(true, Relaxed);
+        tracing::debug!(
+            bytes = self.bytes,
+            "an upload timed out; data files now take turns"
+        );
     }
 }
 

@@ -67,6 +67,9 @@ impl Throttle {
             state.shrunk_at = Some(Instant::now());
             let surplus = state.issued.saturating_sub(state.size as usize);
             state.issued -= self.permits.forget_permits(surplus);
+            let limit = state.size as usize;
+            drop(state);
+            tracing::debug!(limit, "the store throttles; limiting the GETs of a backlog");
         }
     }
 

@@ -159,8 +159,17 @@ impl Window {
         // On slow connections, no round can end sooner than a transfer does.
         let longest_round = MAX_ROUND.max(self.last_transfer);
         tokio::time::sleep_until(round.began + 2 * longest_round).await;
+        let old_bytes = self.bytes();
         self.widenings = Vec::new();
         self.round = None;
+        self.log_change(old_bytes);
+    }
+
+    fn log_change(&self, old_bytes: usize) {
+        let bytes = self.bytes();
+        if bytes != old_bytes {
+            tracing::debug!(direction = ?self.direction, old_bytes, bytes, "resized a window");
+        }
     }
 
     /// Notes a file whose transfer `took` so long, and how long the program `waited` for it. A
@@ -179,7 +188,9 @@ impl Window {
         round.waited += waited;
         round.byte_seconds += bytes as f64 * took.as_secs_f64();
         if round.transfers > 1 && (round.bytes >= self.bytes() || now - round.began > MAX_ROUND) {
+            let old_bytes = self.bytes();
             self.adjust(&round);
+            self.log_change(old_bytes);
             round = Round::since(now);
         }
         self.round = Some(round);

@@ -230,6 +230,16 @@ impl RetryingStore {
                 retry_timeout =
                     retry_timeout.saturating_add(took.saturating_sub(self.config.request_timeout));
                 if is_retryable && tried.elapsed() < retry_timeout {
+                    tracing::debug!(
+                        method,
+                        key,
+                        attempts,
+                        status = last.status,
+                        code = last.code.as_deref(),
+                        took_ms = took.as_millis(),
+                        max_pause_ms = backoff.0.as_millis(),
+                        "retrying a request"
+                    );
                     backoff.pause(MAX_BACKOFF).await;
                     return None;
                 }
