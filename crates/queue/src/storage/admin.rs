@@ -8,9 +8,9 @@ use futures::future::BoxFuture;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 
 use super::config::Settings;
+use super::config::lake_path::Prefix;
+use super::connection::freezes::sleep_unfrozen;
 use super::error::StoreError;
-use super::freezes::sleep_unfrozen;
-use super::lake_path::Prefix;
 use super::retry::RetryingStore;
 
 /// Administers the one bucket of a [`super::Store`]. Cheap to clone.

@@ -5,10 +5,10 @@ use std::error::Error;
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use url::{Position, Url};
 
+use super::answers::error_text::{compact, is_out_of_files};
+use super::answers::mismatch::Mismatch;
+use super::answers::outcome::{Outcome, RequestFailed, is_transient, one_line, refusal};
 use super::config::Settings;
-use super::error_text::{compact, is_out_of_files};
-use super::mismatch::Mismatch;
-use super::outcome::{Outcome, RequestFailed, is_transient, one_line, refusal};
 use super::remedy::Remedy;
 
 /// A failure of the store; its text is one line.

@@ -9,51 +9,26 @@
 //! wrong: callers must not delete or give up anything because of one such answer.
 
 mod admin;
-mod availability;
-mod conditions;
+mod answers;
+mod checks;
+mod client;
 mod config;
 mod connection;
-mod counting;
 mod credentials;
 mod error;
-mod error_text;
-mod etags;
-mod express;
-mod freezes;
-mod hedge;
-mod http;
-mod http_settings;
-mod lake_path;
-mod line;
-mod mismatch;
+mod flow;
 mod notifications;
-mod observed_reads;
-mod outcome;
-mod pool;
-mod preflight;
-mod purpose;
-mod races;
 pub mod remedy;
-mod requests;
 mod retry;
-mod round_trips;
-mod store_clock;
-mod throttle;
-mod throughput;
-mod transfer;
-mod upload_speeds;
-mod uploads;
-mod variables;
 mod window;
-mod xml;
 
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use self::client::counting::{CountingInterceptor, CountingService};
 use self::connection::ConnectionState;
-use self::counting::{CountingInterceptor, CountingService};
 use self::retry::RetryingStore;
 use aws_sdk_s3::config::{
     BehaviorVersion, IdentityCache, Region, RequestChecksumCalculation,
@@ -65,37 +40,37 @@ use object_store::client::{HttpClient, HttpConnector};
 use object_store::{ClientOptions, ObjectStore, RetryConfig};
 
 pub use admin::Admin;
-pub use availability::{Availability, AvailableTime, Outage, StoreStalls};
+pub(crate) use answers::outcome::RequestFailed;
+pub use answers::outcome::one_line;
 #[doc(hidden)]
-pub use conditions::Conditions;
-pub(crate) use conditions::{check_conditions, if_match_creates_objects as check_if_match};
-pub(crate) use config::Settings;
-pub use config::{Addressing, Backend, Config, ConfigError, Credentials, Overrides, Trust};
-pub(crate) use error::{CHECK, Cause, StoreError};
-pub(crate) use freezes::{Freezes, LOOK_INTERVAL};
-pub(crate) use hedge::Hedge;
-pub use lake_path::{LakePath, Prefix};
-pub(crate) use line::Direction;
-#[doc(hidden)]
-pub use line::Transferred;
-pub(crate) use notifications::Created;
-pub(crate) use observed_reads::{ObservedReads, ReadObserver};
-pub(crate) use outcome::RequestFailed;
-pub use outcome::one_line;
-pub use preflight::Needs;
-pub(crate) use preflight::PREFLIGHT;
-pub(crate) use preflight::{check_store, what_is_left};
-pub use purpose::Purpose;
+pub use checks::conditions::Conditions;
+pub(crate) use checks::conditions::{check_conditions, if_match_creates_objects as check_if_match};
+pub use checks::preflight::Needs;
+pub(crate) use checks::preflight::PREFLIGHT;
+pub(crate) use checks::preflight::{check_store, what_is_left};
 #[cfg(test)]
-pub(crate) use races::races_on;
-pub use requests::{RequestBreakdown, RequestRow, Requests};
+pub(crate) use checks::races::races_on;
+pub(crate) use checks::round_trips::measure_round_trips;
+pub use checks::round_trips::{RoundTrip, Trip, advice_on_slow_gets};
+pub(crate) use config::Settings;
+pub use config::lake_path::{LakePath, Prefix};
+pub use config::uploads::UploadSettings;
+pub(crate) use config::variables::Variables;
+pub use config::{Addressing, Backend, Config, ConfigError, Credentials, Overrides, Trust};
+pub use connection::availability::{Availability, AvailableTime, Outage, StoreStalls};
+pub(crate) use connection::freezes::{Freezes, LOOK_INTERVAL};
+pub use connection::purpose::Purpose;
+pub use connection::requests::{RequestBreakdown, RequestRow, Requests};
+pub(crate) use connection::store_clock::MAX_SKEW_MS;
+pub use connection::store_clock::StoreClock;
+pub(crate) use error::{CHECK, Cause, StoreError};
+pub(crate) use flow::bandwidth::Direction;
+#[doc(hidden)]
+pub use flow::bandwidth::Transferred;
+pub(crate) use flow::hedge::Hedge;
+pub(crate) use notifications::Created;
+pub(crate) use retry::observed_reads::{ObservedReads, ReadObserver};
 pub(crate) use retry::{Backoff, MAX_BACKOFF, counting_attempts, poll_options};
-pub(crate) use round_trips::measure_round_trips;
-pub use round_trips::{RoundTrip, Trip, advice_on_slow_gets};
-pub(crate) use store_clock::MAX_SKEW_MS;
-pub use store_clock::StoreClock;
-pub use uploads::UploadSettings;
-pub(crate) use variables::Variables;
 pub(crate) use window::{SLOW_TRANSFER, Window};
 
 pub use crate::compat::StorageError;
@@ -187,7 +162,7 @@ impl Store {
     ) -> Result<Self, StoreError> {
         let state = Arc::new(ConnectionState::default());
         let keys = credentials::Keys::find(&config, variables.clone()).await?;
-        let (inner, of_sdk) = http::clients(&config)?;
+        let (inner, of_sdk) = client::http::clients(&config)?;
         let mut client = HttpClient::new(CountingService {
             inner,
             state: state.clone(),
@@ -195,7 +170,7 @@ impl Store {
             stall_timeout: config.stall_timeout,
         });
         if config.is_directory_bucket() {
-            client = express::SessionSigner::around(
+            client = client::express::SessionSigner::around(
                 client,
                 config.config.clone(),
                 Arc::new(keys.clone()),

@@ -3,7 +3,8 @@
 //! doubled, and a failure of the stream is no outage of the store.
 //!
 //! The stream is also how MinIO and its forks are told from other stores, whatever they or a proxy
-//! call them.
+//! call them. MinIO locks a key while it is written, so s3mq assumes that a store locks keys unless
+//! the store says that it has no stream. Finding that out takes one request.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -17,8 +18,8 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use tokio::sync::mpsc;
 
+use super::answers::outcome::{Outcome, is_transient};
 use super::connection::Refusal;
-use super::outcome::{Outcome, is_transient};
 use super::retry::Backoff;
 use super::{Prefix, Store, one_line};
 
@@ -129,7 +130,7 @@ impl Store {
     }
 
     async fn keep_listening(&self, directory: &str, events: &mpsc::Sender<Created>) {
-        let _place = super::pool::STREAMS.acquire().await;
+        let _place = super::client::pool::STREAMS.acquire().await;
         let mut backoff = Backoff(FIRST_PAUSE);
         let mut has_worked = false;
         loop {
@@ -180,7 +181,7 @@ impl Store {
             .await
             .map_err(|error| broken(&error))?;
         AwsAuthorizer::new(&keys, "s3", &config.region).authorize(&mut request, None);
-        let client = super::http::stream_client(config.clone(), SILENCE)
+        let client = super::client::http::stream_client(config.clone(), SILENCE)
             .await
             .map_err(|error| broken(&error))?;
         self.state.count_sent(super::Purpose::Listen, 0);

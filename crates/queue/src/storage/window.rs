@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::Store;
 use super::connection::ConnectionState;
-use super::line::Direction;
+use super::flow::bandwidth::Direction;
 
 /// By how much all windows of a process may widen together. Encoding and decoding can double the
 /// memory of a file.

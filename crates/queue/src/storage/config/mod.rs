@@ -3,9 +3,12 @@
 
 mod address;
 mod aws;
+pub(super) mod lake_path;
 #[cfg(test)]
 mod tests;
 mod trust;
+pub(super) mod uploads;
+pub(super) mod variables;
 
 use std::ops::Deref;
 use std::time::Duration;

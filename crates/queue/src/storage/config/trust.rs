@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use reqwest::Certificate;
 
-use crate::storage::outcome::one_line;
+use crate::storage::answers::outcome::one_line;
 
 /// Which server certificates are trusted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -16,8 +16,8 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::now;
+use crate::storage::config::variables::Variables;
 use crate::storage::config::{profiles, source_profiles};
-use crate::storage::variables::Variables;
 
 /// The longest wait for another process's renewal. A process whose turn takes longer may be frozen.
 pub(super) const LONGEST_TURN: Duration = Duration::from_secs(20);

@@ -17,12 +17,12 @@ use object_store::aws::AwsCredential;
 use parking_lot::Mutex;
 
 use self::login::{Login, RenewalLock};
+use super::answers::error_text::chain;
+use super::answers::outcome::one_line;
+use super::config::variables::Variables;
 use super::config::{Config, Credentials, Settings, login_command};
 use super::error::{Cause, StoreError};
-use super::error_text::chain;
-use super::outcome::one_line;
 use super::remedy::{Remedy, Wording};
-use super::variables::Variables;
 
 /// Credentials are renewed half way to their expiry, but no earlier than this long before the
 /// expiry: until then, an instance role and `aws login` give the same credentials again.

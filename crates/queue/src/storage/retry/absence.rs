@@ -14,7 +14,7 @@ use object_store::path::Path;
 use object_store::{Error as StoreError, GetOptions, GetResult, Result};
 
 use super::RetryingStore;
-use crate::storage::outcome::{NO_SUCH_KEY, OUTCOME, Outcome, note};
+use crate::storage::answers::outcome::{NO_SUCH_KEY, OUTCOME, Outcome, note};
 
 /// How many listings have to lack a key of s3mq's own state, which is overwritten, and the pause
 /// between them.

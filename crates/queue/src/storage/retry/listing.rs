@@ -11,8 +11,8 @@ use object_store::path::Path;
 use object_store::{Error as StoreError, ObjectMeta, Result};
 
 use super::RetryingStore;
+use crate::storage::answers::outcome::RequestFailed;
 use crate::storage::connection::ConnectionState;
-use crate::storage::outcome::RequestFailed;
 
 /// The objects after `after`, sorted by key. If the store doesn't list them in this order, the
 /// listing is read to its end first.

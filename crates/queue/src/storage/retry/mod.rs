@@ -10,6 +10,7 @@
 
 mod absence;
 mod listing;
+pub(super) mod observed_reads;
 
 use std::cell::Cell;
 use std::error::Error;
@@ -36,14 +37,14 @@ use s3mq_seam::random;
 
 pub(crate) use self::absence::poll_options;
 use self::listing::listing;
-use super::availability::{Availability, AvailableTime, MIN_PAUSE, WARN_AFTER};
-use super::config::Settings;
-use super::connection::ConnectionState;
-use super::mismatch::Mismatch;
-use super::observed_reads::{CachedObject, ObservedReads};
-use super::outcome::{
+use self::observed_reads::{CachedObject, ObservedReads};
+use super::answers::mismatch::Mismatch;
+use super::answers::outcome::{
     OUTCOME, Outcome, RequestFailed, is_transient, note, one_line, refusal, with_outcome,
 };
+use super::config::Settings;
+use super::connection::ConnectionState;
+use super::connection::availability::{Availability, AvailableTime, MIN_PAUSE, WARN_AFTER};
 use super::remedy::Remedy;
 
 /// The longest pause before the first retry.
@@ -439,7 +440,7 @@ impl ObjectStore for RetryingStore {
         if let object_store::PutMode::Update(version) = &mut options.mode
             && self.state.takes_bare_etags.load(Relaxed)
         {
-            super::etags::unquote(version);
+            super::checks::etags::unquote(version);
         }
         self.retry("PUT", location.as_ref(), || {
             self.inner

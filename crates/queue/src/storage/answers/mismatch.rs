@@ -1,0 +1,116 @@
+//! Why the client and what is at the endpoint can't talk to each other.
+
+use std::error::Error;
+
+use rustls::{CertificateError, InvalidMessage};
+
+use super::error_text::chain;
+use crate::storage::remedy::{Remedy, Wording};
+
+/// What TLS servers answer to plain HTTP, with no code for it: those written in Go, nginx, Apache.
+const WANTS_TLS: [&str; 3] = [
+    "HTTP request to an HTTPS server",
+    "HTTP request was sent to HTTPS port",
+    "SSL-enabled server port",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mismatch {
+    NoTls,
+    NoPlainHttp,
+    UnknownIssuer,
+    OtherHost,
+    /// The certificate can't be a server's, usually because it belongs to an authority.
+    NotForServers,
+}
+
+impl Mismatch {
+    /// The mismatch that a connection's error shows.
+    pub(in crate::storage) fn of(error: &(dyn Error + 'static)) -> Option<Self> {
+        chain(error).find_map(|cause| {
+            if cause.downcast_ref().is_some_and(hyper::Error::is_parse) {
+                return Some(Self::NoPlainHttp);
+            }
+            match cause.downcast_ref()? {
+                rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
+                    Some(Self::NoTls)
+                }
+                rustls::Error::InvalidCertificate(problem) => match problem {
+                    CertificateError::UnknownIssuer => Some(Self::UnknownIssuer),
+                    CertificateError::NotValidForName
+                    | CertificateError::NotValidForNameContext { .. } => Some(Self::OtherHost),
+                    CertificateError::Other(_) => Some(Self::NotForServers),
+                    _ => None,
+                },
+                _ => None,
+            }
+        })
+    }
+
+    /// The mismatch that an answer shows.
+    pub(in crate::storage) fn of_answer(status: u16, body: &str) -> Option<Self> {
+        (status == 400 && WANTS_TLS.iter().any(|words| body.contains(words)))
+            .then_some(Self::NoPlainHttp)
+    }
+
+    /// What to do about the mismatch.
+    pub(in crate::storage) fn words(self, wording: Wording) -> &'static str {
+        match self {
+            Self::NoTls => "the endpoint doesn't use TLS: is it http://?",
+            Self::NoPlainHttp => "the endpoint doesn't accept plain HTTP: is it https://?",
+            Self::UnknownIssuer => Remedy::TrustAuthority.words(wording),
+            Self::OtherHost => {
+                "its certificate was issued for a different host name: is the endpoint right?"
+            }
+            Self::NotForServers => {
+                "its certificate may be a CA certificate; give the server its own \
+                 certificate, signed by that CA"
+            }
+        }
+    }
+
+    /// The advice to append to an error message; empty without a mismatch.
+    pub(in crate::storage) fn advice(mismatch: Option<Self>, wording: Wording) -> String {
+        mismatch
+            .map(|mismatch| format!("; {}", mismatch.words(wording)))
+            .unwrap_or_default()
+    }
+
+    pub(in crate::storage) fn remedy(self) -> Remedy {
+        if self == Self::UnknownIssuer {
+            Remedy::TrustAuthority
+        } else {
+            Remedy::Endpoint
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+    use std::sync::Arc;
+
+    use super::*;
+
+    #[test]
+    fn the_type_of_an_error_decides_and_not_its_words() {
+        let of = |problem| {
+            Mismatch::of(&io::Error::other(io::Error::other(rustls::Error::from(
+                problem,
+            ))))
+        };
+        let other = rustls::OtherError(Arc::new(io::Error::other("CaUsedAsEndEntity")));
+        assert_eq!(
+            of(CertificateError::Other(other)),
+            Some(Mismatch::NotForServers)
+        );
+        assert_eq!(
+            of(CertificateError::UnknownIssuer),
+            Some(Mismatch::UnknownIssuer)
+        );
+        assert_eq!(
+            Mismatch::of(&io::Error::other("cannot reach https://host/UnknownIssuer")),
+            None
+        );
+    }
+}

@@ -1,0 +1,134 @@
+//! The HTTP clients of both S3 clients. They connect to the endpoint directly, without the
+//! environment's proxies, and trust the same certificates. The SDK's own HTTP client, which
+//! `just layers` compares, can't skip the check of a certificate. So it is used only with the
+//! system's certificate authorities; otherwise the SDK sends through the same kind of HTTP client
+//! as `object_store` ([`SdkAdapter`]).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_sdk_s3::primitives::SdkBody;
+use aws_smithy_http_client::proxy::ProxyConfig;
+use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
+use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
+use aws_smithy_http_client::{Builder, Connector};
+use aws_smithy_runtime_api::client::http::{
+    HttpClient as SdkHttpClient, HttpConnector as SdkHttpConnector, HttpConnectorFuture,
+    HttpConnectorSettings, SharedHttpClient, SharedHttpConnector,
+};
+use aws_smithy_runtime_api::client::orchestrator::{HttpRequest, HttpResponse};
+use aws_smithy_runtime_api::client::result::ConnectorError;
+use aws_smithy_runtime_api::client::runtime_components::RuntimeComponents;
+use aws_smithy_runtime_api::shared::IntoShared;
+use bytes::Bytes;
+use object_store::client::{HttpClient, HttpErrorKind};
+
+use super::http_settings::build;
+use super::pool::Pool;
+use super::transfer::timed;
+use crate::storage::config::{Config, Settings, Trust};
+use crate::storage::error::StoreError;
+
+/// The client of the simulated world; `None` in the real one.
+fn simulated(read_timeout: Duration) -> Option<HttpClient> {
+    let client = s3mq_seam::world()?.http_client(read_timeout);
+    Some(*client.downcast().ok()?)
+}
+
+/// The HTTP clients for the queue's requests and for the SDK's.
+pub(in crate::storage) fn clients(
+    config: &Config,
+) -> Result<(HttpClient, SharedHttpClient), StoreError> {
+    if let Some(simulated) = simulated(Duration::MAX) {
+        let simulated = timed(simulated, config.request_timeout);
+        return Ok((simulated.clone(), SdkAdapter(simulated).into_shared()));
+    }
+    let pool = Pool::shared(config)?;
+    let of_sdk = match config.trust {
+        Trust::System => pool
+            .of_sdk
+            .get_or_init(|| direct(!config.plain_http()))
+            .clone(),
+        Trust::Also(_) | Trust::Anyone => SdkAdapter(pool.clone().client()).into_shared(),
+    };
+    Ok((pool.client(), of_sdk))
+}
+
+/// The HTTP client for notifications, whose answers have no end.
+pub(in crate::storage) async fn stream_client(
+    config: Arc<Settings>,
+    read_timeout: Duration,
+) -> Result<HttpClient, StoreError> {
+    if let Some(simulated) = simulated(read_timeout) {
+        return Ok(simulated);
+    }
+    let builder = reqwest::Client::builder().read_timeout(read_timeout);
+    // Reading the system's certificates takes many milliseconds, and messages may be under way.
+    let built = tokio::task::spawn_blocking(move || build(&config, builder)).await;
+    built.map_err(|error| StoreError::other(error.to_string()))?
+}
+
+/// The SDK's own HTTP client, without proxies.
+fn direct(uses_tls: bool) -> SharedHttpClient {
+    // Reading the system's certificates takes much of a short command's time.
+    let trusted = TrustStore::empty().with_native_roots(uses_tls);
+    let tls = TlsContext::builder()
+        .with_trust_store(trusted)
+        .build()
+        .unwrap_or_default();
+    Builder::new().build_with_connector_fn(move |settings, components| {
+        let mut connector = Connector::builder()
+            .tls_provider(Provider::Rustls(CryptoMode::AwsLc))
+            .tls_context(tls.clone());
+        connector.set_connector_settings(settings.cloned());
+        connector.set_sleep_impl(components.and_then(RuntimeComponents::sleep_impl));
+        connector.set_proxy_config(Some(ProxyConfig::disabled()));
+        connector.build()
+    })
+}
+
+/// Lets the SDK send through an HTTP client of `object_store`.
+#[derive(Clone, Debug)]
+struct SdkAdapter(HttpClient);
+
+impl SdkHttpClient for SdkAdapter {
+    fn http_connector(
+        &self,
+        _: &HttpConnectorSettings,
+        _: &RuntimeComponents,
+    ) -> SharedHttpConnector {
+        SharedHttpConnector::new(self.clone())
+    }
+}
+
+impl SdkHttpConnector for SdkAdapter {
+    fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
+        let client = self.0.clone();
+        HttpConnectorFuture::new(async move {
+            let user =
+                |error: &dyn std::fmt::Display| ConnectorError::user(error.to_string().into());
+            let (parts, body) = request
+                .try_into_http1x()
+                .map_err(|error| user(&error))?
+                .into_parts();
+            let body = body
+                .bytes()
+                .ok_or_else(|| user(&"a body that is not in memory"))?;
+            let request = http::Request::from_parts(parts, Bytes::copy_from_slice(body).into());
+            let answer = client
+                .execute(request)
+                .await
+                .map_err(|error| match error.kind() {
+                    HttpErrorKind::Timeout => ConnectorError::timeout(error.into()),
+                    _ => ConnectorError::io(error.into()),
+                })?;
+            let (parts, body) = answer.into_parts();
+            let body = body
+                .bytes()
+                .await
+                .map_err(|error| ConnectorError::io(error.into()))?;
+            HttpResponse::try_from(http::Response::from_parts(parts, SdkBody::from(body)))
+                .map_err(|error| ConnectorError::other(error.into(), None))
+        })
+    }
+}

@@ -1,0 +1,85 @@
+//! The settings that all our HTTP clients have in common.
+
+use std::sync::Arc;
+
+use http_body_util::BodyExt;
+use object_store::client::{
+    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
+};
+use rand::seq::SliceRandom;
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+
+use super::transfer::WatchBody;
+use crate::storage::config::{Config, Trust};
+use crate::storage::error::StoreError;
+
+pub(in crate::storage) fn build(
+    config: &Config,
+    builder: reqwest::ClientBuilder,
+) -> Result<HttpClient, StoreError> {
+    let builder = builder
+        .user_agent(concat!("s3mq/", env!("CARGO_PKG_VERSION")))
+        .connect_timeout(config.connect_timeout())
+        .tls_built_in_root_certs(!config.plain_http())
+        .http1_only()
+        // No compression: the `Content-Length` must be the length of the object.
+        .no_gzip()
+        .no_brotli()
+        .no_zstd()
+        .no_deflate()
+        .no_proxy()
+        // A signed request must not be sent to another host than the endpoint.
+        .redirect(reqwest::redirect::Policy::none())
+        // S3's host name has many addresses: spread the connections over them.
+        .dns_resolver(Arc::new(ShuffledAddresses))
+        .danger_accept_invalid_certs(config.trust == Trust::Anyone);
+    // `Config::resolve` has already checked that the authorities can be read.
+    let authorities = config.trust.authorities().unwrap_or_default();
+    let builder = authorities
+        .into_iter()
+        .fold(builder, reqwest::ClientBuilder::add_root_certificate);
+    let client = builder
+        .build()
+        .map_err(|error| StoreError::other(crate::storage::one_line(&error)))?;
+    Ok(HttpClient::new(Client(client)))
+}
+
+/// Sends as `object_store` does, but heeds [`WatchBody`].
+#[derive(Debug)]
+struct Client(reqwest::Client);
+
+#[async_trait::async_trait]
+impl HttpService for Client {
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let Some(watch) = request.extensions_mut().remove::<WatchBody>() else {
+            return self.0.call(request).await;
+        };
+        let failed = |error: reqwest::Error| {
+            let kind = if error.is_timeout() {
+                HttpErrorKind::Timeout
+            } else {
+                HttpErrorKind::Request
+            };
+            HttpError::new(kind, error.without_url())
+        };
+        let request = request
+            .map(|body| reqwest::Body::wrap(watch(body)))
+            .try_into()
+            .map_err(failed)?;
+        let answer = http::Response::from(self.0.execute(request).await.map_err(failed)?);
+        Ok(answer.map(|body| HttpResponseBody::new(body.map_err(failed))))
+    }
+}
+
+struct ShuffledAddresses;
+
+impl Resolve for ShuffledAddresses {
+    fn resolve(&self, name: Name) -> Resolving {
+        Box::pin(async move {
+            let mut addresses: Vec<_> =
+                tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
+            addresses.shuffle(&mut rand::rng());
+            Ok(Box::new(addresses.into_iter()) as Addrs)
+        })
+    }
+}

@@ -1,0 +1,503 @@
+//! The outages of the store.
+//!
+//! The store has an outage while a request waits ([`Availability::begin_request`]) and no answer
+//! comes, or only temporary errors (5xx other than 501 and 505, 429, 408 or a code that says so). A
+//! large body that is moving counts as an answer. Code that waits for something that *others* do,
+//! such as a consumer waiting for messages, must not count that time ([`AvailableTime`]). The time
+//! in which this process was frozen is no part of an outage.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep_until};
+
+use super::freezes::{Freezes, LOOK_INTERVAL};
+use s3mq_clock::monotonic_ns;
+
+const MIN_OUTAGE_NS: u64 = 1_000_000_000;
+/// An outage of this length is logged while it lasts, and counts as a stall with any commit
+/// interval.
+pub(in crate::storage) const WARN_AFTER: Duration = Duration::from_secs(5);
+/// The shortest sleep between two readings of an [`AvailableTime`], which stands still during an
+/// outage.
+pub(in crate::storage) const MIN_PAUSE: Duration = Duration::from_millis(20);
+
+/// The outages of one [`crate::storage::Store`].
+#[derive(Debug, Default)]
+pub struct Availability {
+    state: Mutex<State>,
+}
+
+// Released programs may rely on this trait, which the shared state of a `Grace` would take away.
+impl std::panic::UnwindSafe for Availability {}
+
+#[derive(Debug, Default)]
+struct State {
+    waiting_requests: u32,
+    /// If requests are waiting: since when there has been no answer, in nanoseconds of the
+    /// monotonic clock.
+    unanswered_since_ns: u64,
+    is_warned_of: bool,
+    /// How the last attempt failed; `None` if the store has answered since.
+    failure: Option<Failure>,
+    kept: Vec<Outage>,
+    kept_ns: u64,
+    /// The large uploads that are under way.
+    uploads: Vec<RunningUpload>,
+    /// The freezes of this process that happened while a request waited.
+    freezes: Freezes,
+}
+
+/// A large upload, whose silence is no outage until its grace has passed.
+#[derive(Debug)]
+struct RunningUpload {
+    began_ns: u64,
+    grace: Grace,
+}
+
+/// How a retryable attempt failed.
+#[derive(Debug)]
+pub(in crate::storage) enum Failure {
+    /// No answer came. The field is the connection's error.
+    NoAnswer(String),
+    /// The answer was a temporary error. The fields are its status, and its code and message.
+    Refused(u16, String),
+}
+
+/// A span in which a request waited and the store did not answer, in nanoseconds of the monotonic
+/// clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Outage {
+    /// When the last answer before the outage came, or when the first request was sent that was not
+    /// answered.
+    pub from_ns: u64,
+    /// When the first answer after the outage came, or when the last waiting request was given up.
+    pub until_ns: u64,
+}
+
+impl Outage {
+    fn length(self) -> Duration {
+        Duration::from_nanos(self.until_ns - self.from_ns)
+    }
+}
+
+/// The stalls of a store: its outages that were longer than a threshold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct StoreStalls {
+    /// The number of stalls.
+    pub count: u64,
+    /// The longest stall, in seconds.
+    pub longest_seconds: f64,
+    /// The total length of all stalls, in seconds.
+    pub total_seconds: f64,
+}
+
+impl StoreStalls {
+    /// The length above which an outage is a stall: ten commit intervals, but at least one second
+    /// and at most five.
+    pub fn threshold(commit_interval: Duration) -> Duration {
+        (commit_interval * 10).clamp(Duration::from_nanos(MIN_OUTAGE_NS), WARN_AFTER)
+    }
+}
+
+/// Marks a request that waits for an answer, until this is dropped.
+#[derive(Debug)]
+pub(in crate::storage) struct PendingRequest<'a>(&'a Availability);
+
+/// For how long an upload may be moving without any sign of it.
+pub(in crate::storage) type Grace = Arc<Mutex<Duration>>;
+
+/// Marks a large upload, until this is dropped.
+pub(in crate::storage) struct Excused<'a> {
+    availability: &'a Availability,
+    grace: Grace,
+}
+
+impl Drop for Excused<'_> {
+    fn drop(&mut self) {
+        let mut state = self.availability.state.lock();
+        state
+            .uploads
+            .retain(|upload| !Arc::ptr_eq(&upload.grace, &self.grace));
+    }
+}
+
+impl Availability {
+    /// Calls `use_it` with the state and the current time, after taking any freeze out of the
+    /// current outage.
+    fn with_state<T>(&self, use_it: impl FnOnce(&mut State, u64) -> T) -> T {
+        let mut state = self.state.lock();
+        let now_ns = monotonic_ns();
+        if state.waiting_requests == 0 {
+            state.freezes.resume(now_ns);
+        }
+        state.unanswered_since_ns += state.freezes.look(now_ns);
+        use_it(&mut state, now_ns)
+    }
+
+    /// Marks a request that waits for an answer from now on. Meanwhile its caller must
+    /// [`sleep`](Self::sleep), or the wait is taken for a freeze.
+    pub(in crate::storage) fn begin_request(&self) -> PendingRequest<'_> {
+        self.with_state(State::begin_request);
+        PendingRequest(self)
+    }
+
+    /// Leaves up to `grace` of an upload's silence out of the current outage. If the upload fails,
+    /// that time counts after all.
+    pub(in crate::storage) fn excuse(&self, grace: Grace) -> Excused<'_> {
+        self.state.lock().uploads.push(RunningUpload {
+            began_ns: monotonic_ns(),
+            grace: grace.clone(),
+        });
+        Excused {
+            availability: self,
+            grace,
+        }
+    }
+
+    /// Sleeps, and shows meanwhile that this process runs.
+    pub(in crate::storage) async fn sleep(&self, time: Duration) {
+        let end = Instant::now() + time;
+        while Instant::now() < end {
+            sleep_until(end.min(Instant::now() + LOOK_INTERVAL)).await;
+            self.with_state(|_, _| ());
+        }
+    }
+
+    pub(in crate::storage) fn answered(&self) {
+        let ended = self.with_state(State::answered);
+        if let Some(outage) = ended {
+            tracing::warn!(
+                "the store answers again, after {:.1} s",
+                outage.length().as_secs_f64()
+            );
+        }
+    }
+
+    /// Notes that an attempt failed: no answer came, or a temporary error.
+    pub(in crate::storage) fn failed(&self, how: Failure) {
+        self.state.lock().failure = Some(how);
+    }
+
+    /// What the store did instead of answering, and in brackets the error of the connection or the
+    /// store, if there is one.
+    pub(crate) fn failure(&self) -> (String, String) {
+        match &self.state.lock().failure {
+            Some(Failure::Refused(status, said)) => {
+                let said = if said.is_empty() {
+                    String::new()
+                } else {
+                    format!(" ({said})")
+                };
+                (format!("has answered nothing but status {status}"), said)
+            }
+            Some(Failure::NoAnswer(said)) => ("has not answered".to_owned(), format!(" ({said})")),
+            None => ("has not answered".to_owned(), String::new()),
+        }
+    }
+
+    /// How long the current outage has lasted; zero if no request is waiting.
+    pub(in crate::storage) fn outage(&self) -> Duration {
+        self.with_state(|state, now_ns| state.outage(now_ns))
+    }
+
+    /// Whether the last attempt was answered, and there is no outage of more than a second.
+    pub(crate) fn is_answering(&self) -> bool {
+        self.outage() <= Duration::from_nanos(MIN_OUTAGE_NS) && self.state.lock().failure.is_none()
+    }
+
+    /// Whether the current outage still has to be warned of: true once for each outage.
+    pub(in crate::storage) fn take_warning(&self) -> bool {
+        !std::mem::replace(&mut self.state.lock().is_warned_of, true)
+    }
+
+    /// The total length of all outages of more than a second so far, plus the current one, however
+    /// short it is.
+    pub fn unanswered(&self) -> Duration {
+        self.with_state(|state, now_ns| state.unanswered(now_ns))
+    }
+
+    /// The outages of more than `threshold`, including the current one.
+    pub fn stalls(&self, threshold: Duration) -> StoreStalls {
+        self.with_state(|state, now_ns| state.stalls(threshold, now_ns))
+    }
+
+    /// Returns how many outages have ended, and which of them after the first `seen` were longer
+    /// than `threshold`.
+    pub fn ended_since(&self, seen: usize, threshold: Duration) -> (usize, Vec<Outage>) {
+        let state = self.state.lock();
+        let new = state
+            .kept
+            .iter()
+            .skip(seen)
+            .filter(|outage| outage.length() > threshold);
+        (state.kept.len(), new.copied().collect())
+    }
+}
+
+impl Drop for PendingRequest<'_> {
+    fn drop(&mut self) {
+        self.0.with_state(State::leave);
+    }
+}
+
+impl State {
+    fn begin_request(&mut self, now_ns: u64) {
+        if self.waiting_requests == 0 {
+            self.unanswered_since_ns = now_ns;
+            self.is_warned_of = false;
+        }
+        self.waiting_requests += 1;
+    }
+
+    fn leave(&mut self, now_ns: u64) {
+        self.waiting_requests -= 1;
+        if self.waiting_requests == 0 {
+            // If the request was given up without an answer, that was an outage too.
+            self.keep(now_ns);
+        }
+    }
+
+    /// Notes an answer. Returns the outage that it ends, if that was warned of.
+    fn answered(&mut self, now_ns: u64) -> Option<Outage> {
+        let was_warned_of = std::mem::take(&mut self.is_warned_of);
+        self.failure = None;
+        if self.waiting_requests == 0 {
+            return None;
+        }
+        let outage = self.keep(now_ns);
+        self.unanswered_since_ns = now_ns;
+        was_warned_of.then_some(outage)
+    }
+
+    /// The time since the last answer, without what an upload excuses.
+    fn silence_ns(&self, now_ns: u64) -> u64 {
+        let excused = self.uploads.iter().map(|upload| {
+            let running_ns = now_ns.saturating_sub(upload.began_ns);
+            running_ns.min(upload.grace.lock().as_nanos() as u64)
+        });
+        now_ns
+            .saturating_sub(self.unanswered_since_ns)
+            .saturating_sub(excused.max().unwrap_or(0))
+    }
+
+    /// Ends the current outage, and keeps it if it is long enough to count.
+    fn keep(&mut self, now_ns: u64) -> Outage {
+        let length_ns = self.silence_ns(now_ns);
+        let outage = Outage {
+            from_ns: now_ns - length_ns,
+            until_ns: now_ns,
+        };
+        if length_ns > MIN_OUTAGE_NS {
+            self.kept.push(outage);
+            self.kept_ns += length_ns;
+        }
+        outage
+    }
+
+    fn outage(&self, now_ns: u64) -> Duration {
+        let is_asked = self.waiting_requests > 0;
+        Duration::from_nanos(if is_asked { self.silence_ns(now_ns) } else { 0 })
+    }
+
+    fn unanswered(&self, now_ns: u64) -> Duration {
+        Duration::from_nanos(self.kept_ns) + self.outage(now_ns)
+    }
+
+    /// The time without freezes, and the outages up to then.
+    fn readings(&mut self, now_ns: u64) -> (u64, Duration) {
+        (
+            now_ns.saturating_sub(self.freezes.total_ns()),
+            self.unanswered(now_ns),
+        )
+    }
+
+    fn stalls(&self, threshold: Duration, now_ns: u64) -> StoreStalls {
+        let lengths = self
+            .kept
+            .iter()
+            .map(|outage| outage.length())
+            .chain([self.outage(now_ns)]);
+        let stalls = lengths
+            .filter(|&length| length > threshold)
+            .map(|length| length.as_secs_f64());
+        stalls.fold(StoreStalls::default(), |all, seconds| StoreStalls {
+            count: all.count + 1,
+            longest_seconds: all.longest_seconds.max(seconds),
+            total_seconds: all.total_seconds + seconds,
+        })
+    }
+}
+
+/// A stopwatch that stands still while the store doesn't answer. It leaves out outages up to a
+/// maximum in total, so that every wait comes to an end. It also leaves out the freezes of this
+/// process during requests.
+#[derive(Clone, Copy, Debug)]
+pub struct AvailableTime<'a> {
+    availability: &'a Availability,
+    max_left_out: Duration,
+    began_ns: u64,
+    unanswered_before: Duration,
+}
+
+impl<'a> AvailableTime<'a> {
+    pub(in crate::storage) fn begin(
+        availability: &'a Availability,
+        max_left_out: Duration,
+    ) -> Self {
+        let (began_ns, unanswered_before) = availability.with_state(State::readings);
+        Self {
+            availability,
+            max_left_out,
+            began_ns,
+            unanswered_before,
+        }
+    }
+
+    /// The time since the start, without outages.
+    pub fn elapsed(&self) -> Duration {
+        let (now_ns, unanswered) = self.availability.with_state(State::readings);
+        let passed = Duration::from_nanos(now_ns.saturating_sub(self.began_ns));
+        passed.saturating_sub(
+            unanswered
+                .saturating_sub(self.unanswered_before)
+                .min(self.max_left_out),
+        )
+    }
+
+    /// Waits until [`AvailableTime::elapsed`] has reached `limit`.
+    pub async fn until(&self, limit: Duration) {
+        loop {
+            let left = limit.saturating_sub(self.elapsed());
+            if left.is_zero() {
+                return;
+            }
+            // During an outage the time that is left doesn't shrink, and it may be tiny: avoid a
+            // busy loop.
+            self.availability.sleep(left.max(MIN_PAUSE)).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    fn seconds(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    #[test]
+    fn only_time_in_which_somebody_waits_is_an_outage() {
+        let mut state = State::default();
+        assert_eq!(state.outage(100 * SECOND), Duration::ZERO);
+        state.begin_request(100 * SECOND);
+        assert_eq!(state.outage(103 * SECOND), seconds(3));
+        assert_eq!(
+            state.answered(103 * SECOND),
+            None,
+            "nobody was warned of it"
+        );
+        state.leave(103 * SECOND);
+        // An hour in which nothing is asked.
+        state.begin_request(3_703 * SECOND);
+        assert_eq!(state.unanswered(3_703 * SECOND), seconds(3));
+        assert_eq!(
+            state.kept,
+            [Outage {
+                from_ns: 100 * SECOND,
+                until_ns: 103 * SECOND
+            }]
+        );
+    }
+
+    #[test]
+    fn any_answer_ends_the_outage_of_all_who_wait() {
+        let mut state = State::default();
+        state.begin_request(0);
+        state.begin_request(5 * SECOND);
+        state.answered(6 * SECOND);
+        state.leave(6 * SECOND);
+        assert_eq!(
+            state.outage(8 * SECOND),
+            seconds(2),
+            "the other one still waits"
+        );
+        assert_eq!(
+            state.unanswered(8 * SECOND),
+            seconds(8),
+            "the one that is going on counts"
+        );
+        state.answered(8 * SECOND + SECOND / 2);
+        let stalls = state.stalls(seconds(4), 9 * SECOND);
+        assert_eq!(
+            stalls,
+            StoreStalls {
+                count: 1,
+                longest_seconds: 6.0,
+                total_seconds: 6.0
+            }
+        );
+        assert_eq!(state.stalls(seconds(1), 9 * SECOND).count, 2);
+    }
+
+    #[test]
+    fn short_waits_are_not_kept() {
+        let mut state = State::default();
+        for second in 0..1_000 {
+            state.begin_request(second * SECOND);
+            state.answered(second * SECOND + SECOND / 2);
+            state.leave(second * SECOND + SECOND / 2);
+        }
+        assert!(state.kept.is_empty() && state.unanswered(2_000 * SECOND).is_zero());
+    }
+
+    #[test]
+    fn whoever_gives_up_leaves_the_outage_behind() {
+        let mut state = State::default();
+        state.begin_request(0);
+        state.leave(7 * SECOND);
+        assert_eq!(state.unanswered(7 * SECOND), seconds(7));
+        assert_eq!(state.outage(9 * SECOND), Duration::ZERO);
+    }
+
+    #[test]
+    fn a_stall_is_ten_intervals_and_whatever_is_warned_of_is_one() {
+        assert_eq!(
+            StoreStalls::threshold(Duration::from_millis(10)),
+            seconds(1)
+        );
+        assert_eq!(
+            StoreStalls::threshold(Duration::from_millis(300)),
+            seconds(3)
+        );
+        assert_eq!(StoreStalls::threshold(seconds(1)), WARN_AFTER);
+        assert_eq!(StoreStalls::threshold(seconds(60)), WARN_AFTER);
+    }
+
+    #[s3mq_testkit::test]
+    async fn time_without_answers_does_not_count_up_to_a_limit() {
+        let availability = Availability::default();
+        let clock = |max_left_out| AvailableTime {
+            availability: &availability,
+            max_left_out,
+            began_ns: 0,
+            unanswered_before: Duration::ZERO,
+        };
+        let passed = Duration::from_nanos(monotonic_ns());
+        availability.state.lock().kept_ns = 20 * SECOND;
+        let (all, some) = (clock(seconds(60)).elapsed(), clock(seconds(5)).elapsed());
+        assert!(
+            (passed - seconds(20)..passed - seconds(19)).contains(&all),
+            "{all:?} of {passed:?}"
+        );
+        assert!(
+            (passed - seconds(5)..passed - seconds(4)).contains(&some),
+            "{some:?} of {passed:?}"
+        );
+    }
+}

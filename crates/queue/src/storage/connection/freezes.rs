@@ -1,0 +1,58 @@
+//! Finds the time in which this process didn't run: it was stopped, or frozen between two
+//! invocations. No clock leaves that out. So waiting code looks at the clock often, and a long gap
+//! between two looks was a freeze.
+
+use std::time::Duration;
+
+/// The longest sleep between two looks.
+pub(crate) const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+const LOOK_INTERVAL_NS: u64 = LOOK_INTERVAL.as_nanos() as u64;
+/// The shortest gap that counts as a freeze. The scheduler may cause shorter gaps.
+const MIN_FREEZE_NS: u64 = 3 * LOOK_INTERVAL_NS;
+
+/// Sleeps for `time`, in which a freeze counts as one interval.
+pub(in crate::storage) async fn sleep_unfrozen(mut time: Duration) {
+    while !time.is_zero() {
+        let step = time.min(LOOK_INTERVAL);
+        tokio::time::sleep(step).await;
+        time -= step;
+    }
+}
+
+/// The freezes that were found. Times are those of the monotonic clock.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Freezes {
+    looked_ns: u64,
+    total_ns: u64,
+}
+
+impl Freezes {
+    /// Resumes looking at the clock after an idle time, which doesn't count as a freeze.
+    pub(crate) fn resume(&mut self, now_ns: u64) {
+        self.looked_ns = now_ns;
+    }
+
+    /// Returns for how long the process was frozen since the last look. One interval of a gap
+    /// counts as running time, so that the waits of a starved process end too.
+    pub(crate) fn look(&mut self, now_ns: u64) -> u64 {
+        let gap_ns = now_ns.saturating_sub(self.looked_ns);
+        let frozen_ns = if gap_ns > MIN_FREEZE_NS {
+            gap_ns - LOOK_INTERVAL_NS
+        } else {
+            0
+        };
+        self.looked_ns += gap_ns;
+        self.total_ns += frozen_ns;
+        frozen_ns
+    }
+
+    pub(crate) fn total_ns(&self) -> u64 {
+        self.total_ns
+    }
+
+    /// Looks, and returns the time on a clock that stands still in freezes.
+    pub(crate) fn running_time(&mut self, now_ns: u64) -> Duration {
+        self.look(now_ns);
+        Duration::from_nanos(self.looked_ns - self.total_ns)
+    }
+}

@@ -1,0 +1,201 @@
+//! What a connection learns of its store from what its clients send and receive.
+//!
+//! Each attempt is counted in [`requests`], and tells [`availability`] whether the store answers.
+//! Nothing here sends a request: `retry` and `flow` act on what is noted.
+
+pub(super) mod availability;
+pub(super) mod freezes;
+pub(super) mod purpose;
+pub(super) mod requests;
+pub(super) mod store_clock;
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+
+use http::header::{AsHeaderName, DATE, SERVER};
+use parking_lot::Mutex;
+
+use self::availability::{Availability, Failure};
+use self::purpose::{Purpose, Target};
+use self::requests::{RequestBreakdown, RequestRow};
+use self::store_clock::{Date, LastDate, OffsetBounds};
+use super::answers::outcome::{NO_SUCH_KEY, Outcome, is_transient};
+use super::config::uploads::calls_kms;
+use super::flow::bandwidth::Bandwidth;
+use super::flow::hedge::Hedging;
+use super::flow::throttle::Throttle;
+
+/// Shared by the clients and the clones of one [`super::Store`].
+#[derive(Debug, Default)]
+pub(super) struct ConnectionState {
+    pub(super) requests: Mutex<RequestBreakdown>,
+    /// The `Server` header of the first answer that had one.
+    pub(super) server: OnceLock<String>,
+    /// Whether the first object that was stored encrypted needs KMS for each access.
+    pub(super) calls_kms: OnceLock<bool>,
+    pub(super) clock: Mutex<OffsetBounds>,
+    pub(super) date: Mutex<LastDate>,
+    pub(super) availability: Availability,
+    /// Whether a listing was seen that wasn't sorted by key.
+    pub(super) is_unsorted: AtomicBool,
+    /// Whether a listing was seen whose first two pages were sorted by key.
+    pub(super) has_sorted_pages: AtomicBool,
+    /// Whether a plain GET has fetched a file whose ranges had failed.
+    pub(super) lacks_ranges: AtomicBool,
+    /// Whether listings can't begin after a given key.
+    pub(super) lacks_start_after: AtomicBool,
+    /// Whether an answer had the code `NoSuchKey`, so that a 404 without a code isn't the store's.
+    pub(super) names_absence: AtomicBool,
+    /// Whether `If-Match` works only without quotes.
+    pub(super) takes_bare_etags: AtomicBool,
+    /// Each GET of a Parquet file holds a clone until it ends.
+    pub(super) downloads: Arc<()>,
+    /// Notified of each write that was refused for lack of room.
+    pub(super) full: tokio::sync::watch::Sender<()>,
+    pub(super) hedging: Hedging,
+    pub(super) throttle: Throttle,
+    pub(super) bandwidth: Bandwidth,
+    /// Why the store refused to send notifications.
+    pub(super) notifications_refused: OnceLock<Refusal>,
+    /// Whether the store was asked for notifications.
+    pub(super) has_listened: AtomicBool,
+}
+
+impl ConnectionState {
+    /// Notes that the store lacks `start-after`. Such a store counts as unsorted too: either way,
+    /// finding the end of a log takes a full listing.
+    pub(super) fn note_no_start_after(&self) {
+        self.lacks_start_after.store(true, Relaxed);
+        self.is_unsorted.store(true, Relaxed);
+    }
+
+    /// Counts an attempt with this outcome, and notes whether the store is available.
+    pub(super) fn record(
+        &self,
+        method: &str,
+        uri: &http::Uri,
+        outcome: &Outcome,
+        [sent, received]: [u64; 2],
+    ) {
+        let status = outcome.status;
+        if outcome.code.as_deref() == Some(NO_SUCH_KEY) {
+            self.names_absence.store(true, Relaxed);
+        }
+        let is_foreign = outcome.is_foreign_404() && self.names_absence.load(Relaxed);
+        match status {
+            None => {}
+            // The GET that follows the HEAD shows whether the 404 came from the store.
+            Some(_) if is_foreign && method == "HEAD" => {}
+            Some(status) if is_foreign || outcome.is_temporary() || is_transient(status) => {
+                self.availability
+                    .failed(Failure::Refused(status, outcome.code_and_message()));
+            }
+            Some(_) => self.availability.answered(),
+        }
+        if outcome.is_full() {
+            self.full.send_replace(());
+        }
+        // An absent object and a condition that does not hold are answers, not failures.
+        let failed = u64::from(!matches!(status, Some(200..=399 | 404 | 412)));
+        let purpose = Purpose::of(method, uri.path(), uri.query(), status);
+        let throttled = u64::from(outcome.is_throttled());
+        if failed + throttled > 0 {
+            self.hedging.failed();
+        }
+        let row = RequestRow {
+            purpose,
+            attempts: 1,
+            failed,
+            throttled,
+            bytes_sent: sent,
+            bytes_received: received,
+        };
+        self.requests
+            .lock()
+            .add_row(Target::new(uri.path(), uri.query()), row);
+    }
+
+    /// Counts an attempt whose answer isn't waited for.
+    pub(super) fn count_sent(&self, purpose: Purpose, bytes_sent: u64) {
+        self.count_unanswered(purpose, Target::Other, bytes_sent);
+    }
+
+    pub(super) fn count_unanswered(&self, purpose: Purpose, target: Target, bytes_sent: u64) {
+        let row = RequestRow {
+            purpose,
+            attempts: 1,
+            failed: 0,
+            throttled: 0,
+            bytes_sent,
+            bytes_received: 0,
+        };
+        self.requests.lock().add_row(target, row);
+    }
+
+    /// Reads the store's name and clock from the headers of an answer.
+    pub(super) fn inspect_headers(&self, headers: &http::HeaderMap, asked_us: i64) {
+        if self.server.get().is_none()
+            && let Some(server) = text(headers, SERVER)
+        {
+            let _ = self.server.set(server.to_owned());
+        }
+        if let Some(date) =
+            text(headers, DATE).and_then(|date| Date::parse(date, text(headers, SERVER)))
+        {
+            self.date.lock().observe(date);
+            self.clock
+                .lock()
+                .observe(date, asked_us, s3mq_clock::wall_us());
+        }
+    }
+
+    /// Reads from the answer to a PUT how the store encrypts.
+    pub(super) fn note_encryption(&self, headers: &http::HeaderMap) {
+        if let Some(encryption) = text(headers, "x-amz-server-side-encryption") {
+            let bucket_key = text(headers, "x-amz-server-side-encryption-bucket-key-enabled");
+            self.calls_kms
+                .get_or_init(|| calls_kms(encryption, bucket_key));
+        }
+    }
+}
+
+pub(super) fn text(headers: &http::HeaderMap, name: impl AsHeaderName) -> Option<&str> {
+    headers.get(name).and_then(|value| value.to_str().ok())
+}
+
+/// Why a store sends no notifications.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(super) enum Refusal {
+    #[error("the store offers none")]
+    NotOffered,
+    /// The store denied the request, with this error code. A store without a stream would have
+    /// taken the request for a listing, which is allowed.
+    #[error("the store refuses them ({0}); allow s3:ListenBucketNotification")]
+    Denied(String),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_are_answers_and_none_at_all_is_a_failure() {
+        let state = ConnectionState::default();
+        for status in [Some(200), Some(412), Some(404), Some(503), None] {
+            let outcome = Outcome {
+                status,
+                ..Outcome::default()
+            };
+            state.record(
+                "PUT",
+                &http::Uri::from_static("/b/q/_delta_log/1.json"),
+                &outcome,
+                [10, 0],
+            );
+        }
+        let requests = state.requests.lock().all.clone();
+        assert_eq!((requests.total(), requests.rows[0].failed), (5, 2));
+        assert_eq!(requests.attempts(Purpose::CommitPut), 5);
+        assert_eq!(requests.rows[0].bytes_sent, 50);
+    }
+}

@@ -1,0 +1,190 @@
+//! How far this host's clock is from the store's, by the `Date` of every answer. No request is sent
+//! for it.
+//!
+//! An answer with date `D`, in whole seconds, asked for at local time `a` and received at `b`, puts
+//! the store's clock minus ours between `D - b` and `D + 1 s - a`. Answers around the turn of a
+//! second narrow that to about a round trip. AWS rounds some dates up and others down, so its dates
+//! stand for two seconds.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde::{Deserialize, Serialize};
+
+/// The largest clock skew. Stores refuse requests from a host whose clock is further off.
+pub(crate) const MAX_SKEW_MS: i64 = 15 * 60_000;
+
+/// The Unix microseconds between which the store's clock was, according to a `Date` header.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::storage) struct Date {
+    earliest_us: i64,
+    latest_us: i64,
+}
+
+impl Date {
+    pub(in crate::storage) fn parse(header: &str, server: Option<&str>) -> Option<Self> {
+        let us = unix_us(httpdate::parse_http_date(header).ok()?)?;
+        let earliest_us = if server == Some("AmazonS3") {
+            us - 1_000_000
+        } else {
+            us
+        };
+        Some(Self {
+            earliest_us,
+            latest_us: us + 1_000_000,
+        })
+    }
+}
+
+/// Where the store's clock minus ours may lie, in microseconds: the lowest and the highest offset.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::storage) struct OffsetBounds(Option<(i64, i64)>);
+
+impl OffsetBounds {
+    /// Narrows the bounds with an answer: its `Date` header, and when its request was sent and the
+    /// answer was received by our wall clock.
+    pub(in crate::storage) fn observe(&mut self, date: Date, asked_us: i64, received_us: i64) {
+        let new_lower_us = date.earliest_us - received_us;
+        let new_upper_us = date.latest_us - asked_us;
+        let (lower_us, upper_us) = self.0.unwrap_or((new_lower_us, new_upper_us));
+        self.0 = Some((lower_us.max(new_lower_us), upper_us.min(new_upper_us)));
+    }
+
+    /// The estimate from the answers so far; `None` before the first one.
+    pub(in crate::storage) fn estimate(self) -> Option<StoreClock> {
+        let (lower_us, upper_us) = self.0?;
+        let width_us = upper_us - lower_us;
+        Some(StoreClock {
+            offset_us: lower_us + width_us / 2,
+            uncertainty_us: width_us.abs() / 2 + width_us.abs() % 2,
+            stepped: width_us < 0,
+        })
+    }
+}
+
+/// The store's time by its latest answer, whatever has happened to our wall clock: that answer's
+/// `Date`, and when it came on the boot-time clock, in microseconds.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::storage) struct LastDate(Option<(Date, i64)>);
+
+impl LastDate {
+    pub(in crate::storage) fn observe(&mut self, date: Date) {
+        self.0 = Some((date, boottime_us()));
+    }
+
+    /// The store's time in Unix microseconds. A date has whole seconds, and our wall clock gives
+    /// the rest if it agrees with the date.
+    pub(in crate::storage) fn now_us(self) -> i64 {
+        let wall_us = s3mq_clock::wall_us();
+        let Some((date, came_us)) = self.0 else {
+            return wall_us;
+        };
+        let since_us = boottime_us() - came_us;
+        wall_us.clamp(date.earliest_us + since_us, date.latest_us + since_us)
+    }
+}
+
+fn boottime_us() -> i64 {
+    (s3mq_clock::boottime_ns() / 1_000) as i64
+}
+
+fn unix_us(time: SystemTime) -> Option<i64> {
+    time.duration_since(UNIX_EPOCH)
+        .ok()
+        .map(|since| since.as_micros() as i64)
+}
+
+/// The difference between the store's clock and this host's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct StoreClock {
+    /// The store's clock minus ours, in microseconds.
+    pub offset_us: i64,
+    /// The offset is right to within this, in microseconds.
+    pub uncertainty_us: i64,
+    /// No single offset fits all answers: one of the clocks was stepped or drifts, or the store has
+    /// several.
+    pub stepped: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use std::time::Duration;
+
+    /// What a store whose clock is ahead by `offset_us` answers to a request at our `asked_us`.
+    fn ask(bounds: &mut OffsetBounds, offset_us: i64, asked_us: i64, half_trip_us: i64) {
+        let store_us = asked_us + half_trip_us + offset_us;
+        let date = UNIX_EPOCH + Duration::from_secs((store_us / 1_000_000) as u64);
+        bounds.observe(
+            Date::parse(&httpdate::fmt_http_date(date), None).unwrap(),
+            asked_us,
+            asked_us + 2 * half_trip_us,
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn the_true_offset_is_always_within_the_bounds(
+            offset_us in -100_000_000i64..100_000_000,
+            questions in proptest::collection::vec((0i64..5_000_000, 100i64..50_000), 1..100),
+        ) {
+            let mut bounds = OffsetBounds::default();
+            for (after_us, half_trip_us) in questions {
+                ask(&mut bounds, offset_us, 1_700_000_000_000_000 + after_us, half_trip_us);
+            }
+            let clock = bounds.estimate().unwrap();
+            prop_assert!((clock.offset_us - offset_us).abs() <= clock.uncertainty_us + 1);
+            prop_assert!(!clock.stepped);
+        }
+    }
+
+    #[test]
+    fn asking_across_the_turn_of_a_second_finds_the_offset_closely() {
+        let mut bounds = OffsetBounds::default();
+        assert_eq!(bounds.estimate(), None);
+        for question in 0..150 {
+            ask(
+                &mut bounds,
+                250_000,
+                1_700_000_000_000_000 + question * 10_000,
+                500,
+            );
+        }
+        let clock = bounds.estimate().unwrap();
+        assert!(
+            clock.uncertainty_us < 6_000 && (clock.offset_us - 250_000).abs() < 6_000,
+            "{clock:?}"
+        );
+    }
+
+    #[test]
+    fn a_step_of_a_clock_is_noticed() {
+        let mut bounds = OffsetBounds::default();
+        ask(&mut bounds, 0, 1_700_000_000_000_000, 500);
+        ask(&mut bounds, 5_000_000, 1_700_000_001_000_000, 500);
+        assert!(bounds.estimate().unwrap().stepped);
+        assert!(Date::parse("not a date", None).is_none());
+    }
+
+    #[test]
+    fn dates_that_aws_rounds_either_way_show_no_offset() {
+        let mut bounds = OffsetBounds::default();
+        for question in 0..150 {
+            let asked_us = 1_700_000_000_000_000 + question * 10_000;
+            let date = httpdate::fmt_http_date(
+                UNIX_EPOCH + Duration::from_secs((asked_us / 1_000_000 + question % 2) as u64),
+            );
+            bounds.observe(
+                Date::parse(&date, Some("AmazonS3")).unwrap(),
+                asked_us,
+                asked_us + 1_000,
+            );
+        }
+        let StoreClock {
+            offset_us,
+            uncertainty_us,
+            stepped,
+        } = bounds.estimate().unwrap();
+        assert!(!stepped && offset_us.abs() <= uncertainty_us && uncertainty_us < 20_000);
+    }
+}

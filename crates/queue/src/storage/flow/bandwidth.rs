@@ -1,0 +1,246 @@
+//! What large transfers show of the bandwidth to the store: how much of it is in use, and how long
+//! the next upload may take.
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::throughput::Throughput;
+use super::upload_speeds::{Upload, UploadSpeeds};
+
+/// A line that carries less than this counts as broken.
+pub(in crate::storage) const MIN_BYTES_PER_SECOND: f64 = 4_000.0;
+/// An upload may be this many times slower than the one before it, as when others join it.
+const SLOWDOWN: f64 = 8.0;
+
+/// Whether a transfer is so large that the bandwidth may matter more than the round trip.
+pub(in crate::storage) fn is_large(bytes: u64) -> bool {
+    bytes > 16 << 10
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Direction {
+    Up,
+    Down,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::storage) struct Bandwidth {
+    usage: [Mutex<Usage>; 2],
+    upload_speeds: Mutex<UploadSpeeds>,
+    /// After a timeout, data files take turns until one succeeds. Together, they might time out
+    /// again and again.
+    takes_turns: AtomicBool,
+    turn: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug, Default)]
+struct Usage {
+    transfers: u32,
+    bytes: u64,
+    busy_since: Option<Instant>,
+    busy_before: Duration,
+    held_back: Duration,
+    /// When `transfers` last changed.
+    changed: Option<Instant>,
+    /// The times of all transfers up to that change, added up.
+    summed_before: Duration,
+    /// Only uploads are measured.
+    throughput: Throughput,
+}
+
+/// The large uploads or downloads of a connection.
+#[derive(Clone, Copy, Debug)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct Transferred {
+    pub bytes: u64,
+    /// The time in which any was under way.
+    pub busy: Duration,
+    /// The time in which a window was too narrow and couldn't widen.
+    pub held_back: Duration,
+    /// The bytes a second of a single transfer, if that speed is the same however many are under
+    /// way.
+    pub connection_speed: Option<f64>,
+}
+
+impl Usage {
+    fn busy(&self) -> Duration {
+        self.busy_before + self.busy_period()
+    }
+
+    /// For how long some transfer has been under way without a break.
+    fn busy_period(&self) -> Duration {
+        self.busy_since
+            .map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    /// The times of all transfers so far, added up.
+    fn summed_time(&self) -> Duration {
+        let since_change = self.changed.map_or(Duration::ZERO, |at| at.elapsed());
+        self.summed_before + since_change * self.transfers
+    }
+
+    fn set_transfers(&mut self, transfers: u32) {
+        self.summed_before = self.summed_time();
+        self.changed = Some(Instant::now());
+        self.transfers = transfers;
+    }
+}
+
+impl Bandwidth {
+    pub(in crate::storage) fn begin(&self, direction: Direction) {
+        let mut usage = self.usage[direction as usize].lock();
+        let transfers = usage.transfers + 1;
+        usage.set_transfers(transfers);
+        usage.busy_since.get_or_insert_with(Instant::now);
+    }
+
+    pub(in crate::storage) fn transfers(&self, direction: Direction) -> u32 {
+        self.usage[direction as usize].lock().transfers
+    }
+
+    pub(in crate::storage) fn carried(&self, direction: Direction, bytes: u64) {
+        self.usage[direction as usize].lock().bytes += bytes;
+    }
+
+    pub(in crate::storage) fn end(&self, direction: Direction) {
+        let mut usage = self.usage[direction as usize].lock();
+        let transfers = usage.transfers - 1;
+        usage.set_transfers(transfers);
+        if transfers == 0 {
+            let period = usage.busy_period();
+            usage.throughput.end_period(period);
+            usage.busy_before += period;
+            usage.busy_since = None;
+        }
+    }
+
+    pub(in crate::storage) fn held_back(&self, direction: Direction, time: Duration) {
+        self.usage[direction as usize].lock().held_back += time;
+    }
+
+    /// The bytes a second of one connection, if more connections carry more. Only uploads are
+    /// watched for that.
+    pub(in crate::storage) fn connection_speed(&self, direction: Direction) -> Option<f64> {
+        match direction {
+            Direction::Up => self.upload_speeds.lock().connection_speed(),
+            Direction::Down => None,
+        }
+    }
+
+    /// The uploads and the downloads.
+    pub(in crate::storage) fn totals(&self) -> [Transferred; 2] {
+        [Direction::Up, Direction::Down].map(|direction| {
+            let connection_speed = self.connection_speed(direction);
+            let usage = self.usage[direction as usize].lock();
+            Transferred {
+                bytes: usage.bytes,
+                busy: usage.busy(),
+                held_back: usage.held_back,
+                connection_speed,
+            }
+        })
+    }
+
+    /// Notes that a part of a running upload has crossed the line.
+    pub(in crate::storage) fn note_uploaded(&self, bytes: u64) {
+        let mut usage = self.usage[Direction::Up as usize].lock();
+        usage.throughput.add(bytes);
+    }
+
+    /// The bytes a second of all uploads together; `None` unless they have kept the line busy.
+    pub(in crate::storage) fn upload_throughput(&self) -> Option<f64> {
+        let usage = self.usage[Direction::Up as usize].lock();
+        usage.throughput.bytes_per_second(usage.busy_period())
+    }
+
+    fn summed_upload_time(&self) -> Duration {
+        self.usage[Direction::Up as usize].lock().summed_time()
+    }
+
+    /// Waits for a data file's turn. Returns `None` if data files don't take turns.
+    async fn wait_for_turn(&self) -> Option<tokio::sync::MutexGuard<'_, ()>> {
+        if !self.takes_turns.load(Relaxed) {
+            return None;
+        }
+        let turn = self.turn.lock().await;
+        // The upload that had the turn may have succeeded meanwhile.
+        self.takes_turns.load(Relaxed).then_some(turn)
+    }
+
+    /// How long an upload may take, judged by the speed of the previous upload.
+    fn longest_upload_time(&self, bytes: u64) -> Duration {
+        let latest_speed = self.upload_speeds.lock().latest_speed().unwrap_or(0.0);
+        let slowest_speed = (latest_speed / SLOWDOWN).max(MIN_BYTES_PER_SECOND);
+        Duration::from_secs_f64(bytes as f64 / slowest_speed)
+    }
+
+    /// Waits until a large upload may begin.
+    pub(in crate::storage) async fn upload(
+        &self,
+        bytes: u64,
+        is_data_file: bool,
+        max_grace: Duration,
+    ) -> Uploading<'_> {
+        let turn = if is_data_file {
+            self.wait_for_turn().await
+        } else {
+            None
+        };
+        let grace = self.longest_upload_time(bytes).min(max_grace);
+        self.begin(Direction::Up);
+        Uploading {
+            bandwidth: self,
+            bytes,
+            grace,
+            began: Instant::now(),
+            summed_time_before: self.summed_upload_time(),
+            _turn: turn,
+        }
+    }
+}
+
+/// A large upload that is under way.
+pub(in crate::storage) struct Uploading<'a> {
+    bandwidth: &'a Bandwidth,
+    bytes: u64,
+    /// Time that is added to the request timeout, because the end of an upload sits unseen in
+    /// buffers. This first value follows from the previous upload's speed.
+    pub(in crate::storage) grace: Duration,
+    began: Instant,
+    /// The times of all uploads until this one began, added up.
+    summed_time_before: Duration,
+    _turn: Option<tokio::sync::MutexGuard<'a, ()>>,
+}
+
+impl Uploading<'_> {
+    pub(in crate::storage) fn succeeded(&self) {
+        self.bandwidth.carried(Direction::Up, self.bytes);
+        let took = self.began.elapsed();
+        let summed_time = self.bandwidth.summed_upload_time() - self.summed_time_before;
+        self.bandwidth.upload_speeds.lock().add(Upload {
+            bytes: self.bytes,
+            took,
+            concurrency: summed_time.div_duration_f64(took),
+        });
+        self.bandwidth.takes_turns.store(false, Relaxed);
+    }
+
+    pub(in crate::storage) fn timed_out(&self) {
+        self.bandwidth.upload_speeds.lock().timed_out();
+        self.bandwidth.takes_turns.store(true, Relaxed);
+        tracing::debug!(
+            bytes = self.bytes,
+            "an upload timed out; data files now take turns"
+        );
+    }
+}
+
+impl Drop for Uploading<'_> {
+    fn drop(&mut self) {
+        self.bandwidth.end(Direction::Up);
+    }
+}

@@ -1,0 +1,289 @@
+//! Hedged requests: a request that takes much longer than recent ones is sent once more, and the
+//! first answer counts. This cuts the tail of S3's response times, and overtakes a GET that MinIO
+//! has put to sleep on a locked key.
+//!
+//! Hedges have a budget, and none is sent while the store fails or throttles. They are counted
+//! under purposes of their own.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::storage::Store;
+
+/// Bodies up to each of these sizes are compared with each other. Larger ones aren't hedged: their
+/// time is bandwidth, which a second transfer would only share.
+const SIZE_CLASSES: [u64; 3] = [64 << 10, 256 << 10, 1 << 20];
+/// How many recent response times are kept, and after how many new ones the delay is calculated
+/// again.
+const WINDOW: usize = 64;
+const UPDATE_EVERY: usize = 8;
+/// The most hedges that can be saved up.
+const BURST: f64 = 10.0;
+/// No hedge is sent for this long after an attempt failed or was throttled.
+const PAUSE_AFTER_A_FAILURE: Duration = Duration::from_secs(10);
+/// How long a GET that lost may go on. Cancelling it closes its connection.
+const LOSER_GRACE: Duration = Duration::from_millis(500);
+
+tokio::task_local! {
+    static HEDGE: ();
+}
+
+/// Whether the current attempt is a hedge.
+pub(in crate::storage) fn is_hedge() -> bool {
+    HEDGE.try_with(|()| ()).is_ok()
+}
+
+/// What is hedged. A PUT costs as much as twelve GETs on S3, so only real stragglers get a second
+/// one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Hedge {
+    Get,
+    /// One of many GETs in flight. No message waits for it unless it is very slow.
+    BacklogGet,
+    Put,
+}
+
+impl Hedge {
+    /// The most hedges per request, on average.
+    fn budget(self) -> f64 {
+        match self {
+            Self::Get => 0.1,
+            Self::BacklogGet | Self::Put => 0.02,
+        }
+    }
+
+    /// The most hedges of one request. A GET gets two, since its first hedge may meet the same lock
+    /// as the GET did.
+    fn max_hedges(self) -> u32 {
+        match self {
+            Self::Get => 2,
+            Self::BacklogGet | Self::Put => 1,
+        }
+    }
+
+    /// How long a request runs before it is hedged. Below the fixed minimum, a delay is more likely
+    /// this host's scheduler than the store.
+    fn delay(self, p50: Duration, p90: Duration) -> Duration {
+        match self {
+            // If more than a tenth of the GETs sleep on a lock, p90 is the time of a sleeping GET,
+            // so it needs a cap.
+            Self::Get => p90.clamp(p50 * 3, p50 * 5).max(Duration::from_millis(5)),
+            Self::BacklogGet => (p90 * 3).max(Duration::from_millis(100)),
+            Self::Put => (p90 * 2).max(Duration::from_millis(100)),
+        }
+    }
+}
+
+/// What all requests to one store share.
+#[derive(Debug, Default)]
+pub(in crate::storage) struct Hedging {
+    /// Recent response times, by [`Hedge`] and size class.
+    recent: [[Mutex<Recent>; SIZE_CLASSES.len()]; 3],
+    failed_at: Mutex<Option<Instant>>,
+    /// Each PUT that lost and is still on its way holds a receiver.
+    losing_puts: watch::Sender<()>,
+}
+
+impl Hedging {
+    /// Notes that an attempt failed or was throttled.
+    pub(in crate::storage) fn failed(&self) {
+        *self.failed_at.lock() = Some(Instant::now());
+    }
+
+    fn is_paused(&self) -> bool {
+        self.failed_at
+            .lock()
+            .is_some_and(|at| at.elapsed() < PAUSE_AFTER_A_FAILURE)
+    }
+}
+
+/// Recent requests of one kind and size.
+#[derive(Debug, Default)]
+struct Recent {
+    times: VecDeque<Duration>,
+    count: usize,
+    /// p50 and p90; `None` while there are too few times.
+    percentiles: Option<(Duration, Duration)>,
+    /// Hedges that requests haven't paid off yet.
+    debt: f64,
+}
+
+impl Recent {
+    fn note(&mut self, hedge: Hedge, took: Duration) {
+        self.debt = (self.debt - hedge.budget()).max(0.0);
+        self.times.truncate(WINDOW - 1);
+        self.times.push_front(took);
+        self.count += 1;
+        if self.count.is_multiple_of(UPDATE_EVERY) {
+            let mut sorted = Vec::from(self.times.clone());
+            sorted.sort_unstable();
+            let last = sorted.len() - 1;
+            self.percentiles = Some((sorted[last / 2], sorted[last * 9 / 10]));
+        }
+    }
+
+    /// Takes one hedge from the budget. Returns false if the budget is used up.
+    fn spend(&mut self) -> bool {
+        let is_affordable = self.debt + 1.0 <= BURST;
+        if is_affordable {
+            self.debt += 1.0;
+        }
+        is_affordable
+    }
+}
+
+fn log_hedge(kind: Hedge, bytes: u64, sent: Instant) {
+    tracing::debug!(?kind, bytes, waited = ?sent.elapsed(), "hedging a slow request");
+}
+
+impl Store {
+    /// Runs the request that `send(false)` makes, with a body of about `bytes`, and `send(true)`
+    /// beside it if it is slow. Returns the first answer, and whether it came from a hedge. The
+    /// error of a hedge is ignored.
+    pub(crate) async fn hedged<T: Send + 'static, E: Send + 'static, F>(
+        &self,
+        hedge: Hedge,
+        bytes: u64,
+        send: impl Fn(bool) -> F,
+    ) -> Result<(T, bool), E>
+    where
+        F: Future<Output = Result<T, E>> + Send + 'static,
+    {
+        let hedging = &self.state.hedging;
+        let sent = Instant::now();
+        // Trait objects keep `FuturesUnordered` and the spawned task from being compiled again for
+        // each caller.
+        let mut first = send(false).boxed();
+        let Some(class) = SIZE_CLASSES.iter().position(|most| bytes <= *most) else {
+            return Ok((first.await?, false));
+        };
+        let recent = &hedging.recent[hedge as usize][class];
+        let percentiles = recent.lock().percentiles;
+        let delay = match percentiles {
+            Some((p50, p90)) if self.hedges => Some(hedge.delay(p50, p90)),
+            _ => None,
+        };
+
+        let mut hedges = FuturesUnordered::new();
+        let mut turn = 0;
+        let (answer, is_of_a_hedge) = loop {
+            let due = match delay {
+                Some(delay) if turn < hedge.max_hedges() => Some(sent + delay * 3_u32.pow(turn)),
+                _ => None,
+            };
+            tokio::select! {
+                biased;
+                answer = &mut first => break (answer, false),
+                Some(answer) = hedges.next() => if Result::is_ok(&answer) {
+                    break (answer, true);
+                },
+                () = sleep_until(due.unwrap_or(sent)), if due.is_some() => {
+                    turn += 1;
+                    if !hedging.is_paused() && recent.lock().spend() {
+                        log_hedge(hedge, bytes, sent);
+                        hedges.push(HEDGE.scope((), send(true).boxed()));
+                    }
+                }
+            }
+        };
+        recent.lock().note(hedge, sent.elapsed());
+        if is_of_a_hedge || !hedges.is_empty() {
+            let first = futures::future::OptionFuture::from(is_of_a_hedge.then_some(first));
+            let losers = futures::future::join(first, hedges.count());
+            let losing_put = (hedge == Hedge::Put).then(|| hedging.losing_puts.subscribe());
+            let finish = async move {
+                match losing_put {
+                    Some(_held) => drop(losers.await),
+                    None => drop(timeout(LOSER_GRACE, losers).await),
+                }
+            };
+            tokio::spawn(finish.boxed());
+        }
+        Ok((answer?, is_of_a_hedge))
+    }
+
+    /// Waits for the PUTs that lost to another one, so that no object appears after the caller has
+    /// ended.
+    pub(crate) async fn hedged_puts_ended(&self) {
+        self.state.hedging.losing_puts.closed().await;
+    }
+
+    /// The median time of recent small GETs; `None` while there were too few.
+    pub(crate) fn usual_get(&self) -> Option<Duration> {
+        self.state.hedging.recent[Hedge::Get as usize][0]
+            .lock()
+            .percentiles
+            .map(|(p50, _)| p50)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::Config;
+
+    /// A request whose hedges take 10 ms. Returns whether one of them won.
+    async fn request(store: &Store, hedge: Hedge, bytes: u64, takes_ms: u64) -> bool {
+        let send = |is_hedge| async move {
+            tokio::time::sleep(Duration::from_millis(if is_hedge { 10 } else { takes_ms })).await;
+            Ok::<_, ()>(super::is_hedge())
+        };
+        let (is_counted_as_one, is_of_a_hedge) = store.hedged(hedge, bytes, send).await.unwrap();
+        assert_eq!(is_counted_as_one, is_of_a_hedge);
+        is_of_a_hedge
+    }
+
+    async fn warmed_up(hedge: Hedge, bytes: u64) -> Store {
+        let config = Config::of_server("http://127.0.0.1:1", "s3mq", "key", "secret").unwrap();
+        let store = Store::connect(config).await.unwrap();
+        for _ in 0..WINDOW {
+            assert!(!request(&store, hedge, bytes, 10).await);
+        }
+        store
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_requests_are_hedged_within_the_budget() {
+        let (store, mut won) = (warmed_up(Hedge::Get, 1).await, 0);
+        for i in 0..1_000 {
+            won +=
+                u32::from(request(&store, Hedge::Get, 1, if i % 3 == 0 { 900 } else { 10 }).await);
+        }
+        assert!((100..=110).contains(&won), "{won}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nothing_is_hedged_after_a_failure_if_switched_off_or_if_large() {
+        let store = warmed_up(Hedge::Get, 1).await;
+        store.state.hedging.failed();
+        assert!(!request(&store, Hedge::Get, 1, 900).await);
+        tokio::time::sleep(PAUSE_AFTER_A_FAILURE).await;
+        assert!(request(&store, Hedge::Get, 1, 900).await);
+        assert!(!request(&store.with_hedging(false), Hedge::Get, 1, 900).await);
+        assert!(
+            !request(
+                &warmed_up(Hedge::Get, 8 << 20).await,
+                Hedge::Get,
+                8 << 20,
+                900
+            )
+            .await
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_put_that_lost_is_waited_for() {
+        let store = warmed_up(Hedge::Put, 1).await;
+        let sent = Instant::now();
+        assert!(request(&store, Hedge::Put, 1, 20_000).await);
+        assert_eq!(sent.elapsed().as_secs(), 0);
+        store.hedged_puts_ended().await;
+        assert_eq!(sent.elapsed().as_secs(), 20);
+    }
+}

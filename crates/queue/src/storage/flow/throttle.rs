@@ -1,0 +1,158 @@
+//! Limits the GETs in flight that read a backlog. The limit is halved when the store throttles, and
+//! grows by one for each round of answers, like TCP's congestion window. Requests at the end of the
+//! log never wait for it.
+
+use parking_lot::Mutex;
+use rustix::process::{Resource, getrlimit};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
+
+use crate::storage::Store;
+
+/// At 30 ms a GET, this is more than the 5,500 GETs a second that S3 allows for a prefix.
+const MAX_IN_FLIGHT: usize = 256;
+/// With two GETs in flight, a key that is throttled for long doesn't hold up all others.
+const MIN_IN_FLIGHT: usize = 2;
+
+/// This process's limit of open files, divided by `parts`.
+pub(in crate::storage) fn share_of_open_files(parts: u64) -> usize {
+    usize::try_from(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / parts)
+        .unwrap_or(usize::MAX)
+}
+
+#[derive(Debug)]
+pub(in crate::storage) struct Throttle {
+    permits: Semaphore,
+    max: usize,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    size: f64,
+    /// The permits that exist, taken or not. Permits beyond `size` are given up as their requests
+    /// end.
+    issued: usize,
+    shrunk_at: Option<Instant>,
+}
+
+impl Default for Throttle {
+    fn default() -> Self {
+        // Each request needs a connection, and macOS allows a process only 256 open files by
+        // default.
+        Self::of(share_of_open_files(4).clamp(MIN_IN_FLIGHT, MAX_IN_FLIGHT))
+    }
+}
+
+impl Throttle {
+    fn of(max: usize) -> Self {
+        let state = State {
+            size: max as f64,
+            issued: max,
+            shrunk_at: None,
+        };
+        Self {
+            permits: Semaphore::new(max),
+            max,
+            state: Mutex::new(state),
+        }
+    }
+
+    /// Notes that the store throttled a GET that was sent at `sent`. All GETs that were in flight
+    /// together count once.
+    pub(in crate::storage) fn throttled(&self, sent: Instant) {
+        let mut state = self.state.lock();
+        if state.shrunk_at < Some(sent) {
+            state.size = (state.size / 2.0).max(MIN_IN_FLIGHT as f64);
+            state.shrunk_at = Some(Instant::now());
+            let surplus = state.issued.saturating_sub(state.size as usize);
+            state.issued -= self.permits.forget_permits(surplus);
+            let limit = state.size as usize;
+            drop(state);
+            tracing::debug!(limit, "the store throttles; limiting the GETs of a backlog");
+        }
+    }
+
+    async fn run<T>(&self, request: impl Future<Output = T>) -> T {
+        // The semaphore is never closed.
+        let permit = self.permits.acquire().await.ok();
+        let answer = request.await;
+        if let Some(permit) = permit {
+            self.release(permit);
+        }
+        answer
+    }
+
+    fn release(&self, permit: SemaphorePermit<'_>) {
+        let mut state = self.state.lock();
+        state.size = (state.size + 1.0 / state.size).min(self.max as f64);
+        if state.issued > state.size as usize {
+            state.issued -= 1;
+            permit.forget();
+        } else if state.issued < state.size as usize {
+            state.issued += 1;
+            self.permits.add_permits(1);
+        }
+    }
+}
+
+impl Store {
+    /// Runs one of many GETs when there is room for it. The GET keeps its place while it is
+    /// retried. Poll the future without pauses, as a task does: other GETs wait for its place.
+    pub(crate) async fn in_turn<T>(&self, request: impl Future<Output = T>) -> T {
+        self.state.throttle.run(request).await
+    }
+
+    /// The most GETs that [`Store::in_turn`] runs at once.
+    pub(crate) fn max_backlog_gets(&self) -> usize {
+        self.state.throttle.max
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::time::Duration;
+
+    use futures::future::join_all;
+
+    use super::*;
+
+    /// Sends 5,000 GETs of 30 ms to a store that throttles those beyond `capacity` at once. Returns
+    /// the most in flight during the last thousand, and how many attempts were throttled.
+    async fn send(throttle: &Throttle, capacity: usize) -> (usize, usize) {
+        let [in_flight, most, throttled] = &[0; 3].map(Cell::new);
+        let get = |number| async move {
+            loop {
+                in_flight.set(in_flight.get() + 1);
+                most.set(
+                    most.get()
+                        .max(if number >= 4_000 { in_flight.get() } else { 0 }),
+                );
+                let (sent, is_throttled) = (Instant::now(), in_flight.get() > capacity);
+                tokio::time::sleep(Duration::from_millis(30)).await;
+                in_flight.set(in_flight.get() - 1);
+                if !is_throttled {
+                    return;
+                }
+                throttled.set(throttled.get() + 1);
+                throttle.throttled(sent);
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        join_all((0..5_000).map(|number| throttle.run(get(number)))).await;
+        (most.get(), throttled.get())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_limit_shrinks_to_what_the_store_takes_and_grows_back() {
+        let throttle = Throttle::of(64);
+        assert_eq!(send(&throttle, usize::MAX).await, (64, 0));
+        let (most, throttled) = send(&throttle, 15).await;
+        assert!(
+            (15..=18).contains(&most) && throttled < 500,
+            "{most} in flight, {throttled} throttled"
+        );
+        assert_eq!(send(&throttle, usize::MAX).await, (64, 0));
+    }
+}

@@ -1,0 +1,62 @@
+//! How many bytes a second all uploads carry together, measured while they are under way.
+//!
+//! On a thin line, the first upload takes minutes. A producer has to decide before then how many
+//! others may join it.
+
+use std::time::Duration;
+
+/// In a shorter period, round trips and the network's buffers distort the speed.
+const MIN_PERIOD: Duration = Duration::from_secs(10);
+
+/// The throughput of *busy periods*, in each of which some upload is always under way.
+#[derive(Debug, Default)]
+pub(in crate::storage) struct Throughput {
+    /// The bytes that have crossed the line in the current period.
+    bytes: u64,
+    of_previous_period: Option<f64>,
+}
+
+impl Throughput {
+    pub(in crate::storage) fn add(&mut self, bytes: u64) {
+        self.bytes += bytes;
+    }
+
+    pub(in crate::storage) fn end_period(&mut self, length: Duration) {
+        self.of_previous_period = self.of_current_period(length);
+        self.bytes = 0;
+    }
+
+    /// The speed of the current period, which has lasted for `length`, or else that of the previous
+    /// period. `None` if both are too short to tell.
+    pub(in crate::storage) fn bytes_per_second(&self, length: Duration) -> Option<f64> {
+        self.of_current_period(length).or(self.of_previous_period)
+    }
+
+    fn of_current_period(&self, length: Duration) -> Option<f64> {
+        // A body that fits into the buffers shows no progress, which doesn't mean a speed of 0.
+        if length < MIN_PERIOD || self.bytes == 0 {
+            return None;
+        }
+        Some(self.bytes as f64 / length.as_secs_f64())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_low_speed_is_known_early_and_forgotten_after_a_quick_upload() {
+        let second = Duration::from_secs(1);
+        let mut throughput = Throughput::default();
+        throughput.add(1_000_000);
+        assert_eq!(throughput.bytes_per_second(second), None);
+        assert_eq!(throughput.bytes_per_second(20 * second), Some(50_000.0));
+
+        throughput.end_period(20 * second);
+        throughput.add(8_000_000);
+        assert_eq!(throughput.bytes_per_second(second), Some(50_000.0));
+        throughput.end_period(second);
+        assert_eq!(throughput.bytes_per_second(Duration::ZERO), None);
+    }
+}

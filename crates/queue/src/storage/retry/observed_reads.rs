@@ -1,0 +1,136 @@
+//! The GETs of a checkpoint. Few are in flight at once, and an observer sees what they read, to
+//! count the data files. Log entries are kept in memory after the first read, since delta-rs's
+//! kernel reads each of them twice (`docs/decisions/0005`).
+
+use std::collections::HashMap;
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{StreamExt, stream};
+use object_store::path::Path;
+use object_store::{Attributes, GetResult, GetResultPayload, ObjectMeta};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+/// Observes the objects that are read.
+pub(crate) trait ReadObserver: fmt::Debug + Send + Sync {
+    /// Called after an object was read whole. Returns whether to keep the object for the next read;
+    /// it must never change.
+    fn read(&self, location: &Path, body: &[u8]) -> bool;
+}
+
+/// Limits how many GETs are in flight, and shows an observer what they read.
+#[derive(Clone, Debug)]
+pub(crate) struct ObservedReads {
+    pub(in crate::storage) permits: Arc<Semaphore>,
+    observer: Arc<dyn ReadObserver>,
+    kept: Arc<Mutex<Kept>>,
+    /// Objects that needn't be fetched. The observer sees them when they are read.
+    known: Arc<Mutex<HashMap<Path, Bytes>>>,
+}
+
+/// Objects that were read once and will be read once more.
+#[derive(Debug, Default)]
+struct Kept {
+    objects: HashMap<Path, CachedObject>,
+    bytes: usize,
+}
+
+/// The most bytes that are kept. Objects beyond that are fetched again.
+const MAX_KEPT_BYTES: usize = 64 << 20;
+
+/// An object that was read whole.
+#[derive(Clone, Debug)]
+pub(in crate::storage) struct CachedObject {
+    pub meta: ObjectMeta,
+    pub range: Range<u64>,
+    pub attributes: Attributes,
+    pub body: Bytes,
+}
+
+impl From<CachedObject> for GetResult {
+    fn from(
+        CachedObject {
+            meta,
+            range,
+            attributes,
+            body,
+        }: CachedObject,
+    ) -> Self {
+        let payload = GetResultPayload::Stream(stream::iter([Ok(body)]).boxed());
+        Self {
+            payload,
+            meta,
+            range,
+            attributes,
+        }
+    }
+}
+
+impl ObservedReads {
+    pub(crate) fn new(max_at_once: usize, observer: Arc<dyn ReadObserver>) -> Self {
+        Self {
+            permits: Arc::new(Semaphore::new(max_at_once)),
+            observer,
+            kept: Arc::default(),
+            known: Arc::default(),
+        }
+    }
+
+    /// Provides the contents of objects, so that they needn't be fetched.
+    pub(crate) fn prefill(&self, objects: impl Iterator<Item = (Path, Bytes)>) {
+        self.known.lock().extend(objects);
+    }
+
+    /// Shows an object to the observer, and keeps it if the observer says so.
+    pub(in crate::storage) fn note(&self, location: Path, read: &CachedObject) {
+        if !self.observer.read(&location, &read.body) {
+            return;
+        }
+        let mut kept = self.kept.lock();
+        if kept.bytes + read.body.len() <= MAX_KEPT_BYTES {
+            kept.bytes += read.body.len();
+            // A copy, since the body may be a slice of a larger buffer and would keep all of it in
+            // memory.
+            let body = Bytes::copy_from_slice(&read.body);
+            let before = kept.objects.insert(
+                location,
+                CachedObject {
+                    body,
+                    ..read.clone()
+                },
+            );
+            kept.bytes -= before.map_or(0, |before| before.body.len());
+        }
+    }
+
+    /// Returns an object that needn't be fetched: a provided one or a kept one. A kept object is
+    /// returned only once.
+    pub(in crate::storage) fn take(&self, location: &Path) -> Option<CachedObject> {
+        if let Some(body) = self.known.lock().remove(location) {
+            let size = body.len() as u64;
+            let last_modified = Default::default();
+            let meta = ObjectMeta {
+                location: location.clone(),
+                last_modified,
+                size,
+                e_tag: None,
+                version: None,
+            };
+            let known = CachedObject {
+                meta,
+                range: 0..size,
+                attributes: Attributes::default(),
+                body,
+            };
+            self.note(location.clone(), &known);
+            return Some(known);
+        }
+        let mut kept = self.kept.lock();
+        let object = kept.objects.remove(location)?;
+        kept.bytes -= object.body.len();
+        Some(object)
+    }
+}
