@@ -251,9 +251,12 @@ impl Assertion {
         condition: Condition::Sustained,
     };
 
-    /// Whether the assertion applies to this rate or, with `None`, to all rates.
-    pub(crate) fn applies_to(&self, rate: Option<Rate>) -> bool {
-        self.rate.is_none() || self.rate == rate
+    pub(crate) fn applies_to(&self, rate: Rate) -> bool {
+        self.applies_to_all_rates() || self.rate == Some(rate)
+    }
+
+    pub(crate) fn applies_to_all_rates(&self) -> bool {
+        self.rate.is_none()
     }
 
     pub(super) fn is_limit(&self) -> bool {
@@ -321,7 +324,7 @@ impl Assertion {
     /// Whether a longer run might judge the assertion differently. Figures without a confidence
     /// interval count as decided.
     pub(super) fn is_undecided(&self, step: &StepReport) -> bool {
-        if !self.applies_to(Some(step.rate)) {
+        if !self.applies_to(step.rate) {
             return false;
         }
         let Condition::Limit(limit) = self.condition else {
@@ -343,8 +346,7 @@ impl Assertion {
     /// Whether the assertion limits the cost, and the measured cost is too rough to compare with
     /// the limit.
     pub(super) fn is_near_rough_cost(&self, step: &StepReport) -> bool {
-        self.applies_to(Some(step.rate))
-            && self.max_usd().is_some_and(|usd| cost_may_cross(step, usd))
+        self.applies_to(step.rate) && self.max_usd().is_some_and(|usd| cost_may_cross(step, usd))
     }
 
     /// The assertion's [failure](Self::failure) as a clause, which calls it "missed" or "undecided"
@@ -360,7 +362,7 @@ impl Assertion {
 
     /// Whether the assertion limits a percentile that has too few messages beyond it.
     pub(super) fn lacks_messages(&self, step: &StepReport) -> bool {
-        if !self.applies_to(Some(step.rate)) {
+        if !self.applies_to(step.rate) {
             return false;
         }
         let Some(percentile) = self.bounded_percentile() else {
@@ -439,7 +441,7 @@ impl Assertion {
     /// Why a rate doesn't meet the assertion; `None` if it does, or if the assertion is for another
     /// rate.
     pub(super) fn failure(&self, step: &StepReport) -> Option<String> {
-        if !self.applies_to(Some(step.rate)) {
+        if !self.applies_to(step.rate) {
             return None;
         }
         match self.condition {
@@ -519,7 +521,7 @@ pub(crate) fn failed(assertions: &[Assertion], steps: &[StepReport]) -> Vec<Stri
 pub(crate) fn misleading_pass(objective: &[Assertion], step: &StepReport) -> Option<String> {
     let limits_achieved = objective
         .iter()
-        .filter(|assertion| assertion.applies_to(Some(step.rate)))
+        .filter(|assertion| assertion.applies_to(step.rate))
         .filter_map(Assertion::limit)
         .any(|limit| limit.figure == Figure::Achieved);
     let passes = objective

@@ -95,7 +95,7 @@ pub(super) fn spare_seconds(
 ) -> Option<f64> {
     objective
         .iter()
-        .filter(|limit| limit.applies_to(Some(rate)))
+        .filter(|limit| limit.applies_to(rate))
         .filter_map(|limit| {
             let share_of_interval = limit.share_of_interval()?;
             let usable_seconds = USABLE_LATENCY * limit.max_seconds()?;

@@ -103,7 +103,7 @@ impl RunContext {
     pub(crate) fn limits(&self, step: &StepReport) -> Vec<&Assertion> {
         self.objective
             .iter()
-            .filter(|assertion| assertion.is_limit() && assertion.applies_to(Some(step.rate)))
+            .filter(|assertion| assertion.is_limit() && assertion.applies_to(step.rate))
             .collect()
     }
 
@@ -122,7 +122,7 @@ impl RunContext {
         let mut percentiles: Vec<_> = self
             .objective
             .iter()
-            .filter(|assertion| assertion.applies_to(Some(step.rate)))
+            .filter(|assertion| assertion.applies_to(step.rate))
             .filter_map(Assertion::bounded_percentile)
             .collect();
         percentiles.sort_by(f64::total_cmp);

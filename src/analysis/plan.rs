@@ -41,6 +41,13 @@ pub(crate) struct Plan {
     pub(super) workload: Workload,
 }
 
+/// Where a bench would store its messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Place {
+    EmbeddedStore,
+    Bucket,
+}
+
 /// The plan of one rate.
 #[derive(Debug, Serialize)]
 pub(crate) struct RatePlan {
@@ -143,7 +150,7 @@ impl Plan {
         rates: &[Rate],
         repeat: u16,
         output: &OutputArgs,
-        is_embedded: bool,
+        place: Place,
     ) -> Result<Self, String> {
         let CommitInterval::Ms(commit_ms) = info.run.commit.autocommit_duration_ms else {
             return Err(
@@ -169,10 +176,9 @@ impl Plan {
             rates,
             prices: info.prices.name.clone(),
             repeat,
-            place: if is_embedded {
-                "the embedded store"
-            } else {
-                "the bucket"
+            place: match place {
+                Place::EmbeddedStore => "the embedded store",
+                Place::Bucket => "the bucket",
             },
             keeps_data: output.keep_data,
             broker_usd: info.broker_usd_per_month,

@@ -337,7 +337,11 @@ impl ResultSet {
             Kind::Tuning => "commit interval",
             _ => "",
         };
-        Ok(answer.completed(&sides, heading, self.is_partial))
+        let mut answer = answer.completed(&sides, heading);
+        if self.is_partial {
+            answer.mark_partial();
+        }
+        Ok(answer)
     }
 
     /// What the answer calls a sweep. A single sweep needs no name, except in a tuning.

@@ -348,6 +348,7 @@ impl Timeline {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::measure::Pacing;
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -386,7 +387,7 @@ mod tests {
             .iter()
             .enumerate()
             .map(|(group, &table)| Assignment { table, group });
-        let sections = Sections::new(SECOND, false);
+        let sections = Sections::new(SECOND, Pacing::Even);
         Timeline::new(SECOND, Percentiles::default(), consumers, sections)
     }
 

@@ -21,7 +21,7 @@ impl StoppingRule {
     pub(super) fn new(objective: &[Assertion], rate: Rate) -> Self {
         let objective = objective
             .iter()
-            .filter(|assertion| assertion.applies_to(Some(rate)))
+            .filter(|assertion| assertion.applies_to(rate))
             .cloned()
             .collect();
         Self {

@@ -165,7 +165,7 @@ async fn check(session: &Session, rates: &[Rate]) -> Result<(), Failure> {
         unless_stopped(&session.stop, transport.check(&info.run, rates)).await?;
         // A fleet gets no rehearsal here, because its workers have credentials of their own.
         if info.workers.is_none() {
-            unless_stopped(&session.stop, transport.rehearse(info, output.keep_data)).await?;
+            unless_stopped(&session.stop, transport.rehearse(info, output.cleanup())).await?;
         }
     }
     Ok(())

@@ -15,6 +15,37 @@ pub(crate) fn check(
     rates: &[Rate],
     run: &RunArgs,
 ) -> Result<(), Failure> {
+    check_each_producer_sends(assertions, rates, run)?;
+
+    let seconds = run.seconds_to_stream;
+    for assertion in assertions {
+        assertion
+            .check(rates, run.percentiles())
+            .map_err(|error| Failure::usage(format!("{option} {error}")))?;
+        if let Some(rate) = rate_with_too_few_messages(assertion, rates, run) {
+            let advice = duration_advice(assertions, rates, run);
+            return Err(Failure::usage(format!(
+                "{option} '{assertion}': at {rate} a second, fewer than ten messages would lie \
+                 beyond that percentile in {seconds} s; {advice}"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses rates with too few messages, whatever the objective is.
+pub(crate) fn check_rates(rates: &[Rate], run: &RunArgs) -> Result<(), Failure> {
+    let no_assertions = [];
+    check_each_producer_sends(&no_assertions, rates, run)
+}
+
+/// Refuses rates at which a producer has no message to send. The refusal advises a duration that
+/// is also long enough for the `assertions`.
+fn check_each_producer_sends(
+    assertions: &[Assertion],
+    rates: &[Rate],
+    run: &RunArgs,
+) -> Result<(), Failure> {
     let producers = u64::from(run.processes.producers);
     let seconds = run.seconds_to_stream;
     for rate in rates {
@@ -27,19 +58,6 @@ pub(crate) fn check(
             let advice = duration_advice(assertions, rates, run);
             return Err(Failure::usage(format!(
                 "at {rate} a second, not one message {of_each}is due in {seconds} s; {advice}"
-            )));
-        }
-    }
-
-    for assertion in assertions {
-        assertion
-            .check(rates, run.percentiles())
-            .map_err(|error| Failure::usage(format!("{option} {error}")))?;
-        if let Some(rate) = rate_with_too_few_messages(assertion, rates, run) {
-            let advice = duration_advice(assertions, rates, run);
-            return Err(Failure::usage(format!(
-                "{option} '{assertion}': at {rate} a second, fewer than ten messages would lie \
-                 beyond that percentile in {seconds} s; {advice}"
             )));
         }
     }
@@ -114,7 +132,7 @@ fn applicable_rates(assertion: &Assertion, rates: &[Rate]) -> impl Iterator<Item
     rates
         .iter()
         .copied()
-        .filter(|&rate| assertion.applies_to(Some(rate)))
+        .filter(|&rate| assertion.applies_to(rate))
 }
 
 fn deliveries_per_second(rate: Rate, run: &RunArgs) -> f64 {

@@ -20,7 +20,6 @@ use crate::model::lease::{LeaseLoss, LostLease};
 use crate::model::result::Process;
 use crate::model::role::{Kind, Role, ready_timeout};
 use crate::model::units::Rate;
-use crate::model::workload::Arrival;
 use crate::roles::Timeout;
 
 /// The final report of a process.
@@ -224,12 +223,12 @@ impl Roles {
 
     /// The lateness of each table's commits for each group.
     pub(super) fn lateness(&self, run: &RunArgs) -> Vec<Lateness> {
-        let has_uneven_arrivals = run.arrival() != Arrival::Uniform;
+        let pacing = run.arrival().pacing();
         let mut by_assignment = BTreeMap::new();
         for consumer in self.with_kind(Kind::Consumer) {
             let lateness = by_assignment
                 .entry(consumer.assignment)
-                .or_insert_with(|| Lateness::new(run.commit.interval(), has_uneven_arrivals));
+                .or_insert_with(|| Lateness::new(run.commit.interval(), pacing));
             for &commit in &consumer.commits {
                 lateness.add(commit);
             }

@@ -60,7 +60,7 @@ pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> 
     })?;
     let objective = args
         .objective
-        .only_for(None)
+        .only_for_all_rates()
         .record(&mut setup.config.info, &[capacity.first])?;
     if setup.args.transport.has_delta() {
         Capacity::check(&objective, &setup.config.info.run)?;

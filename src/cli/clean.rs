@@ -117,7 +117,12 @@ async fn clean_run(args: &Args, run: &LakePath) -> Result<(), Failure> {
         if args.results { "with" } else { "without" }
     ));
     if args.yes || confirm().await? {
-        let deleted = fleet::clean(&store, &run.prefix, args.results).await?;
+        let scope = if args.results {
+            fleet::CleanScope::WithResults
+        } else {
+            fleet::CleanScope::WithoutResults
+        };
+        let deleted = fleet::clean(&store, &run.prefix, scope).await?;
         print_verbatim(&format!("deleted {deleted} objects"));
     } else {
         print_verbatim("nothing was deleted");

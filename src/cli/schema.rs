@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::given_file;
 use crate::exit::Failure;
 use crate::model::config::KeyArgs;
-use crate::model::workload::RowTable;
+use crate::model::workload::{KeyColumn, RowTable};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Messages")]
@@ -27,8 +27,11 @@ impl SchemaArgs {
         let Some(path) = &self.schema else {
             return Ok(None);
         };
-        let has_keys = keys.count().is_some();
-        let table = given_file::read("--schema", path, |json| RowTable::new(json, has_keys))?;
+        let key_column = match keys.count() {
+            Some(_) => KeyColumn::Added,
+            None => KeyColumn::Omitted,
+        };
+        let table = given_file::read("--schema", path, |json| RowTable::new(json, key_column))?;
         Ok(Some(table))
     }
 }

@@ -63,7 +63,7 @@ pub(super) async fn run(mut args: Args, length: RunLength) -> Result<Exit, Failu
         ));
     }
     let limit = args.setup.longest_run(args.rate, args.max_seconds);
-    let objective = args.objective.only_for(Some(args.rate));
+    let objective = args.objective.only_for(args.rate);
 
     // Only whole commit intervals are measured, so the longest interval needs the longest run.
     let slowest = slowest_commits(&args.commit_intervals);

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::analysis::MissingFields;
 use crate::model::result::{FORMAT_FIELD, readable_format};
-use crate::model::store::{StoreKind, StoreTraits};
+use crate::model::store::{BucketType, StoreKind, StoreTraits};
 
 /// Gives a `{rate}.json` the shape that this build writes. JSON that isn't a result is left for
 /// deserialization to refuse.
@@ -95,7 +95,11 @@ fn store_facts(run: &Value, header: Option<&str>) -> Value {
     let region = store
         .split_once(" on AWS S3 in ")
         .and_then(|(_, rest)| rest.split(',').next());
-    let is_directory_bucket = store.contains("--x-s3`");
+    let bucket_type = if store.contains("--x-s3`") {
+        BucketType::Directory
+    } else {
+        BucketType::GeneralPurpose
+    };
 
     let mut traits = if is_embedded(run) {
         StoreTraits {
@@ -103,10 +107,10 @@ fn store_facts(run: &Value, header: Option<&str>) -> Value {
             ..StoreTraits::default()
         }
     } else if region.is_some() {
-        StoreTraits::at(None, is_directory_bucket)
+        StoreTraits::at(None, bucket_type)
     } else {
         // An unknown host is passed as empty, because `None` stands for AWS.
-        StoreTraits::at(Some(host.unwrap_or_default()), is_directory_bucket)
+        StoreTraits::at(Some(host.unwrap_or_default()), bucket_type)
     };
     traits.is_modelled = store.contains("modelled: ");
     traits.has_faults = store.contains("faults injected");

@@ -15,6 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use statrs::distribution::{ContinuousCDF, Normal, StudentsT};
 
+use super::Pacing;
 use super::latency::Latencies;
 use super::percentiles::{MIN_MESSAGES_BEYOND, is_supported};
 
@@ -68,8 +69,8 @@ pub(crate) struct Sections {
 
 impl Sections {
     /// Creates the sections of a run with this commit interval. Bursts come once a second.
-    pub(crate) fn new(commit_interval: Duration, has_bursts: bool) -> Self {
-        let min_spacing = if has_bursts {
+    pub(crate) fn new(commit_interval: Duration, pacing: Pacing) -> Self {
+        let min_spacing = if pacing == Pacing::Bursts {
             Duration::from_secs(1)
         } else {
             MIN_SPACING
@@ -254,8 +255,8 @@ mod tests {
 
     /// A run with 1,000 messages in each second, all of which have the latency that `us` gives for
     /// that second.
-    fn run(commit_ms: u64, has_bursts: bool, seconds: u32, us: impl Fn(u32) -> i64) -> Sections {
-        let mut sections = Sections::new(Duration::from_millis(commit_ms), has_bursts);
+    fn run(commit_ms: u64, pacing: Pacing, seconds: u32, us: impl Fn(u32) -> i64) -> Sections {
+        let mut sections = Sections::new(Duration::from_millis(commit_ms), pacing);
         for second in 0..seconds {
             let interval = sections.interval(SECOND * second, SECOND);
             interval.record(us(second), 1_000);
@@ -267,22 +268,23 @@ mod tests {
     fn the_interval_is_that_of_the_formula() {
         // The median is 1,300 us. The logarithms scatter around its logarithm with a standard error
         // of 0.06604, and t is 2.3646.
-        let sections = run(100, false, 8, |second| 1_000 + 100 * i64::from(second));
+        let sections = run(100, Pacing::Even, 8, |second| {
+            1_000 + 100 * i64::from(second)
+        });
         let bounds = sections.bounds([50.0], CONFIDENCE)[0];
         assert_eq!((bounds.low_us, bounds.high_us), (1_112, Some(1_520)));
     }
 
     #[test]
     fn an_upper_bound_needs_enough_commits_not_messages() {
-        for (commit_ms, has_bursts, enough_seconds) in [
-            (100, false, 25),
-            (1, false, 25),
-            (1_000, false, 250),
-            (100, true, 250),
+        for (commit_ms, pacing, enough_seconds) in [
+            (100, Pacing::Even, 25),
+            (1, Pacing::Even, 25),
+            (1_000, Pacing::Even, 250),
+            (100, Pacing::Bursts, 250),
         ] {
-            let p99 = |seconds| {
-                run(commit_ms, has_bursts, seconds, |_| 1_500).bounds([99.0], CONFIDENCE)[0]
-            };
+            let p99 =
+                |seconds| run(commit_ms, pacing, seconds, |_| 1_500).bounds([99.0], CONFIDENCE)[0];
             let (short, long) = (p99(enough_seconds - 1), p99(enough_seconds + 1));
             assert_eq!(
                 (short.low_us, short.high_us, long.high_us),
@@ -295,7 +297,7 @@ mod tests {
     #[test]
     fn a_commit_that_the_warm_up_cuts_does_not_widen_the_interval() {
         for commits in [4, 9, 20] {
-            let mut sections = Sections::new(SECOND, false);
+            let mut sections = Sections::new(SECOND, Pacing::Even);
             sections.interval(Duration::ZERO, SECOND).record(5_000, 3);
             for second in 1..=commits {
                 let commit = sections.interval(SECOND * second, SECOND);
@@ -315,7 +317,7 @@ mod tests {
 
     #[test]
     fn one_interval_bounds_nothing() {
-        let bounds = run(100, false, 1, |_| 1_500).bounds([50.0, 100.0], CONFIDENCE);
+        let bounds = run(100, Pacing::Even, 1, |_| 1_500).bounds([50.0, 100.0], CONFIDENCE);
         assert_eq!(
             bounds,
             [Bounds {
@@ -325,12 +327,15 @@ mod tests {
                 needs_seconds: 2.0
             }]
         );
-        assert_eq!(run(100, false, 0, |_| 0).bounds([50.0], CONFIDENCE), []);
+        assert_eq!(
+            run(100, Pacing::Even, 0, |_| 0).bounds([50.0], CONFIDENCE),
+            []
+        );
     }
 
     #[test]
     fn a_run_of_hours_keeps_all_latencies_in_few_histograms() {
-        let sections = run(100, false, 20_000, |_| 900);
+        let sections = run(100, Pacing::Even, 20_000, |_| 900);
         assert!((MAX_STRETCHES / 2..=MAX_STRETCHES).contains(&sections.stretches.len()));
         assert_eq!(sum(&sections.stretches).count(), 20_000_000);
     }

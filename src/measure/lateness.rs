@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
+use super::Pacing;
 use super::commit::Commit;
 use super::fit::LineFit;
 use super::shift::Shift;
@@ -92,11 +93,11 @@ pub(crate) struct Lateness {
 }
 
 impl Lateness {
-    pub(crate) fn new(commit_interval: Duration, has_uneven_arrivals: bool) -> Self {
+    pub(crate) fn new(commit_interval: Duration, pacing: Pacing) -> Self {
         let interval_seconds = commit_interval.as_secs_f64();
         Self {
             interval_seconds,
-            has_uneven_arrivals,
+            has_uneven_arrivals: pacing != Pacing::Even,
             origin: None,
             bucket_seconds: jitter_seconds(interval_seconds),
             points: BTreeMap::new(),
@@ -373,7 +374,7 @@ mod tests {
 
     /// A commit a second, each late by what `late` gives for its second.
     fn run(commits: u32, late: impl Fn(f64) -> f64) -> Lateness {
-        let mut lateness = Lateness::new(Duration::from_secs(1), false);
+        let mut lateness = Lateness::new(Duration::from_secs(1), Pacing::Even);
         for ready in (1..=commits).map(f64::from) {
             lateness.add(Commit {
                 messages: 100.0,
@@ -401,7 +402,7 @@ mod tests {
     fn bursts_that_share_a_commit_do_not_hide_an_overload() {
         // These commits are from a real run. The third commit was closed soon after a burst, and so
         // seems later than the others.
-        let mut lateness = Lateness::new(Duration::from_secs(1), true);
+        let mut lateness = Lateness::new(Duration::from_secs(1), Pacing::Random);
         for (messages, ready, delivered, received) in [
             (100.0, 0.5, 1.894, 100.0),
             (100.0, 1.5, 3.163, 200.0),
@@ -424,7 +425,7 @@ mod tests {
     #[test]
     fn merged_points_that_line_up_by_chance_are_no_growth() {
         // These points are from a store that takes 400 ms for a request, and has no other limit.
-        let mut lateness = Lateness::new(Duration::from_millis(400), false);
+        let mut lateness = Lateness::new(Duration::from_millis(400), Pacing::Even);
         let mut received = 0.0;
         for (messages, ready, late) in [
             (182.0, 11.994, 2.487),
@@ -460,7 +461,7 @@ mod tests {
             Lateness::trend(&[run(8, |second| 0.015 * second)], 0.0),
             Trend::Level
         );
-        let mut brief = Lateness::new(Duration::from_millis(100), false);
+        let mut brief = Lateness::new(Duration::from_millis(100), Pacing::Even);
         for ready in (1..=20).map(|commit| f64::from(commit) / 10.0) {
             brief.add(Commit {
                 messages: 10.0,

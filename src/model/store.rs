@@ -82,11 +82,19 @@ pub(crate) struct StoreTraits {
 /// The product in the `Server` header of s3mq's own server.
 const OWN_PRODUCT: &str = "s3mq";
 
+/// The type of a bucket, as S3 names it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BucketType {
+    GeneralPurpose,
+    /// A bucket of S3 Express One Zone.
+    Directory,
+}
+
 impl StoreTraits {
     /// The traits that follow from a store's address. `host` is `None` on AWS.
-    pub(crate) fn at(host: Option<&str>, is_directory_bucket: bool) -> Self {
+    pub(crate) fn at(host: Option<&str>, bucket_type: BucketType) -> Self {
         let kind = match host {
-            _ if is_directory_bucket => StoreKind::Express,
+            _ if bucket_type == BucketType::Directory => StoreKind::Express,
             None => StoreKind::Aws,
             Some(host) if host.ends_with(".r2.cloudflarestorage.com") => StoreKind::R2,
             Some(_) => StoreKind::Other,
@@ -196,7 +204,8 @@ mod tests {
                 true,
             ),
         ] {
-            let traits = StoreTraits::at(Some(host), false).with_header(header);
+            let traits =
+                StoreTraits::at(Some(host), BucketType::GeneralPurpose).with_header(header);
             let is_on_loopback = host == "localhost";
             assert_eq!(
                 traits,
@@ -210,15 +219,17 @@ mod tests {
             );
         }
         assert_eq!(
-            StoreTraits::at(Some("gateway"), true)
+            StoreTraits::at(Some("gateway"), BucketType::Directory)
                 .with_header(Some("AmazonS3"))
                 .kind,
             Express
         );
         assert!(
-            ["127.0.0.1", "[::1]"]
-                .iter()
-                .all(|host| StoreTraits::at(Some(host), false).is_on_loopback)
+            ["127.0.0.1", "[::1]"].iter().all(|host| StoreTraits::at(
+                Some(host),
+                BucketType::GeneralPurpose
+            )
+            .is_on_loopback)
         );
     }
 

@@ -7,7 +7,7 @@ use super::config::{CompressibilityArgs, MessageArgs, PollArgs, RunArgs, default
 use super::cost::Prices;
 use super::result::{Deadlines, ResultFile, RunInfo};
 use super::units::Seconds;
-use super::workload::{RowTable, RowsInfo};
+use super::workload::{KeyColumn, RowTable, RowsInfo};
 use crate::system::machine::Machine;
 
 /// The description of a run with these options.
@@ -77,10 +77,10 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
 }
 
 /// Rows with one column of the type `long`, which has this name.
-pub(crate) fn rows_of(column: &str, has_keys: bool) -> RowsInfo {
+pub(crate) fn rows_of(column: &str, key_column: KeyColumn) -> RowsInfo {
     let schema =
         serde_json::json!({ "type": "struct", "fields": [{ "name": column, "type": "long" }] });
-    let table = RowTable::new(&schema.to_string(), has_keys).unwrap();
+    let table = RowTable::new(&schema.to_string(), key_column).unwrap();
     RowsInfo {
         table,
         mean_bytes: 16.0,

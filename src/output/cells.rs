@@ -89,5 +89,5 @@ pub(super) fn has_objective(context: &RunContext, step: &StepReport) -> bool {
     context
         .objective
         .iter()
-        .any(|condition| condition.applies_to(Some(step.rate)))
+        .any(|condition| condition.applies_to(step.rate))
 }

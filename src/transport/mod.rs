@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::exit::Failure;
 use crate::model::bandwidth::Transfers;
-use crate::model::config::RunArgs;
+use crate::model::config::{Cleanup, RunArgs};
 use crate::model::cost::Load;
 use crate::model::cost::bill::RoleLoads;
 use crate::model::events::{Event, Requests, StoreClock, StoreStalls};
@@ -43,7 +43,7 @@ pub(crate) trait Transport: Send + Sync {
 
     /// Checks for problems that would otherwise only show once the roles run: missing permissions,
     /// and messages that are too large.
-    async fn rehearse(&self, _info: &RunInfo, _keeps_data: bool) -> Result<(), Failure> {
+    async fn rehearse(&self, _info: &RunInfo, _cleanup: Cleanup) -> Result<(), Failure> {
         Ok(())
     }
 

@@ -108,9 +108,9 @@ impl Answer {
         self.findings.sentences()
     }
 
-    /// Adds what holds for all `sides` together: their workload and table, whether all messages
-    /// arrived, and whether the run ended early. `heading` heads the column of the sides' names.
-    pub(super) fn completed(mut self, sides: &[Side], heading: &str, is_partial: bool) -> Self {
+    /// Adds what holds for all `sides` together: their workload and table, and whether all
+    /// messages arrived. `heading` heads the column of the sides' names.
+    pub(super) fn completed(mut self, sides: &[Side], heading: &str) -> Self {
         let workloads: Vec<_> = sides.iter().map(|side| &side.context.workload).collect();
         let workload = Workload::in_words(&workloads);
         self.findings.conditions.add_first(workload);
@@ -131,14 +131,16 @@ impl Answer {
         if sides.iter().all(Side::has_delivered_everything) {
             self.headline += " Nothing was lost.";
         }
-        if is_partial {
-            self.headline
-                .insert_str(0, "Partial, since the run ended early. ");
-            if self.decision == Some(Decision::Met) {
-                self.decision = Some(Decision::Undecided);
-            }
-        }
         self
+    }
+
+    /// Says that the run ended early. Such a run cannot show that the objective is met.
+    pub(super) fn mark_partial(&mut self) {
+        self.headline
+            .insert_str(0, "Partial, since the run ended early. ");
+        if self.decision == Some(Decision::Met) {
+            self.decision = Some(Decision::Undecided);
+        }
     }
 }
 

@@ -76,7 +76,7 @@ impl Plan {
     fn forecast<'a>(&self, limit: &'a Assertion) -> Option<Forecast<'a>> {
         self.rates
             .iter()
-            .filter(|plan| limit.applies_to(Some(plan.rate)))
+            .filter(|plan| limit.applies_to(plan.rate))
             .map(|plan| Forecast {
                 limit,
                 reach: self.reach(limit, plan),

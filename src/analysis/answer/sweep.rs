@@ -104,8 +104,7 @@ mod tests {
             };
             let answer = Self::from_loss(&side).or_else(|| Self::from_sweep(&side));
             let heading = "";
-            let is_partial = false;
-            answer.unwrap().completed(&[side], heading, is_partial)
+            answer.unwrap().completed(&[side], heading)
         }
     }
 

@@ -313,6 +313,7 @@ mod tests {
 
     use super::*;
     use crate::model::tests::{info_of, rows_of};
+    use crate::model::workload::KeyColumn;
     use s3mq_clock::Anchor;
     use s3mq_queue::storage::Config;
     use s3mq_queue::{PreloadOptions, Queue, Writers, command};
@@ -375,7 +376,7 @@ mod tests {
     fn each_checkpoint_has_the_statistics_of_rows() {
         let bytes = Deployment::new(&info_of("--retention 1d"));
         let rows = Deployment {
-            rows: Some(rows_of("id", false)),
+            rows: Some(rows_of("id", KeyColumn::Omitted)),
             ..bytes.clone()
         };
         let traffic = Traffic {

@@ -459,6 +459,7 @@ mod tests {
     use super::*;
     use crate::analysis::fixtures::nothing_measured;
     use crate::model::tests::{info_of, rows_of};
+    use crate::model::workload::KeyColumn;
 
     impl Default for Deployment {
         fn default() -> Self {
@@ -487,7 +488,7 @@ mod tests {
             ("2097152", "", Some("524,288")),
         ] {
             let info = RunInfo {
-                rows: Some(rows_of("id", false)),
+                rows: Some(rows_of("id", KeyColumn::Omitted)),
                 ..info_of(flags)
             };
             let rows = Deployment {

@@ -299,16 +299,23 @@ impl fmt::Display for Saving {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::plan::Plan;
+    use crate::analysis::plan::{Place, Plan};
     use crate::model::config::defaults;
     use crate::model::result::RunInfo;
     use crate::model::store::{StoreKind, StoreTraits};
     use crate::model::tests::info_of;
 
     fn planned(info: &RunInfo, rate: &str) -> Option<Saving> {
-        Plan::new(info, None, &[rate.parse().unwrap()], 1, &defaults(), true)
-            .unwrap()
-            .rates[0]
+        Plan::new(
+            info,
+            None,
+            &[rate.parse().unwrap()],
+            1,
+            &defaults(),
+            Place::EmbeddedStore,
+        )
+        .unwrap()
+        .rates[0]
             .saving
     }
 
@@ -387,7 +394,7 @@ mod tests {
                 &["1500".parse().unwrap()],
                 1,
                 &defaults(),
-                true,
+                Place::EmbeddedStore,
             )
             .unwrap()
             .rates

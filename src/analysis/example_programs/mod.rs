@@ -144,6 +144,7 @@ impl ExamplePrograms {
 mod tests {
     use super::*;
     use crate::model::tests::{info_of, rows_of};
+    use crate::model::workload::KeyColumn;
 
     fn programs_for(flags: &str) -> ExamplePrograms {
         ExamplePrograms::new(&info_of(flags))
@@ -225,7 +226,7 @@ mod tests {
     fn rows_are_sent_with_the_schema_and_a_key_column_of_the_user() {
         let keyed = |column| {
             ExamplePrograms::new(&RunInfo {
-                rows: Some(rows_of(column, true)),
+                rows: Some(rows_of(column, KeyColumn::Added)),
                 ..info_of("--keys 5")
             })
         };

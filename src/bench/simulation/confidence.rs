@@ -15,7 +15,7 @@ use statrs::distribution::{ContinuousCDF, Normal};
 
 use crate::analysis::Assertion;
 use crate::bench::auto::StoppingRule;
-use crate::measure::{Bounds, CONFIDENCE, Commit, Latencies, Lateness, Sections, Trend};
+use crate::measure::{Bounds, CONFIDENCE, Commit, Latencies, Lateness, Pacing, Sections, Trend};
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::units::Rate;
 use crate::model::workload::{Arrival, Arrivals, Share};
@@ -201,8 +201,8 @@ impl Run {
         let commit_interval = Duration::from_secs_f64(interval);
         Self {
             pipeline: Pipeline::new(store, interval, WARMUP_SECONDS + seconds, seed),
-            sections: Sections::new(commit_interval, false),
-            lateness: Lateness::new(commit_interval, false),
+            sections: Sections::new(commit_interval, Pacing::Even),
+            lateness: Lateness::new(commit_interval, Pacing::Even),
             second: 0,
             open: Vec::new(),
             all: Latencies::default(),

@@ -1,7 +1,7 @@
 //! What is planned is what a bench then counts.
 
 use super::tables::{Bench, Finished};
-use crate::analysis::plan::{Plan, RatePlan};
+use crate::analysis::plan::{Place, Plan, RatePlan};
 use crate::model::config::defaults;
 use crate::model::workload::Records;
 
@@ -45,14 +45,13 @@ pub(super) fn check_bench(
 
 /// The plan for one run of a bench.
 fn plan_of(bench: &Bench, records: Option<&Records>) -> RatePlan {
-    let is_embedded = true;
     let plan = Plan::new(
         &bench.info,
         records,
         &[bench.rate],
         1,
         &defaults(),
-        is_embedded,
+        Place::EmbeddedStore,
     );
     plan.unwrap().rates.remove(0)
 }
@@ -121,10 +120,17 @@ fn a_plan_knows_what_each_type_of_subscription_reads() {
             format!("--subscription a,b --subscription-type {kind} --consumers 2 --keys 100");
         let flags = "--seconds-to-stream 9 --autocommit-duration-ms 500 --message-size 8KiB";
         let bench = Bench::at(50, &format!("{roles} {flags}"));
-        let plan = Plan::new(&bench.info, None, &[bench.rate], 1, &defaults(), true)
-            .unwrap()
-            .rates
-            .remove(0);
+        let plan = Plan::new(
+            &bench.info,
+            None,
+            &[bench.rate],
+            1,
+            &defaults(),
+            Place::EmbeddedStore,
+        )
+        .unwrap()
+        .rates
+        .remove(0);
         let (finished, [least, most], bytes) = (
             bench.run(),
             plan.usd_per_month,

@@ -5,10 +5,10 @@ use tempfile::NamedTempFile;
 
 use super::plans::check_bench;
 use super::tables::Bench;
-use crate::analysis::plan::Plan;
+use crate::analysis::plan::{Place, Plan};
 use crate::model::config::defaults;
 use crate::model::result::PayloadFile;
-use crate::model::workload::{PayloadFormat, Records, RowTable};
+use crate::model::workload::{KeyColumn, PayloadFormat, Records, RowTable};
 
 /// A payload file for a table of a string and eight longs.
 struct Orders {
@@ -47,7 +47,7 @@ impl Orders {
             .collect();
         let table = RowTable::new(
             &json!({ "type": "struct", "fields": fields }).to_string(),
-            false,
+            KeyColumn::Omitted,
         )
         .unwrap();
 
@@ -126,7 +126,7 @@ fn kafka_is_estimated_from_the_json() {
         &[bench.rate],
         1,
         &defaults(),
-        true,
+        Place::EmbeddedStore,
     )
     .unwrap();
     let planned = json!(plan.rates[0].kafka);

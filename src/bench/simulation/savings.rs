@@ -2,7 +2,7 @@
 
 use super::tables::Bench;
 use crate::analysis::Change;
-use crate::analysis::plan::Plan;
+use crate::analysis::plan::{Place, Plan};
 use crate::model::config::defaults;
 use crate::model::cost::Prices;
 use crate::model::result::PayloadFile;
@@ -41,7 +41,15 @@ fn check(
     assert_ne!(changed.summary["objective"], "missed");
     let saved = ran.number("/bill/usd_per_month") - changed.number("/bill/usd_per_month");
 
-    let plan = Plan::new(&before.info, records, &[before.rate], 1, &defaults(), true).unwrap();
+    let plan = Plan::new(
+        &before.info,
+        records,
+        &[before.rate],
+        1,
+        &defaults(),
+        Place::EmbeddedStore,
+    )
+    .unwrap();
     let planned = plan.rates[0].saving.unwrap();
     for predicted in [saving, planned] {
         // The plan may recommend another change than the one that was run.

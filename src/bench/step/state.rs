@@ -12,7 +12,6 @@ use crate::model::events::{Event, MaintenanceRound, Mark};
 use crate::model::kafka::KafkaLimits;
 use crate::model::result::LatencyShift;
 use crate::model::units::Rate;
-use crate::model::workload::Arrival;
 use s3mq_clock::Anchor;
 
 /// The processes of a rate and what they have reported so far.
@@ -41,7 +40,7 @@ impl StepState {
             run.timeline.interval_seconds.as_duration(),
             run.percentiles().clone(),
             (1..=run.all_consumers()).map(|number| run.assignment_of(number)),
-            Sections::new(commit_spacing, run.arrival() == Arrival::Burst),
+            Sections::new(commit_spacing, run.arrival().pacing()),
         );
         Self {
             roles: Roles::default(),

@@ -38,7 +38,7 @@ impl SetupArgs {
         // Kafka gets rows as JSON.
         info.rows = None;
 
-        let (kafka, transport) = cluster.open(info, config.output.keep_data).await?;
+        let (kafka, transport) = cluster.open(info, config.output.cleanup()).await?;
         info.kafka = Some(kafka);
         Ok(Side { config, transport })
     }

@@ -15,7 +15,7 @@ use super::compare::{Baseline, BaselineArgs};
 use super::failure::Failure;
 use crate::analysis::Assertion;
 use crate::analysis::ownership::is_outdated;
-use crate::analysis::plan::Plan;
+use crate::analysis::plan::{Place, Plan};
 use crate::bench::capacity::Capacity;
 use crate::bench::runs::Runs;
 use crate::bench::{Session, both, duration};
@@ -168,16 +168,21 @@ pub(super) fn plan(args: Args, length: RunLength) -> Result<Exit, Failure> {
     setup.price_without_requests()?;
     let objective = args.objective.all();
     setup.config.info.objective = objective.iter().map(Assertion::to_text).collect();
-    duration::check("", &[], &rates, &setup.config.info.run)?;
+    duration::check_rates(&rates, &setup.config.info.run)?;
 
     let records = setup.records()?;
+    let place = if setup.args.is_embedded() {
+        Place::EmbeddedStore
+    } else {
+        Place::Bucket
+    };
     let plan = Plan::new(
         &setup.config.info,
         records.as_ref(),
         &rates,
         args.repeat,
         &setup.config.output,
-        setup.args.is_embedded(),
+        place,
     )
     .map_err(Failure::usage)?;
     setup.warn_of_repeated_rows(&rates);

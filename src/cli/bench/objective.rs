@@ -55,12 +55,22 @@ impl ObjectiveArgs {
         conditions
     }
 
-    /// Keeps the conditions that apply to `rate` or, with `None`, to all rates. A `--config` file
-    /// that several commands share may also have conditions for other rates.
-    pub(in crate::cli) fn only_for(mut self, rate: Option<Rate>) -> Self {
+    /// Keeps the conditions that apply to `rate`.
+    pub(in crate::cli) fn only_for(self, rate: Rate) -> Self {
+        self.retain(|condition| condition.applies_to(rate))
+    }
+
+    /// Keeps the conditions that name no rate.
+    pub(in crate::cli) fn only_for_all_rates(self) -> Self {
+        self.retain(Assertion::applies_to_all_rates)
+    }
+
+    /// Drops the conditions that don't apply, with a warning. They are no error, because a
+    /// `--config` file that several commands share may have conditions for other rates.
+    fn retain(mut self, applies: impl Fn(&Assertion) -> bool) -> Self {
         let ignored = self
             .assertions
-            .extract_if(.., |condition| !condition.applies_to(rate));
+            .extract_if(.., |condition| !applies(condition));
         for condition in ignored {
             eprint_warning(&format!(
                 "--assert '{}' is ignored: it is about one rate of a bench",

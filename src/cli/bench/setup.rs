@@ -24,7 +24,7 @@ use crate::model::config::{
 use crate::model::cost::PriceFile;
 use crate::model::fleet::FleetArgs;
 use crate::model::result::{Deadlines, PayloadFile, RunInfo, TransportKind};
-use crate::model::store::{StoreKind, StoreTraits, model_in_header};
+use crate::model::store::{BucketType, StoreKind, StoreTraits, model_in_header};
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{Payload, Records, RowTable, RowsInfo};
 use crate::output::console::eprint_warning;
@@ -379,7 +379,12 @@ pub(super) fn traits_of(store: &storage::Config) -> StoreTraits {
         Some(url) if !store.is_aws() => Some(url.host_str().unwrap_or_default()),
         _ => None,
     };
-    StoreTraits::at(host_outside_aws, store.is_directory_bucket())
+    let bucket_type = if store.is_directory_bucket() {
+        BucketType::Directory
+    } else {
+        BucketType::GeneralPurpose
+    };
+    StoreTraits::at(host_outside_aws, bucket_type)
 }
 
 impl Setup {

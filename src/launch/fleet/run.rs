@@ -218,10 +218,10 @@ impl Run {
         file.finish().map_err(unwritable)
     }
 
-    pub(super) async fn clean(&self, with_results: bool) -> Result<usize, Failure> {
+    pub(super) async fn clean(&self, scope: CleanScope) -> Result<usize, Failure> {
         refuse_live(self).await?;
         let mut deleted = self.delete_directory(FLEET).await?;
-        if with_results {
+        if scope == CleanScope::WithResults {
             deleted += self.delete_directory(RESULTS).await?;
         }
         // The manifest stays as long as results do, so that no other run mixes its results in.
@@ -249,11 +249,18 @@ pub(crate) async fn is_run(store: &Store, prefix: &Prefix) -> Result<bool, Failu
     Ok(run.get(MANIFEST).await?.is_some() || !run.list(FLEET).await?.is_empty())
 }
 
+/// Whether [`clean`] also deletes the results of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CleanScope {
+    WithResults,
+    WithoutResults,
+}
+
 /// Deletes what a run wrote, and returns the number of objects. Fails if its leader is alive.
 pub(crate) async fn clean(
     store: &Store,
     prefix: &Prefix,
-    with_results: bool,
+    scope: CleanScope,
 ) -> Result<usize, Failure> {
-    Run::new(store.clone(), prefix).clean(with_results).await
+    Run::new(store.clone(), prefix).clean(scope).await
 }

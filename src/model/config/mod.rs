@@ -260,6 +260,23 @@ pub struct OutputArgs {
     pub json: bool,
 }
 
+impl OutputArgs {
+    pub(crate) fn cleanup(&self) -> Cleanup {
+        if self.keep_data {
+            Cleanup::KeepData
+        } else {
+            Cleanup::DeleteData
+        }
+    }
+}
+
+/// What a bench does with the messages of a rate after it has measured them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cleanup {
+    DeleteData,
+    KeepData,
+}
+
 /// How long a store is waited for.
 #[derive(Clone, Copy, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct DeadlineArgs {

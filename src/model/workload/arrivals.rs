@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::poisson::Poisson;
 use super::share::Share;
 use super::spread::Spread;
+use crate::measure::Pacing;
 use crate::model::units::Rate;
 
 /// How the messages of a schedule are spread over time.
@@ -22,6 +23,16 @@ pub enum Arrival {
     Poisson,
     /// All of a second's messages at once
     Burst,
+}
+
+impl Arrival {
+    pub(crate) fn pacing(self) -> Pacing {
+        match self {
+            Self::Uniform => Pacing::Even,
+            Self::Poisson => Pacing::Random,
+            Self::Burst => Pacing::Bursts,
+        }
+    }
 }
 
 /// A message of a schedule.

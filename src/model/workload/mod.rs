@@ -18,7 +18,7 @@ pub use keys::{KeyDistribution, Keys, PartitionBy};
 pub(crate) use payload::MAX_COMPRESSION_RATIO;
 pub use payload::{Padding, Payload, STAMP_BYTES};
 pub use records::{PayloadFormat, Records};
-pub(crate) use rows::{RowTable, RowsInfo};
+pub(crate) use rows::{KeyColumn, RowTable, RowsInfo};
 pub use share::Share;
 pub use stamp::due_us;
 pub(crate) use stamp::{UNSTAMPED_PRODUCER, own_stamp_us};

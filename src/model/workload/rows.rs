@@ -61,10 +61,17 @@ pub(crate) enum RowTableError {
     Encoding(String),
 }
 
+/// Whether a table gets a column for the keys of `--keys`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KeyColumn {
+    Added,
+    Omitted,
+}
+
 impl RowTable {
     /// The table with the columns of a user's schema file, and the same columns for due times and
     /// keys as a table of bytes.
-    pub(crate) fn new(schema: &str, has_keys: bool) -> Result<Self, RowTableError> {
+    pub(crate) fn new(schema: &str, key_column: KeyColumn) -> Result<Self, RowTableError> {
         let given = Schema::from_json(schema)?;
         given.check_new_table()?;
 
@@ -73,6 +80,7 @@ impl RowTable {
             return Err(RowTableError::NoFields);
         };
         add_column(fields, DUE_US, "long", "due times")?;
+        let has_keys = key_column == KeyColumn::Added;
         if has_keys {
             add_column(fields, KEY, "string", "--keys")?;
         }

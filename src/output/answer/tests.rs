@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::*;
-use crate::analysis::plan::Plan;
+use crate::analysis::plan::{Place, Plan};
 use crate::analysis::{
     Comparison, Found, Kind, RateResult, ResultSet, RunContext, RunSet, Sentences, Sweep,
 };
@@ -322,7 +322,7 @@ fn a_comparison_and_a_plan_have_a_short_answer() {
         &rates,
         1,
         &defaults(),
-        true,
+        Place::EmbeddedStore,
     )
     .unwrap();
     for (objective, mark) in [

@@ -12,7 +12,7 @@ use super::{
     CONSUMERS_FIELD, E2E_TAG, HistogramLine, ParseError, RunFields, UNIT, parse_run_line,
     read_run_comment, tag_order,
 };
-use crate::measure::{Latencies, Sections};
+use crate::measure::{Latencies, Pacing, Sections};
 use crate::model::config::CommitArgs;
 use crate::model::result::{FORMAT_FIELD, readable_format};
 use crate::model::store::comparable_header;
@@ -182,8 +182,12 @@ impl HlogSum {
     /// The latencies from due to delivered over time, as a bench keeps them; `None` unless the logs
     /// state their commit interval.
     pub(crate) fn sections(&mut self) -> Option<Sections> {
-        let has_bursts = self.run_field("has_bursts").is_some();
-        let mut sections = Sections::new(self.time_between_commits()?, has_bursts);
+        // A log only says whether there were bursts, which is all that the sections depend on.
+        let pacing = match self.run_field("has_bursts") {
+            Some(_) => Pacing::Bursts,
+            None => Pacing::Even,
+        };
+        let mut sections = Sections::new(self.time_between_commits()?, pacing);
 
         self.e2e_lines.sort_by_key(|line| line.start);
         for lines in self.e2e_lines.chunk_by(|a, b| a.start == b.start) {

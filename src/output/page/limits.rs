@@ -46,13 +46,13 @@ fn objective_limits(
     rates: ShownRates,
     max_of: fn(&Assertion) -> Option<f64>,
 ) -> Vec<Limit> {
-    let rate = match rates {
-        ShownRates::All => None,
-        ShownRates::Only(rate) => Some(rate),
-    };
     let mut limits = Vec::new();
     for condition in sweeps.iter().flat_map(|sweep| &sweep.context.objective) {
-        if !condition.applies_to(rate) {
+        let applies = match rates {
+            ShownRates::All => condition.applies_to_all_rates(),
+            ShownRates::Only(rate) => condition.applies_to(rate),
+        };
+        if !applies {
             continue;
         }
         let Some(max) = max_of(condition) else {

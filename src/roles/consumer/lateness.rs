@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::measure::{Commit, Lateness};
+use crate::measure::{Commit, Lateness, Pacing};
 use crate::transport::Head;
 use s3mq_clock::Anchor;
 
@@ -41,7 +41,7 @@ impl LatenessTracker {
             first_sealed_us: BTreeMap::new(),
             received: 0,
             // The consumer only collects the points. The bench calculates their trend.
-            lateness: Lateness::new(interval, false),
+            lateness: Lateness::new(interval, Pacing::Even),
         }
     }
 

@@ -4,6 +4,7 @@
 use super::Transport;
 use super::delta::Table;
 use crate::exit::Failure;
+use crate::model::config::Cleanup;
 use crate::model::kafka::{KafkaArgs, KafkaInfo};
 use crate::model::result::RunInfo;
 use crate::profile::Source;
@@ -37,7 +38,7 @@ impl Cluster {
     pub(crate) async fn open(
         &self,
         _: &RunInfo,
-        _keeps_data: bool,
+        _cleanup: Cleanup,
     ) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
         match *self {}
     }

@@ -32,6 +32,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ReceiverOf, Report, Topic, Transport};
 use crate::exit::{Failure, interrupted};
+use crate::model::config::Cleanup;
 use crate::model::events::Event;
 use crate::model::kafka::{KafkaArgs, KafkaInfo, Property};
 use crate::model::result::RunInfo;
@@ -98,7 +99,7 @@ impl Cluster {
     pub(crate) async fn open(
         &self,
         info: &RunInfo,
-        keeps_data: bool,
+        cleanup: Cleanup,
     ) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
         let run = &info.run;
         let members = if run.has_subscription() {
@@ -107,7 +108,7 @@ impl Cluster {
             0
         };
         let topics = Topics::open(self, members).await?;
-        if !keeps_data {
+        if cleanup == Cleanup::DeleteData {
             topics
                 .check_deletion("give --kafka-topic, or --keep-data to leave a topic for each rate")
                 .await?;

@@ -18,7 +18,7 @@ use super::probe::Probe;
 use super::settings::Settings;
 use super::{Cluster, KafkaTopic, TopicReceiver, TopicSender};
 use crate::exit::Failure;
-use crate::model::config::RunArgs;
+use crate::model::config::{Cleanup, RunArgs};
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::RunInfo;
 use crate::model::settings::ReceiverSettings;
@@ -282,7 +282,7 @@ impl Transport for Topics {
         Ok(())
     }
 
-    async fn rehearse(&self, info: &RunInfo, keeps_data: bool) -> Result<(), Failure> {
+    async fn rehearse(&self, info: &RunInfo, cleanup: Cleanup) -> Result<(), Failure> {
         // Every group is tried, because each may have permissions of its own.
         let subscriptions = info.run.subscription.each();
         let mut consumers: Vec<_> = subscriptions
@@ -305,7 +305,10 @@ impl Transport for Topics {
 
         trial?;
         // A user who keeps the data needs no permission to delete it.
-        if keeps_data { Ok(()) } else { deletion }
+        match cleanup {
+            Cleanup::KeepData => Ok(()),
+            Cleanup::DeleteData => deletion,
+        }
     }
 
     async fn prepare(&self, run: &RunArgs, rate: Rate) -> Result<Vec<String>, Failure> {

@@ -305,7 +305,12 @@ async fn tolerates_a_spurious_404_or_an_incomplete_listing() {
     let (workers, leader) = ([world.worker("a"), world.worker("b")], world.leader(2, ""));
     world.started(1).await;
     says(
-        &world.run().clean(true).await.unwrap_err().message,
+        &world
+            .run()
+            .clean(CleanScope::WithResults)
+            .await
+            .unwrap_err()
+            .message,
         "is still in progress",
     );
     let (steps, error) = leader.ends_within(90).await;
@@ -316,11 +321,14 @@ async fn tolerates_a_spurious_404_or_an_incomplete_listing() {
     let keys = world.keys();
     assert!(!keys.concat().contains("fleet"), "{keys:?}");
     assert_eq!(
-        (world.run().clean(false).await, world.keys()),
+        (
+            world.run().clean(CleanScope::WithoutResults).await,
+            world.keys()
+        ),
         (Ok(0), keys)
     );
     assert_eq!(stored_rates(&world.run()).await, 2);
-    world.run().clean(true).await.unwrap();
+    world.run().clean(CleanScope::WithResults).await.unwrap();
     assert!(world.keys().is_empty());
 }
 
@@ -364,7 +372,10 @@ async fn a_dead_leader_is_named_and_clean_removes_the_rest() {
     locked(&world.objects).insert("runs/a/results/mine".into(), "mine".into());
     world.started(2).await;
     says(
-        &run.clean(true).await.unwrap_err().message,
+        &run.clean(CleanScope::WithResults)
+            .await
+            .unwrap_err()
+            .message,
         "is still in progress",
     );
     leader.task.abort();
@@ -373,14 +384,16 @@ async fn a_dead_leader_is_named_and_clean_removes_the_rest() {
         &format!("-{} has been silent", std::process::id()),
     );
     let began = Instant::now();
-    assert!(run.clean(false).await.unwrap() > 0 && began.elapsed().as_secs() < 30);
+    assert!(
+        run.clean(CleanScope::WithoutResults).await.unwrap() > 0 && began.elapsed().as_secs() < 30
+    );
     assert!(!world.keys().concat().contains("fleet"));
     assert_eq!(stored_rates(&run).await, 1);
     says(
         &world.leader(1, "").ends_within(1).await.1,
         "choose another --run",
     );
-    run.clean(true).await.unwrap();
+    run.clean(CleanScope::WithResults).await.unwrap();
     assert_eq!(world.keys(), ["runs/a/results/mine"]);
     let _worker = world.worker("a");
     assert_eq!(world.leader(1, "").ends_within(60).await.1, "");

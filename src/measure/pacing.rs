@@ -1,0 +1,11 @@
+//! What the statistics need to know of a schedule.
+
+/// How messages are spread over time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pacing {
+    Even,
+    /// The times between messages are random.
+    Random,
+    /// All messages of a second come at once.
+    Bursts,
+}
