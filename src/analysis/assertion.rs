@@ -467,7 +467,7 @@ impl Assertion {
 }
 
 /// The objective as part of a sentence, without the assertions for single rates.
-pub(crate) fn in_words(objective: &[Assertion]) -> String {
+pub(crate) fn objective_in_words(objective: &[Assertion]) -> String {
     let limits: Vec<_> = objective
         .iter()
         .filter(|assertion| assertion.rate.is_none() && assertion.is_limit())
@@ -494,7 +494,7 @@ pub(super) fn may_pass_with_exact_clocks(objective: &[Assertion], step: &StepRep
 }
 
 /// Why a rate isn't sustained, or doesn't meet the objective; `None` if neither is the case.
-pub(crate) fn unmet(objective: &[Assertion], step: &StepReport) -> Option<String> {
+pub(crate) fn why_unmet(objective: &[Assertion], step: &StepReport) -> Option<String> {
     if let Some(reason) = why_not_sustained(step) {
         return Some(reason);
     }
@@ -504,7 +504,7 @@ pub(crate) fn unmet(objective: &[Assertion], step: &StepReport) -> Option<String
 }
 
 /// The assertions that these rates don't meet, one line for each.
-pub(crate) fn failed(assertions: &[Assertion], steps: &[StepReport]) -> Vec<String> {
+pub(crate) fn failed_assertions(assertions: &[Assertion], steps: &[StepReport]) -> Vec<String> {
     let mut lines = Vec::new();
     for step in steps {
         for assertion in assertions {
@@ -555,7 +555,7 @@ mod tests {
 
     #[track_caller]
     fn failures(assertion: &str, step: &StepReport) -> Vec<String> {
-        failed(&[assertion.parse().unwrap()], std::slice::from_ref(step))
+        failed_assertions(&[assertion.parse().unwrap()], std::slice::from_ref(step))
     }
 
     #[test]

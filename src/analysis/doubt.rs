@@ -351,7 +351,7 @@ fn closed_interval_us(step: &StepReport, percentile: f64) -> Option<RangeInclusi
 mod tests {
     use super::*;
     use crate::analysis::fixtures::with_p99;
-    use crate::analysis::unmet;
+    use crate::analysis::why_unmet;
 
     #[test]
     fn an_objective_is_decided_by_the_interval_and_passes_by_the_measured_value() {
@@ -383,7 +383,11 @@ mod tests {
                 .map(|one| one.parse().unwrap())
                 .collect();
             assert_eq!(decision(&conditions, step), decided, "{objective}");
-            assert_eq!(unmet(&conditions, step).is_none(), passes, "{objective}");
+            assert_eq!(
+                why_unmet(&conditions, step).is_none(),
+                passes,
+                "{objective}"
+            );
             let doubt = RunContext {
                 objective: conditions,
                 ..RunContext::default()

@@ -32,7 +32,9 @@ mod welch;
 mod workload;
 
 pub(crate) use answer::{Answer, Sentences, Table, cheapest, expense};
-pub(crate) use assertion::{Assertion, failed, in_words, misleading_pass, parse_objective, unmet};
+pub(crate) use assertion::{
+    Assertion, failed_assertions, misleading_pass, objective_in_words, parse_objective, why_unmet,
+};
 pub(crate) use catch_up::CatchUp;
 pub(crate) use compare::{Comparison, Limit, RunSet};
 pub(crate) use context::{RunContext, interval_name};

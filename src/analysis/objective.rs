@@ -1,7 +1,7 @@
 //! Whether a rate meets the objective, as far as its run can tell.
 
 use super::RunContext;
-use super::assertion::{Assertion, may_pass_with_exact_clocks, unmet};
+use super::assertion::{Assertion, may_pass_with_exact_clocks, why_unmet};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Seconds;
 
@@ -43,7 +43,7 @@ fn with_lower_latency(step: &StepReport, by_us: u64) -> StepReport {
 impl RunContext {
     /// Whether a rate is sustained and meets the objective.
     pub(crate) fn is_met(&self, step: &StepReport) -> bool {
-        unmet(&self.objective, step).is_none()
+        why_unmet(&self.objective, step).is_none()
     }
 
     /// Whether a rate passes, as far as its run can tell. A tentative verdict is undecided, with or

@@ -552,7 +552,7 @@ mod tests {
             objective: vec!["p99<500ms".parse().unwrap()],
             ..RunContext::default()
         };
-        let unmet = crate::analysis::unmet(&context.objective, &step);
+        let unmet = crate::analysis::why_unmet(&context.objective, &step);
         Attempt::new(&step, seconds, unmet, &context)
     }
 

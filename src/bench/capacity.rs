@@ -8,7 +8,9 @@ use super::conclusion::Completion;
 use super::earlier::{check_sweep, refuse_foreign};
 use super::runs::{is_lossy, refuse_any_lossy};
 use super::{BenchError, PreviousResults, Session, duration};
-use crate::analysis::{Assertion, Attempt, Found, RunContext, Search, in_words, unmet};
+use crate::analysis::{
+    Assertion, Attempt, Found, RunContext, Search, objective_in_words, why_unmet,
+};
 use crate::exit::{Exit, Failure};
 use crate::model::config::RunArgs;
 use crate::model::result::{StepReport, TransportKind};
@@ -114,7 +116,7 @@ impl Capacity {
         refuse_foreign([output_dir.join(Attempt::FILE)])?;
         session.console.note(&format!(
             "looking for the highest rate that is {}",
-            in_words(objective)
+            objective_in_words(objective)
         ));
 
         let mut steps = Vec::new();
@@ -146,10 +148,10 @@ impl Capacity {
             "the search stops, since a run at {} messages/s would have too few messages",
             rate.grouped()
         );
-        if let Some(needed) = duration::needed(objective, &[rate], run) {
+        if let Some(needed) = duration::needed_duration(objective, &[rate], run) {
             let scaled_seconds = self.max_time.as_f64() * needed.as_f64() / self.short.as_f64();
             let max_seconds = scaled_seconds.min(Seconds::MAX.as_f64());
-            let flag = duration::flag(needed);
+            let flag = duration::duration_flag(needed);
             warning += &format!("; give {flag} --max-seconds {max_seconds:.0}");
         }
         eprint_warning(&warning);
@@ -188,7 +190,7 @@ impl Capacity {
                 break;
             };
 
-            let why_unmet = unmet(objective, step);
+            let why_unmet = why_unmet(objective, step);
             if let Some(reason) = &why_unmet {
                 session.console.note(&format!("rate {rate}: {reason}"));
             }

@@ -125,7 +125,7 @@ impl Console {
 
     pub(super) fn preload_progress(&mut self, versions: u64) {
         if let Some(progress) = &mut self.progress {
-            progress.count(versions);
+            progress.set_done(versions);
         }
     }
 

@@ -79,14 +79,18 @@ fn rate_with_too_few_messages(
 
 /// The end of a refusal, which says what duration would be accepted.
 fn duration_advice(assertions: &[Assertion], rates: &[Rate], run: &RunArgs) -> String {
-    match needed(assertions, rates, run) {
-        Some(duration) => format!("give {}", flag(duration)),
+    match needed_duration(assertions, rates, run) {
+        Some(duration) => format!("give {}", duration_flag(duration)),
         None => "no run is long enough".to_owned(),
     }
 }
 
 /// A round duration in which all `rates` have enough messages; `None` if no run can be that long.
-pub(crate) fn needed(assertions: &[Assertion], rates: &[Rate], run: &RunArgs) -> Option<Seconds> {
+pub(crate) fn needed_duration(
+    assertions: &[Assertion],
+    rates: &[Rate],
+    run: &RunArgs,
+) -> Option<Seconds> {
     let mut seconds = 0.0_f64;
     for assertion in assertions {
         let Some(percentile) = assertion.bounded_percentile() else {
@@ -117,8 +121,8 @@ fn seconds_to_support(percentile: f64, rate: Rate, run: &RunArgs) -> f64 {
     after_warmup + warmup
 }
 
-/// The flag for a duration that [`needed`] gives.
-pub(crate) fn flag(duration: Seconds) -> String {
+/// The flag for a duration that [`needed_duration`] gives.
+pub(crate) fn duration_flag(duration: Seconds) -> String {
     let seconds = duration.as_f64();
     if seconds < 120.0 {
         format!("--duration {seconds}s")

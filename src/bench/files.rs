@@ -84,7 +84,7 @@ impl Files {
     fn write_merged_rows(&self, cumulative: &[PercentileRow]) -> io::Result<()> {
         let mut csv = RateCsv::new(PartialFile::create(&self.merged.rows)?)?;
         for row in cumulative {
-            csv.row(row)?;
+            csv.write_row(row)?;
         }
         csv.into_inner()?.flush()
     }

@@ -128,7 +128,7 @@ impl Runs {
         }
 
         let mut count = 0;
-        for check in analysis::failed(&self.objective, steps) {
+        for check in analysis::failed_assertions(&self.objective, steps) {
             console::eprint_wrapped(&format!("{prefix}{check}"));
             count += 1;
         }

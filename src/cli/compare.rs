@@ -57,7 +57,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 
     let before = RunSet::below(&before, upgrade).map_err(Failure::usage)?;
     let after = RunSet::below(&after, upgrade).map_err(Failure::usage)?;
-    Limit::check(
+    Limit::require_enough_runs(
         &args.fail_on,
         [(&args.before, before.len()), (&args.after, after.len())],
     )
@@ -160,7 +160,7 @@ impl BaselineArgs {
         }
 
         let runs = RunSet::named(names, upgrade).map_err(Failure::usage)?;
-        Limit::check(
+        Limit::require_enough_runs(
             &self.fail_on,
             [
                 ("the baseline", runs.len()),

@@ -130,7 +130,7 @@ fn variable_for(option: &Arg) -> Option<String> {
 /// Adds the unit of the option's value to its help, if the value has a unit.
 fn with_unit_in_help(option: Arg) -> Arg {
     if let Some([value_name, ..]) = option.get_value_names()
-        && let Some(unit) = units::unit(value_name)
+        && let Some(unit) = units::units_help(value_name)
         && let Some(help) = option.get_help()
     {
         let help = format!("{help} [unit: {unit}]");

@@ -49,7 +49,7 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
         .map(|sections| sections.bounds([50.0, 99.0], CONFIDENCE))
         .unwrap_or_default();
     let rows = sum
-        .tags()
+        .into_latencies_by_tag()
         .into_iter()
         .filter_map(|(tag, latencies)| row(tag, &latencies));
     let table = text_table(rows, &[]);

@@ -72,7 +72,8 @@ pub(super) async fn run(mut args: Args, length: RunLength) -> Result<Exit, Failu
         ..args.setup.run.clone()
     };
     if length == RunLength::Default
-        && let Some(needed) = duration::needed(&objective.all(), &[args.rate], &slowest_run)
+        && let Some(needed) =
+            duration::needed_duration(&objective.all(), &[args.rate], &slowest_run)
         && slowest_run.seconds_to_stream < needed
         && needed <= limit
     {
@@ -126,10 +127,10 @@ fn bench_command(rate: Rate, best: &RunContext, objective: &[Assertion], run: &R
     } else if run.processes.producers > run.processes.tables {
         words.push("--group-commit=false".to_owned());
     }
-    if let Some(needed) = duration::needed(objective, &[rate], run)
+    if let Some(needed) = duration::needed_duration(objective, &[rate], run)
         && needed > defaults::<RunArgs>().seconds_to_stream
     {
-        words.push(duration::flag(needed));
+        words.push(duration::duration_flag(needed));
     }
     words.extend(given_flags(is_passed_to_bench));
 

@@ -177,7 +177,7 @@ impl KafkaLimits {
     }
 
     /// The limits of two clients together.
-    pub(crate) fn and(self, other: Self) -> Self {
+    pub(crate) fn merge(self, other: Self) -> Self {
         Self {
             held_back_ms: self.held_back_ms.max(other.held_back_ms),
             throttled_ms: self.throttled_ms.max(other.throttled_ms),

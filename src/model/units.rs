@@ -51,7 +51,7 @@ const SIZES: &[Unit] = &[
 ];
 
 /// Describes the accepted units in the help of an option, by the name of its value.
-pub(crate) fn unit(value_name: &str) -> Option<&'static str> {
+pub(crate) fn units_help(value_name: &str) -> Option<&'static str> {
     match value_name {
         "PER_SECOND" => Some("messages/second, or 20k, 2M"),
         "SECONDS" => Some("seconds, or 500ms, 30s, 5m, 1h, 7d"),
@@ -62,7 +62,7 @@ pub(crate) fn unit(value_name: &str) -> Option<&'static str> {
 }
 
 /// Parses a number whose digits may be grouped: `10_000`, `10,000`.
-pub(crate) fn number(text: &str) -> Option<f64> {
+pub(crate) fn parse_number(text: &str) -> Option<f64> {
     let text = text.trim();
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     if fraction.contains(',') || !has_clear_grouping(whole) {
@@ -96,7 +96,7 @@ fn parse_term(text: &str, units: &[Unit]) -> Option<Term> {
     let unit_name = &text[digits.len()..];
     let unit = units.iter().find(|unit| unit.names.contains(&unit_name))?;
     Some(Term {
-        number: number(digits)?,
+        number: parse_number(digits)?,
         factor: unit.factor,
     })
 }
@@ -112,7 +112,7 @@ fn round_to_millionths(value: f64) -> f64 {
 
 /// Parses a number with or without a unit. The result is in the unit of plain numbers.
 fn parse_quantity(text: &str, units: &[Unit]) -> Option<f64> {
-    if let Some(plain) = number(text) {
+    if let Some(plain) = parse_number(text) {
         return Some(plain);
     }
     let term = parse_term(text, units)?;
@@ -123,7 +123,7 @@ fn parse_quantity(text: &str, units: &[Unit]) -> Option<f64> {
 fn parse_duration(text: &str) -> Option<f64> {
     // `1M` on its own is refused, because it may be meant as a month.
     if let Some(digits) = text.trim().strip_suffix('M')
-        && number(digits).is_some()
+        && parse_number(digits).is_some()
     {
         return None;
     }
@@ -217,7 +217,7 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
 /// When the text is anything else.
 pub fn parse_ms(text: &str) -> Result<u64, String> {
     const DAY_MS: f64 = 86_400_000.0;
-    let ms = match number(text) {
+    let ms = match parse_number(text) {
         Some(ms) => Some(ms),
         None => parse_duration(text).map(|seconds| round_to_millionths(seconds * 1e3)),
     };

@@ -13,7 +13,7 @@ pub(super) const NO_NAT: &str =
 /// The requests a second of each rate, and what it stores in production.
 pub(super) fn footprint_table(info: &RunInfo, steps: &[StepReport]) -> String {
     let retention_seconds = info.run.retention().map(Seconds::as_f64);
-    let when = Stored::when(retention_seconds);
+    let when = Stored::retention_phrase(retention_seconds);
     let table = text_table(steps.iter().map(|step| footprint_row(info, step)), &[]);
     let note = billed_at(info.average_rate);
     format!("in production, {when}:\n{table}{note}\n")

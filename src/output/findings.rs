@@ -9,7 +9,7 @@ use super::rate_table::{kafka_settings, rate_table};
 use super::runs_table::runs_table;
 use super::table::{Row, text_table};
 use crate::analysis::{
-    CatchUp, Comparison, Kind, ResultSet, RunContext, Sweep, Traffic, cost_mark, failed,
+    CatchUp, Comparison, Kind, ResultSet, RunContext, Sweep, Traffic, cost_mark, failed_assertions,
     interval_name,
 };
 use crate::model::result::{RunInfo, StepReport};
@@ -29,7 +29,7 @@ pub(crate) fn details(results: &ResultSet) -> String {
     for (sweep, steps) in sweeps.iter().zip(&runs) {
         let tables = render_sweep(&sweep.rates[0].run, steps);
         parts.push(sweep.name_of(sweeps, &tables));
-        parts.push(failed(&sweep.context.objective, steps).join("\n"));
+        parts.push(failed_assertions(&sweep.context.objective, steps).join("\n"));
     }
     paragraphs(&parts)
 }

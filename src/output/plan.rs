@@ -25,7 +25,10 @@ impl fmt::Display for Plan {
         } else {
             ""
         };
-        let title = format!("$/month {}{kms}:", Stored::when(self.retention_seconds));
+        let title = format!(
+            "$/month {}{kms}:",
+            Stored::retention_phrase(self.retention_seconds)
+        );
         let table = text_table(self.rates.iter().map(|rate| self.bill_row(rate)), &[]);
         write_wrapped(f, &title)?;
         write!(f, "{table}")?;

@@ -23,7 +23,7 @@ impl<W: Write> RateCsv<W> {
     }
 
     /// Writes and flushes a row, so that a run can be watched.
-    pub(crate) fn row(&mut self, row: &PercentileRow) -> io::Result<()> {
+    pub(crate) fn write_row(&mut self, row: &PercentileRow) -> io::Result<()> {
         let values = std::iter::once(row.time_from_start_seconds).chain(row.percentiles_seconds);
         self.writer
             .write_record(values.map(|value| format!("{value:.6}")))?;
@@ -45,7 +45,7 @@ mod tests {
     #[test]
     fn the_format_is_exactly_this() {
         let mut csv = RateCsv::new(Vec::new()).unwrap();
-        csv.row(&PercentileRow {
+        csv.write_row(&PercentileRow {
             time_from_start_seconds: 12.5,
             percentiles_seconds: [0.05, 0.075, 0.085, 0.1, 1.234_567_8],
         })

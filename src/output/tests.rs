@@ -126,11 +126,11 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
     );
 
     let mut hlog = Hlog::new(Vec::new()).unwrap();
-    hlog.interval(5_000_000, 1_000_000, &Sample::default())
+    hlog.write_interval(5_000_000, 1_000_000, &Sample::default())
         .unwrap();
     let mut sum = HlogSum::default();
     sum.add("1.hlog", hlog.into_inner()).unwrap();
-    assert_eq!(sum.tags().len(), 0);
+    assert_eq!(sum.into_latencies_by_tag().len(), 0);
     assert_eq!(
         text(intervals_csv(&Percentiles::default(), &[]))
             .lines()

@@ -8,7 +8,7 @@ use crate::analysis::blame::{Blame, blame};
 use crate::analysis::doubt::{has_rough_cost, uneven_bills};
 use crate::analysis::figure::latency;
 use crate::analysis::notes::obstacles;
-use crate::analysis::{Decision, RunContext, machine_limits, unmet};
+use crate::analysis::{Decision, RunContext, machine_limits, why_unmet};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
 use crate::model::units::grouped;
@@ -298,7 +298,7 @@ fn kafka_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
 fn failure_reason(step: &StepReport, context: &RunContext) -> String {
     let outcome = step.verdict.outcome;
     if outcome == Outcome::Sustained {
-        return unmet(&context.objective, step).unwrap_or_default();
+        return why_unmet(&context.objective, step).unwrap_or_default();
     }
 
     let has_known_cause = step.bandwidth_limit.is_some() || !step.lost_leases.is_empty();

@@ -170,7 +170,7 @@ impl KeyFigure {
         let mut note = format!(
             "{} objects, {}{}; includes {} of checkpoints",
             stored.count(),
-            Stored::when(context.retention_seconds),
+            Stored::retention_phrase(context.retention_seconds),
             context.on_average(step),
             checkpoints.size()
         );

@@ -261,7 +261,10 @@ impl Limit {
     ///
     /// # Errors
     /// What is missing, on one line.
-    pub(crate) fn check(limits: &[Self], sets: [(&str, usize); 2]) -> Result<(), String> {
+    pub(crate) fn require_enough_runs(
+        limits: &[Self],
+        sets: [(&str, usize); 2],
+    ) -> Result<(), String> {
         let mut shortfalls = Vec::new();
         for (name, runs) in sets {
             if runs < MIN_RUNS {

@@ -10,7 +10,7 @@ use statrs::distribution::{ContinuousCDF, Normal};
 
 use super::*;
 use crate::analysis::fixtures::{costing, paused};
-use crate::analysis::{RateResult, failed, unmet};
+use crate::analysis::{RateResult, failed_assertions, why_unmet};
 use crate::model::cost::bill::Bill;
 use crate::model::fleet::FleetReport;
 use crate::model::result::Outcome;
@@ -217,8 +217,8 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
             objectives
                 .map(|one| {
                     [
-                        !failed(&one, std::slice::from_ref(step)).is_empty(),
-                        unmet(&one, step).is_some(),
+                        !failed_assertions(&one, std::slice::from_ref(step)).is_empty(),
+                        why_unmet(&one, step).is_some(),
                     ]
                 })
                 .concat()
@@ -385,7 +385,7 @@ fn a_rate_that_is_no_longer_sustained_fails_among_any_number_of_others() {
 #[test]
 fn a_store_that_fell_behind_passes_no_limit_on_its_cost() {
     let (limit, mut steps) = (["cost<1000".parse().unwrap()], [USUAL.result.clone()]);
-    assert!(failed(&limit, &steps).is_empty());
+    assert!(failed_assertions(&limit, &steps).is_empty());
     steps[0].verdict.outcome = Outcome::Degrading;
-    assert_eq!(failed(&limit, &steps).len(), 1);
+    assert_eq!(failed_assertions(&limit, &steps).len(), 1);
 }

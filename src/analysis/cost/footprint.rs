@@ -54,7 +54,7 @@ impl Stored {
     }
 
     /// When a store holds that much, as the end of a sentence.
-    pub(crate) fn when(retention_seconds: Option<f64>) -> String {
+    pub(crate) fn retention_phrase(retention_seconds: Option<f64>) -> String {
         let Some(seconds) = retention_seconds else {
             return "after a month without --retention".to_owned();
         };
@@ -120,7 +120,7 @@ mod tests {
                 objects: 31.0 * 86_400.0
             }
         );
-        assert_eq!(Stored::when(week), "at a retention of 7 d");
+        assert_eq!(Stored::retention_phrase(week), "at a retention of 7 d");
         assert_eq!(
             Stored::retained(files, entries, None).count(),
             "10.5 million"

@@ -152,7 +152,7 @@ impl Pipeline {
             messages: due.len() as f64,
             ready,
             delivered: self.delivered,
-            received: self.arrivals.past as f64,
+            received: self.arrivals.taken as f64,
         };
         Some((due, commit))
     }

@@ -148,7 +148,7 @@ impl StepState {
                 self.timeline
                     .received(usize::from(process.number - 1), interval);
             }
-            Event::Limited(limits) => self.kafka_limits = self.kafka_limits.and(limits),
+            Event::Limited(limits) => self.kafka_limits = self.kafka_limits.merge(limits),
             Event::Loads(loads) => process.loads = Some(loads),
             Event::Transfers(transfers) => process.transfers = transfers,
             Event::Lateness { commits } => process.commits = commits,

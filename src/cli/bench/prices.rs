@@ -9,7 +9,7 @@ use crate::cli::given_file;
 use crate::exit::Failure;
 use crate::model::cost::{KafkaPrices, PriceFile, Prices};
 use crate::model::kafka::KafkaArgs;
-use crate::model::units::{Rate, Seconds, number};
+use crate::model::units::{Rate, Seconds, parse_number};
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct PriceArgs {
@@ -34,7 +34,7 @@ pub(super) struct PriceArgs {
 }
 
 fn parse_usd(text: &str) -> Result<f64, String> {
-    match number(text.trim_start_matches('$')) {
+    match parse_number(text.trim_start_matches('$')) {
         Some(usd) if (0.0..1e12).contains(&usd) => Ok(usd),
         _ => Err("must be a number of dollars, 0 or more".to_owned()),
     }

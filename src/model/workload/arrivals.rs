@@ -57,7 +57,7 @@ pub(crate) struct Arrivals {
     /// The distance between two messages that may be in this share.
     step: u64,
     /// How many messages of this share were taken.
-    pub(crate) past: u64,
+    pub(crate) taken: u64,
     /// The next message that may be in this share.
     pub(crate) next: Due,
     poisson: Poisson,
@@ -82,7 +82,7 @@ impl Arrivals {
             arrival,
             share,
             step: share.candidate_step(),
-            past: 0,
+            taken: 0,
             next: Due {
                 number: first,
                 us: 0,
@@ -152,7 +152,7 @@ impl Arrivals {
                 us: self.due_us(number),
             };
             if self.share.owns_candidate(due.number) {
-                self.past += 1;
+                self.taken += 1;
                 return Some(due);
             }
         }
@@ -269,7 +269,8 @@ mod tests {
                 let own: Vec<_> = std::iter::from_fn(|| arrivals.take_due(i64::MAX)).collect();
                 prop_assert!(own.is_sorted_by_key(|due| (due.us, due.number)));
                 let count = own.len() as u64;
-                prop_assert_eq!((arrivals.past, share.count_messages_of(messages)), (count, count));
+                let of_share = share.count_messages_of(messages);
+                prop_assert_eq!((arrivals.taken, of_share), (count, count));
                 for key in own.iter().flat_map(|due| keys.map(|keys| keys.key_at(due.number))) {
                     prop_assert_eq!(*sent_by.entry(key).or_insert(number), number);
                 }

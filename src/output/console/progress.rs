@@ -96,14 +96,14 @@ impl Progress {
     /// Reports an event of a role as a line of JSON, in the metrics, and as progress.
     pub(crate) fn report(&mut self, event: &Event) {
         if let Event::Progress { messages, .. } = event {
-            self.count(*messages);
+            self.set_done(*messages);
         }
         metrics::observe(event);
         print_json(event);
     }
 
     /// Shows that `done` units are finished.
-    pub(crate) fn count(&mut self, done: u64) {
+    pub(crate) fn set_done(&mut self, done: u64) {
         let text = match self.total {
             Some(total) => format!("{} of {} {}", grouped(done), grouped(total), self.unit),
             None => format!("{} {}", grouped(done), self.unit),

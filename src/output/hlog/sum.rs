@@ -220,7 +220,7 @@ impl HlogSum {
     }
 
     /// The sum for each tag: `e2e` first, then the stages in their order, then unknown tags.
-    pub(crate) fn tags(self) -> Vec<(String, Latencies)> {
+    pub(crate) fn into_latencies_by_tag(self) -> Vec<(String, Latencies)> {
         let mut tags: Vec<_> = self.latencies_by_tag.into_iter().collect();
         tags.sort_by_key(|(tag, _)| tag_order(tag));
         tags

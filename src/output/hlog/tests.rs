@@ -17,7 +17,7 @@ fn log_of(latencies_us: std::ops::Range<i64>) -> (Vec<u8>, Sample) {
             meter.record_stage(Stage::Sealed, latency_us / 2, 1);
         }
         let interval = meter.end_interval();
-        hlog.interval(start_us, 1_000_000, &interval).unwrap();
+        hlog.write_interval(start_us, 1_000_000, &interval).unwrap();
         sum.merge(&interval);
     }
     (hlog.into_inner(), sum)
@@ -56,7 +56,7 @@ fn sum_of(logs: &[&[u8]]) -> Result<HlogSum, String> {
 fn logs_of_two_hosts_add_up_to_one() {
     let ((a, mut sum), (b, other)) = (log_of(1..5_000), log_of(100_000..200_000));
     sum.merge(&other);
-    let tags = sum_of(&[&a, &b]).unwrap().tags();
+    let tags = sum_of(&[&a, &b]).unwrap().into_latencies_by_tag();
     assert_eq!(
         tags.iter().map(|(tag, _)| tag.as_str()).collect::<Vec<_>>(),
         ["e2e", "sealed"]
@@ -78,7 +78,7 @@ fn several_consumers_do_not_multiply_the_commit_count() {
         let (mut meter, mut hlog) = (Meter::new(0..i64::MAX), Hlog::new(run).unwrap());
         for second in 0..100 {
             meter.record(0, 900, 10 * rate);
-            hlog.interval(second * 1_000_000, 1_000_000, &meter.end_interval())
+            hlog.write_interval(second * 1_000_000, 1_000_000, &meter.end_interval())
                 .unwrap();
         }
         let sections = sum_of(&[&hlog.into_inner()]).unwrap().sections().unwrap();
@@ -119,11 +119,13 @@ fn two_consumers_of_one_table_share_its_producers_stages() {
         let (mut meter, mut hlog) = (Meter::new(0..i64::MAX), Hlog::new(Vec::new()).unwrap());
         meter.record(0, latency_us, 10);
         meter.record_stage(Stage::Sealed, 700, 10);
-        hlog.interval(5_000_000, 1_000_000, &meter.end_interval())
+        hlog.write_interval(5_000_000, 1_000_000, &meter.end_interval())
             .unwrap();
         hlog.into_inner()
     };
-    let tags = sum_of(&[&log(900), &log(1_000)]).unwrap().tags();
+    let tags = sum_of(&[&log(900), &log(1_000)])
+        .unwrap()
+        .into_latencies_by_tag();
     assert_eq!(
         tags.iter()
             .map(|(_, latencies)| latencies.count())
@@ -165,7 +167,7 @@ fn logs_of_the_same_time_add_up_interval_by_interval() {
         Some("#[run: {\"consumers\":2}]")
     );
     let [of_sum, of_both] =
-        [sum_of(&[&sum]), sum_of(&[&a[..cut], &b])].map(|sum| sum.unwrap().tags());
+        [sum_of(&[&sum]), sum_of(&[&a[..cut], &b])].map(|sum| sum.unwrap().into_latencies_by_tag());
     assert_eq!(of_sum.len(), of_both.len());
     for ((tag, one), (other_tag, other)) in of_sum.iter().zip(&of_both) {
         assert_eq!((tag, one.histogram()), (other_tag, other.histogram()));

@@ -65,13 +65,13 @@ impl<W: Write> Hlog<W> {
     }
 
     /// Writes the comment that describes the run of the intervals that follow.
-    pub(crate) fn run(&mut self, run: &HlogRun) -> io::Result<()> {
+    pub(crate) fn write_run_comment(&mut self, run: &HlogRun) -> io::Result<()> {
         writeln!(self.inner, "{RUN_PREFIX}{}]", serde_json::to_string(run)?)
     }
 
     /// Writes the histograms of an interval that began at `start_us` (Unix microseconds) and was
     /// `length_us` long. Empty histograms are left out.
-    pub(crate) fn interval(
+    pub(crate) fn write_interval(
         &mut self,
         start_us: i64,
         length_us: i64,

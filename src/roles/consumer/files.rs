@@ -140,14 +140,14 @@ impl<Batch: Delivery> Sink for Files<Batch> {
             ..self.run.clone()
         };
         if let Some(hlog) = &mut self.hlog {
-            hlog.run(&run)?;
+            hlog.write_run_comment(&run)?;
         }
         Ok(())
     }
 
     fn row(&mut self, row: &PercentileRow) -> io::Result<()> {
         if let Some(rows) = &mut self.rows {
-            rows.row(row)?;
+            rows.write_row(row)?;
         }
         Ok(())
     }
@@ -172,7 +172,7 @@ impl<Batch: Delivery> Sink for Files<Batch> {
 
     fn interval(&mut self, start_us: i64, length_us: i64, sample: &Sample) -> io::Result<()> {
         if let Some(hlog) = &mut self.hlog {
-            hlog.interval(start_us, length_us, sample)?;
+            hlog.write_interval(start_us, length_us, sample)?;
         }
         Ok(())
     }

@@ -181,10 +181,10 @@ impl Pacer {
                 break;
             }
 
-            let taken_before = arrivals.past;
+            let taken_before = arrivals.taken;
             let held_up_before_ns = cutter.held_up_ns;
             let handed_over = self.hand_over_due(cutter, &mut arrivals, start_us, now_ns);
-            if arrivals.past > taken_before {
+            if arrivals.taken > taken_before {
                 last_hand_over_ns = now_ns;
             }
             if handed_over.is_err() {
@@ -204,7 +204,7 @@ impl Pacer {
         }
 
         Paced {
-            handed_over: arrivals.past,
+            handed_over: arrivals.taken,
             is_complete: arrivals.is_over(),
             elapsed_ns: last_hand_over_ns - self.start_ns,
             send_delays: self.timeline.delays(),

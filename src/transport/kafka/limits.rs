@@ -209,7 +209,7 @@ impl StatsWatcher {
         lock(&self.connections)
             .values()
             .map(Connection::limits)
-            .fold(KafkaLimits::default(), KafkaLimits::and)
+            .fold(KafkaLimits::default(), KafkaLimits::merge)
     }
 }
 

@@ -260,7 +260,7 @@ impl Health for TopicSender {
         self.clients
             .iter()
             .map(|client| client.context().stats.limits())
-            .fold(KafkaLimits::default(), KafkaLimits::and)
+            .fold(KafkaLimits::default(), KafkaLimits::merge)
     }
 }
 

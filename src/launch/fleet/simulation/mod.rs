@@ -120,7 +120,7 @@ async fn a_gate_within_the_uncertainty_is_no_pass() {
         step.fleet.as_ref().unwrap().uncertainty_us,
     );
     let unmet = |us: u64| {
-        crate::analysis::unmet(
+        crate::analysis::why_unmet(
             &[format!("p50<{}ms", us.div_ceil(1_000)).parse().unwrap()],
             &step,
         )
