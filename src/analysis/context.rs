@@ -6,7 +6,7 @@ use super::{Assertion, Deployment, ExamplePrograms};
 use crate::model::config::CommitInterval;
 use crate::model::cost::PRICED_REGION;
 use crate::model::kafka::KafkaInfo;
-use crate::model::result::{RunInfo, StepReport, TransportKind};
+use crate::model::result::{PayloadFile, RunInfo, StepReport, TransportKind};
 use crate::model::store::StoreTraits;
 use crate::model::workload::Arrival;
 
@@ -193,10 +193,7 @@ impl RunContext {
 
 /// Returns a warning if the run compresses messages that compress better than real ones.
 fn compression_warning(info: &RunInfo) -> Option<String> {
-    let records = info
-        .payload_file
-        .as_ref()
-        .map(|file| (file.records, file.mean_bytes));
+    let records = info.payload_file.as_ref().map(PayloadFile::stats);
     let Some(kafka) = &info.kafka else {
         return info.message.data_file_warning(records);
     };

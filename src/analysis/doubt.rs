@@ -47,15 +47,22 @@ fn has_uneven_cost(step: &StepReport) -> bool {
     pays_for_requests(step) && (has_uneven_third || misses_rate)
 }
 
+/// A range of monthly bills, in dollars.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct BillRange {
+    pub(super) lowest: f64,
+    pub(super) highest: f64,
+}
+
 /// The lowest and the highest bill of a run's thirds, if their difference is why its bill is rough.
-pub(super) fn uneven_bills(step: &StepReport) -> Option<[f64; 2]> {
+pub(super) fn uneven_bills(step: &StepReport) -> Option<BillRange> {
     if !has_uneven_cost(step) || is_too_short_for_a_bill(step) {
         return None;
     }
     let mut thirds = step.thirds_usd_per_month?;
     thirds.sort_by(f64::total_cmp);
     let [lowest, _, highest] = thirds;
-    Some([lowest, highest])
+    Some(BillRange { lowest, highest })
 }
 
 /// By how many dollars a month the dearest third of an uneven run exceeds its bill; 0 for a steady

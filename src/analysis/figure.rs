@@ -282,8 +282,9 @@ pub(crate) fn dollars(usd: f64) -> String {
 }
 
 /// A range of dollars, or one amount if both ends read the same.
-pub(super) fn dollars_between(ends: [f64; 2]) -> String {
-    let [low, high] = ends.map(dollars);
+pub(super) fn dollars_between(low_usd: f64, high_usd: f64) -> String {
+    let low = dollars(low_usd);
+    let high = dollars(high_usd);
     if low == high {
         low
     } else {

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::ownership::{InvocationKey, RateFile, RunDirectories, entries};
+use super::rate_result::DirectoryResults;
 use super::{Attempt, RateResult, ReadError, Upgrade, rates_in};
 use crate::model::json;
 
@@ -44,22 +45,35 @@ pub(super) enum Preference {
     Latest,
 }
 
+impl DirectoryResults {
+    /// A single rate without notes.
+    fn only(rate: RateResult) -> Self {
+        Self {
+            rates: vec![rate],
+            notes: Vec::new(),
+        }
+    }
+}
+
 /// Like [`RateResult::read_directory`], but includes the rate at which the bench was interrupted.
 pub(super) fn rates_and_notes(
     directory: &Path,
     upgrade: Upgrade,
     preference: Preference,
-) -> Result<(Vec<RateResult>, Vec<String>), ReadError> {
+) -> Result<DirectoryResults, ReadError> {
     let finished = RateResult::read_directory(directory, upgrade);
     let Some(interrupted) = RateResult::interrupted_in(directory) else {
         return finished;
     };
-    let (mut rates, mut notes) = match finished {
+    let DirectoryResults {
+        mut rates,
+        mut notes,
+    } = match finished {
         Ok(finished) => finished,
         Err(error) if preference == Preference::Finished && !rates_in(directory).is_empty() => {
             return Err(error);
         }
-        Err(_) => return Ok((vec![interrupted], Vec::new())),
+        Err(_) => return Ok(DirectoryResults::only(interrupted)),
     };
 
     let invocation = interrupted.invocation_key();
@@ -67,9 +81,9 @@ pub(super) fn rates_and_notes(
     if !is_same_bench {
         let is_latest = rates.iter().all(|rate| rate.invocation_key() < invocation);
         if preference == Preference::Latest && is_latest {
-            return Ok((vec![interrupted], Vec::new()));
+            return Ok(DirectoryResults::only(interrupted));
         }
-        return Ok((rates, notes));
+        return Ok(DirectoryResults { rates, notes });
     }
 
     // The interrupted run is ignored in a search, which counts only whole runs, and if a longer run
@@ -82,7 +96,7 @@ pub(super) fn rates_and_notes(
         .iter()
         .any(|rate| rate.is_longer_run_than(&interrupted));
     if is_search || has_longer_run {
-        return Ok((rates, notes));
+        return Ok(DirectoryResults { rates, notes });
     }
 
     // The interrupted rate is included, so its partial files need no notes.
@@ -93,7 +107,7 @@ pub(super) fn rates_and_notes(
     rates.retain(|rate| rate.result.rate != interrupted.result.rate);
     rates.push(interrupted);
     rates.sort_by_key(|rate| rate.result.rate);
-    Ok((rates, notes))
+    Ok(DirectoryResults { rates, notes })
 }
 
 /// A run that was interrupted before it had finished a rate. Later invocations sort last.
@@ -133,7 +147,7 @@ pub(super) fn runs_with_interrupted(
         });
     };
 
-    let (first_run, _notes) = RateResult::read_directory(&runs.directories[0], upgrade)?;
+    let first_run = RateResult::read_directory(&runs.directories[0], upgrade)?.rates;
     let is_same_bench = first_run
         .iter()
         .any(|rate| rate.invocation_key() == interrupted.invocation);

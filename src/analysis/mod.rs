@@ -31,12 +31,12 @@ pub(crate) mod timeline;
 mod welch;
 mod workload;
 
-pub(crate) use answer::{Answer, Sentences, Table, cheapest, expense};
+pub(crate) use answer::{Answer, CostBars, Sentences, Table, cheapest, expense};
 pub(crate) use assertion::{
     Assertion, failed_assertions, misleading_pass, objective_in_words, parse_objective, why_unmet,
 };
 pub(crate) use catch_up::CatchUp;
-pub(crate) use compare::{Comparison, Limit, RunSet};
+pub(crate) use compare::{Comparison, Limit, RunCount, RunSet};
 pub(crate) use context::{RunContext, interval_name};
 pub(crate) use cost::{Change, Deployment, Footprint, Saving, Stored, Traffic};
 pub(crate) use doubt::{cost_mark, interval_in_words, latency_mark, marked_latency};

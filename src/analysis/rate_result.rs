@@ -53,6 +53,14 @@ pub(crate) struct Interval {
     pub(crate) checkpoints: u64,
 }
 
+/// What was read from the directory of one run.
+pub(crate) struct DirectoryResults {
+    /// The rates of one sweep, lowest first.
+    pub(crate) rates: Vec<RateResult>,
+    /// Notes for the user, such as which results were left out.
+    pub(crate) notes: Vec<String>,
+}
+
 impl RateResult {
     /// Returns the rates of the last sweep that wrote to a directory, lowest first, and notes about
     /// the directory's other results.
@@ -62,7 +70,7 @@ impl RateResult {
     pub(crate) fn read_directory(
         directory: &Path,
         upgrade: Upgrade,
-    ) -> Result<(Vec<Self>, Vec<String>), ReadError> {
+    ) -> Result<DirectoryResults, ReadError> {
         let mut notes = Vec::new();
         let mut sweeps: BTreeMap<InvocationKey, Vec<ResultJson>> = BTreeMap::new();
         for file in RateFile::all_in(directory) {
@@ -102,7 +110,10 @@ impl RateResult {
                 directory.display()
             ));
         }
-        Ok((results, notes))
+        Ok(DirectoryResults {
+            rates: results,
+            notes,
+        })
     }
 
     pub(super) fn invocation_key(&self) -> InvocationKey {

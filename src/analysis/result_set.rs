@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::answer::Side;
 use super::interrupted::{Preference, rates_and_notes, runs_with_interrupted};
+use super::rate_result::DirectoryResults;
 use super::search::{Attempt, Found, Search};
 use super::settings::{Settings, differing_settings, is_same_workload};
 use super::{Answer, Comparison, RateResult, ReadError, RunContext, RunSet, Upgrade};
@@ -36,7 +37,8 @@ impl Sweep {
         upgrade: Upgrade,
         preference: Preference,
     ) -> Result<Self, ReadError> {
-        let (rates, mut notes) = rates_and_notes(directory, upgrade, preference)?;
+        let DirectoryResults { rates, mut notes } =
+            rates_and_notes(directory, upgrade, preference)?;
 
         // An empty profile is accepted, because the oldest results don't name their build.
         let is_optimized = rates

@@ -53,8 +53,9 @@ pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepR
 /// is an error if one of them is asked for, and otherwise a new sweep begins without them.
 fn read_resumable(config: &Config, session: &Session) -> Result<Vec<RateResult>, Failure> {
     let directory = &config.output.output_dir;
-    let (finished, _notes) =
-        RateResult::read_directory(directory, session.upgrade).map_err(Failure::usage)?;
+    let finished = RateResult::read_directory(directory, session.upgrade)
+        .map_err(Failure::usage)?
+        .rates;
     let Some(Obstacle { problem, remedy }) = find_obstacle(&finished, config) else {
         return Ok(finished);
     };

@@ -7,7 +7,7 @@ use clap::Args as ClapArgs;
 use super::failure::Failure;
 use super::storage::StorageArgs;
 use super::stored_results;
-use crate::analysis::{Comparison, Limit, RunSet};
+use crate::analysis::{Comparison, Limit, RunCount, RunSet};
 use crate::compat::formats::upgrade;
 use crate::exit::Exit;
 use crate::model::result::RunInfo;
@@ -57,11 +57,17 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 
     let before = RunSet::below(&before, upgrade).map_err(Failure::usage)?;
     let after = RunSet::below(&after, upgrade).map_err(Failure::usage)?;
-    Limit::require_enough_runs(
-        &args.fail_on,
-        [(&args.before, before.len()), (&args.after, after.len())],
-    )
-    .map_err(Failure::usage)?;
+    let run_counts = [
+        RunCount {
+            name: &args.before,
+            runs: before.len(),
+        },
+        RunCount {
+            name: &args.after,
+            runs: after.len(),
+        },
+    ];
+    Limit::require_enough_runs(&args.fail_on, run_counts).map_err(Failure::usage)?;
     if !args.force {
         refuse_differences(&before.differences_from(&after)).map_err(Failure::usage)?;
     }
@@ -160,14 +166,17 @@ impl BaselineArgs {
         }
 
         let runs = RunSet::named(names, upgrade).map_err(Failure::usage)?;
-        Limit::require_enough_runs(
-            &self.fail_on,
-            [
-                ("the baseline", runs.len()),
-                ("this bench", usize::from(repeat)),
-            ],
-        )
-        .map_err(Failure::usage)?;
+        let run_counts = [
+            RunCount {
+                name: "the baseline",
+                runs: runs.len(),
+            },
+            RunCount {
+                name: "this bench",
+                runs: usize::from(repeat),
+            },
+        ];
+        Limit::require_enough_runs(&self.fail_on, run_counts).map_err(Failure::usage)?;
         if let Some(limit) = self
             .fail_on
             .iter()

@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
+use super::config::RecordStats;
 use crate::measure::{Bounds, LatencySummary};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit};
 use crate::model::config::{
@@ -238,6 +239,15 @@ pub struct PayloadFile {
     pub records: usize,
     /// The mean size of a record, in bytes.
     pub mean_bytes: f64,
+}
+
+impl PayloadFile {
+    pub(crate) fn stats(&self) -> RecordStats {
+        RecordStats {
+            count: self.records,
+            mean_bytes: self.mean_bytes,
+        }
+    }
 }
 
 /// A latency model with all its values, so that results can be compared and runs repeated.

@@ -27,7 +27,9 @@ use crate::model::settings::{ProducerSettings, ReceiverSettings};
 use crate::model::units::Rate;
 use s3mq_clock::Anchor;
 
-pub(crate) use receiver::{Closed, Delivery, Head, Lost, Received, Receiver, Seen, Until};
+pub(crate) use receiver::{
+    Closed, Delivery, Head, Lost, Received, Receiver, Seen, StreamRange, Until,
+};
 pub(crate) use s3mq_queue::command::Batcher;
 // All transports use these types of the Delta queue. They are plain buffers and counts, and sharing
 // them saves that queue a copy.

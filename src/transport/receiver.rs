@@ -105,7 +105,13 @@ pub(crate) struct Lost {
     /// The number of lost messages; 0 if unknown.
     pub(crate) messages: u64,
     /// The messages' stream and their numbers in it, if an s3mq producer sent them.
-    pub(crate) numbers: Option<(ProducerEpoch, Range<u64>)>,
+    pub(crate) numbers: Option<StreamRange>,
+}
+
+/// Consecutive messages of one producer's stream.
+pub(crate) struct StreamRange {
+    pub(crate) stream: ProducerEpoch,
+    pub(crate) numbers: Range<u64>,
 }
 
 /// When a consumer is done.

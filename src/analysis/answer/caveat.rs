@@ -5,7 +5,7 @@ use std::fmt::{self, Display};
 use strum::EnumDiscriminants;
 
 use super::finding_list::{Entry, FindingList};
-use crate::analysis::doubt::Doubt;
+use crate::analysis::doubt::{BillRange, Doubt};
 use crate::analysis::figure::dollars_between;
 use crate::analysis::search::AtLeast;
 
@@ -35,7 +35,7 @@ pub(super) enum Caveat {
     /// The run was too short.
     Doubt(Doubt),
     /// The bills of the run's thirds differ. These are the lowest and the highest.
-    UnevenCost([f64; 2]),
+    UnevenCost(BillRange),
     /// No long run has confirmed the capacity.
     Unconfirmed,
 }
@@ -83,7 +83,10 @@ impl Display for Caveat {
             Self::Kafka { limits, .. } => write!(f, ": {limits}"),
             Self::AtLeast(reason) => write!(f, ": {reason}"),
             Self::Doubt(doubt) => write!(f, " {doubt}"),
-            Self::UnevenCost(bills) => write!(f, ": its thirds cost {}", dollars_between(*bills)),
+            Self::UnevenCost(bills) => {
+                let range = dollars_between(bills.lowest, bills.highest);
+                write!(f, ": its thirds cost {range}")
+            }
             Self::Unconfirmed => f.write_str(": only short runs have tested it"),
         }
     }

@@ -16,10 +16,17 @@ pub(crate) struct KeyFigure {
     pub(crate) value: String,
     /// What the value is compared with, or consists of.
     pub(crate) note: String,
-    /// The costs of the store and of the broker with their names, to be drawn beside each other.
-    pub(crate) bars: Option<[(&'static str, f64); 2]>,
+    pub(crate) bars: Option<CostBars>,
     /// The index of the figure's side, if there are several sides.
     pub(crate) side: Option<usize>,
+}
+
+/// The monthly costs of the store and of the broker, to be drawn beside each other.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CostBars {
+    pub(crate) store_name: &'static str,
+    pub(crate) store_usd: f64,
+    pub(crate) broker_usd: f64,
 }
 
 /// Where the figures show what a broker costs.
@@ -207,10 +214,11 @@ impl KeyFigure {
     fn with_broker_price(mut self, step: &StepReport, context: &RunContext) -> Self {
         if let Some(broker_usd) = context.broker_usd {
             self.note += &format!("; the broker costs {}", dollars(broker_usd));
-            self.bars = Some([
-                (context.label(step), step.usd_with_polling()),
-                ("broker", broker_usd),
-            ]);
+            self.bars = Some(CostBars {
+                store_name: context.label(step),
+                store_usd: step.usd_with_polling(),
+                broker_usd,
+            });
         }
         self
     }

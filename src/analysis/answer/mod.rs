@@ -30,7 +30,7 @@ use findings::Findings;
 use money::CostComparison;
 use wording::headline;
 
-pub(crate) use figures::KeyFigure;
+pub(crate) use figures::{CostBars, KeyFigure};
 pub(crate) use findings::Sentences;
 pub(crate) use side::Side;
 pub(crate) use table::Table;

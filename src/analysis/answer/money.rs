@@ -198,7 +198,7 @@ impl CostComparison {
 
     /// The store's cost as text. It is a range if polling would add to the bill.
     fn store_cost(&self) -> String {
-        let amount = dollars_between([self.store_usd, self.store_usd_with_polling]);
+        let amount = dollars_between(self.store_usd, self.store_usd_with_polling);
         format!("{}{amount}", self.rough_mark)
     }
 

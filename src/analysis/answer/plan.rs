@@ -182,5 +182,6 @@ impl Plan {
 
 /// The range of a rate's bill: `$79 to $100`.
 fn monthly_cost(plan: &RatePlan) -> String {
-    dollars_between(plan.bill.map(|bill| bill.usd_per_month))
+    let [least, most] = &plan.bill;
+    dollars_between(least.usd_per_month, most.usd_per_month)
 }

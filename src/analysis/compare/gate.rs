@@ -203,6 +203,13 @@ impl fmt::Display for Limit {
     }
 }
 
+/// How many runs one side of a comparison has.
+pub(crate) struct RunCount<'a> {
+    /// What an error message calls the side.
+    pub(crate) name: &'a str,
+    pub(crate) runs: usize,
+}
+
 impl Limit {
     /// Tests whether the new runs of a rate are worse than this limit allows.
     fn test(self, runs: &RateRuns) -> Result<LimitTest, NotComparable> {
@@ -263,10 +270,10 @@ impl Limit {
     /// What is missing, on one line.
     pub(crate) fn require_enough_runs(
         limits: &[Self],
-        sets: [(&str, usize); 2],
+        sets: [RunCount<'_>; 2],
     ) -> Result<(), String> {
         let mut shortfalls = Vec::new();
-        for (name, runs) in sets {
+        for RunCount { name, runs } in sets {
             if runs < MIN_RUNS {
                 shortfalls.push(format!("{name} has {runs}"));
             }

@@ -18,7 +18,7 @@ use crate::model::result::StepReport;
 use crate::model::units::Rate;
 use samples::{NotComparable, RateRuns, all_sustained, count_sustained, geometric_mean};
 
-pub(crate) use gate::Limit;
+pub(crate) use gate::{Limit, RunCount};
 pub(crate) use run_set::RunSet;
 
 /// The figures that are compared for each rate.

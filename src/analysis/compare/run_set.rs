@@ -81,7 +81,7 @@ impl RunSet {
             if !is_new {
                 return Err(ReadError::GivenTwice(directory.clone()));
             }
-            let (rates, _notes) = RateResult::read_directory(directory, upgrade)?;
+            let rates = RateResult::read_directory(directory, upgrade)?.rates;
             runs.push(rates);
         }
         Ok(Self {

@@ -311,7 +311,10 @@ mod tests {
             (more.to_owned(), "S3 Express One Zone, us-east-1"),
         ] {
             let file = PriceFile::parse(&text).unwrap();
-            assert_eq!(file.for_store(StoreKind::Express).unwrap().0.name, name);
+            assert_eq!(
+                file.for_store(StoreKind::Express).unwrap().prices.name,
+                name
+            );
             assert_eq!(
                 (file.kafka.zones.get(), file.kms_per_million(StoreKind::R2)),
                 (2, Some(1.0))

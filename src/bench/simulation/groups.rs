@@ -92,7 +92,7 @@ fn the_backlog_is_that_of_the_slowest_subscription() {
             actor.play(memory).await;
         }
     });
-    let (_, error) = s3mq_testkit::run(run_sweep(
+    let SweepOutcome { error, .. } = s3mq_testkit::run(run_sweep(
         &config,
         &memory,
         &launcher,

@@ -32,7 +32,7 @@ fn interrupt<Play: Future<Output = ()> + Send + 'static>(
             stop.cancel();
             Instant::now()
         };
-        let ((steps, error), interrupted) =
+        let (SweepOutcome { steps, error }, interrupted) =
             tokio::join!(run_sweep(&config, &memory, &launcher, &stop), interrupting);
         assert_eq!((steps.len(), &*error), (0, "interrupted"));
         assert!(

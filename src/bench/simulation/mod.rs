@@ -57,13 +57,21 @@ fn findings_text(info: &RunInfo, steps: &[StepReport]) -> String {
     format!("{answer}\n{}", output::findings::render_sweep(info, steps))
 }
 
-/// Returns the finished rates, and the error or an empty text.
+/// How a sweep ended.
+#[derive(Debug)]
+pub(crate) struct SweepOutcome {
+    /// The finished rates.
+    pub(crate) steps: Vec<StepReport>,
+    /// The error's text, which is empty if the sweep succeeded.
+    pub(crate) error: String,
+}
+
 pub(crate) async fn run_sweep(
     config: &Config,
     transport: &dyn Transport,
     launcher: &dyn Launcher,
     stop: &CancellationToken,
-) -> (Vec<StepReport>, String) {
+) -> SweepOutcome {
     let quiet = true;
     let mut steps = Vec::new();
     let mut sweep = Sweep {
@@ -80,7 +88,7 @@ pub(crate) async fn run_sweep(
         Ok(()) => String::new(),
         Err(error) => error.to_string(),
     };
-    (steps, error)
+    SweepOutcome { steps, error }
 }
 
 /// Runs a sweep whose roles follow `script`, and checks that no topic and no role is left behind.
@@ -92,7 +100,8 @@ async fn sweep<Play: Future<Output = ()> + Send + 'static>(
     let directory = tempfile::tempdir().unwrap();
     let launcher = &Fake(|actor| script(actor, memory.clone()));
     let config = config_of(flags, directory.path());
-    let (steps, error) = run_sweep(&config, &memory, launcher, &CancellationToken::new()).await;
+    let SweepOutcome { steps, error } =
+        run_sweep(&config, &memory, launcher, &CancellationToken::new()).await;
 
     assert!(memory.topics.lock().unwrap().is_empty(), "topics are left");
     assert_eq!(Arc::strong_count(&memory.topics), 1, "roles are left");

@@ -74,7 +74,7 @@ fn auto_ends_all_producers_after_the_same_message_once_the_objective_is_decided(
         };
         let memory = Memory::default();
         let launcher = Fake(|actor: Actor| actor.play(memory.clone()));
-        let (steps, error) = s3mq_testkit::run(run_sweep(
+        let SweepOutcome { steps, error } = s3mq_testkit::run(run_sweep(
             &config,
             &memory,
             &launcher,

@@ -133,7 +133,7 @@ impl Bench {
         };
         // Some rules leave a store on which no table can be emptied.
         config.output.keep_data = true;
-        let (steps, error) =
+        let SweepOutcome { steps, error } =
             run_sweep(&config, &tables, &launcher, &CancellationToken::new()).await;
         let failures = std::mem::take(&mut *failures.lock().unwrap());
         SweepEnd {

@@ -21,7 +21,7 @@ use crate::model::config::{
     CompressibilityArgs, MAX_LOCAL_PROCESSES, MessageArgs, OutputArgs, PayloadFileArgs, PollArgs,
     RunArgs,
 };
-use crate::model::cost::PriceFile;
+use crate::model::cost::{PriceFile, StorePrices};
 use crate::model::fleet::FleetArgs;
 use crate::model::result::{Deadlines, PayloadFile, RunInfo, TransportKind};
 use crate::model::store::{BucketType, StoreKind, StoreTraits, model_in_header};
@@ -187,7 +187,10 @@ impl SetupArgs {
         let price_file = self
             .prices
             .read(&self.transport.kafka, self.run.retention())?;
-        let (prices, priced_store) = price_file
+        let StorePrices {
+            prices,
+            priced_store,
+        } = price_file
             .for_store(StoreKind::Other)
             .map_err(Failure::runtime)?;
 
@@ -362,7 +365,10 @@ pub(super) fn record_prices(
         kind
     };
 
-    let (prices, priced_store) = price_file.for_store(billed_as).map_err(Failure::runtime)?;
+    let StorePrices {
+        prices,
+        priced_store,
+    } = price_file.for_store(billed_as).map_err(Failure::runtime)?;
     info.prices = prices;
     info.priced_store = priced_store;
     info.kms_per_million = if store.calls_kms {

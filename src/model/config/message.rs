@@ -43,6 +43,13 @@ pub struct MessageArgs {
     pub data_compression: DataCompression,
 }
 
+/// The number and the mean size of the records in a payload file.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RecordStats {
+    pub(crate) count: usize,
+    pub(crate) mean_bytes: f64,
+}
+
 impl MessageArgs {
     /// How data files are written.
     pub fn data_format(&self) -> DataFormat {
@@ -55,18 +62,22 @@ impl MessageArgs {
     /// A warning if data files would be smaller than with real traffic. `records` are those of the
     /// payload file.
     pub(crate) fn repetition_warning(&self, records: Option<&Records>) -> Option<String> {
-        self.data_file_warning(records.map(|records| (records.count(), records.mean_bytes())))
+        let stats = records.map(|records| RecordStats {
+            count: records.count(),
+            mean_bytes: records.mean_bytes(),
+        });
+        self.data_file_warning(stats)
     }
 
     /// Like `repetition_warning`, but takes the number of the records and their mean size.
-    pub(crate) fn data_file_warning(&self, records: Option<(usize, f64)>) -> Option<String> {
+    pub(crate) fn data_file_warning(&self, records: Option<RecordStats>) -> Option<String> {
         if !matches!(self.data_compression, DataCompression::None) {
             return self.compression_warning("--data-compression", records);
         }
 
         // An encoding shares a prefix only with the previous message. So it shrinks the data too
         // much only if one record is repeated, and then it does so whatever the record's size.
-        let (count, _) = records?;
+        let count = records?.count;
         if count == 1 && self.data_encoding != DataEncoding::Plain {
             return Some(repeated_records_warning(count, "--data-encoding"));
         }
@@ -78,12 +89,14 @@ impl MessageArgs {
     pub(crate) fn compression_warning(
         &self,
         setting: &str,
-        records: Option<(usize, f64)>,
+        records: Option<RecordStats>,
     ) -> Option<String> {
         // No compressor here finds repetitions that are further apart.
         const WINDOW_BYTES: f64 = (1 << 20) as f64;
         match records {
-            Some((count, mean_bytes)) if mean_bytes * (count as f64) < WINDOW_BYTES => {
+            Some(RecordStats { count, mean_bytes })
+                if mean_bytes * (count as f64) < WINDOW_BYTES =>
+            {
                 Some(repeated_records_warning(count, setting))
             }
             None if self.payload == Padding::Text && self.bytes() > 2 * STAMP_BYTES => {

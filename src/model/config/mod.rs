@@ -25,7 +25,7 @@ use s3mq_queue::storage::Prefix;
 use s3mq_queue::{OptionalColumn, RetentionOptions};
 
 pub(crate) use consumer::{ConsumerFiles, FlowArgs};
-pub(crate) use message::{CompressibilityArgs, compresses_too_well};
+pub(crate) use message::{CompressibilityArgs, RecordStats, compresses_too_well};
 pub use message::{MessageArgs, PayloadFileArgs};
 pub use poll::{PollArgs, PollPolicy};
 pub(crate) use subscription::{KAFKA_ACK_INTERVAL, KAFKA_LEASE, Subscribed};

@@ -13,7 +13,7 @@ use crate::model::events::{ProducerSummary, Requests};
 
 pub(crate) use kafka_prices::{KafkaPrices, KafkaRules};
 pub use load::Load;
-pub(crate) use price_file::PriceFile;
+pub(crate) use price_file::{PriceFile, StorePrices};
 pub use prices::Prices;
 pub(crate) use prices::{GIGABYTE, PRICED_REGION};
 

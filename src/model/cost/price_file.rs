@@ -31,6 +31,13 @@ pub(crate) struct PriceFile {
     pub(crate) has_kafka: bool,
 }
 
+/// The prices that apply to a run.
+pub(crate) struct StorePrices {
+    pub(crate) prices: Prices,
+    /// The store that charges these prices, if it is known.
+    pub(crate) priced_store: Option<StoreKind>,
+}
+
 impl PriceFile {
     pub(crate) fn new(prices: Prices, store: Option<StoreKind>) -> Self {
         Self {
@@ -90,15 +97,21 @@ impl PriceFile {
     }
 
     /// The prices for a store of this kind, and the store that charges them.
-    pub(crate) fn for_store(&self, kind: StoreKind) -> Result<(Prices, Option<StoreKind>), String> {
+    pub(crate) fn for_store(&self, kind: StoreKind) -> Result<StorePrices, String> {
         if let Some(prices) = &self.store_prices {
-            return Ok((prices.clone(), self.priced_store));
+            return Ok(StorePrices {
+                prices: prices.clone(),
+                priced_store: self.priced_store,
+            });
         }
         let table = match kind {
             StoreKind::Express => EXPRESS,
             _ => STANDARD,
         };
-        Ok((Prices::parse(table.toml)?, Some(table.store)))
+        Ok(StorePrices {
+            prices: Prices::parse(table.toml)?,
+            priced_store: Some(table.store),
+        })
     }
 
     /// The price of a million calls to KMS, if `priced_store` sends the bill. Only S3 Standard has

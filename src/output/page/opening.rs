@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 
 use super::chart::{COLOURS, Chart};
-use crate::analysis::{Answer, Decision, Kind, ResultSet, Sentences, Table};
+use crate::analysis::{Answer, CostBars, Decision, Kind, ResultSet, Sentences, Table};
 
 /// The columns of the answer's table that a phone has no room for.
 const MINOR_COLUMNS: [&str; 3] = ["p50", "95 % sure", "clocks"];
@@ -145,15 +145,19 @@ fn list_classes(side: Option<usize>) -> String {
 }
 
 /// Draws the costs of the store and of the broker as two bars. The higher cost has the full width.
-fn cost_bars(costs: [(&str, f64); 2]) -> Markup {
-    let [(store_name, store_usd), (broker_name, broker_usd)] = costs;
+fn cost_bars(costs: CostBars) -> Markup {
+    let CostBars {
+        store_name,
+        store_usd,
+        broker_usd,
+    } = costs;
     let full_width_usd = store_usd.max(broker_usd).max(0.01);
     let width = |usd: f64| format!("width:{:.1}%", 100.0 * usd / full_width_usd);
     html! {
         dd.bars aria-hidden="true" {
             (store_name)
             span.store style=(width(store_usd)) {}
-            (broker_name)
+            "broker"
             span.broker style=(width(broker_usd)) {}
         }
     }

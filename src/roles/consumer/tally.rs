@@ -292,7 +292,7 @@ impl<'a> Tally<'a> {
         self.lost_files += 1;
         self.lost_rows = self.lost_rows.saturating_add(lost.messages);
         match lost.numbers {
-            Some((stream, numbers)) => self.ledger.skipped(&stream, numbers),
+            Some(range) => self.ledger.skipped(&range.stream, range.numbers),
             None => self.lost_untracked = self.lost_untracked.saturating_add(lost.messages),
         }
     }

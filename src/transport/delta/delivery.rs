@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::iter::repeat;
 
 use crate::model::workload::due_us;
-use crate::transport::{Delivery, Head, Lost};
+use crate::transport::{Delivery, Head, Lost, StreamRange};
 use s3mq_queue::{BatchPart, LostFile, Messages, Position, ReceivedBatch};
 
 /// Rows of one data file.
@@ -135,7 +135,10 @@ pub(super) fn report_loss(file: &LostFile) -> Lost {
     tracing::error!("{file}");
     let numbers = file.origin.map(|origin| {
         let end = origin.first_seq.saturating_add(origin.rows);
-        (origin.by, origin.first_seq..end)
+        StreamRange {
+            stream: origin.by,
+            numbers: origin.first_seq..end,
+        }
     });
     Lost {
         position: file.version,

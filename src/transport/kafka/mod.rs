@@ -35,7 +35,7 @@ use crate::exit::{Failure, interrupted};
 use crate::model::config::Cleanup;
 use crate::model::events::Event;
 use crate::model::kafka::{KafkaArgs, KafkaInfo, Property};
-use crate::model::result::RunInfo;
+use crate::model::result::{PayloadFile, RunInfo};
 use crate::model::settings::{ProducerSettings, ReceiverSettings};
 use crate::output::console::eprint_warning;
 use s3mq_clock::Anchor;
@@ -115,10 +115,7 @@ impl Cluster {
         }
 
         if let Some(setting) = &topics.compression {
-            let records = info
-                .payload_file
-                .as_ref()
-                .map(|file| (file.records, file.mean_bytes));
+            let records = info.payload_file.as_ref().map(PayloadFile::stats);
             if let Some(warning) = info.message.compression_warning(setting, records) {
                 eprint_warning(&warning);
             }

@@ -11,11 +11,11 @@ use tokio_util::sync::CancellationToken;
 use super::results::{Published, fetch};
 use super::run::PART_BYTES;
 use super::*;
+use crate::bench::simulation::SweepOutcome;
 use crate::exit::Failure;
 use crate::launch::Launcher;
 use crate::model::events::Purpose;
 use crate::model::fleet::Side;
-use crate::model::result::StepReport;
 use world::{BUILD, GET_MS, PUT_MS, World};
 
 #[track_caller]
@@ -54,7 +54,7 @@ async fn skewed_clocks_are_corrected_within_one_put_and_one_get() {
     let workers: Vec<_> = (0..8)
         .map(|index| world.worker_with(hello(index, None), skews_us[index]))
         .collect();
-    let (steps, error) = world
+    let SweepOutcome { steps, error } = world
         .leader(8, "--producers 4 --consumers 4")
         .ends_within(60)
         .await;
@@ -114,7 +114,7 @@ async fn skewed_clocks_are_corrected_within_one_put_and_one_get() {
 async fn a_gate_within_the_uncertainty_is_no_pass() {
     let world = World::new();
     let _workers = (world.worker("a"), world.worker("b"));
-    let step = world.leader(2, "").ends_within(60).await.0.remove(0);
+    let step = world.leader(2, "").ends_within(60).await.steps.remove(0);
     let (p50_us, uncertainty_us) = (
         step.consumer.latency.as_ref().unwrap().p50_us,
         step.fleet.as_ref().unwrap().uncertainty_us,
@@ -140,7 +140,7 @@ async fn messages_cross_hosts_and_right_clocks_are_left_alone() {
         .leader(3, "--tables 3 --producers 3")
         .ends_within(60)
         .await
-        .0
+        .steps
         .remove(0);
     for (host, (from, to)) in step
         .fleet
@@ -177,7 +177,7 @@ async fn stale_reads_repeat_a_comparison_of_clocks_and_fail_if_they_last() {
                 body.clear();
             }
         }
-        let (steps, error) = leader.ends_within(60).await;
+        let SweepOutcome { steps, error } = leader.ends_within(60).await;
         says(&error, words);
         assert_eq!(steps.len(), rates);
     }
@@ -229,7 +229,7 @@ async fn a_lost_worker_is_named_and_finished_rates_stay() {
             _ => b.stop.cancel(),
         }
         let restarted = world.worker("b");
-        let (steps, error) = leader.ends_within(seconds).await;
+        let SweepOutcome { steps, error } = leader.ends_within(seconds).await;
         says(&error, words);
         says(&restarted.ends_within(1).await, "already has its 2 workers");
         assert_eq!(
@@ -260,7 +260,7 @@ async fn a_worker_may_die_at_any_moment() {
             (b, a, "worker b")
         };
         dead.task.abort();
-        says(&leader.ends_within(30).await.1, name);
+        says(&leader.ends_within(30).await.error, name);
         assert_eq!(other.ends_within(1).await, "");
     }
 }
@@ -276,7 +276,7 @@ async fn a_worker_that_dies_while_the_run_waits_gives_up_its_place() {
         let _second = world.worker("b");
         wait(30).await;
         let _third = world.worker("c");
-        let (steps, error) = leader.ends_within(60).await;
+        let SweepOutcome { steps, error } = leader.ends_within(60).await;
         assert_eq!(error, "");
         let hosts = &steps[0].fleet.as_ref().unwrap().hosts;
         assert_eq!(
@@ -293,7 +293,7 @@ async fn a_join_timeout_does_not_count_dead_workers() {
     wait(10).await;
     dead.task.abort();
     says(
-        &leader.ends_within(295).await.1,
+        &leader.ends_within(295).await.error,
         "has 1 of its 3 workers (a)",
     );
 }
@@ -313,7 +313,7 @@ async fn tolerates_a_spurious_404_or_an_incomplete_listing() {
             .message,
         "is still in progress",
     );
-    let (steps, error) = leader.ends_within(90).await;
+    let SweepOutcome { steps, error } = leader.ends_within(90).await;
     assert_eq!((steps.len(), &*error), (2, ""));
     for worker in workers {
         assert_eq!(worker.ends_within(1).await, "");
@@ -346,7 +346,7 @@ async fn a_start_time_that_comes_late_is_no_latency() {
     // The delay also hits a read that is under way.
     tokio::time::advance(Duration::from_secs(5)).await;
     says(
-        &leader.ends_within(10).await.1,
+        &leader.ends_within(10).await.error,
         "on worker b: it got its start time",
     );
 }
@@ -359,7 +359,7 @@ async fn an_outage_of_the_store_loses_no_host() {
     world.is_down.store(true, Relaxed);
     wait(100).await;
     world.is_down.store(false, Relaxed);
-    let (steps, error) = leader.ends_within(60).await;
+    let SweepOutcome { steps, error } = leader.ends_within(60).await;
     assert_eq!((steps.len(), &*error), (2, ""));
     // On one host, both roles have the same clock.
     assert_eq!(steps[0].fleet.as_ref().unwrap().uncertainty_us, 0);
@@ -390,13 +390,13 @@ async fn a_dead_leader_is_named_and_clean_removes_the_rest() {
     assert!(!world.keys().concat().contains("fleet"));
     assert_eq!(stored_rates(&run).await, 1);
     says(
-        &world.leader(1, "").ends_within(1).await.1,
+        &world.leader(1, "").ends_within(1).await.error,
         "choose another --run",
     );
     run.clean(CleanScope::WithResults).await.unwrap();
     assert_eq!(world.keys(), ["runs/a/results/mine"]);
     let _worker = world.worker("a");
-    assert_eq!(world.leader(1, "").ends_within(60).await.1, "");
+    assert_eq!(world.leader(1, "").ends_within(60).await.error, "");
 }
 
 #[s3mq_testkit::test]
@@ -431,8 +431,8 @@ async fn of_two_leaders_one_leads() {
     } else {
         (second, first)
     };
-    says(&loser.ends_within(0).await.1, "has another leader");
-    assert_eq!(winner.ends_within(60).await.0.len(), 2);
+    says(&loser.ends_within(0).await.error, "has another leader");
+    assert_eq!(winner.ends_within(60).await.steps.len(), 2);
     says(&world.worker("late").ends_within(1).await, "is over");
 }
 
@@ -452,7 +452,7 @@ async fn a_join_timeout_lists_the_workers_that_joined() {
     wait(5).await;
     gone.stop.cancel();
     says(
-        &leader.ends_within(300).await.1,
+        &leader.ends_within(300).await.error,
         "has 1 of its 3 workers (a)",
     );
     says(&a.ends_within(2).await, "is over");
@@ -501,7 +501,7 @@ async fn waits_for_both_roles_and_dismisses_surplus_workers() {
     let hosts = leader
         .ends_within(60)
         .await
-        .0
+        .steps
         .remove(1)
         .fleet
         .unwrap()
@@ -624,7 +624,7 @@ async fn bench_of(workers: usize) -> Overhead {
     world.started(workers / 2).await;
     let time_to_start = began.elapsed();
 
-    let (steps, error) = leader.ends_within(120).await;
+    let SweepOutcome { steps, error } = leader.ends_within(120).await;
     assert_eq!((&*error, steps[1].consumers.len()), ("", workers / 2));
     let recorded: u64 = steps
         .iter()

@@ -267,11 +267,7 @@ impl World {
     }
 
     /// A bench of two rates. It returns the finished ones, and its error or an empty text.
-    pub(super) fn leader(
-        self: &Arc<Self>,
-        workers: usize,
-        flags: &str,
-    ) -> Process<(Vec<StepReport>, String)> {
+    pub(super) fn leader(self: &Arc<Self>, workers: usize, flags: &str) -> Process<SweepOutcome> {
         let directory = tempfile::Builder::new()
             .prefix("private")
             .tempdir()
@@ -283,7 +279,12 @@ impl World {
                 Leader::gather_workers(run, BUILD, workers, JOIN_TIMEOUT, None, &stop).await;
             let leader = match gathered {
                 Ok(leader) => Box::new(leader),
-                Err(failure) => return (Vec::new(), failure.message),
+                Err(failure) => {
+                    return SweepOutcome {
+                        steps: Vec::new(),
+                        error: failure.message,
+                    };
+                }
             };
             let swept = run_sweep(&config, &Memory::default(), &*leader, &stop).await;
             leader.end().await;
@@ -342,7 +343,8 @@ async fn record() -> Vec<Recording> {
     });
 
     let config = config_of("", directory.path());
-    let (_, error) = run_sweep(&config, &memory, &launcher, &CancellationToken::new()).await;
+    let SweepOutcome { error, .. } =
+        run_sweep(&config, &memory, &launcher, &CancellationToken::new()).await;
     assert_eq!(error, "");
     std::mem::take(&mut *locked(&recorded))
 }
