@@ -49,6 +49,16 @@ impl Failure {
             message: message.into(),
         }
     }
+
+    /// Like [`Self::usage`], with the text of an error.
+    pub(crate) fn usage_from(error: impl std::error::Error) -> Self {
+        Self::usage(error.to_string())
+    }
+
+    /// Like [`Self::runtime`], with the text of an error.
+    pub(crate) fn runtime_from(error: impl std::error::Error) -> Self {
+        Self::runtime(error.to_string())
+    }
 }
 
 /// The failure of a command that was interrupted.

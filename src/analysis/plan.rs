@@ -138,12 +138,22 @@ const START_AND_END_MISSES: f64 = 40.0;
 /// consumers.
 const LISTS_PER_ROLE: f64 = 5.0;
 
+/// Why a bench can't be planned. Each message fits on one line.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PlanError {
+    #[error("how often --commit-interval auto commits depends on the store: give an interval")]
+    AutoInterval,
+    /// The sample of a data file can't be made.
+    #[error("{0}")]
+    Encoding(String),
+}
+
 impl Plan {
     /// The plan for these rates, each run `repeat` times. `records` are the user's own messages, if
     /// any.
     ///
     /// # Errors
-    /// If the plan depends on the store, or no data file can be encoded. The text is one line.
+    /// If the plan depends on the store, or no data file can be encoded.
     pub(crate) fn new(
         info: &RunInfo,
         records: Option<&Records>,
@@ -151,12 +161,9 @@ impl Plan {
         repeat: u16,
         output: &OutputArgs,
         place: Place,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, PlanError> {
         let CommitInterval::Ms(commit_ms) = info.run.commit.autocommit_duration_ms else {
-            return Err(
-                "how often --commit-interval auto commits depends on the store: give an interval"
-                    .to_owned(),
-            );
+            return Err(PlanError::AutoInterval);
         };
         let commit_seconds = commit_ms as f64 / 1e3;
 
@@ -167,7 +174,7 @@ impl Plan {
         };
         let rates = rates
             .iter()
-            .map(|&rate| planner.plan(rate))
+            .map(|&rate| planner.plan(rate).map_err(PlanError::Encoding))
             .collect::<Result<_, _>>()?;
 
         // Each preloaded version takes one PUT for its data file, and one for its log entry.

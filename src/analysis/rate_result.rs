@@ -124,8 +124,8 @@ impl RateResult {
     ///
     /// # Errors
     /// When the file can't be read, on one line.
-    pub(crate) fn timeline(&self) -> Result<Vec<Interval>, String> {
-        Ok(read_csv(&self.file_with_extension("intervals.csv"))?)
+    pub(crate) fn timeline(&self) -> Result<Vec<Interval>, ReadError> {
+        read_csv(&self.file_with_extension("intervals.csv"))
     }
 
     pub(crate) fn settings(&self) -> Settings {

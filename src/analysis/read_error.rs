@@ -12,6 +12,8 @@ pub(crate) enum ReadError {
     NotADirectory(PathBuf),
     #[error("{0} has no results of `s3mq bench`")]
     NoResults(PathBuf),
+    #[error("there are no results of `s3mq bench`")]
+    NothingToAnswer,
     /// A file has the name of a result, but s3mq didn't write it.
     #[error("{0} is no result of `s3mq bench`")]
     ForeignFile(PathBuf),
@@ -40,12 +42,5 @@ impl ReadError {
             path: path.to_owned(),
             reason: reason.to_string(),
         }
-    }
-}
-
-/// Lets a command pass the error to `Failure::usage` or `Failure::runtime`, which take a message.
-impl From<ReadError> for String {
-    fn from(error: ReadError) -> Self {
-        error.to_string()
     }
 }

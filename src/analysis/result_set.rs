@@ -257,7 +257,7 @@ impl ResultSet {
         directories: &[PathBuf],
         upgrade: Upgrade,
         is_partial: bool,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ReadError> {
         let preference = if is_partial {
             Preference::Latest
         } else {
@@ -315,7 +315,7 @@ impl ResultSet {
     ///
     /// # Errors
     /// When there are no results, on one line.
-    pub(crate) fn answer(&self) -> Result<Answer, String> {
+    pub(crate) fn answer(&self) -> Result<Answer, ReadError> {
         let sides: Vec<_> = self
             .sweeps
             .iter()
@@ -325,7 +325,7 @@ impl ResultSet {
             .iter()
             .find_map(Answer::from_loss)
             .or_else(|| self.answer_by_kind(&sides))
-            .ok_or("there are no results of `s3mq bench`")?;
+            .ok_or(ReadError::NothingToAnswer)?;
 
         for (sweep, side) in self.sweeps.iter().zip(&sides) {
             if side.name.is_some()

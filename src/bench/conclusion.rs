@@ -46,7 +46,7 @@ impl Session {
             self.upgrade,
             is_partial,
         )
-        .map_err(Failure::runtime)?;
+        .map_err(Failure::runtime_from)?;
 
         // Rates that were kept may have been run with another objective.
         for sweep in &mut results.sweeps {
@@ -57,7 +57,7 @@ impl Session {
 
     /// Writes the report of the results, and prints their answer.
     pub(super) fn conclude(&self, results: &ResultSet) -> Result<(), Failure> {
-        let answer = results.answer().map_err(Failure::runtime)?;
+        let answer = results.answer().map_err(Failure::runtime_from)?;
         let report = match self.write_report(results, &answer) {
             Ok(file) => Some(file),
             Err(error) => {

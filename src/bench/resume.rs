@@ -15,7 +15,7 @@ pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepR
     if rates_in(directory).is_empty() {
         return Ok(Vec::new());
     }
-    let latest = RunDirectories::find(&session.output_dir).map_err(Failure::usage)?;
+    let latest = RunDirectories::find(&session.output_dir).map_err(Failure::usage_from)?;
     if !latest.directories.contains(directory) {
         return Ok(Vec::new());
     }
@@ -54,7 +54,7 @@ pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepR
 fn read_resumable(config: &Config, session: &Session) -> Result<Vec<RateResult>, Failure> {
     let directory = &config.output.output_dir;
     let finished = RateResult::read_directory(directory, session.upgrade)
-        .map_err(Failure::usage)?
+        .map_err(Failure::usage_from)?
         .rates;
     let Some(Obstacle { problem, remedy }) = find_obstacle(&finished, config) else {
         return Ok(finished);

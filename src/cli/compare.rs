@@ -55,8 +55,8 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let all_paths = before.iter_mut().chain(&mut after).collect();
     let _copies = stored_results::fetch(all_paths, &args.storage).await?;
 
-    let before = RunSet::below(&before, upgrade).map_err(Failure::usage)?;
-    let after = RunSet::below(&after, upgrade).map_err(Failure::usage)?;
+    let before = RunSet::below(&before, upgrade).map_err(Failure::usage_from)?;
+    let after = RunSet::below(&after, upgrade).map_err(Failure::usage_from)?;
     let run_counts = [
         RunCount {
             name: &args.before,
@@ -165,7 +165,7 @@ impl BaselineArgs {
             )));
         }
 
-        let runs = RunSet::named(names, upgrade).map_err(Failure::usage)?;
+        let runs = RunSet::named(names, upgrade).map_err(Failure::usage_from)?;
         let run_counts = [
             RunCount {
                 name: "the baseline",
@@ -216,7 +216,7 @@ impl Baseline {
 
     /// Compares the results in these directories with the baseline.
     pub(super) fn compare(&self, directories: &[PathBuf]) -> Result<(), Failure> {
-        let after = RunSet::read(directories, upgrade).map_err(Failure::runtime)?;
+        let after = RunSet::read(directories, upgrade).map_err(Failure::runtime_from)?;
         refuse_differences(&self.runs.differences_from(&after)).map_err(Failure::runtime)?;
         compare(
             &self.runs,

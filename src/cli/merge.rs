@@ -32,7 +32,7 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
         let name = path.display().to_string();
         let log = fs::read(path)
             .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
-        sum.add(&name, log).map_err(Failure::usage)?;
+        sum.add(&name, log).map_err(Failure::usage_from)?;
     }
 
     let unknown = sum.logs_without_run_comment();

@@ -38,13 +38,13 @@ pub(super) struct Args {
 pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
     let _copies =
         stored_results::fetch(args.directories.iter_mut().collect(), &args.storage).await?;
-    let results = ResultSet::read(&args.directories, upgrade).map_err(Failure::usage)?;
+    let results = ResultSet::read(&args.directories, upgrade).map_err(Failure::usage_from)?;
     for sweep in &results.sweeps {
         for note in &sweep.notes {
             eprint_warning(note);
         }
     }
-    let answer = results.answer().map_err(Failure::usage)?;
+    let answer = results.answer().map_err(Failure::usage_from)?;
 
     if args.markdown {
         let text = markdown::render_results(&results, &answer);
@@ -53,7 +53,7 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
             None => print_verbatim(text.trim_end()),
         }
     } else {
-        let html = page::page(&results, &answer).map_err(Failure::usage)?;
+        let html = page::page(&results, &answer).map_err(Failure::usage_from)?;
         let output = args.output.unwrap_or_else(|| page::FILE.into());
         write_text(&output, &html)?;
         print_verbatim(&short_answer(&answer, Some(&output)));

@@ -55,7 +55,7 @@ impl RoleArgs {
     /// Starts to serve metrics, if `--metrics-listen` asks for them.
     pub(super) fn serve_metrics(&self) -> Result<(), Failure> {
         if let Some(address) = self.metrics_listen {
-            metrics::listen(address).map_err(Failure::usage)?;
+            metrics::listen(address).map_err(Failure::usage_from)?;
         }
         Ok(())
     }

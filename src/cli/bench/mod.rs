@@ -184,7 +184,7 @@ pub(super) fn plan(args: Args, length: RunLength) -> Result<Exit, Failure> {
         &setup.config.output,
         place,
     )
-    .map_err(Failure::usage)?;
+    .map_err(Failure::usage_from)?;
     setup.warn_of_repeated_rows(&rates);
 
     if setup.config.output.json {

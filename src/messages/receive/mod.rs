@@ -139,7 +139,7 @@ pub(crate) async fn receive(
     };
 
     let remaining = options.count.map_or(usize::MAX, |count| count as usize);
-    options.metrics.serve(&queue).map_err(Failure::usage)?;
+    options.metrics.serve(&queue).map_err(Failure::usage_from)?;
     let mut receiver = Receiver {
         queue,
         options,

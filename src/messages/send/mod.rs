@@ -111,7 +111,7 @@ pub(crate) async fn send(
 ) -> Result<SendSummary, Failure> {
     // The producer is opened late, so this guard puts its series on the metrics page at once.
     let _producer_series = queue.expect_producer();
-    options.metrics.serve(queue).map_err(Failure::usage)?;
+    options.metrics.serve(queue).map_err(Failure::usage_from)?;
 
     let builder = producer_builder(queue, options, schema.as_ref(), checkpoints);
     let mut sender = Sender::new(queue, options, schema, builder, stop);

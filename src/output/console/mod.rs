@@ -114,12 +114,6 @@ pub(crate) fn print_clap_message(message: &clap::Error) {
 #[error("standard output could not be written: {0}")]
 pub(crate) struct StdoutError(ErrorKind);
 
-impl From<StdoutError> for String {
-    fn from(error: StdoutError) -> Self {
-        error.to_string()
-    }
-}
-
 /// Returns an error if not all lines could be written to standard output.
 pub(crate) fn check_stdout() -> Result<(), StdoutError> {
     match STDOUT_FAILURE.get() {

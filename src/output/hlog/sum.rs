@@ -44,12 +44,6 @@ impl SumError {
     }
 }
 
-impl From<SumError> for String {
-    fn from(error: SumError) -> Self {
-        error.to_string()
-    }
-}
-
 /// The sum of several interval logs.
 #[derive(Default)]
 pub(crate) struct HlogSum {

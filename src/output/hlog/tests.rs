@@ -47,6 +47,7 @@ fn sum_of(logs: &[&[u8]]) -> Result<HlogSum, String> {
     let mut sum = HlogSum::default();
     for (index, log) in logs.iter().enumerate() {
         sum.add(&format!("log {index}"), log.to_vec())
+            .map_err(|error| error.to_string())
             .map_err(|error| error.to_string())?;
     }
     Ok(sum)

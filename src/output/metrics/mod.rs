@@ -30,12 +30,6 @@ pub(crate) struct ListenError {
     cause: io::Error,
 }
 
-impl From<ListenError> for String {
-    fn from(error: ListenError) -> Self {
-        error.to_string()
-    }
-}
-
 /// Starts to serve a role's metrics at this address. Must be called within a tokio runtime.
 pub(crate) fn listen(address: SocketAddr) -> Result<(), ListenError> {
     role::start_collecting();

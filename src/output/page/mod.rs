@@ -22,7 +22,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use super::cost_table::NO_NAT;
 use super::findings::{comparison_rows, details, settings_lines};
 use super::hlog::SumError;
-use crate::analysis::{Answer, ExamplePrograms, Kind, ResultSet};
+use crate::analysis::{Answer, ExamplePrograms, Kind, ReadError, ResultSet};
 use chart::Chart;
 use curves::Curves;
 
@@ -43,15 +43,9 @@ pub(crate) enum PageError {
     #[error(transparent)]
     IntervalLog(#[from] SumError),
     #[error("{0}")]
-    Timeline(String),
+    Timeline(ReadError),
     #[error("{0}")]
     Percentiles(String),
-}
-
-impl From<PageError> for String {
-    fn from(error: PageError) -> Self {
-        error.to_string()
-    }
 }
 
 /// The HTML page of these results. It reads the interval log and the timeline of each rate.

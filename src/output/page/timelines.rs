@@ -59,9 +59,7 @@ impl<'a> RateTimelines<'a> {
             let Some(stored) = sweep.rates.iter().find(|stored| stored.result.rate == rate) else {
                 continue;
             };
-            let intervals = stored
-                .timeline()
-                .map_err(|error| PageError::Timeline(error.to_string()))?;
+            let intervals = stored.timeline().map_err(PageError::Timeline)?;
             timelines.push(Timeline {
                 sweep,
                 step: &stored.result,
