@@ -6,6 +6,7 @@ mod counted;
 pub(super) mod deployment;
 mod footprint;
 pub(super) mod kafka;
+mod projection;
 pub(super) mod saving;
 pub(super) mod time;
 mod traffic;
