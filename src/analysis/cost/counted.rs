@@ -72,8 +72,9 @@ pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
     let mut cost = traffic.cost(prices, info.kms_per_million, info.idle_pause());
 
     let consumers = info.run.processes.consumers;
-    let subscription_requests = info.run.subscription.requests_a_second(consumers);
-    let requests_per_consumer = subscription_requests.map(|count| count / f64::from(consumers));
+    let load = info.run.subscription.requests_per_second(consumers);
+    let requests_per_consumer =
+        [load.puts, load.gets, load.lists].map(|count| count / f64::from(consumers));
     cost = cost.with_subscription(prices, requests_per_consumer);
 
     if let Some(retention) = info.run.retention() {

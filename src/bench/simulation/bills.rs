@@ -41,10 +41,10 @@ fn leases_are_billed_apart_from_data() {
     finished.has_about("/bill/parts/data", 2.0 * PUT + 4.0 * GET, 0.1);
     finished.has_about("/bill/parts/commits", 2.0 * PUT, 0.02);
     finished.has("/bill/parts/finding_commits", 3.8 * GET..=30.0 * GET);
-    let [puts, gets, lists] = bench.info.run.subscription.requests_a_second(2);
+    let load = bench.info.run.subscription.requests_per_second(2);
     finished.has_about(
         "/bill/parts/subscriptions",
-        (puts + lists) * PUT + gets * GET,
+        (load.puts + load.lists) * PUT + load.gets * GET,
         0.15,
     );
     let requests = ["data", "commits", "finding_commits", "subscriptions"];

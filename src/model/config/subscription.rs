@@ -9,6 +9,7 @@ use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, FromArgMatches, 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::model::cost::Load;
 use crate::model::units::{Seconds, count, parse_bytes, parse_ms, parse_seconds_or_none};
 use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
 use s3mq_queue::{SubscriptionName, SubscriptionType};
@@ -366,10 +367,16 @@ impl SubscriptionArgs {
 
     /// PUTs, GETs and LISTs a second that this many consumers of a table send for the state of one
     /// subscription.
-    pub(crate) fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
-        match self.settings(ConsumerSettings::default()) {
-            Some(subscribed) => subscribed.options.requests_a_second(consumers),
-            None => [0.0; 3],
+    pub(crate) fn requests_per_second(&self, consumers: u16) -> Load {
+        let Some(subscribed) = self.settings(ConsumerSettings::default()) else {
+            return Load::default();
+        };
+        let [puts, gets, lists] = subscribed.options.requests_a_second(consumers);
+        Load {
+            puts,
+            gets,
+            lists,
+            ..Load::default()
         }
     }
 
