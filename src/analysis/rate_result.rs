@@ -11,11 +11,11 @@ use serde_json::Value;
 use super::ownership::{InvocationKey, Origin, RateFile, why_no_results};
 use super::settings::{differing_settings, refit_note};
 use super::{MissingFields, ReadError, RunContext, Settings};
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::result::{FormatError, RunInfo, StepReport};
 
 /// Gives the content of a `{rate}.json` the shape that this build writes, or says why it can't be
 /// read. A command passes in the one function that knows earlier formats.
-pub(crate) type Upgrade = fn(&mut Value) -> Result<MissingFields, String>;
+pub(crate) type Upgrade = fn(&mut Value) -> Result<MissingFields, FormatError>;
 
 /// A rate of a finished sweep, as read from `{rate}.json`.
 #[derive(Clone, Debug, Deserialize)]

@@ -4,12 +4,12 @@
 use serde_json::{Value, json};
 
 use crate::analysis::MissingFields;
-use crate::model::result::{FORMAT_FIELD, readable_format};
+use crate::model::result::{FORMAT_FIELD, FormatError, readable_format};
 use crate::model::store::{BucketType, StoreKind, StoreTraits};
 
 /// Gives a `{rate}.json` the shape that this build writes. JSON that isn't a result is left for
 /// deserialization to refuse.
-pub(crate) fn upgrade(file: &mut Value) -> Result<MissingFields, String> {
+pub(crate) fn upgrade(file: &mut Value) -> Result<MissingFields, FormatError> {
     let format = match file.get(FORMAT_FIELD) {
         Some(version) => readable_format(version)?,
         None if file.pointer("/result/producers").is_some() => 2,

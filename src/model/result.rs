@@ -37,17 +37,21 @@ pub(crate) const FORMAT_VERSION: u64 = 3;
 pub(crate) const FORMAT_FIELD: &str = "format_version";
 
 /// The version that a file states, or why this build can't read the file.
-pub(crate) fn readable_format(version: &serde_json::Value) -> Result<u64, String> {
+pub(crate) fn readable_format(version: &serde_json::Value) -> Result<u64, FormatError> {
     match version.as_u64() {
         Some(version @ 1..=FORMAT_VERSION) => Ok(version),
-        Some(0) | None => Err(format!(
-            "its {FORMAT_FIELD}, {version}, is not a version number; run the bench again"
-        )),
-        Some(_) => Err(format!(
-            "it has {FORMAT_FIELD} {version}, and this s3mq reads up to {FORMAT_VERSION}; \
-             upgrade s3mq"
-        )),
+        Some(0) | None => Err(FormatError::NotAVersion(version.to_string())),
+        Some(version) => Err(FormatError::TooNew(version)),
     }
+}
+
+/// Why this build can't read the format that a file states.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FormatError {
+    #[error("its {FORMAT_FIELD}, {0}, is not a version number; run the bench again")]
+    NotAVersion(String),
+    #[error("it has {FORMAT_FIELD} {0}, and this s3mq reads up to {FORMAT_VERSION}; upgrade s3mq")]
+    TooNew(u64),
 }
 
 /// What carries the messages.

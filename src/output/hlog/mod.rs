@@ -23,6 +23,7 @@ use serde_json::Value;
 use strum::VariantArray;
 
 use crate::measure::{Latencies, Stage};
+use crate::model::result::FormatError;
 
 pub(crate) use sum::{HlogSum, SumError, latencies_of_log};
 pub(crate) use writer::{Hlog, HlogRun};
@@ -50,7 +51,7 @@ pub(crate) enum ParseError {
     Histogram { tag: String, detail: String },
     /// The run comment states a version of the results format that this build can't read.
     #[error("{0}")]
-    FormatVersion(String),
+    FormatVersion(FormatError),
 }
 
 /// A line of a log: the histogram of one tag in one interval.

@@ -244,7 +244,7 @@ fn comparable_run(log: &[u8]) -> Result<RunFields, ParseError> {
     };
     let mut run = parse_run_line(&line).unwrap_or_default();
     if let Some(version) = run.remove(FORMAT_FIELD) {
-        readable_format(&version).map_err(|error| ParseError::FormatVersion(error.to_string()))?;
+        readable_format(&version).map_err(ParseError::FormatVersion)?;
     }
     if let Some(Value::String(header)) = run.get_mut("store_server") {
         *header = comparable_header(header);
