@@ -127,7 +127,7 @@ impl Oracle<'_> {
         // A merged file may hold a message beyond the retention, which no consumer can count on.
         let is_cleaned = message.cleaned_at.is_some_and(|at| at < opening.end);
         let is_too_old = message.committed_at() + self.history.retention < opening.end;
-        let has_expiry = self.history.has_expiry();
-        !message.commits.is_empty() && !was_absent && !(has_expiry && is_cleaned && is_too_old)
+        let has_expired = self.history.has_expiry() && is_cleaned && is_too_old;
+        !message.commits.is_empty() && !was_absent && !has_expired
     }
 }
