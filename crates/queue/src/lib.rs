@@ -107,8 +107,8 @@ pub mod low_level {
         lock_prefix, maintain, make_checkpoint, mark_directory, preload, preload_as,
         refuse_foreign, seek_subscription, subscription_stats, what_is_left,
     };
-    pub use crate::consume::consumer::Start;
     pub use crate::consume::discovery::Poll;
+    pub use crate::consume::options::Start;
     pub use crate::consume::received::{BatchPart, LostFile, Received, ReceivedBatch};
     pub use crate::consume::tail::IDLE_LIST_INTERVAL;
     pub use crate::data::batch::Batch;
@@ -121,10 +121,10 @@ pub mod low_level {
     pub use crate::log::lake::Discovery;
     #[doc(hidden)]
     pub use crate::produce::cadence::Cadence;
-    pub use crate::produce::checkpointer::{Checkpoint, CheckpointOutcome};
     pub use crate::produce::notice::Notice;
+    pub use crate::produce::notice::{Checkpoint, CheckpointOutcome};
     pub use crate::produce::preload::{PreloadOptions, Preloaded, Writers};
-    pub use crate::produce::producer::Appended;
+    pub use crate::produce::progress::Appended;
     pub use crate::produce::transactional_producer::Transaction;
     pub use crate::retention::{Maintained, RetentionOptions};
     pub use crate::subscription::{

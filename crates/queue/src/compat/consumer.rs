@@ -6,8 +6,10 @@ use std::time::Duration;
 use s3mq_clock::Anchor;
 
 use super::{Lake, QueueError};
-use crate::consume::consumer::{self, Start};
+use crate::consume::consumer::{self};
 use crate::consume::discovery::Poll;
+use crate::consume::options;
+use crate::consume::options::Start;
 use crate::consume::received::Received;
 use crate::table::reading::Reading;
 
@@ -33,13 +35,13 @@ pub struct ConsumerOptions {
 impl Default for ConsumerOptions {
     fn default() -> Self {
         with_fields! {
-            consumer::ConsumerOptions::default() =>
+            options::ConsumerOptions::default() =>
             start, poll, max_inflight_messages, max_inflight_bytes, ignore_removes, anchor;
         }
     }
 }
 
-impl From<(ConsumerOptions, &Lake)> for consumer::ConsumerOptions {
+impl From<(ConsumerOptions, &Lake)> for options::ConsumerOptions {
     fn from((options, lake): (ConsumerOptions, &Lake)) -> Self {
         with_fields! {
             options =>

@@ -18,10 +18,12 @@ use crate::data::parquet_file::DataFormat;
 use crate::error::CoreError;
 use crate::log::entry::ProducerEpoch;
 use crate::produce::cadence::Cadence;
-use crate::produce::checkpointer::CheckpointHook;
 use crate::produce::notice::Notice;
+use crate::produce::options;
+use crate::produce::options::CheckpointHook;
 use crate::produce::preload::{self, PreloadOptions, Preloaded, Writers};
-use crate::produce::producer::{self, Appended};
+use crate::produce::producer::{self};
+use crate::produce::progress::Appended;
 use crate::produce::transactional_producer::{self, Transaction};
 use crate::queue::ProducerBuilder;
 use crate::storage::Requests;
@@ -62,7 +64,7 @@ pub struct ProducerOptions {
 impl Default for ProducerOptions {
     fn default() -> Self {
         with_fields! {
-            producer::ProducerOptions::default() =>
+            options::ProducerOptions::default() =>
             producer_id, data_format, columns, max_inflight_batches, anchor, checkpoint_interval,
             group_commit, append_to_existing, notices;
             checkpoint_by: CheckpointBy::Thread
@@ -70,7 +72,7 @@ impl Default for ProducerOptions {
     }
 }
 
-impl From<ProducerOptions> for producer::ProducerOptions {
+impl From<ProducerOptions> for options::ProducerOptions {
     fn from(options: ProducerOptions) -> Self {
         with_fields! {
             options =>
@@ -82,8 +84,8 @@ impl From<ProducerOptions> for producer::ProducerOptions {
 }
 
 impl ProducerOptions {
-    fn with_schema(self, schema: &Schema, key: Option<&str>) -> producer::ProducerOptions {
-        producer::ProducerOptions {
+    fn with_schema(self, schema: &Schema, key: Option<&str>) -> options::ProducerOptions {
+        options::ProducerOptions {
             schema: Some(schema.clone()),
             key: key.map(str::to_owned),
             ..self.into()

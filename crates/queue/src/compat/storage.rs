@@ -83,7 +83,7 @@ pub async fn preflight_for(
 /// September 2025. Deleting an object then doesn't keep its last writer from writing it again.
 /// Fails if the object can't be deleted again.
 pub async fn if_match_creates(store: &Store, prefix: &Prefix) -> Result<bool, StorageError> {
-    Ok(storage::check_if_match(store, prefix).await?)
+    Ok(storage::if_match_creates_objects(store, prefix).await?)
 }
 
 /// Measures `count` round trips of each request the queue makes, one after the other over warm

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{ConsumerOptions, Lake, SubscriptionError};
-use crate::consume::consumer::Start;
+use crate::consume::options::Start;
 use crate::consume::position::Position;
 use crate::subscription::{self, Delivery, Messages, SubscriptionHandle, SubscriptionStats};
 use crate::subscription_spec::{SubscriptionName, SubscriptionType};

@@ -20,6 +20,7 @@ use super::fetch::Fetched;
 use super::follower::{FetchTask, Followed, Follower, Next, Selection};
 use super::inflight::{Bounds, ReadAhead};
 use super::left_out::{LeftOutWarning, warn_of_skipped};
+use super::options::ConsumerOptions;
 use super::position::Position;
 use super::received::Received;
 use super::sequences::Sequences;
@@ -28,8 +29,6 @@ use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::storage::Direction;
 use crate::table::replay::Replay;
-
-pub use super::options::{ConsumerOptions, Start};
 
 /// Receives the messages of a queue.
 #[derive(Debug)]
@@ -219,7 +218,7 @@ impl Consumer {
         self.cold_open
     }
 
-    /// Versions that the log no longer has, if [`Start::Earliest`] was requested.
+    /// Versions that the log no longer has, if `Start::Earliest` was requested.
     pub(crate) fn missing_history(&self) -> Option<RangeInclusive<u64>> {
         self.missing_history.clone()
     }

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
+use super::notice::{Checkpoint, CheckpointOutcome};
 use super::notice::{Notice, notify};
+use super::options::CheckpointHook;
 use super::options::ProducerOptions;
 use super::patience::Patience;
 use super::progress::Tip;
@@ -19,9 +21,6 @@ use crate::table::checkpoint::{
     CheckpointOptions, RecentEntries, make_checkpoint, next_due, requests_for,
 };
 use s3mq_clock::monotonic_ns;
-
-pub use super::notice::{Checkpoint, CheckpointOutcome};
-pub(crate) use super::options::CheckpointHook;
 
 /// How long a producer that has finished waits for its running checkpoint.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);

@@ -12,7 +12,10 @@ use tokio::task::JoinHandle;
 use super::cadence::Cadence;
 use super::checkpointer::Checkpointer;
 use super::group_commit::GroupCommit;
+use super::options::ProducerOptions;
 use super::pipeline::{Commits, NumberedBatch, Pipeline};
+use super::progress::Appended;
+use super::progress::{Progress, Tip};
 use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
 use crate::error::CoreError;
@@ -22,10 +25,6 @@ use crate::log::lake::Lake;
 use crate::table::access::Access;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::Committer;
-
-pub use super::options::ProducerOptions;
-pub use super::progress::Appended;
-pub(crate) use super::progress::{Progress, Tip};
 
 /// Appends messages to a queue, as one epoch.
 #[derive(Debug)]

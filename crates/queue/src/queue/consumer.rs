@@ -13,8 +13,9 @@ use super::prometheus::Registration;
 use super::{
     ConsumerMetrics, Error, ErrorKind, Message, MessageBatch, Queue, check_duration, resolve,
 };
-use crate::consume::consumer::{Consumer, ConsumerOptions};
+use crate::consume::consumer::Consumer;
 use crate::consume::discovery::Poll;
+use crate::consume::options::ConsumerOptions;
 use crate::consume::received::{Received, ReceivedBatch};
 use crate::consume::start_at::StartAt;
 use crate::error::CoreError;

@@ -45,7 +45,7 @@ pub use self::receipt::Receipt;
 pub use self::subscription::{
     QueueSubscription, Statistics, SubscriptionBuilder, SubscriptionControl,
 };
-use crate::consume::consumer::Start;
+use crate::consume::options::Start;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
 use crate::error::{CoreError, ErrorKind};

@@ -12,7 +12,7 @@ use super::{
     ConsumerBuilder, ConsumerMetrics, Error, Message, MessageBatch, Queue, check_duration, name_of,
     resolve,
 };
-use crate::consume::consumer::ConsumerOptions;
+use crate::consume::options::ConsumerOptions;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
 use crate::error::CoreError;

@@ -74,7 +74,8 @@ pub(super) async fn expire(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::produce::producer::{Producer, ProducerOptions};
+    use crate::produce::options::ProducerOptions;
+    use crate::produce::producer::Producer;
     use crate::storage::{Config, Store};
     use s3mq_clock::BootInstant;
     use s3mq_server::Server;

@@ -32,10 +32,12 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, advance, sleep, timeout};
 
 use crate::SubscriptionType::{Exclusive, Failover, KeyShared, Shared};
-use crate::consume::consumer::{Consumer, ConsumerOptions};
+use crate::consume::consumer::Consumer;
+use crate::consume::options::ConsumerOptions;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
-use crate::produce::producer::{Producer, ProducerOptions};
+use crate::produce::options::ProducerOptions;
+use crate::produce::producer::Producer;
 use crate::produce::transactional_producer::TransactionalProducer;
 use crate::retention::maintain;
 use crate::storage::{Config, Store};

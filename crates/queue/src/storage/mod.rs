@@ -44,7 +44,7 @@ pub(crate) use answers::outcome::RequestFailed;
 pub use answers::outcome::one_line;
 #[doc(hidden)]
 pub use checks::conditions::Conditions;
-pub(crate) use checks::conditions::{check_conditions, if_match_creates_objects as check_if_match};
+pub(crate) use checks::conditions::{check_conditions, if_match_creates_objects};
 pub use checks::preflight::Needs;
 pub(crate) use checks::preflight::PREFLIGHT;
 pub(crate) use checks::preflight::{check_store, what_is_left};

@@ -6,7 +6,7 @@
 
 use super::directory::{cursor_object, take_from_members};
 use super::state::State;
-use crate::consume::consumer::Start;
+use crate::consume::options::Start;
 use crate::error::CoreError;
 use crate::lease::Record;
 use crate::log::lake::Lake;

@@ -53,7 +53,7 @@ mod stats;
 
 use std::time::Duration;
 
-use crate::consume::consumer::ConsumerOptions;
+use crate::consume::options::ConsumerOptions;
 pub(crate) use crate::subscription_spec::SubscriptionType;
 pub use consumer::{Activity, SubscriptionHandle, WaitReason};
 pub(crate) use consumer::{Deliveries, Dispatcher, Progress, Receiver, Subscription, TimedWait};

@@ -133,7 +133,8 @@ mod tests {
 
     use super::*;
     use crate::Batch;
-    use crate::produce::producer::{Producer, ProducerOptions};
+    use crate::produce::options::ProducerOptions;
+    use crate::produce::producer::Producer;
     use crate::storage::{Config, Store};
 
     #[s3mq_testkit::test]

@@ -16,10 +16,10 @@ pub use self::stores::{
 };
 pub use self::subscriptions::{Dispatch, Inbox, Monitor, OpenSubscription};
 pub use super::producer::PacedProducer;
-pub use crate::consume::consumer::ConsumerOptions as ConsumerSettings;
+pub use crate::consume::options::ConsumerOptions as ConsumerSettings;
 pub use crate::log::ranges::{RANGE_BYTES, ranges_of};
 pub use crate::produce::batcher::Batcher;
-pub use crate::produce::producer::ProducerOptions as ProducerSettings;
+pub use crate::produce::options::ProducerOptions as ProducerSettings;
 pub use crate::subscription::SubscriptionOptions as SubscriptionSettings;
 
 /// The page and the metrics with which the roles of a bench answer Prometheus.

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use super::{ConsumerSettings, ProducerSettings};
 use crate::consume::received::Received;
 use crate::error::CoreError;
-use crate::produce::checkpointer::CheckpointHook;
+use crate::produce::options::CheckpointHook;
 use crate::queue::{Error, ProducerBuilder, Queue, QueueConsumer};
 use crate::storage::Requests;
 use crate::table::checkpoint::CheckpointOptions;

@@ -74,7 +74,7 @@ pub async fn check_conditions(
 
 /// Checks whether a PUT with `If-Match` creates an object that isn't there.
 pub async fn check_if_match(store: &Store, prefix: &Prefix) -> Result<bool, Error> {
-    storage::check_if_match(store, prefix)
+    storage::if_match_creates_objects(store, prefix)
         .await
         .map_err(store_error)
 }

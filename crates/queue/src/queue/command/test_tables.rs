@@ -2,8 +2,9 @@
 
 use futures::future::BoxFuture;
 
-use crate::consume::consumer::{Consumer, ConsumerOptions, Start};
+use crate::consume::consumer::Consumer;
 use crate::consume::follower::{Followed, Selection};
+use crate::consume::options::{ConsumerOptions, Start};
 use crate::consume::received::Received;
 use crate::error::CoreError;
 use crate::log::entry::Metadata;

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 use super::QueueProducer;
 use crate::data::batch::Batch;
 use crate::log::lake::Lake;
-use crate::produce::producer::Tip;
+use crate::produce::progress::Tip;
 use crate::table::access::Access;
 use crate::table::commit::Committer;
 use crate::table::writing::schema_for_writing;

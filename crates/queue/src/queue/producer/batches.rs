@@ -11,7 +11,7 @@ use super::Error;
 use crate::data::batch::Batch;
 use crate::produce::batcher::MAX_KEY_BYTES;
 use crate::produce::cadence::Cadence;
-use crate::produce::producer::Progress;
+use crate::produce::progress::Progress;
 
 /// The version of a batch, or why it has failed. It is set once.
 pub(super) type Outcome = Arc<SetOnce<Result<u64, Error>>>;

@@ -15,8 +15,9 @@ use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
 use crate::log::entry::ProducerEpoch;
 use crate::produce::cadence::Cadence;
+use crate::produce::options::ProducerOptions;
 use crate::produce::patience::Patience;
-use crate::produce::producer::{Appended, ProducerOptions, Tip};
+use crate::produce::progress::{Appended, Tip};
 use crate::queue::{Error, Queue};
 
 /// What the producer's task tells a [`PacedProducer`], which has a single epoch.

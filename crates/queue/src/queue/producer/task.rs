@@ -19,7 +19,9 @@ use crate::data::batch::Batch;
 use crate::error::{CoreError, ErrorKind};
 use crate::produce::cadence::Cadence;
 use crate::produce::fence::{Fence, Fenced};
-use crate::produce::producer::{Producer, ProducerOptions, Tip};
+use crate::produce::options::ProducerOptions;
+use crate::produce::producer::Producer;
+use crate::produce::progress::Tip;
 use crate::storage::{LOOK_INTERVAL, MAX_BACKOFF};
 use crate::table::access::Access;
 

@@ -7,8 +7,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-use crate::consume::consumer::{Consumer, ConsumerOptions, Start};
+use crate::consume::consumer::Consumer;
 use crate::consume::follower::{Followed, Selection};
+use crate::consume::options::{ConsumerOptions, Start};
 use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::log::lake::Lake;

@@ -31,7 +31,7 @@ use crate::log::entry::Txn;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::produce::checkpointer::Checkpointer;
-use crate::produce::producer::ProducerOptions;
+use crate::produce::options::ProducerOptions;
 use crate::subscription::messages::Messages;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::Committer;

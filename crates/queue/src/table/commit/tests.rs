@@ -1,6 +1,7 @@
 use super::*;
 use crate::log::entry::{EndOfStream, ProducerEpoch, commit_of_end};
-use crate::produce::producer::{Producer, ProducerOptions};
+use crate::produce::options::ProducerOptions;
+use crate::produce::producer::Producer;
 use crate::storage::{Config, Store};
 use crate::table::checkpoint::make_checkpoint;
 use s3mq_server::Server;

@@ -7,9 +7,10 @@ use object_store::path::Path;
 use serde_json::json;
 
 use super::*;
-use crate::produce::checkpointer::CheckpointOutcome;
+use crate::produce::notice::CheckpointOutcome;
+use crate::produce::options::ProducerOptions;
 use crate::produce::preload::{Writers, preload};
-use crate::produce::producer::{Producer, ProducerOptions};
+use crate::produce::producer::Producer;
 use crate::storage::{Config, Purpose, Store};
 use crate::{Batch, Notice, PreloadOptions};
 use s3mq_clock::Anchor;
