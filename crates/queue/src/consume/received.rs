@@ -269,7 +269,8 @@ impl<'a> BatchPart<'a> {
             }),
             numbers,
             stamps: self.batch.stamps.clone().map(|stamps| Stamps {
-                producer: stamps.producer.skip(before),
+                // Stamps go by a message's index in the batch, and not by its number in the file.
+                producer: stamps.producer.skip(self.messages.start as u64),
                 ..stamps
             }),
             committed_ms: self.batch.committed_ms,

@@ -320,6 +320,23 @@ fn a_copy_of_a_member_s_messages_has_their_positions_and_offsets() {
     );
 }
 
+#[test]
+fn a_copy_of_a_member_s_messages_has_their_stamps() {
+    let mut file = Arc::into_inner(messages(1, &[9, 3, 9, 5, 3]).batch).unwrap();
+    file.stamps = Some(crate::Stamps {
+        producer: crate::ProducerStamps::parse("0 0 0 0 0:10,1:11,2:12,3:13,4:14").unwrap(),
+        commit_sent_us: 0,
+        discovered_us: 0,
+        fetched_us: 0,
+        decoded_us: 0,
+    });
+    let own = file.select(vec![1, 3, 4]).unwrap();
+    let own = Messages::of_slots(own, &[3, 5, 3], 1);
+    let copy = Copies::new(0).detach(own.slice(1..3));
+    let stamps = copy.batch.stamps.as_ref().unwrap();
+    assert_eq!(stamps.producer.handed_over, [(0, 13), (1, 14)]);
+}
+
 /// What a plain model knows of a message.
 #[derive(Clone, Copy, Debug, Default)]
 struct Modelled {
