@@ -20,8 +20,8 @@ pub(crate) struct TimelineRow {
     pub(crate) sent: u64,
     /// Messages delivered in the interval, summed over all consumers.
     pub(crate) received: u64,
-    /// Messages handed over by the end of the interval that not every group of consumers has
-    /// received.
+    /// Messages that were handed over, and that some group of consumers has yet to receive. They
+    /// are counted at the end of the interval.
     pub(crate) backlog: u64,
     /// Latencies of the messages delivered in the interval, without the warm-up.
     pub(crate) latency: Option<LatencySummary>,

@@ -8,7 +8,8 @@ use crate::model::units::Rate;
 const FIRST_LOOK_SECONDS: f64 = 10.0;
 /// Looks become rarer by this factor, because each look is another chance to be wrong.
 const SPACING: f64 = 1.2;
-/// A look uses a higher confidence than the result does, for the same reason.
+/// The confidence needed to stop early. It is above that of the result, because each check is
+/// another chance to stop wrongly.
 const CONFIDENCE: f64 = 0.99;
 
 /// Decides when a rate has run for long enough.

@@ -39,7 +39,7 @@ const MAX_LAG_INTERVALS: f64 = 3.0;
 /// A verdict, and how certain it is.
 pub(super) struct Judgement {
     pub(super) verdict: Verdict,
-    /// Whether the verdict depends on a trend that the run didn't show.
+    /// Whether the verdict depends on the latency's trend, and that trend is unknown.
     pub(super) is_tentative: bool,
 }
 

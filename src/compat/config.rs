@@ -24,7 +24,7 @@ pub struct SubscriptionConfig {
 }
 
 impl SubscriptionConfig {
-    /// Converts this released form to the settings that a consumer of `lake` runs with.
+    /// Converts this public configuration to the private settings of a consumer of `lake`.
     pub(super) fn into_settings(self, lake: &Lake) -> Subscribed {
         let Self {
             name,

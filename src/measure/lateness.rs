@@ -344,8 +344,8 @@ fn may_be_level(points: &[Commit]) -> bool {
     };
     let mean = points.iter().map(Commit::lateness).sum::<f64>() / points.len() as f64;
     let ends_in_time = last.lateness() < mean + LATE_END_SECONDS;
-    // Transfers that share little bandwidth may all end together after the run. Their lateness then
-    // falls, although the store is overloaded.
+    // On a saturated link, all transfers may finish together after the run, so later commits look
+    // less late. To rule that out, the first commit must arrive by the time the last is ready.
     let arrived_while_sending = first.delivered <= last.ready;
     ends_in_time && arrived_while_sending
 }

@@ -151,7 +151,7 @@ impl Bench<'_> {
         )))
     }
 
-    /// Runs each layer once. Each round begins with the next layer.
+    /// Runs each layer once. The order rotates by one layer each round.
     async fn round(&self, round: usize, job: &Job) -> Result<Vec<Run>, Failure> {
         let layers = self.args.layers();
         let mut runs = Vec::new();

@@ -9,7 +9,8 @@ use crate::analysis::Saving;
 
 const MAX_REMARKS: usize = 3;
 
-/// The findings by sort. Each text is a clause, and each list has its most important finding first.
+/// The findings, grouped by kind. Each text is a clause, and each list has its most important
+/// finding first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Findings {
     /// What was sent, and why the figures don't describe a real, healthy store. Every condition is

@@ -70,8 +70,8 @@ impl<'a> RateRuns<'a> {
             return Err(NotComparable::Gap(gap));
         }
         let mut value = figure.value(run)?;
-        // Older results have no whole bill. Beside such a result, only the costs count that all
-        // runs record.
+        // Older results have no `bill`. If any run lacks it, all runs are compared by `cost` plus
+        // polling.
         if figure == Figure::Cost && self.iter().any(|other| other.bill.is_none()) {
             value = run.cost.usd_per_month() + run.polling_usd();
         }

@@ -30,7 +30,8 @@ const GROUP_FILE_BYTES: FileBytes = FileBytes {
 const STATISTICS_SHARE: f64 = 0.2;
 /// How long checkpoints name a removed file: until a round of retention has deleted it.
 const REMOVED_FILE_SECONDS: f64 = RetentionOptions::DELETED_FILE_RETENTION.as_secs_f64();
-/// Producers' checkpoints are at least this share of the table's versions apart.
+/// After a checkpoint, the table's version must grow by at least this fraction before a producer
+/// writes the next one.
 const CHECKPOINT_GROWTH: f64 = 0.05;
 
 /// The keys in one answer to a LIST.

@@ -49,7 +49,7 @@ pub(crate) const UNFINISHED: &str = "bench.partial";
 pub(crate) const UNFINISHED_TEXT: &str =
     "The latest bench of s3mq in this directory has finished no rate. The results are older.\n";
 
-/// Whether a later command began in this directory than the one that made its results.
+/// Whether the results here are from an earlier bench, because the latest one has finished no rate.
 pub(crate) fn is_outdated(directory: &Path) -> bool {
     is_ours(&directory.join(UNFINISHED))
 }

@@ -33,7 +33,7 @@ pub struct Payload {
     /// Draws the position in `pool`; `None` if padding always starts at its beginning.
     random: Option<SmallRng>,
     noise: Option<Noise>,
-    /// The second that `stamp` begins with.
+    /// The Unix time in the first ten digits of `stamp`, in whole seconds.
     second: i64,
     /// The last stamp that was written.
     stamp: [u8; STAMP_BYTES],

@@ -162,7 +162,8 @@ fn percentile_place(percentile: f64) -> Place {
     Place::new(percentile_x(percentile), &format!("{percentile}%"))
 }
 
-/// A line of latencies. Its name says if Kafka's client added to them.
+/// A line of latencies. Its name ends in "(slow client)" if Kafka's client held messages back at
+/// any rate.
 fn latency_line(sweeps: &[Sweep], sweep: &Sweep, name: &str, values: Vec<Option<f64>>) -> Line {
     let mut name = sweep.name_of(sweeps, name);
     let is_held_back = sweep

@@ -333,7 +333,8 @@ impl<'a> Tally<'a> {
         Ok(())
     }
 
-    /// Counts messages of a batch that were due at the same time; `None` if they have no due time.
+    /// Records consecutive messages of a batch that share a due time. If `due_us` is `None`, they
+    /// count as unreadable.
     fn measure_run(
         &mut self,
         indices: Range<u64>,
