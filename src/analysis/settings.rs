@@ -201,15 +201,16 @@ pub(super) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -
         .iter()
         .flat_map(|run| run.missing.settings.iter().copied())
         .collect();
-    let has_unrounded_warmup = runs.iter().any(|run| run.missing.rounded_warmup);
+    let any_lacks_rounded_warmup = runs.iter().any(|run| run.missing.rounded_warmup);
 
     let mut values_by_run = Vec::new();
     for run in runs {
         let mut settings = run.clone();
-        if has_unrounded_warmup {
+        if any_lacks_rounded_warmup {
             settings.round_warmup();
         }
         settings.add_kafka_defaults_of(runs);
+        // `by_name` leaves out the missing settings.
         settings.missing.settings.clone_from(&unrecorded);
         retain(&mut settings);
         values_by_run.push(settings.by_name());

@@ -125,6 +125,7 @@ fn warn_of_variable(variable: &str, command: &Command, definition: &Command) {
         .iter()
         .find(|renamed| renamed.usual_name == name)
     {
+        // A renamed option reads its usual variable unless the variable of its old name is set.
         eprint_warning(&format!(
             "the variable {variable} is ignored, since {} is set too",
             variable_of(renamed.pathway_name)

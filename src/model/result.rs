@@ -306,7 +306,7 @@ impl RunInfo {
         if self.notifications {
             options.poll = PollPolicy::Auto;
         }
-        // Only the default interval can be a fraction of a millisecond.
+        // The flag takes whole milliseconds, so an interval with a fraction must be the default.
         let ms = self.poll_interval_ms.round();
         let is_given = options.is_fixed() && (self.poll_interval_ms - ms).abs() < 1e-3;
         options.poll_interval_ms = is_given.then_some(ms as u64);

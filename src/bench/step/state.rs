@@ -32,8 +32,8 @@ pub(super) struct StepState {
 
 impl StepState {
     pub(super) fn new(run: &RunArgs, rate: Rate) -> Self {
-        // At a low rate, commits are as far apart as the messages. The sections are told so, since
-        // several consumers' copies of a message would hide that not every interval has a commit.
+        // At a low rate, commits are as far apart as the messages. `Sections` can't infer that from
+        // its counts, because several consumers may each count the same message.
         let message_spacing = Duration::from_secs_f64(rate.per_second().recip());
         let commit_spacing = run.commit.interval().max(message_spacing);
         let timeline = Timeline::new(

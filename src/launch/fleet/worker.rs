@@ -77,7 +77,7 @@ pub(crate) async fn work(
     drop(session.command_senders);
     session.roles.join_all().await;
 
-    // After a freeze, the leader is silent because it has given up on this worker.
+    // If this worker was frozen, the leader may be silent because it has given up on it.
     if is_broken && timeout(GRACE, is_over(run)).await == Ok(true) {
         return Err(Failure::runtime(format!(
             "{run} has ended without this worker; see the leader's output"
@@ -227,7 +227,7 @@ impl Session<'_> {
     }
 
     /// An anchor of this host that tells the leader's time, and has the same origin as the
-    /// leader's.
+    /// leader's. `origin_us` is by the leader's clock, and this host's is `offset_us` ahead of it.
     fn anchor_at(&self, origin_us: i64, offset_us: i64) -> io::Result<Anchor> {
         let local_origin_us = origin_us.saturating_add(offset_us);
         let monotonic_ns = self
