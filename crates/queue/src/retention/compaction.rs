@@ -22,6 +22,7 @@ use s3mq_seam::random;
 use super::age::youngest_ms;
 use super::change::Change;
 use super::commit_order;
+use super::vacuum::StoredFiles;
 use crate::blocking::offload;
 use crate::data::columns::{Layout, RowLayout};
 use crate::data::parquet_file::{self, Encoded, Opened};
@@ -50,6 +51,7 @@ pub(super) async fn compact(
     lake: &Lake,
     committer: &mut Committer,
     table: &Table,
+    stored: &StoredFiles,
     files: &[&LiveFile],
     files_at_once: usize,
 ) -> Result<u64, CoreError> {
@@ -81,6 +83,7 @@ pub(super) async fn compact(
     let mut compaction = Compaction {
         lake,
         committer,
+        stored,
         layout,
         latest_ms,
         foreign_ms: foreign.map(|file| file.committed_ms).collect(),
@@ -130,6 +133,7 @@ fn groups<'a>(batches: &'a [&'a LiveFile], files_at_once: usize) -> Vec<&'a [&'a
 struct Compaction<'a> {
     lake: &'a Lake,
     committer: &'a mut Committer,
+    stored: &'a StoredFiles,
     layout: Layout,
     /// The time of the last compacted file, in Unix milliseconds.
     latest_ms: i64,
@@ -214,7 +218,7 @@ impl Compaction<'_> {
         removed: &mut Vec<&'f LiveFile>,
     ) -> Result<Vec<CompactedFile>, CoreError> {
         let lake = self.lake;
-        let youngest_ms = youngest_fetched_ms(lake, batches, &fetched).await?;
+        let youngest_ms = youngest_fetched_ms(lake, self.stored, batches, &fetched).await?;
         let mut added = Vec::new();
         let mut run = Vec::new();
         for (&file, fetched) in batches.iter().zip(fetched) {
@@ -246,21 +250,30 @@ impl Compaction<'_> {
     }
 }
 
-/// Like [`youngest_ms`], without asking again for a file that the store refuses.
+/// Like [`youngest_ms`], but goes by the listing for a file that couldn't be read. A guess with a
+/// safety margin would date the merged files after other clients' later appends.
 async fn youngest_fetched_ms(
     lake: &Lake,
+    stored: &StoredFiles,
     batches: &[&LiveFile],
     fetched: &[Fetched],
 ) -> Result<i64, CoreError> {
     let mut served = Vec::new();
-    let mut refused_ms = 0;
+    let mut unread_ms = 0;
     for (&file, fetched) in batches.iter().zip(fetched) {
-        match fetched {
-            Fetched::Refused(_) => refused_ms = (file.committed_ms + MAX_SKEW_MS).max(refused_ms),
-            _ => served.push(file),
-        }
+        let written_ms = match (fetched, stored.written_ms(&file.path)) {
+            (Fetched::Intact(_) | Fetched::Large(_), _) => {
+                served.push(file);
+                continue;
+            }
+            (_, Some(listed_ms)) => listed_ms.max(file.committed_ms),
+            // The listing agrees with the GETs that the file is lost, so it can't expire too early.
+            (Fetched::Damaged(_), None) => file.committed_ms,
+            (Fetched::Refused(_), None) => file.committed_ms + MAX_SKEW_MS,
+        };
+        unread_ms = unread_ms.max(written_ms);
     }
-    Ok(youngest_ms(lake, &served).await?.max(refused_ms))
+    Ok(youngest_ms(lake, &served).await?.max(unread_ms))
 }
 
 /// Returns what takes the place of a run of batches. If that is a new file, the batches are

@@ -192,8 +192,15 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     let expired_files = expired.len() as u64;
     let mut compacted_files = 0;
     if options.compact {
-        compacted_files =
-            compact(lake, &mut committer, &opened, &kept, options.files_a_commit).await?;
+        compacted_files = compact(
+            lake,
+            &mut committer,
+            &opened,
+            &stored,
+            &kept,
+            options.files_a_commit,
+        )
+        .await?;
     }
 
     // Without a new checkpoint, each query would replay the addition and the removal of every

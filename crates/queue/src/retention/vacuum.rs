@@ -54,6 +54,11 @@ impl StoredFiles {
         !self.is_in_grace(removed_ms) && is_data_file(path) && !self.written_ms.contains_key(path)
     }
 
+    /// When a file was stored; `None` if the listing lacks it.
+    pub(super) fn written_ms(&self, path: &str) -> Option<i64> {
+        self.written_ms.get(path).copied()
+    }
+
     fn is_in_grace(&self, removed_ms: i64) -> bool {
         removed_ms >= self.listed_ms - self.grace_ms
     }

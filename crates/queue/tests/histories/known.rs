@@ -228,3 +228,15 @@ fn a_handler_hangs_on_its_last_attempt_while_others_wait_for_theirs() {
     ]));
     assert_eq!(dead_letters(&record), 1);
 }
+
+#[test]
+fn another_client_appends_after_a_compaction_that_met_a_lost_file() {
+    let record = assert_promises_hold(&history([
+        at(0, one_message()),
+        at(2, one_message()),
+        at(4, Role::LostFile),
+        at(5, compaction(2)),
+        at(7, Role::OtherClient(Operation::Append)),
+    ]));
+    assert_eq!(merged_messages(&record), 2);
+}
