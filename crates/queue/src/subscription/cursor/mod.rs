@@ -219,7 +219,9 @@ impl Cursor {
 
     /// Records that the unacknowledged messages at these offsets back off until this Unix second.
     pub(super) fn back_off(&mut self, offsets: Range<Offset>, due_seconds: u32) {
-        self.due.insert(offsets, due_seconds);
+        for open in self.done.gaps(offsets) {
+            self.due.insert(open, due_seconds);
+        }
     }
 
     /// Records how the unacknowledged messages at these offsets have failed.
@@ -411,6 +413,15 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    /// In `key_shared`, the offsets of a message that is read again may cover acknowledged ones.
+    #[test]
+    fn only_unacknowledged_offsets_back_off() {
+        let mut cursor = Cursor::at(Position::default());
+        cursor.ack(1..2);
+        cursor.back_off(0..2, 7);
+        assert_eq!(cursor.hand_over().due, [(0, 1, 7)]);
+    }
 
     fn position(version: u64, file: u32, message: u64) -> Position {
         Position {
