@@ -22,9 +22,22 @@ pub(super) async fn produce(world: &World, round_trip: Duration, process: usize,
     };
     match timeout(patience, run_producer(world, round_trip, process, plan)).await {
         Ok(Ok(())) => {}
+        Ok(Err(error)) if has_lost_first_commit(world, process, &error) => {}
         Ok(Err(error)) => world.fail(format!("p{process} fails: {error}")),
         Err(_) => world.fail(format!("p{process} never gets its turn")),
     }
+}
+
+/// Whether a producer rightly reports that both the file and the entry of its first commit are gone.
+fn has_lost_first_commit(world: &World, process: usize, error: &Error) -> bool {
+    let record = world.record();
+    let Some(first) = record.messages.get(&Id { process, number: 0 }) else {
+        return false;
+    };
+    let is_reported = error
+        .to_string()
+        .contains("gone that this producer committed");
+    is_reported && first.is_in_lost_file && first.cleaned_at.is_some()
 }
 
 async fn run_producer(
