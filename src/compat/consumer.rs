@@ -24,16 +24,17 @@ pub use crate::model::workload::due_us;
 pub struct Config {
     /// How the consumer follows the queue, and the clock for received times.
     pub queue: ConsumerOptions,
-    /// End after this many messages, whichever streams have ended.
+    /// End after this many messages, regardless of which producers have ended their streams.
     pub expected_messages: Option<u64>,
     /// Without `expected_messages`, end when this many producers have ended their streams.
     pub producers: usize,
     /// Messages between two rows of percentiles.
     pub log_frequency: u64,
-    /// Messages that were due within this time after the first one are in no latency figure.
+    /// Messages that were due within this time after the first message are excluded from all
+    /// latency figures.
     pub warmup: Duration,
-    /// How long messages are measured after the warm-up. Messages that were due later are in no
-    /// latency figure; `None` means no limit.
+    /// How long messages are measured after the warm-up. Messages that were due later are excluded
+    /// from all latency figures. `None` means no limit.
     pub measured: Option<Duration>,
     /// Give up if no message was received or lost within this time after the start. Time in which
     /// the store doesn't answer is not counted, here and in `drain_timeout`.
@@ -58,8 +59,8 @@ pub trait Sink {
     /// Takes an event.
     fn report(&mut self, event: Event);
 
-    /// Called with the size of the first message in bytes, 0 for the user's own messages, and the
-    /// `Server` header of the store.
+    /// Called with the size of the first message in bytes, and with the store's `Server` header.
+    /// The size is 0 if the user supplied the messages.
     fn first_message(&mut self, _bytes: usize, _store_server: Option<String>) -> io::Result<()> {
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! The released errors of the roles, and the exit codes of the queue's released errors.
+//! The roles' error types from the public API of earlier releases, and the exit codes for the
+//! queue's error types from those releases.
 
 use std::io;
 
@@ -31,7 +32,7 @@ impl From<SubscriptionError> for ConsumerError {
     }
 }
 
-/// The released form of a consumer's error.
+/// Converts a consumer's error to the public error type of earlier releases.
 pub(super) fn consumer_error(error: ReceiveError) -> ConsumerError {
     match error {
         ReceiveError::Queue(error) => error.into_released().into(),
@@ -39,7 +40,7 @@ pub(super) fn consumer_error(error: ReceiveError) -> ConsumerError {
     }
 }
 
-/// The released form of a producer's error.
+/// Converts a producer's error to the public error type of earlier releases.
 pub(super) fn producer_error(error: Error) -> QueueError {
     match error.into_released() {
         SubscriptionError::Queue(error) => error,
@@ -47,7 +48,8 @@ pub(super) fn producer_error(error: Error) -> QueueError {
     }
 }
 
-/// Classifies a released error, so that it gets the same exit code and advice as the present one.
+/// Classifies a `QueueError`, the error type of earlier releases, so that it gets the same exit
+/// code and advice as the equivalent error of the current type.
 fn problem(error: &QueueError) -> Problem {
     match error {
         QueueError::Stalled { .. } => Problem::Stalled,

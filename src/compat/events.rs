@@ -65,7 +65,8 @@ pub enum Event {
     },
 }
 
-/// Passes an event on to `report`, if it is of a kind that was released.
+/// Converts an event to the public `Event` type and passes it to `report`. Kinds of events that
+/// earlier releases didn't have are dropped.
 pub(super) fn report_if_released(event: Present, mut report: impl FnMut(Event)) {
     let released = match event {
         Present::Ready => Event::Ready,

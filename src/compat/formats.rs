@@ -7,8 +7,8 @@ use crate::analysis::MissingFields;
 use crate::model::result::{FORMAT_FIELD, FormatError, readable_format};
 use crate::model::store::{BucketType, StoreKind, StoreTraits};
 
-/// Gives a `{rate}.json` the shape that this build writes. JSON that isn't a result is left for
-/// deserialization to refuse.
+/// Upgrades the content of a `{rate}.json` to the format that this build writes. JSON that isn't a
+/// result causes no error here, because deserialization rejects it later.
 pub(crate) fn upgrade(file: &mut Value) -> Result<MissingFields, FormatError> {
     let format = match file.get(FORMAT_FIELD) {
         Some(version) => readable_format(version)?,

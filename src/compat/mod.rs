@@ -1,5 +1,6 @@
-//! What earlier releases wrote and offered, and how it maps to this one (`docs/compatibility.md`).
-//! Only `lib.rs` and `cli` import it; the rest of the crate knows only the present names and types.
+//! Maps the file formats, options and library API of earlier releases to the current release
+//! (`docs/compatibility.md`). Only `lib.rs` and `cli` import this module. The rest of the crate
+//! uses only the current names and types.
 
 pub mod config;
 pub mod consumer;

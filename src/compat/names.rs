@@ -13,8 +13,8 @@ use s3mq_server::read_toml;
 pub use s3mq_queue::{self as queue, storage};
 
 impl ProcessArgs {
-    /// The number of consumers on all tables together. With several subscriptions, it counts the
-    /// consumers of one.
+    /// The number of consumers on all tables together. If there are several subscriptions, this is
+    /// the number for each subscription.
     pub fn all_consumers(&self) -> u16 {
         self.consumers * self.tables
     }
@@ -46,7 +46,8 @@ const CONSUMER_OPTIONS: [RenamedOption; 3] = [
     },
 ];
 
-/// Adds the earlier flags and variables to a command whose options have their present variables.
+/// Adds the deprecated flags and environment variables to `command`. Its options must already have
+/// their current environment variables.
 pub(crate) fn with_earlier_options(command: Command) -> Command {
     if command.get_name() == "consumer" {
         command.mut_args(with_earlier_name)
@@ -55,8 +56,8 @@ pub(crate) fn with_earlier_options(command: Command) -> Command {
     }
 }
 
-/// Gives a renamed option its earlier flag as an alias. An option can have only one variable, so
-/// it gets the earlier variable only if that is set and the present one isn't.
+/// Gives a renamed option its earlier flag as an alias. clap allows only one environment variable
+/// for an option, so the earlier variable is used only if it is set and the current variable isn't.
 fn with_earlier_name(option: Arg) -> Arg {
     const SWITCHES: [&str; 12] = [
         "1", "0", "true", "false", "t", "f", "yes", "no", "y", "n", "on", "off",
@@ -69,7 +70,8 @@ fn with_earlier_name(option: Arg) -> Arg {
     };
 
     let value = std::env::var_os(renamed.earlier_variable).unwrap_or_default();
-    // `S3MQ_RAW_OUTPUT=1` is the switch of `s3mq bench`, and names no file.
+    // A value such as `S3MQ_RAW_OUTPUT=1` is meant for the on/off option of `s3mq bench`, so it
+    // must not be taken as a file name.
     let is_switch = renamed.earlier_flag == "raw-output"
         && SWITCHES.iter().any(|word| value.eq_ignore_ascii_case(word));
     let has_present_variable = option.get_env().and_then(std::env::var_os).is_some();
@@ -179,8 +181,8 @@ impl DelayArgs {
         self.delay.iter().filter(|delay| delay.ms > 0)
     }
 
-    /// The flag with its values, which ends the name of a store's faults; `None` if nothing is
-    /// delayed.
+    /// The `--delay` flag with its values, as text to append to the name of a store's fault rules.
+    /// Returns `None` if nothing is delayed.
     pub(crate) fn name(&self) -> Option<String> {
         let values = self.values();
         if values.is_empty() {
@@ -197,7 +199,7 @@ impl DelayArgs {
             .join(",")
     }
 
-    /// The text of a fault file with the delays as its last rules.
+    /// Appends the delays as rules to `faults`, the text of a fault file, and returns the new text.
     pub(crate) fn added_to(&self, faults: &str) -> Result<String, String> {
         let mut file: Table = read_toml(faults)?;
         let mut rules = file
@@ -223,7 +225,7 @@ impl DelayArgs {
     }
 }
 
-/// The values of `--delay` in the name of a store's faults.
+/// Extracts the values of `--delay` from the name of a store's fault rules.
 pub(super) fn delays(faults: &str) -> &str {
     faults
         .rsplit_once(DELAY_FLAG)

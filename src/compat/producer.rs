@@ -39,7 +39,7 @@ pub struct Config {
     /// The user's messages, if they are sent instead of generated ones. `queue` then needs the
     /// column of the due times.
     pub records: Option<Arc<Records>>,
-    /// The messages' keys, if they have any. `queue` then needs their column.
+    /// The messages' keys, if they have any. `queue` must then enable the key column.
     pub keys: Option<Keys>,
     /// Length of the timeline's intervals.
     pub interval: Duration,

@@ -1,7 +1,7 @@
 //! The results of a run, and their files.
 //!
-//! [`RunInfo`] and [`StepReport`] are as they were released. Result files have more fields, which
-//! reading leaves out.
+//! [`RunInfo`] and [`StepReport`] keep the fields with which they were released. Current result
+//! files have more fields, which are ignored when a file is read into these types.
 
 use std::collections::BTreeMap;
 
@@ -187,8 +187,8 @@ pub struct StepReport {
 }
 
 impl StepReport {
-    /// The number of messages that all consumers together should receive: each consumer all
-    /// messages of its table or, with a subscription, its share of them.
+    /// The number of messages that all consumers together should receive. Each consumer should
+    /// receive all messages of its table, except that consumers of a subscription share them.
     pub fn to_receive(&self) -> u64 {
         // Consumers of a subscription share the messages.
         if self.consumer.subscription.is_some() {

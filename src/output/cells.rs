@@ -33,7 +33,8 @@ impl Percentile {
         }
     }
 
-    /// The mark of this percentile of a rate's latency. It is empty if the value can be trusted.
+    /// The mark to print before this percentile of a rate's latency if it has too few samples. The
+    /// mark is empty if the value can be trusted.
     pub(super) fn mark_in(self, step: &StepReport) -> &'static str {
         latency_mark(step, f64::from(self as u8))
     }

@@ -10,7 +10,7 @@ use crate::model::units::{Rate, Seconds};
 pub(super) const NO_NAT: &str =
     "On AWS, the bill assumes a gateway VPC endpoint: a NAT gateway charges for every byte.";
 
-/// The requests a second of each rate, and what it stores in production.
+/// A table of each rate's requests per second, and of the data it would store in production.
 pub(super) fn footprint_table(info: &RunInfo, steps: &[StepReport]) -> String {
     let retention_seconds = info.run.retention().map(Seconds::as_f64);
     let when = Stored::retention_phrase(retention_seconds);
@@ -172,8 +172,8 @@ fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
     text
 }
 
-/// Says at which of the sustained rates the store costs more than a broker. Returns `None` if no
-/// rate is sustained, or if polling could change which side is cheaper.
+/// A line that names the sustained rates at which the store costs more than a broker. Returns
+/// `None` if no rate is sustained, or if the cost of polling could change which side is cheaper.
 fn broker_line(broker_usd: f64, steps: &[StepReport]) -> Option<String> {
     let mut cheaper_rates = Vec::new();
     let mut costlier_rates = Vec::new();

@@ -58,7 +58,8 @@ fn paragraphs(parts: &[String]) -> String {
     paragraphs.join("\n\n")
 }
 
-/// A line for the store's model and one for its injected faults, if it has them.
+/// Notes that the store is simulated: a line for its latency model and a line for its injected
+/// faults, where these apply.
 fn simulation_notes(info: &RunInfo, steps: &[StepReport]) -> Vec<String> {
     let mut notes = info.injected();
     let is_simulated = info.store_traits.is_modelled || info.store_traits.has_faults;
@@ -129,7 +130,7 @@ pub(super) fn rate_rows(sweeps: &[Sweep]) -> Vec<Row> {
     rows
 }
 
-/// The columns that are shown only if some rate has a use for them.
+/// Which optional columns are shown. A column is shown only if it applies to at least one rate.
 struct ExtraColumns {
     clock_uncertainty: bool,
     catch_up: bool,

@@ -42,8 +42,8 @@ fn production_section(examples: &ExamplePrograms) -> String {
     text
 }
 
-/// Makes an indented code block. Text from outside could end a fenced block, but not an indented
-/// block.
+/// Makes an indented code block. A fenced block isn't used, because untrusted text could contain a
+/// fence and so end the block.
 fn code_block(text: &str) -> String {
     let mut block = String::new();
     for line in text.split(['\n', '\r']) {
@@ -109,8 +109,8 @@ fn table_line(cells: &[String]) -> String {
     format!("| {} |\n", cells.join(" | "))
 }
 
-/// Escapes Markdown and HTML, which text from outside, such as a store's `Server` header, may
-/// contain.
+/// Escapes Markdown and HTML syntax. Untrusted text, such as a store's `Server` header, may contain
+/// either.
 fn escaped(text: &str) -> String {
     let mut escaped = String::new();
     for c in text.chars() {

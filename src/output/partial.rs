@@ -111,8 +111,8 @@ fn create_locked(path: &Path) -> io::Result<File> {
 /// Creates a directory for results and proves that files can be written there.
 pub(crate) fn prepare_directory(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory).map_err(|error| with_path(directory, &error))?;
-    // Several processes may test the same directory at once, so the file has no name, or a unique
-    // one.
+    // The test file is unnamed or has a unique name, because several processes may test the same
+    // directory at once.
     tempfile::tempfile_in(directory).map_err(|error| {
         let message = format!("no file can be written to {}: {error}", directory.display());
         io::Error::new(error.kind(), message)
@@ -176,7 +176,7 @@ fn is_written_in_place(target: &Path) -> bool {
     fs::metadata(target).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
 }
 
-/// Adds the file's name to an error, and ignores that the file doesn't exist.
+/// Treats a "not found" error as success, and adds the file's name to any other error.
 fn ignore_not_found(path: &Path, result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(with_path(path, &error)),

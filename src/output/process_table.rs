@@ -1,5 +1,5 @@
-//! The printed table with the results of each process of a rate and of all together, for rates with
-//! several processes.
+//! The printed table for rates that ran with several processes. It shows the results of each
+//! process, and the totals.
 
 use super::cells::{Percentile, or_dash, percentile_ms};
 use super::table::{Row, text_table};

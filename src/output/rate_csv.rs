@@ -30,7 +30,7 @@ impl<W: Write> RateCsv<W> {
         self.writer.flush()
     }
 
-    /// Returns the file to be finished.
+    /// Returns the underlying writer, so that the caller can finish the file.
     pub(crate) fn into_inner(self) -> io::Result<W> {
         self.writer
             .into_inner()

@@ -14,7 +14,8 @@ pub(crate) fn rate_json(info: &RunInfo, step: &StepReport) -> Vec<u8> {
     rate_json_of(json!(file))
 }
 
-/// The bytes of a file with these fields. Some fields are also copied to their deprecated names.
+/// Serializes `file` as the content of `{rate}.json`. Some fields are also copied to their
+/// deprecated names.
 pub(crate) fn rate_json_of(mut file: Value) -> Vec<u8> {
     let result = &mut file["result"];
     for field in ["producer", "epoch"] {

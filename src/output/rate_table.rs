@@ -178,8 +178,8 @@ fn describe_pause(pause: &PauseSummary) -> String {
     text
 }
 
-/// Compares the p99 of a time during the pause and the catch-up with its p99 in the rest of the
-/// run. Returns `None` unless both were measured.
+/// Compares two p99 values of the measurement that `time` selects: during the pause and the
+/// catch-up, and in the rest of the run. Returns `None` unless both were measured.
 fn compare_p99(
     effect: &PauseEffect,
     time: fn(&BesidePause) -> Option<&LatencySummary>,

@@ -40,7 +40,8 @@ fn row(runs: &[Vec<StepReport>], rate: Rate) -> Row {
     ]
 }
 
-/// A percentile over all runs, in milliseconds. It is marked if it is unsure in any run.
+/// The cell for one percentile over all runs, in milliseconds. It is marked with `~` if any run has
+/// too few samples for this percentile.
 fn latency_cell(steps: &[&StepReport], percentile: Percentile) -> String {
     let is_unsure = steps
         .iter()

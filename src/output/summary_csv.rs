@@ -57,7 +57,7 @@ impl Cell {
     fn json(self) -> Value {
         match self {
             Self::Text(text) => text.into(),
-            // Only the empty text isn't a number. It becomes `null`.
+            // Parsing fails only if the cell is empty. An empty cell becomes `null`.
             Self::Number(text) => serde_json::from_str(&text).unwrap_or_default(),
             Self::Flag(flag) => flag.into(),
         }
@@ -263,7 +263,7 @@ fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     row.rate("megabytes_per_second", info.megabytes_per_second(step));
 }
 
-/// Adds what carried the messages, and how it behaved.
+/// Adds the columns that describe the transport and its behaviour.
 fn add_transport(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     // A store model and injected faults are named, because the figures then don't describe the
     // store itself.
@@ -300,7 +300,7 @@ fn add_catch_up(row: &mut SummaryRow, step: &StepReport) {
     }
 }
 
-/// Adds how sure the p99 and the verdict are.
+/// Adds the confidence interval of the p99, and whether the verdict is tentative.
 fn add_confidence(row: &mut SummaryRow, step: &StepReport) {
     let bounds = step.bounds(99.0);
     match bounds {

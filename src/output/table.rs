@@ -80,8 +80,8 @@ struct Column<'a> {
 }
 
 impl Layout<'_> {
-    /// Lays out `rows`, of which the first has the names of the columns. If the table is too wide
-    /// even without its optional columns, it continues below.
+    /// Lays out `rows`. The first row holds the column names. If the table is too wide even without
+    /// its optional columns, the remaining columns go into further blocks below.
     pub(super) fn render(&self, rows: &[Vec<String>]) -> RenderedTable {
         let mut columns = measure_columns(rows);
         for &name in self.optional_columns {

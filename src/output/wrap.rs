@@ -1,4 +1,4 @@
-//! Breaks sentences between words, since a terminal would break them anywhere.
+//! Wraps text at word boundaries, because a terminal would break lines in the middle of a word.
 
 use std::os::fd::AsFd;
 

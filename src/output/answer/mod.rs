@@ -14,7 +14,7 @@ const MAX_LINES: usize = 12;
 const MAX_WORDS: usize = 120;
 const MAX_COLUMNS: usize = 100;
 
-/// The columns that a table can do without if it is too wide, in this order.
+/// The columns that are dropped, in this order, while a table is too wide.
 const OPTIONAL_COLUMNS: [&str; 6] = [
     "95 % sure",
     "p50",
@@ -43,7 +43,8 @@ fn render(answer: &Answer, report: Option<&Path>, width: usize) -> String {
     let sentences = answer.sentences();
     let caveats = sentences.caveats;
 
-    // When much has gone wrong, the last remarks are left to the report.
+    // Remarks are dropped from the end until the answer is short enough, which is needed when much
+    // has gone wrong. The report still shows all remarks.
     let mut remarks = sentences.remarks;
     while !remarks.is_empty() && !is_short(&verdict, &caveats, &remarks) {
         remarks.pop();

@@ -58,8 +58,8 @@ pub(super) fn wrap_if_terminal(text: &str, stream: impl IsTerminal + AsFd) -> St
     }
 }
 
-/// Whether a stream is a terminal. The streams of a simulated process are pipes, wherever its test
-/// runs.
+/// Whether a stream is a terminal. This is always false in a simulated process, whose streams count
+/// as pipes even if the test runs in a terminal.
 pub(crate) fn is_terminal(stream: &impl IsTerminal) -> bool {
     !s3mq_seam::is_simulated() && stream.is_terminal()
 }

@@ -29,8 +29,8 @@ pub(crate) struct Progress {
     time_left: String,
 }
 
-/// Whether lines on standard error can be overwritten. The log of a CI job would keep every
-/// overwritten line.
+/// Whether lines on standard error can be overwritten. This is false in CI, because a job's log
+/// would keep every overwritten line.
 pub(crate) fn can_redraw_stderr() -> bool {
     let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
     let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());

@@ -1,4 +1,4 @@
-//! Adds up the latencies of logs, and refuses logs that don't go together.
+//! Adds up the latencies of interval logs, and rejects logs that are incompatible with each other.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -80,7 +80,7 @@ struct Fingerprint {
 }
 
 impl HlogSum {
-    /// Adds a log. An error calls the log by its `name`.
+    /// Adds a log to the sum. `name` identifies the log in error messages.
     pub(crate) fn add(&mut self, name: &str, mut log: Vec<u8>) -> Result<(), SumError> {
         // The parser takes complete lines only.
         if !log.ends_with(b"\n") {
@@ -112,7 +112,7 @@ impl HlogSum {
         check_unit(&log).map_err(unreadable)
     }
 
-    /// Refuses a run if an earlier log has another value for one of its fields.
+    /// Returns an error if a field of `run` has a different value in a log that was added earlier.
     fn check_same_run(&self, name: &str, run: &RunFields) -> Result<(), SumError> {
         for earlier in &self.logs {
             for (field, earlier_value) in &earlier.run {
@@ -173,10 +173,11 @@ impl HlogSum {
             .collect()
     }
 
-    /// The latencies from due to delivered over time, as a bench keeps them; `None` unless the logs
-    /// state their commit interval.
+    /// The end-to-end latencies, divided into sections of time in the same way as in a bench.
+    /// Returns `None` unless the logs record their commit interval.
     pub(crate) fn sections(&mut self) -> Option<Sections> {
-        // A log only says whether there were bursts, which is all that the sections depend on.
+        // A log doesn't record the exact pacing, only whether there were bursts. The sections need
+        // no more than that.
         let pacing = match self.run_field("has_bursts") {
             Some(_) => Pacing::Bursts,
             None => Pacing::Even,
@@ -201,8 +202,9 @@ impl HlogSum {
             autocommit_duration_ms: serde_json::from_value(stated_interval).ok()?,
         };
 
-        // The time counts once for each consumer, because each consumer measures its own copy of a
-        // message. Members of a subscription are treated alike, which errs towards fewer commits.
+        // `consumer_time` counts the time once for each consumer, because each consumer measures
+        // its own copy of a message. Members of a subscription are counted in the same way although
+        // they share the messages, so the number of commits may be underestimated.
         let deliveries = self.latencies_by_tag.get(E2E_TAG)?.count().max(1);
         let between_messages = self.consumer_time.div_f64(deliveries as f64);
         Some(commit.interval().max(between_messages))
@@ -221,7 +223,8 @@ impl HlogSum {
     }
 }
 
-/// The latencies from due to delivered in a log. An error calls the log by its `name`.
+/// Reads the end-to-end latencies (from due to delivered) of a log. `name` identifies the log in
+/// error messages.
 pub(crate) fn latencies_of_log(name: &str, log: &[u8]) -> Result<Latencies, SumError> {
     let e2e_prefix = format!("Tag={E2E_TAG},");
     let mut without_stages = Vec::new();
@@ -261,8 +264,9 @@ fn hash_line(tag: &str, histogram: &Histogram<u64>, hasher: &mut DefaultHasher) 
     }
 }
 
-/// Refuses a log that doesn't state our unit, because logs of other programs are mostly in
-/// nanoseconds. A log that states the unit needs no intervals, since a run may measure nothing.
+/// Rejects a log that doesn't declare microseconds as its unit, because logs of other programs are
+/// mostly in nanoseconds. A log that declares the unit is valid even without intervals, since a run
+/// may measure nothing.
 fn check_unit(log: &[u8]) -> Result<(), ParseError> {
     let states_unit = log.windows(UNIT.len()).any(|text| text == UNIT.as_bytes());
     if states_unit {

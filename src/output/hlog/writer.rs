@@ -38,7 +38,8 @@ pub(crate) struct HlogRun {
     /// With the fixed policy, this is the pause between two polls. With the adaptive policy, it is
     /// the expected commit interval.
     pub(crate) poll_interval_ms: f64,
-    /// Number of consumers in the log. It keeps a sum from being added to one of its parts.
+    /// The number of consumers that the log covers. Because this number must match, the combined
+    /// log of several consumers can't be added to the log of one of those consumers.
     pub(crate) consumers: usize,
     /// Whether messages came in bursts, and so in fewer commits.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -105,9 +106,9 @@ impl<W: Write> Hlog<W> {
         )
     }
 
-    /// Writes the sum of `logs`, whose intervals have the same boundaries, and returns the file to
-    /// be finished. `run` is the run comment of one of them (see [`super::read_run_comment`]). Only
-    /// one interval is decoded at a time.
+    /// Writes the sum of `logs`, whose intervals must have the same boundaries. Returns the
+    /// underlying writer, so that the caller can finish the file. `run` is the run comment of one
+    /// of the logs (see [`super::read_run_comment`]). Only one interval is decoded at a time.
     pub(crate) fn write_sum(mut self, run: Option<&str>, logs: Vec<impl BufRead>) -> io::Result<W> {
         let mut run = run.and_then(parse_run_line).unwrap_or_default();
         if !run.is_empty() {
@@ -153,7 +154,7 @@ impl<W: Write> Hlog<W> {
             })
     }
 
-    /// Returns the file to be finished.
+    /// Returns the underlying writer, so that the caller can finish the file.
     pub(crate) fn into_inner(self) -> W {
         self.inner
     }
@@ -166,8 +167,8 @@ struct LineSum {
     latencies: Latencies,
 }
 
-/// Takes the earliest remaining line from each log that has it, and adds these lines up. Returns
-/// `None` once all logs have ended.
+/// Finds the earliest interval and tag that is still unread in any log, and adds up the lines that
+/// the logs have for it. Returns `None` once all logs have ended.
 fn sum_next_lines(
     logs: &mut [Peekable<impl Iterator<Item = io::Result<HistogramLine>>>],
 ) -> io::Result<Option<LineSum>> {

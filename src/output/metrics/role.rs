@@ -1,4 +1,4 @@
-//! The metrics of a role, which follow the events that it reports.
+//! The metrics of a role. They are updated from the events that the role reports.
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -54,8 +54,8 @@ pub(super) fn page() -> String {
     }
 }
 
-/// Sets how to find out whether messages may be held up in the transport, which tells a stuck
-/// consumer from an idle one.
+/// Registers a callback that returns whether messages may be held up in the transport. The lag
+/// metric uses the callback to distinguish a stuck consumer from an idle consumer.
 pub(crate) fn watch_transport(is_held_up: impl Fn() -> bool + Send + Sync + 'static) {
     let _ = IS_HELD_UP.set(Box::new(is_held_up));
 }

@@ -100,8 +100,8 @@ impl Axis {
         format!("{rounded}%")
     }
 
-    /// The position of a value: 0 is the start of the axis, 1 its end. `None` if it has none, such
-    /// as 0 on a logarithmic axis.
+    /// The position of a value: 0 is the start of the axis, and 1 is its end. Returns `None` if the
+    /// axis can't show the value, such as 0 on a logarithmic axis.
     pub(super) fn position(&self, value: f64) -> Option<f64> {
         if self.is_log && value <= 0.0 {
             return None;

@@ -8,11 +8,13 @@ use crate::analysis::Sweep;
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
 
-/// The most lines in one chart; more can't be told apart.
+/// The maximum number of lines in one chart. A reader couldn't distinguish more lines.
 const MAX_LINES: usize = 8;
-/// The most sweeps whose confidence intervals are drawn; more hide each other.
+/// Confidence intervals are drawn only if there are at most this many sweeps, because more bands
+/// would hide each other.
 const MAX_SWEEPS_WITH_BANDS: usize = 4;
-/// The most sweeps whose floors are drawn; more can't be told apart.
+/// Floors are drawn only if there are at most this many sweeps, because a reader couldn't
+/// distinguish more floors.
 const MAX_SWEEPS_WITH_FLOORS: usize = 2;
 
 const COST_SOURCE: &str = "\
@@ -175,7 +177,8 @@ fn latency_line(sweeps: &[Sweep], sweep: &Sweep, name: &str, values: Vec<Option<
     Line::solid(name, colour(sweep), values)
 }
 
-/// A line of floors. It is grey, unless a colour must tell which sweep it belongs to.
+/// A dashed line for a sweep's latency floor. It is grey if there is only one sweep, and otherwise
+/// has the colour of its sweep.
 fn floor_line(sweeps: &[Sweep], sweep: &Sweep, name: &str, values: Vec<Option<f64>>) -> Line {
     let colour = if sweeps.len() == 1 {
         GREY

@@ -138,8 +138,8 @@ impl<'a> Curves<'a> {
     }
 }
 
-/// The highest percentile that the objective limits. Without such a limit it is p99, or the median
-/// if no rate has enough messages for a p99.
+/// The highest percentile on which the objective sets a limit. If the objective limits no
+/// percentile, returns p99, or the median if no rate has enough messages for a p99.
 fn main_percentile(sweeps: &[Sweep], curves: &[Curve]) -> f64 {
     let highest_limited = sweeps
         .iter()

@@ -28,7 +28,8 @@ pub(super) fn chart(
     }
 }
 
-/// Whether there is only one sweep, and its rate was not sustained or lacks the main percentile.
+/// Whether there is only one sweep, and its rate either was not sustained or has no value for the
+/// main percentile.
 fn is_single_unsteady_run(curves: &Curves, rate: Rate) -> bool {
     let [sweep] = curves.sweeps else {
         return false;

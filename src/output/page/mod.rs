@@ -28,7 +28,8 @@ use curves::Curves;
 
 /// The usual name of a report.
 pub(crate) const FILE: &str = "report.html";
-/// The report's name if the bench finished no rate, so that an earlier report stays in place.
+/// The report's file name if the bench finished no rate. The name differs from the usual name so
+/// that an earlier report isn't overwritten.
 pub(crate) const PARTIAL_FILE: &str = "report.partial.html";
 
 /// The content security policy. It lets the page load nothing from elsewhere, even if a store's

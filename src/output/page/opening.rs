@@ -1,5 +1,5 @@
-//! The top of the page. Its first screen has the verdict, the table and one chart, as
-//! scripts/checks/browser.py checks.
+//! The top of the page. The verdict, the table and one chart must be visible without scrolling,
+//! which scripts/checks/browser.py checks.
 
 use std::collections::BTreeSet;
 

@@ -72,7 +72,7 @@ fn row(sweeps: &[Sweep], sweep: &Sweep, step: &StepReport) -> Markup {
                 @if let Some(summary) = stage_summary(step, stage) {
                     (share_cell(&number(summary.mean_us / 1e3), summary.mean_us / total_us))
                 } @else {
-                    // Older results lack a stage.
+                    // Results of older releases don't record every stage.
                     td { (UNKNOWN) }
                 }
             }

@@ -66,7 +66,7 @@ fn integrity_cells(step: &StepReport) -> Row {
     ]
 }
 
-/// A row for each subscription of the rates that have several.
+/// A table with a row for each subscription. It covers only rates with several subscriptions.
 pub(super) fn subscriptions(sweeps: &[Sweep]) -> Markup {
     let mut rows = Vec::new();
     for sweep in sweeps {

@@ -13,9 +13,10 @@ use crate::model::units::Rate;
 /// The approximate number of places in the timelines of all rates together. It keeps a page of a
 /// hundred rates small enough for e-mail.
 const TOTAL_PLACES: usize = 20_000;
-/// The most places in one timeline.
+/// The maximum number of places on the horizontal axis of one timeline.
 pub(super) const MAX_PLACES: usize = 600;
-/// A timeline may have this many places, however many rates share [`TOTAL_PLACES`].
+/// Each timeline is allowed at least this many places, even if its share of [`TOTAL_PLACES`] is
+/// smaller.
 const MIN_PLACES: usize = 150;
 /// With more rates than this, the timelines are folded at first.
 const MAX_UNFOLDED_RATES: usize = 4;
@@ -172,7 +173,8 @@ struct Buckets {
 }
 
 impl Buckets {
-    /// A divisor is at least this long, because a timeline may be empty.
+    /// A duration is raised to this minimum before it is used as a divisor. An empty timeline would
+    /// otherwise cause a division by zero.
     const MIN_SECONDS: f64 = 1e-9;
     /// This share of a bucket is subtracted from a time, so that the end of a bucket counts as
     /// part of that bucket.

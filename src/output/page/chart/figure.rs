@@ -100,7 +100,8 @@ impl Chart {
         }
     }
 
-    /// The values at one place. The row states its position, by which hover.js finds it.
+    /// The table row with the values at one place on the horizontal axis. hover.js finds the row by
+    /// the position in its `data-x` attribute.
     fn row(&self, plot: &Plot, place_index: usize) -> Markup {
         let place = &self.places[place_index];
         let x = plot.x_of(place.at).unwrap_or(0.0);

@@ -1,8 +1,8 @@
 //! Line charts. Each has all its values in a table, for readers who can't see the drawing.
 //!
-//! A colour stands for one side or set of runs throughout the page. Its lines in a chart, such as
-//! percentiles or rates, go from light to dark. Green and red are kept for met and missed, and
-//! limits have the colour of the text.
+//! Each side or set of runs has the same colour throughout the page. If a side has several lines in
+//! a chart, such as percentiles or rates, they go from light to dark. Green and red are reserved
+//! for a met and a missed objective. Limits have the colour of the text.
 
 mod figure;
 mod plot;
@@ -134,7 +134,7 @@ pub(super) struct Limit {
     pub(super) is_vertical: bool,
 }
 
-/// A point that stands out.
+/// A highlighted point in a chart.
 pub(super) struct Pin {
     pub(super) x: f64,
     /// `None` if the value is unknown, which puts the pin at the top.
@@ -190,7 +190,8 @@ impl Chart {
         &self.lines[band.line_index]
     }
 
-    /// The CSS style that tells `line` from other lines that look alike; `None` if there are none.
+    /// The CSS style that distinguishes `line` from other lines with the same colour and dashing.
+    /// Returns `None` if there are no such lines.
     fn shade(&self, line: &Line) -> Option<String> {
         let alike: Vec<_> = self
             .visible_lines()
