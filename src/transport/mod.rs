@@ -1,5 +1,5 @@
-//! What carries the messages of a bench. A sweep sees a [`Transport`], and a role one [`Topic`] of
-//! it.
+//! The systems that carry the messages of a bench. A sweep works with a [`Transport`], and each
+//! role works with one [`Topic`] of that transport.
 
 pub(crate) mod delta;
 #[cfg_attr(not(feature = "kafka"), path = "kafka/absent.rs")]
@@ -49,7 +49,7 @@ pub(crate) trait Transport: Send + Sync {
         Ok(())
     }
 
-    /// Completes if another bench has taken over, although `check` was to keep it out.
+    /// Completes if another bench has taken over the lock that `check` acquired.
     async fn superseded(&self) -> Failure {
         std::future::pending().await
     }
@@ -84,10 +84,11 @@ pub(crate) type ReceiverOf<T> =
 pub(crate) trait Topic: Send + Sync {
     type Sender: Sender<Error: Into<Failure>>;
     type Batch: Delivery;
-    /// Why receiving failed. It takes the errors of the result files too.
+    /// Why receiving failed. This type also wraps I/O errors from writing the result files.
     type Error: From<io::Error> + Into<Failure> + Send;
 
-    /// Connects, so that the first message doesn't pay for it.
+    /// Opens a sender and connects it, so that connecting isn't part of the first message's
+    /// latency.
     async fn sender(&self, settings: &ProducerSettings) -> Result<Self::Sender, Failure>;
 
     /// Connects, and reports [`Event::Ready`] as soon as producers may start.
@@ -113,13 +114,13 @@ pub(crate) trait Health: Send + Sync {
         Duration::ZERO
     }
 
-    /// The most unanswered time that a role's timeouts don't count.
+    /// A role's timeouts don't count time in which the server doesn't answer, up to this limit.
     fn stall_timeout(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Whether some partition still has messages from a pause, however recent those of the others
-    /// are.
+    /// Whether any partition still has unread messages from a pause, even if the other partitions
+    /// have caught up.
     fn has_backlog(&self) -> bool {
         false
     }

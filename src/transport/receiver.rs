@@ -31,7 +31,8 @@ pub(crate) trait Receiver: Send {
     /// Waits for what comes next. Cancel safe.
     async fn next(&mut self) -> Result<Received<Self::Batch>, Self::Error>;
 
-    /// Takes back the latest batch, once it is counted and written down.
+    /// Acknowledges the latest batch. The consumer calls this after counting and recording the
+    /// batch.
     fn acknowledge(&mut self, _batch: Self::Batch) {}
 
     /// Drops what was fetched, and reconnects after `pause`. The receiver then yields
@@ -39,8 +40,8 @@ pub(crate) trait Receiver: Send {
     /// all messages.
     fn restart(&mut self, _batch: Self::Batch, _pause: Duration) {}
 
-    /// Asks the server whether there is more, and yields [`Received::Nothing`] if not. Returns
-    /// false if it needn't ask.
+    /// Asks the server whether there are more messages. If there are none, the receiver then yields
+    /// [`Received::Nothing`]. Returns false if this receiver has no need to ask.
     fn ask_for_more(&mut self) -> bool {
         false
     }
@@ -165,7 +166,8 @@ pub(crate) trait Delivery: Send {
 /// What the messages of a delivery have in common.
 #[derive(Default)]
 pub(crate) struct Head<'a> {
-    /// Deliveries with the same position can only be read again together.
+    /// The table version or Kafka offset. Deliveries that share a position can't be read again
+    /// separately.
     pub(crate) position: u64,
     /// The messages' indexes in the batch that `stamps` describes.
     pub(crate) indexes: Range<usize>,

@@ -23,8 +23,8 @@ pub(crate) trait Sender: Send {
 
     fn health(&self) -> &dyn Health;
 
-    /// Counts the batches that have progressed far enough for the next batch to be cut. Until then,
-    /// the next batch grows.
+    /// Counts the batches that have progressed far enough for the producer to send another. The
+    /// producer keeps adding messages to its next batch until the previous batch is counted here.
     fn backpressure(&self) -> watch::Receiver<u64>;
 
     /// The flag that is set whenever a commit has lost a race against another producer.

@@ -1,4 +1,4 @@
-//! The queue's batches as a consumer counts them.
+//! Adapts the queue's batches to the `Delivery` trait, through which a consumer counts messages.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
@@ -34,8 +34,8 @@ impl Rows {
         self.messages().next().is_some()
     }
 
-    /// The sequence numbers of typed rows, which have no column for them. The log has the number of
-    /// a file's first row.
+    /// The sequence numbers of typed rows. Typed rows have no sequence column, so they are counted
+    /// from the number of the file's first row, which the log records.
     fn numbers_by_log(&self) -> Option<Vec<i64>> {
         let BatchPart { batch, messages } = self.part();
         let first = batch.origin?.first_seq;

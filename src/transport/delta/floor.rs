@@ -1,4 +1,5 @@
-//! The floor of latency: the four requests that carry a message, measured on the store alone.
+//! The latency floor: the time that the store alone takes for the four requests that carry a
+//! message.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ const COUNT: usize = 9;
 /// How long all round trips together may take.
 const TIMEOUT: Duration = Duration::from_secs(40);
 
-/// The medians of a PUT, a conditional PUT and two GETs together, in microseconds.
+/// The sum of the median times of a PUT, a conditional PUT and two GETs, in microseconds.
 pub(crate) fn floor_us(trips: &[RoundTrip]) -> Option<u64> {
     [Trip::Put, Trip::ConditionalPut, Trip::Get, Trip::Get]
         .into_iter()

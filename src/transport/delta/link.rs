@@ -27,7 +27,7 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// Begins to count for a role that is ready now.
+    /// Starts counting requests. Call this when the role has become ready.
     pub(super) fn begin(queue: &Queue, commit_interval: Duration) -> Self {
         Self {
             queue: queue.clone(),
@@ -120,7 +120,7 @@ struct Counters {
 impl Counters {
     /// The totals of the requests between two readings.
     fn between(earlier: &RequestBreakdown, later: &RequestBreakdown) -> Self {
-        // A load over one second is a total.
+        // Dividing by one second leaves the counts unchanged, so these `Load`s hold totals.
         let total = |requests| Load::per_second(&requests, 1.0);
         Self {
             all: total(later.all.since(&earlier.all)),

@@ -28,7 +28,7 @@ pub(crate) struct Preload {
 }
 
 impl Preload {
-    /// The preload that writes as the producers of a bench will.
+    /// Sets up a preload with the same columns and commit settings as the bench's producers.
     pub(crate) fn new(role: &Role) -> Self {
         let run = &role.info.run;
         let mut columns = Vec::new();
@@ -83,7 +83,7 @@ impl Preload {
         };
 
         if stop.is_cancelled() {
-            // The preload ended in order, but with fewer versions than asked for.
+            // The preload stopped cleanly, but wrote fewer versions than were asked for.
             return Err(interrupted());
         }
         progress.report(&Event::Preloaded {

@@ -43,7 +43,7 @@ pub(crate) fn failure(problem: Problem, text: String) -> Failure {
     }
 }
 
-/// Like [`failure`] for the consumer role, to which a broken log is a loss of messages.
+/// Like [`failure`], but for the consumer role, which reports a broken log as lost messages.
 pub(crate) fn consumer_failure(problem: Problem, text: String) -> Failure {
     let exit = match problem {
         Problem::Options => Exit::Usage,

@@ -5,14 +5,15 @@
 //! The first third of the run is left out, because consumers are still learning when to poll, and
 //! subscriptions are settling. The last interval is left out too, because streams end in it.
 //!
-//! A stall or a slower store bends the counters, and the slope is then too low. So the load of each
-//! third of the run is measured too, which shows whether there was a steady state at all.
+//! A stall or a slower store makes the counters grow more slowly, so the slope comes out too low.
+//! The load of each third of the run is therefore measured too. Comparing the thirds shows whether
+//! there was a steady state at all.
 
 use std::time::Duration;
 
 use crate::model::cost::Load;
 
-/// At this many readings, every second one is dropped.
+/// When this many readings are stored, half of them are dropped.
 const MAX_READINGS: usize = 512;
 /// The fewest readings that show a steady state.
 const MIN_READINGS: usize = 3;
@@ -69,7 +70,8 @@ impl<const N: usize> SteadyMeter<N> {
         }
     }
 
-    /// Notes a batch of messages. `totals` returns all that the role has sent so far.
+    /// Takes a reading when a batch is handled, unless the last reading is too recent. `totals`
+    /// returns the counts of all requests that the role has sent so far.
     pub(crate) fn sample(&mut self, now_ns: u64, totals: impl FnOnce() -> [Load; N]) {
         if let Some(last) = self.readings.last()
             && now_ns <= last.at_ns + self.gap_ns
@@ -101,7 +103,7 @@ impl<const N: usize> SteadyMeter<N> {
     pub(crate) fn finish(&self) -> Option<Steady<N>> {
         let first = self.readings.first()?;
         let last_ns = self.readings.last()?.at_ns;
-        // The interval is taken a little short, so that jitter doesn't decide which batches count.
+        // Use 90% of the commit interval, so that jitter doesn't decide which batches count.
         let interval_ns = self.commit_interval_ns / 10 * 9;
         let from_ns = first.at_ns + (last_ns - first.at_ns) / 3;
         let window = from_ns..=last_ns.saturating_sub(interval_ns);
@@ -124,7 +126,8 @@ impl<const N: usize> SteadyMeter<N> {
         ];
         Some(Steady {
             fitted,
-            // A stall can swallow a whole third, and then counts in the third before it.
+            // A long stall can leave a third without readings. The stall then counts in the
+            // previous third, and the empty third gets the fitted load.
             thirds: thirds.map(|third| third.unwrap_or(fitted)),
         })
     }

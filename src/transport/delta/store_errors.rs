@@ -5,7 +5,7 @@ use crate::exit::Failure;
 use s3mq_queue::storage::{Config, ConfigError, Store};
 use s3mq_queue::{Error, Remedy, command};
 
-/// Connects to a store whose errors name our options.
+/// Connects to a store. The advice in the store's errors will name s3mq's command-line options.
 pub(crate) async fn connect_store(config: Config) -> Result<Store, Error> {
     command::connect(config, wording).await
 }

@@ -162,7 +162,7 @@ impl Active {
         }
     }
 
-    /// The figures to report if the subscription can't be closed in order.
+    /// The figures to report if the subscription can't be closed cleanly.
     fn figures_so_far(&self) -> Closed {
         Closed {
             first_position: self.first_version,
@@ -313,7 +313,7 @@ impl transport::Receiver for Subscriber {
             return error;
         };
         let so_far = active.figures_so_far();
-        // The dispatcher's error replaces the handler's, because it says more.
+        // The dispatcher's error replaces the handler's error, because it has more detail.
         if let Err(cause) = active.dispatcher.end().await {
             error = cause.into();
         }

@@ -42,7 +42,8 @@ impl Table {
         })
     }
 
-    /// Marks the table and its dead letters as test messages, if this process creates them.
+    /// Marks the table and its dead-letter table as holding test messages, if this process creates
+    /// them.
     pub(crate) fn for_test_messages(self) -> Self {
         Self {
             queue: self.queue.for_test_messages(),
@@ -59,7 +60,7 @@ impl Table {
         Some(backlog::watch(monitor))
     }
 
-    /// Makes the checkpoints of a producer of this table in processes of their own.
+    /// Returns the callback with which a producer runs each checkpoint in a child process.
     pub(crate) fn checkpoints(&self) -> MakeCheckpoint {
         upkeep::checkpoints(&self.flags)
     }

@@ -1,4 +1,4 @@
-//! The tables of a bench. The tables of each rate have a directory below its prefix.
+//! The tables of a bench. Each rate has a directory for its tables below the bench's prefix.
 
 use std::time::Duration;
 
@@ -203,8 +203,8 @@ async fn refuse_real_queue(table: &Queue) -> Result<(), Failure> {
     )))
 }
 
-/// Empties a table that this bench created, unless its log shows within `patience` that real
-/// messages were sent there too.
+/// Empties a table that this bench created, unless its log shows that real messages were sent to it
+/// too. `patience` limits how long the log is searched.
 async fn empty_own_table(table: &Queue, patience: Duration) -> Result<Option<Foreign>, Error> {
     let has_real_producer = tokio::time::timeout(patience, table.has_real_producer()).await;
     if let Ok(Ok(true)) = has_real_producer {

@@ -1,5 +1,5 @@
-//! A producer's checkpoints and retention. Each runs in a process of its own, so that its memory
-//! isn't the producer's.
+//! A producer's checkpoints and retention. Both run in child processes, so that they don't add to
+//! the producer's memory use.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;

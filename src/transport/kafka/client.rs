@@ -11,15 +11,15 @@ use rdkafka::{ClientConfig, ClientContext};
 
 use crate::exit::Failure;
 
-/// How long anything but a message may wait for its answer.
+/// How long to wait for the answer to any request, except for the delivery of a message.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long one attempt at a request may take.
 pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A client that is dropped within [`CLOSE_TIMEOUT`]. librdkafka itself may wait a minute for a
-/// broker that hangs.
+/// Wraps a client so that dropping it blocks for at most [`CLOSE_TIMEOUT`]. librdkafka itself may
+/// wait a minute for a broker that hangs.
 pub(super) struct Client<T: Send + 'static>(Option<T>);
 
 impl<T: Send + 'static> Client<T> {
@@ -96,7 +96,7 @@ pub(super) fn code_of(error: &KafkaError) -> Code {
     }
 }
 
-/// Whether trying again can't help.
+/// Whether the error is permanent, so that a retry can't help.
 pub(super) fn is_refusal(code: Code) -> bool {
     matches!(
         code,
@@ -111,7 +111,7 @@ pub(super) fn is_refusal(code: Code) -> bool {
     )
 }
 
-/// An error, with the broker's own words if it had any.
+/// An error code, with the broker's error message if the broker sent one.
 pub(super) struct Refusal {
     pub(super) code: Code,
     pub(super) message: String,

@@ -20,7 +20,7 @@ use crate::system::signals;
 const IDLE_TIME: Duration = Duration::from_secs(2);
 
 impl Cluster {
-    /// Does once what a bench does, and prints what it finds.
+    /// Tries each operation that a bench needs once, and prints the results.
     pub(crate) async fn check(&self) -> Result<(), Failure> {
         let group_members = 0;
         let topics = Topics::open(self, group_members).await?;

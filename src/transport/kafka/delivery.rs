@@ -24,7 +24,7 @@ pub(super) struct DeliveryReports {
     pub(super) times: Mutex<AckTimes>,
 }
 
-/// What one client calls with its delivery reports and its statistics.
+/// The callbacks that receive one client's delivery reports and statistics.
 pub(super) struct ProducerCallbacks {
     pub(super) reports: Arc<DeliveryReports>,
     pub(super) stats: StatsWatcher,

@@ -1,8 +1,8 @@
 //! Finds in librdkafka's statistics what slows a client down, other than the speed of Kafka.
 //!
-//! An idempotent librdkafka sends nothing to a partition that has five unacknowledged messages,
-//! where Kafka allows five requests. So a busy partition of a distant broker waits for a round trip
-//! in the client.
+//! With idempotence on, librdkafka stops sending to a partition that has five unacknowledged
+//! messages, although Kafka's own limit is five requests. If the partition is busy and its broker
+//! is distant, messages therefore wait in the client for a round trip.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -21,8 +21,8 @@ const MIN_WAIT_US: f64 = 5_000.0;
 /// A connection was busy if the round trips of one report add up to this time, which is half of the
 /// shortest time between two reports.
 const BUSY_US: f64 = 250_000.0;
-/// The size of the five batches that the Java client has in flight at most. If a request is larger,
-/// that client would wait too.
+/// The most bytes that the Java client has in flight: five batches. With larger requests, the Java
+/// client would have to wait too.
 const JAVA_IN_FLIGHT_BYTES: u64 = 5 * JAVA_BATCH_SIZE as u64;
 
 /// The configuration for each of `clients` clients that report statistics. Each report lists all
@@ -38,7 +38,8 @@ pub(super) fn config_with_statistics(
     config
 }
 
-/// Reads a report only as far as its brokers. The partitions that follow are most of it.
+/// Parses only the `brokers` object of a statistics report. The partitions that follow are skipped,
+/// because they make up most of the report.
 fn parse_brokers(statistics: &[u8]) -> serde_json::Result<BTreeMap<String, Broker>> {
     let text = str::from_utf8(statistics).unwrap_or_default();
     let (_, rest) = text.split_once("\"brokers\":").unwrap_or_default();
@@ -64,8 +65,8 @@ impl Broker {
     fn held_back_us(&self, bytes: u64, linger_us: f64) -> Option<f64> {
         let rtt = &self.rtt;
         let wait_us = self.int_latency.high() + self.outbuf_latency.high() - linger_us;
-        // librdkafka's limit of five messages makes messages wait for answers. With no request in
-        // flight, they wait for a connection or a leader.
+        // The limit of five messages can only be the cause if requests were in flight. Otherwise
+        // the messages were waiting for a connection or a leader.
         let was_busy = rtt.cnt as f64 * rtt.avg >= wait_us.min(BUSY_US);
         let has_small_requests = bytes < rtt.cnt * JAVA_IN_FLIGHT_BYTES;
         let is_long = wait_us > MIN_WAIT_US.max(MIN_WAIT_SHARE * (linger_us + rtt.avg));
@@ -84,8 +85,8 @@ struct Window {
 }
 
 impl Window {
-    /// The p99, or the mean if that is higher: the histogram leaves out values beyond its range,
-    /// which grows only with the next report.
+    /// The p99, or the mean if the mean is higher. The p99 can be too low, because librdkafka's
+    /// histogram leaves out values beyond its range, and widens the range only for the next report.
     fn high(&self) -> f64 {
         self.p99.max(self.avg)
     }
@@ -130,7 +131,8 @@ impl Connection {
 
     fn record_throttling(&mut self, throttle: &Window) {
         self.longest_pause_ms = self.longest_pause_ms.max(throttle.max);
-        // Pauses add up in a latency only until the client has caught up.
+        // Consecutive pauses add up in a message's latency. A report without a pause resets the
+        // sum, because the client has caught up.
         if throttle.sum > 0 {
             self.pause_streak_ms += throttle.sum;
         } else {
@@ -139,8 +141,9 @@ impl Connection {
         self.longest_pause_streak_ms = self.longest_pause_streak_ms.max(self.pause_streak_ms);
     }
 
-    /// What has slowed this connection down. A wait counts only if most reports show it:
-    /// connecting, an outage and a quota hold messages back in any client.
+    /// What has slowed this connection down. A wait is blamed on librdkafka only if most reports
+    /// show it, because any client holds messages back while it connects, during an outage, or
+    /// under a quota.
     fn limits(&self) -> KafkaLimits {
         let is_usual = self.held_reports > 1
             && 2 * self.held_reports > self.sending_reports

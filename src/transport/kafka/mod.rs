@@ -1,7 +1,7 @@
 //! Apache Kafka as a transport, through librdkafka. BENCHMARKS.md describes what is measured.
 //!
-//! Kafka orders messages within a partition, so each producer has one stream of the ledger in each
-//! partition.
+//! Kafka orders messages only within a partition, so the ledger tracks a separate stream for each
+//! pair of producer and partition.
 
 mod admin;
 mod client;
@@ -67,7 +67,7 @@ impl Cluster {
         })
     }
 
-    /// The cluster of a worker, which chooses only how it connects.
+    /// The cluster of a worker. A worker may set only connection options; the bench sets the rest.
     pub(crate) fn for_worker(args: &KafkaArgs) -> Result<Self, Failure> {
         if let Some(name) = first_bench_option(args) {
             return Err(Failure::usage(format!(

@@ -37,8 +37,9 @@ impl Address {
         self.run != 0
     }
 
-    /// The name of a subscription's group. It must never be another program's group, whose offsets
-    /// we would move. The user's name comes first, since ACLs match prefixes.
+    /// The name of a subscription's consumer group. The suffix keeps us from joining another
+    /// program's group and moving its offsets. The subscription's name comes first, because ACLs
+    /// match prefixes.
     pub(super) fn group(&self, subscription: impl fmt::Display) -> String {
         match self.run {
             0 => format!("{subscription}-s3mq"),

@@ -127,8 +127,9 @@ pub(super) enum CreateMode {
     ValidateOnly,
 }
 
-/// Asks for a new topic, and blocks until the broker has answered. rdkafka's own call drops the
-/// broker's error message, which alone says what a policy requires.
+/// Asks for a new topic, and blocks until the broker has answered. rdkafka's own call isn't used
+/// because it drops the broker's error message, and only that message explains what the cluster's
+/// policy requires.
 pub(super) fn create_topic(
     admin: &AdminClient<DefaultClientContext>,
     name: &str,

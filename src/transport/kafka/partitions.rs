@@ -18,8 +18,9 @@ const PARTITIONS_PER_FETCH: usize = 24;
 /// For each partition, the index of the producer's client that writes to it. `leaders` has the
 /// broker that leads each partition.
 ///
-/// Java sends one request with the batches of all partitions of a broker. librdkafka sends one for
-/// each partition, and five at a time on a connection, so that the others wait for round trips.
+/// The Java client sends the batches for all partitions of a broker in one request. librdkafka
+/// sends a request for each partition, and at most five at a time on a connection. With a single
+/// client, the remaining partitions would wait for round trips.
 pub(super) fn writers(leaders: &[i32], brokers: usize) -> Vec<usize> {
     let clients = (MAX_CONNECTIONS / brokers.max(1)).clamp(1, MAX_WRITERS);
     ranks_by_leader(leaders)
@@ -29,8 +30,9 @@ pub(super) fn writers(leaders: &[i32], brokers: usize) -> Vec<usize> {
 
 /// Like `writers`, for a consumer outside a group.
 ///
-/// Java's fetches name only the partitions that have changed (KIP-227). librdkafka's name all, and
-/// with many of them the broker pauses often to collect garbage.
+/// The Java client's fetch requests list only the partitions that have changed (KIP-227).
+/// librdkafka's requests list all partitions, and long lists make the broker pause often to collect
+/// garbage.
 pub(super) fn readers(leaders: &[i32]) -> Vec<usize> {
     let highest_rank = ranks_by_leader(leaders).max().unwrap_or(0);
     let clients = (highest_rank / PARTITIONS_PER_FETCH + 1).min(MAX_READERS);

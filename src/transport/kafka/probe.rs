@@ -1,5 +1,5 @@
-//! Asks a cluster about its brokers, topics, offsets and groups, and explains why if it gets no
-//! answer.
+//! Asks a cluster about its brokers, topics, offsets and groups. If the cluster doesn't answer, the
+//! error explains why.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -121,7 +121,7 @@ impl Probe {
             if is_refusal(code) {
                 return Err(cannot(&what, code));
             }
-            // A connection's error doesn't explain an unknown topic, since a broker has answered.
+            // Don't blame a connection error if the topic is unknown, because a broker did answer.
             let is_unanswered = is_late && code != Code::UnknownTopicOrPartition;
             if let Some(error) = self.last_error()
                 && (is_refusal(error.code) || is_unanswered)
@@ -178,9 +178,9 @@ impl Probe {
 
     /// The failure to reach a broker at its advertised address, if the last error shows one.
     ///
-    /// The client leaves the bootstrap address as soon as it knows the brokers, which may be before
-    /// our first question. Then only its error, `HOST:PORT/ID: why`, has the address that a broker
-    /// advertises.
+    /// The client stops using the bootstrap address as soon as it knows the brokers, which may be
+    /// before our first request. In that case, the advertised address appears only in the client's
+    /// error text, `HOST:PORT/ID: why`.
     fn unreachable_broker(&self) -> Option<Failure> {
         let error = self.last_error()?;
         if is_refusal(error.code) {

@@ -11,7 +11,8 @@ use serde_json::json;
 
 use super::record::{Kind, RecordHeader, Records, WriterId};
 
-/// This many streams fit into the 4 KiB that a broker keeps with an offset.
+/// The most streams whose state is committed. A broker stores only 4 KiB of metadata with an
+/// offset.
 const MAX_SAVED_STREAMS: usize = 80;
 
 pub(super) type Partitions = BTreeMap<i32, Progress>;

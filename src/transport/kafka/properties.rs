@@ -89,8 +89,8 @@ pub(super) fn from_file(path: &Path) -> Result<Vec<Entry>, Failure> {
             continue;
         }
         let mut line = line.to_owned();
-        // Only `sasl.jaas.config` may continue on the next line. Any other line that ends in a
-        // backslash could draw a password into a value that results show.
+        // Only `sasl.jaas.config` may continue on the next line. Otherwise a trailing backslash
+        // could append a line with a password to a value that is shown in the results.
         while line.starts_with("sasl.jaas.config") && line.ends_with('\\') {
             line.pop();
             if let Some((_, continuation)) = lines.next() {
@@ -108,8 +108,8 @@ pub(super) fn from_file(path: &Path) -> Result<Vec<Entry>, Failure> {
     Ok(entries)
 }
 
-/// Removes the escapes that Java's tools write. A password stays as it is, because those tools
-/// write none of librdkafka's passwords.
+/// Removes the escapes that Java's tools write. A line with a password is left unchanged, because
+/// Java's tools never write librdkafka's password properties.
 fn unescape(line: String) -> String {
     let key = line.split('=').next().unwrap_or_default();
     if key.contains("password") {

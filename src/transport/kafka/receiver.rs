@@ -1,8 +1,9 @@
 //! Receives all partitions of a topic, or those that a consumer group assigns.
 //!
-//! A member is ready with its first assignment: the group rebalances eagerly, so once the last
-//! member has its partitions, all have theirs. It stays until the whole group is done, since its
-//! leaving would stop the others.
+//! A group member is ready as soon as it gets its first assignment. That is enough because the
+//! group rebalances eagerly: once the last member has its partitions, every member has. A member
+//! stays until the whole group is done, because leaving would cause a rebalance that interrupts the
+//! other members.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -237,7 +238,8 @@ impl TopicReceiver {
     fn tolerate(&self, error: KafkaError) -> KafkaResult<()> {
         match code_of(&error) {
             Code::GroupAuthorizationFailed if !self.is_member() => {}
-            // The handshake has worked before, so a broker went away in the middle of this one.
+            // Only warn. An earlier handshake succeeded, so this error means that a broker went
+            // away in the middle of a handshake.
             Code::SSL | Code::Authentication => tracing::warn!("{error}"),
             code if is_refusal(code) || matches!(error, KafkaError::MessageConsumptionFatal(_)) => {
                 return Err(error);
@@ -299,7 +301,8 @@ impl TopicReceiver {
         }
     }
 
-    /// Sets up the change that asks the group where to go on in these partitions.
+    /// Sets `pending_change` to a future that fetches the group's committed progress in
+    /// `partitions`.
     fn begin_assignment(&mut self, partitions: Vec<i32>) {
         let mut starts = Partitions::new();
         for partition in partitions {
@@ -386,7 +389,7 @@ impl TopicReceiver {
         self.expects_messages.store(expects_messages, Relaxed);
     }
 
-    /// Warns once of each producer that has not ended one of its streams.
+    /// Prints one warning for each producer that still has an open stream.
     fn warn_of_open_streams(&self) {
         let producers: BTreeSet<_> = self
             .reading
@@ -596,7 +599,8 @@ impl Receiver for TopicReceiver {
                     "partition {partition}: {records} records from offset {offset} on were \
                      deleted unread"
                 );
-                // Nothing is left that says how many of the deleted records were our messages.
+                // The count is unknown, because the deleted records may not all have been our
+                // messages.
                 lost.push(Lost {
                     position: offset as u64,
                     messages: 0,
@@ -633,7 +637,8 @@ enum Rebalance {
     Revoke,
 }
 
-/// Leaves a rebalance to the receiver, which first delivers what it has fetched.
+/// Forwards each rebalance to the receiver, so that the receiver can deliver the records that it
+/// has already fetched before it handles the rebalance.
 #[derive(Clone)]
 struct ConsumerCallbacks {
     to_receiver: mpsc::UnboundedSender<Rebalance>,

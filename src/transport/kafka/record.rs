@@ -1,5 +1,5 @@
-//! Records on the wire. A record's key and value are the message's own; one header has what a table
-//! has in columns.
+//! The format of Kafka records. A record's key and value are the message's key and value. The
+//! metadata that a Delta table keeps in columns goes into one record header.
 //!
 //! The header `s3mq` has these big-endian fields:
 //!

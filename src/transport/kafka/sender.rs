@@ -27,7 +27,8 @@ use crate::model::kafka::KafkaLimits;
 use crate::transport::{Acknowledged, Appended, Batch, Health, Sender, Sent, Traffic};
 use s3mq_clock::{monotonic_ns, wall_us};
 
-/// This many messages share a reading of the clock, and the acknowledgement of the first is timed.
+/// The clock is read once for this many messages, and only the first of them has its
+/// acknowledgement timed.
 const MESSAGES_PER_TIMING: usize = 1_000;
 /// How often the sender checks a queue while it waits for room, or for the queue to drain.
 const QUEUE_PAUSE: Duration = Duration::from_millis(1);

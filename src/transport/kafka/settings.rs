@@ -80,7 +80,8 @@ impl Settings {
             settings.set(&entry.key, &entry.value);
         }
 
-        // Check the mechanism first, since correcting anything else would be in vain.
+        // Check the login mechanism first. If it is unsupported, correcting other properties
+        // wouldn't help the user.
         check_mechanism(&settings.0).map_err(|error| Failure::usage(error.to_string()))?;
         for entry in &given {
             entry.check()?;
@@ -154,7 +155,8 @@ impl Settings {
         fitted
     }
 
-    /// The setting by which the client or the broker with this `configuration` compresses messages.
+    /// Names the setting that turns compression on, if any: the client's setting, or else the
+    /// setting in the `configuration` of the topic or broker.
     pub(super) fn compression(&self, configuration: &Properties) -> Option<String> {
         let codec = codec(&self.0).or_else(|| codec(configuration))?;
         Some(format!("Kafka's compression.type={codec}"))
@@ -203,9 +205,9 @@ impl Settings {
             }
         }
 
-        // OpenSSL looks for certificates where the machine that built it has them, unless its
-        // variables say where. librdkafka can search the places of all systems, but then ignores
-        // those variables.
+        // OpenSSL looks for certificates in the paths of the machine that built it, unless
+        // `SSL_CERT_FILE` or `SSL_CERT_DIR` is set. With `probe`, librdkafka searches the usual
+        // paths of all systems, but ignores both variables.
         if self.get(CA_LOCATION).is_empty()
             && !has_variable("SSL_CERT_FILE")
             && !has_variable("SSL_CERT_DIR")

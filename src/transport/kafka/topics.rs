@@ -1,4 +1,5 @@
-//! The topics and groups of a bench. A bench deletes only what it has named itself.
+//! The topics and groups of a bench. A bench deletes a topic or group only if it generated the
+//! name.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -47,8 +48,8 @@ pub(super) struct Topics {
     admin: Admin,
     /// The user's `--kafka-topic`, which takes the place of new topics and is never deleted.
     existing_topic: Option<String>,
-    /// The topics that no rate uses yet. Each is noted before it is created, since an interruption
-    /// may come in between.
+    /// The topics that no rate uses yet. A topic is added here before it is created, so that it is
+    /// still deleted if the bench is interrupted during the creation.
     unused: Mutex<Vec<Address>>,
     addresses_by_rate: Mutex<BTreeMap<Rate, Vec<Address>>>,
 }
@@ -224,8 +225,9 @@ impl Topics {
         self.delete_topics(&unused).await
     }
 
-    /// Whether a group may exist. A failed deletion doesn't tell: a user who may not join a group
-    /// may not delete it either, even if it doesn't exist.
+    /// Whether a group may exist, according to the broker's list. A failed deletion proves nothing:
+    /// a user without permission to join a group is refused its deletion even if the group doesn't
+    /// exist.
     async fn group_may_exist(&self, name: &str) -> bool {
         match self.probe.groups().await {
             Ok(groups) => groups.iter().any(|group| group.name == name),

@@ -1,8 +1,8 @@
 //! A producer's client with a handle of its topic.
 //!
-//! rdkafka's `send` takes a topic by its name. For each record, it copies that name, and librdkafka
-//! looks it up under the write lock of the whole client, for which the client's other threads then
-//! wait.
+//! rdkafka's `send` is avoided because it takes a topic by name. For each record, it copies the
+//! name, and librdkafka looks the name up under the client's write lock, which blocks the client's
+//! other threads.
 
 #![allow(unsafe_code, reason = "rdkafka can't send to a topic's handle")]
 

@@ -1,5 +1,6 @@
-//! Fetches records through librdkafka's simple consumer. It has no group: even asking for a group's
-//! coordinator needs a permission, and creates `__consumer_offsets` on a new cluster.
+//! Fetches records through librdkafka's simple consumer, which uses no consumer group. A group is
+//! avoided because even asking for its coordinator needs a permission, and creates
+//! `__consumer_offsets` on a new cluster.
 
 use std::ffi::{CString, c_void};
 use std::ops::Range;
@@ -19,12 +20,14 @@ use crate::transport::kafka::native::{Queue, check, slice, text};
 use crate::transport::kafka::settings::Settings;
 
 const PROPERTIES: [(&str, &str); 11] = [
-    // Records that expire meanwhile must not be taken for a gap of compaction.
+    // Report an error if records expire during the read. Skipped silently, they would look like a
+    // gap left by compaction.
     ("auto.offset.reset", "error"),
     // An open transaction must not hold back the records that follow it.
     ("isolation.level", "read_uncommitted"),
     ("enable.partition.eof", "true"),
-    // Little is fetched ahead, and no fetch at the end of a partition delays the next stretch.
+    // Prefetch little, and keep waits short, so that a fetch waiting at the end of a partition
+    // doesn't delay reading the next range of offsets.
     ("max.partition.fetch.bytes", "65536"),
     ("queued.min.messages", "1"),
     ("fetch.queue.backoff.ms", "1"),

@@ -1,5 +1,5 @@
-//! The consumer groups of a topic: those that have committed an offset of it, or have a member with
-//! a partition of it.
+//! Finds the consumer groups of a topic. A group counts if it has committed an offset for the
+//! topic, or if one of its members is assigned a partition of the topic.
 
 use std::collections::BTreeMap;
 use std::ffi::{CStr, CString};
@@ -153,8 +153,8 @@ fn list_groups(inspector: &Inspector) -> Result<Listing, Code> {
 struct Members {
     /// The number of members that have a partition of the topic.
     reading: usize,
-    /// The number of all members if none has any partition, which means that the group is
-    /// rebalancing.
+    /// The number of all members while the group is rebalancing, and otherwise 0. The group counts
+    /// as rebalancing if no member has any partition.
     waiting: usize,
 }
 
