@@ -5,9 +5,10 @@
 //! around the whole run's percentile gives a Student's t interval. The interval is calculated on
 //! logarithms, since latencies scatter by factors.
 //!
-//! A run that happened to meet no long stall has sections that agree on too low a tail. Two guards
-//! keep the upper end from trusting them: it is unknown with too few commits, and it lies at least
-//! as far above the percentile as `error_of_tail` requires.
+//! If a run happens to have no long stall, all its sections underestimate the tail, and their
+//! agreement makes the interval too narrow. Two rules guard against this. The upper end is unknown
+//! if there are too few commits. Otherwise it lies at least as far above the percentile as
+//! `error_of_tail` requires.
 
 use std::time::Duration;
 
@@ -19,14 +20,16 @@ use super::Pacing;
 use super::latency::Latencies;
 use super::percentiles::{MIN_MESSAGES_BEYOND, is_supported};
 
-/// The confidence of the intervals that results have.
+/// The confidence level of the intervals in a result.
 pub(crate) const CONFIDENCE: f64 = 0.95;
-/// With more sections, a single stall would put the lower end above the true value.
+/// How many sections a run is cut into. With more sections, a single stall would put the lower end
+/// of the confidence interval above the true value.
 const SECTIONS: usize = 8;
-/// Sections are made of stretches. When there are this many stretches, neighbours are merged.
+/// A stretch is a histogram of consecutive timeline intervals, and sections are built from
+/// stretches. When there are this many stretches, neighbours are merged in pairs.
 const MAX_STRETCHES: usize = 32;
-/// How many commits must be expected beyond a percentile for it to have an upper end: p99
-/// takes 250.
+/// A confidence interval gets an upper end only if this many commits are expected beyond the
+/// percentile. For p99, that requires a run of 250 commits.
 const MIN_COMMITS_BEYOND: f64 = 2.5;
 /// Commits that are closer together than this count as one. On Kafka, all messages within this time
 /// count as one commit.
@@ -68,7 +71,8 @@ pub(crate) struct Sections {
 }
 
 impl Sections {
-    /// Creates the sections of a run with this commit interval. Bursts come once a second.
+    /// Creates the sections of a run with this commit interval. With bursts, commits are taken to
+    /// be at least a second apart, because there is one burst a second.
     pub(crate) fn new(commit_interval: Duration, pacing: Pacing) -> Self {
         let min_spacing = if pacing == Pacing::Bursts {
             Duration::from_secs(1)
@@ -81,8 +85,8 @@ impl Sections {
         }
     }
 
-    /// Returns the histogram for the timeline's next interval that has latencies. A commit is
-    /// delivered at once, so an interval has whole commits.
+    /// Returns the histogram in which to record the timeline's next non-empty interval. All
+    /// messages of a commit are delivered at once, so no commit is split between intervals.
     pub(crate) fn interval(&mut self, start: Duration, length: Duration) -> &mut Latencies {
         if self.intervals == 0 {
             self.first_start = start;
@@ -120,8 +124,9 @@ impl Sections {
 
     /// Divides the run's `messages` into sections of about the same count.
     ///
-    /// Sections don't go by time, because the end of the warm-up cuts a commit. The rest of that
-    /// commit has only its shortest latencies, so it must not be a section of its own.
+    /// The run isn't divided by time, because the warm-up ends in the middle of a commit's
+    /// messages. The measured part of that commit has only the shortest latencies, so it must not
+    /// become a section of its own.
     fn sections(&self, messages: u64) -> Vec<Latencies> {
         let count = self.stretches.len().min(SECTIONS);
         let mut sections = vec![Latencies::default(); count];
@@ -240,8 +245,9 @@ fn sum(parts: &[Latencies]) -> Latencies {
     sum
 }
 
-/// The logarithm of a quantile in microseconds. It ignores the exact minimum and maximum, since an
-/// interval log lacks them and must give the same result.
+/// The logarithm of a quantile in microseconds. The quantile isn't clamped to the exact minimum and
+/// maximum. An interval log doesn't record those two values, and latencies that are read from a log
+/// must give the same result.
 fn ln_us(latencies: &Latencies, quantile: f64) -> f64 {
     let us = latencies.histogram().value_at_quantile(quantile).max(1);
     (us as f64).ln()

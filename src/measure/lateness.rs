@@ -1,8 +1,9 @@
 //! Whether commits come later and later: the trend that decides a rate's verdict.
 //!
-//! A commit is as late as its newest message, counted from when the schedule had it ready to be
-//! sent. If a store carries the rate, the lateness stays level. If the store carries only a share
-//! `s` of the rate, the lateness rises by `1 / s - 1` seconds every second.
+//! A commit's *lateness* is the time from when its newest message was scheduled to be ready for
+//! sending until the commit is delivered. If a store keeps up with the rate, the lateness stays
+//! level. If the store carries only a share `s` of the rate, the lateness rises by `1 / s - 1`
+//! seconds every second.
 //!
 //! Commits that were ready at about the same time are averaged into a *point*.
 
@@ -24,13 +25,13 @@ const MAX_TREND_POINTS: usize = 16;
 const MIN_POINTS: usize = 4;
 /// Points of the warm-up are left out as long as this many points remain.
 const ENOUGH_POINTS: usize = 6;
-/// A slow commit delays the next ones, so a point covers this many times the least lateness, if the
-/// run allows.
+/// A point should span at least this many times the smallest lateness, if the run is long enough.
+/// Shorter points aren't independent, because a slow commit delays the next commits.
 const INDEPENDENCE_FACTOR: f64 = 4.0;
-/// How often chance may put the true slope beyond one end of its interval.
+/// The accepted probability that the true slope lies beyond a given end of its confidence interval.
 const ERROR_RATE: f64 = 0.002;
-/// The error rate for a store that is never idle and always late by more than `SLOW_SECONDS`, which
-/// a healthy store rarely is.
+/// The error rate for a store that is never idle and always late by more than `SLOW_SECONDS`. Less
+/// evidence is required here, because a healthy store rarely behaves this way.
 const ERROR_RATE_IF_SLOW: f64 = 0.025;
 const SLOW_SECONDS: f64 = 0.5;
 /// The lateness grows if its slope is surely above this.
@@ -44,22 +45,23 @@ const JITTER_INTERVALS: f64 = 0.125;
 
 /// In a run shorter than this, only a store that is never idle can be behind.
 const BRIEF_SECONDS: f64 = 2.5;
-/// A collapse at the end of a run hardly moves the fitted line, so a last point that is this much
-/// later than the mean leaves the trend unknown.
+/// The trend is unknown instead of level if the last point's lateness exceeds the mean by this
+/// much. The fitted line alone would hardly show a collapse at the end of a run.
 const LATE_END_SECONDS: f64 = 1.0;
 
-/// A climb lasts at least `MIN_CLIMB_SECONDS`, and keeps the lateness `CLIMB_HEIGHT_SECONDS` above
-/// what a level trend allows.
+/// A climb is a lasting rise of the lateness that is detected without fitting a line. It must last
+/// `MIN_CLIMB_SECONDS`, and stay `CLIMB_HEIGHT_SECONDS` above what a level trend allows.
 const MIN_CLIMB_SECONDS: f64 = 10.0;
 const CLIMB_HEIGHT_SECONDS: f64 = 1.0;
-/// One jump of the lateness can show as two rises, since a point may average commits from before
-/// and after it.
+/// How often the lateness must rise to count as a climb. Two rises can come from a single jump,
+/// since a point may average commits from before and after the jump.
 const MIN_RISES: usize = 3;
 
 /// What the commits of a run show.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Trend {
-    /// Commits come later by `slope` seconds a second, give or take `margin` if a line fits them.
+    /// The lateness rises by `slope` seconds every second. `margin` is the uncertainty of the
+    /// slope, and is `None` unless the slope comes from a fitted line.
     Growing {
         slope: f64,
         margin: Option<f64>,
@@ -182,8 +184,9 @@ impl Lateness {
 
     /// A lasting change of the lateness after the warm-up, if there was one.
     ///
-    /// Fine points give a shift enough points on each side, while coarse points average the noise
-    /// away. So each resolution is tried, down to that of the trend, until the shift is certain.
+    /// Short buckets give enough points on each side of a shift, while long buckets average out the
+    /// noise. The search therefore doubles the bucket length until the shift is certain, or until
+    /// it reaches the resolution that the trend uses.
     pub(crate) fn shift(&self, warmup_end: f64) -> Option<Shift> {
         let shift = self.shift_at_this_resolution(warmup_end);
         let is_certain = shift.is_some_and(|shift| shift.is_certain);
@@ -202,9 +205,9 @@ impl Lateness {
     /// The mean slope of a lateness that rose again and again, and stayed high for the whole second
     /// half of the run.
     ///
-    /// A line fits a plain overload badly. Its batches grow, so there are few commits. Once they
-    /// fill data files, several uploads share the bandwidth and the lateness leaps; it falls again
-    /// at the end, when no new upload joins them.
+    /// This test exists because a line fits an obvious overload badly. Under overload, batches
+    /// grow, so there are few commits. Once batches fill whole data files, several uploads share
+    /// the bandwidth and the lateness jumps. It falls again at the end, when no new uploads start.
     fn climb(&self) -> Option<f64> {
         let points = self.points();
         let [first, _, .., last] = &points[..] else {
@@ -294,7 +297,8 @@ impl Lateness {
         least_lateness(points) > self.interval_seconds
     }
 
-    /// These commits without those of the warm-up, as far as enough remain.
+    /// A copy without the points of the warm-up. Some of those points are kept if fewer than
+    /// `ENOUGH_POINTS` would remain otherwise.
     fn after_warmup(&self, warmup_end: f64) -> Self {
         let mut kept = self.clone();
         while kept.points.len() > ENOUGH_POINTS
@@ -325,7 +329,7 @@ fn jitter_seconds(interval_seconds: f64) -> f64 {
     JITTER_SECONDS.max(JITTER_INTERVALS * interval_seconds)
 }
 
-/// The degrees of freedom that a line leaves to these points.
+/// The degrees of freedom that remain after fitting a line to these points.
 fn degrees_of_freedom(points: &[Commit]) -> f64 {
     points.len() as f64 - 2.0
 }

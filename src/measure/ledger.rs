@@ -8,8 +8,8 @@ use rangemap::RangeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The most ranges of a stream that a consumer reports. Only consumers that share a stream message
-/// by message have more.
+/// The most ranges of received numbers that a consumer reports for one stream. This limit is
+/// exceeded only if a stream is divided among consumers message by message.
 const MAX_REPORTED_RANGES: usize = 1_000;
 /// The most ranges of lost messages that a result lists for a stream.
 const MAX_LISTED_GAPS: usize = 10;
@@ -20,14 +20,16 @@ struct Stream {
     /// The first number that is expected.
     first_expected: u64,
     seen: RangeSet<u64>,
-    /// The messages that were meant for this consumer and did not come in their turn.
+    /// The messages that were meant for this consumer, but were missing at their place in the
+    /// stream.
     skipped: RangeSet<u64>,
     received: u64,
     duplicated: u64,
     out_of_order: u64,
     /// Messages below this number were committed, whether they were received or not.
     committed: u64,
-    /// The number of messages that the end of the stream gives; `None` until the stream has ended.
+    /// The total number of messages, as announced by the end of the stream; `None` until the stream
+    /// has ended.
     ended_with: Option<u64>,
 }
 
@@ -114,7 +116,7 @@ impl<K> Ledger<K> {
         }
     }
 
-    /// Sets whether messages that come after a later one are counted.
+    /// Sets whether a message counts as out of order if it arrives after a higher-numbered message.
     pub(crate) fn expect_order(&mut self, expects_order: bool) {
         self.expects_order = expects_order;
     }
@@ -237,8 +239,9 @@ impl<K: Ord + Copy> Integrity<K> {
         Self::of_group(parts, has_drained)
     }
 
-    /// Like `of_parts`. Unless the group `has_drained`, a message that none of them got may still
-    /// be waiting for them.
+    /// Like `of_parts`, for a group that may not have finished reading. If `has_drained` is false,
+    /// a message that no consumer got may still be waiting, so it counts as lost only if a consumer
+    /// reported the loss.
     pub(crate) fn of_group(parts: Self, has_drained: bool) -> Self {
         let mut streams: BTreeMap<K, Vec<StreamIntegrity<K>>> = BTreeMap::new();
         for part in parts.streams {
@@ -327,7 +330,7 @@ fn first_gaps(gaps: &[Range<u64>]) -> Vec<(u64, u64)> {
     gaps.iter().take(MAX_LISTED_GAPS).map(inclusive).collect()
 }
 
-/// Converts the ranges of a result, which include both ends.
+/// Converts the inclusive ranges that a result stores into half-open ranges.
 fn exclusive(ranges: &[(u64, u64)]) -> impl Iterator<Item = Range<u64>> {
     ranges
         .iter()

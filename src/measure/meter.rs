@@ -68,14 +68,15 @@ pub struct Meter {
     ended: Sample,
     /// The current interval, without `pending`.
     interval: Sample,
-    /// The latest latencies, which are equal and not yet in a histogram.
+    /// The most recent latencies, which all have the same value and are not yet in a histogram.
     pending: Run,
     /// The buffer of `so_far()`, kept to reuse its memory.
     so_far: Latencies,
 }
 
 impl Meter {
-    /// Measures messages that were due within `window`, in microseconds after the first.
+    /// Creates a meter for the messages that are due within `window`. The window is given in
+    /// microseconds after the first message's due time.
     pub fn new(window: Range<i64>) -> Self {
         Self {
             window,

@@ -12,15 +12,17 @@ const MIN_SIDE: usize = 2;
 /// Two levels describe the commits better than a line if they leave at most this share of its
 /// squared error.
 const BETTER_FIT: f64 = 0.5;
-/// The same share for a shift that is certain enough to tell the user, and its fewest points on
-/// each side.
+/// Stricter versions of `BETTER_FIT` and `MIN_SIDE`. A shift must meet both to count as certain,
+/// and so to be reported to the user.
 const CERTAIN_FIT: f64 = 0.2;
 const MIN_CERTAIN_SIDE: usize = 4;
-/// Each side of a certain shift also has this share of the points. A shorter level may not last.
+/// For a shift to count as certain, each side must also have at least this share of the points. A
+/// shorter level may be temporary.
 const MIN_CERTAIN_SIDE_SHARE: f64 = 0.125;
 
-/// From their first half to their second, the points after a shift rise by at most this share of
-/// its height. Otherwise they are the start of a backlog, which two levels fit well too.
+/// How much the lateness may keep rising after a shift, as a share of the shift's height. The rise
+/// is measured between the two halves of the later points. A larger rise is the start of a backlog,
+/// which two levels would also fit well.
 const MAX_LATER_RISE: f64 = 0.2;
 
 /// A change from one level of lateness to another. Times are seconds since the clock anchor.
@@ -86,7 +88,7 @@ impl Split {
     }
 }
 
-/// By how much the second half of these points is later than the first half, in seconds.
+/// The mean lateness of the second half of these points minus that of the first half, in seconds.
 fn rise_within(points: &[Commit]) -> f64 {
     let (first_half, second_half) = points.split_at(points.len() / 2);
     LevelFit::new(second_half).mean - LevelFit::new(first_half).mean

@@ -1,4 +1,5 @@
-//! Whether a series grows. This module is kept for programs that were written against a release.
+//! Estimates whether a series grows. This module is kept for compatibility, because it is part of a
+//! released public API.
 
 /// The Theil-Sen slope of `(x, y)` points: the median of the slopes of all pairs, which outliers
 /// hardly move. `None` for fewer than two distinct `x`.

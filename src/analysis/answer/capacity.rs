@@ -12,7 +12,7 @@ impl Answer {
         let Some(found) = found else {
             return Self::from_sweep(side);
         };
-        // An interrupted confirmation leaves no result of the rate that was found.
+        // If the confirming run was interrupted, there is no result for the rate that was found.
         let Some(step) = side.step_at(found.rate) else {
             return Self::from_sweep(side);
         };
@@ -71,8 +71,8 @@ impl Answer {
     }
 }
 
-/// Why the rate that was found is only a lower bound; `None` if it isn't one. `failed` is the
-/// lowest higher rate that failed.
+/// Explains why the rate that was found is only a lower bound of the capacity; otherwise returns
+/// `None`. `failed` is the first failing rate above the rate that was found.
 fn why_capacity_may_be_higher(
     found: Found,
     failed: Option<&StepReport>,

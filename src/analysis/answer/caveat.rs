@@ -14,7 +14,7 @@ use crate::analysis::search::AtLeast;
 #[derive(Clone, Debug, PartialEq, EnumDiscriminants)]
 #[strum_discriminants(name(Rank), derive(PartialOrd, Ord), vis(pub(super)))]
 pub(super) enum Caveat {
-    /// Messages were lost, duplicated or reordered, as the clause says.
+    /// Messages were lost, duplicated or reordered. The string describes what happened.
     Loss(String),
     /// Other programs overloaded this machine.
     BusyMachine {
@@ -34,7 +34,8 @@ pub(super) enum Caveat {
     AtLeast(AtLeast),
     /// The run was too short.
     Doubt(Doubt),
-    /// The bills of the run's thirds differ. These are the lowest and the highest.
+    /// The cost differs between the three thirds of the run. The range goes from the cheapest third
+    /// to the most expensive.
     UnevenCost(BillRange),
     /// No long run has confirmed the capacity.
     Unconfirmed,
@@ -110,8 +111,8 @@ impl FindingList<Caveat> {
         brief.sentences()
     }
 
-    /// The caveats that the short answer names, the most serious first. Of most kinds it names only
-    /// the first caveat, because that one concerns the verdict's rate.
+    /// The caveats that the short answer names, the most serious first. For most kinds of caveat
+    /// only the first entry is kept, because it concerns the rate that the verdict is about.
     fn main_entries(&self) -> Vec<&Entry<Caveat>> {
         let mut entries: Vec<_> = self.entries().iter().collect();
         entries.sort_by_key(|entry| Rank::from(&entry.finding));

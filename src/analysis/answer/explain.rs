@@ -75,8 +75,9 @@ impl Focus<'_> {
     fn add_doubts(&self, findings: &mut Findings) {
         let context = self.side.context;
 
-        // Undecided rates come first, and then the shown rate. The short answer has only the first
-        // doubt, and an undecided objective matters more than a percentile that is only rough.
+        // Undecided rates come first, and then the shown rate. The order matters because the short
+        // answer shows only the first doubt, and an undecided objective is more important than an
+        // imprecise percentile.
         let mut steps = self.side.steps.clone();
         steps.sort_by_key(|step| {
             let is_decided = context.decision(step) != Decision::Undecided;
@@ -143,8 +144,8 @@ impl Focus<'_> {
         }
     }
 
-    /// Adds where the latency of the shown rate comes from. A cause is left to the report if the
-    /// objective is met, or if the delay may be due to an overloaded machine.
+    /// Adds the causes of the shown rate's latency. A cause appears only in the report, and not in
+    /// the short answer, if the objective is met or if an overloaded machine may explain the delay.
     pub(super) fn explain_latency(&self, findings: &mut Findings) {
         let step = self.shown;
         let context = self.side.context;
@@ -159,7 +160,8 @@ impl Focus<'_> {
             }
         }
 
-        // Once the objective is met, the only advice is to save money.
+        // A shorter commit interval isn't suggested if the objective is met, because the only
+        // advice in that case is how to save money.
         let may_shorten = !meets_objective
             && can_afford_shorter_interval(step, context)
             && self
@@ -170,7 +172,8 @@ impl Focus<'_> {
             .machine_load
             .is_some_and(|load| load.is_overloaded_by_others());
         for cause in blame(step, interval_us, may_shorten) {
-            // The commit interval takes its time on any machine.
+            // Overload can't explain the wait for the commit interval, which is the same on any
+            // machine.
             let may_be_overload = is_overloaded && !matches!(cause, Blame::Interval(_));
             if meets_objective || may_be_overload {
                 findings.details.add_about(subject, cause.to_string());
@@ -182,8 +185,8 @@ impl Focus<'_> {
 }
 
 impl Findings {
-    /// Adds the doubts that come from a short or uneven run. They are left to the report if a
-    /// better run wouldn't change the answer.
+    /// Adds the doubts that come from a short or uneven run. If a better run wouldn't change the
+    /// answer, the doubts appear only in the report.
     pub(super) fn add_doubts(
         &mut self,
         subject: Option<&str>,

@@ -235,7 +235,8 @@ impl KeyFigure {
         Self::new("cost a month", value, note.to_owned())
     }
 
-    /// What the topic would cost on Kafka; `None` if the user gave a price, or didn't ask.
+    /// The estimated cost of the topic on Kafka; `None` if the user gave the broker's price, or
+    /// didn't ask for an estimate.
     fn kafka_estimate(name: &str, step: &StepReport, context: &RunContext) -> Option<Self> {
         let cost = context.requested_estimate(step)?;
         let value = format!("{} + machines", dollars(cost.usd_per_month()));
@@ -250,8 +251,8 @@ fn clock_margin(step: &StepReport) -> String {
     if let Some(seconds) = step.uncertainty_seconds() {
         margin += &format!(" ± {}", latency(seconds));
     }
-    // Messages that seemed to arrive before they were due are in no percentile. They were the
-    // fastest, so the true latency may be lower.
+    // The percentiles exclude messages with a negative latency, which seemed to arrive before they
+    // were due. These messages were the fastest, so the true percentile may be lower.
     if step.consumer.negative_latencies > 0 {
         margin += " or less";
     }
@@ -264,7 +265,8 @@ fn confidence_interval(step: &StepReport, percentile: f64) -> Option<String> {
     Some(interval(bounds))
 }
 
-/// Says how much of a store's cost is for requests, and which requests that amount lacks.
+/// Describes how much of a store's cost is for requests, and which requests are not included in
+/// that amount.
 fn request_cost_note(step: &StepReport, context: &RunContext) -> String {
     let storage_usd = match step.bill {
         Some(bill) => bill.parts.storage,

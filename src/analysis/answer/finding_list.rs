@@ -42,8 +42,8 @@ impl<T: Display + PartialEq> FindingList<T> {
         self.entries.insert(0, entry);
     }
 
-    /// Adds a finding about a side or a rate. The only side of an answer has no name, so its
-    /// findings have no subject and are about the whole answer.
+    /// Adds a finding about a side or a rate. If `subject` is `None`, the finding is about the
+    /// whole answer. This happens when an answer has a single side, which has no name.
     pub(super) fn add_about(&mut self, subject: Option<&str>, finding: impl Into<T>) {
         match subject {
             Some(subject) => self.merge(&[subject.to_owned()], finding.into()),

@@ -1,5 +1,5 @@
-//! What an answer says besides its verdict. The short answer shows at most the first finding of
-//! each sort, and the report shows the rest.
+//! The findings that accompany an answer's verdict. The short answer shows at most the first
+//! finding of each kind, and the report shows the rest.
 
 use super::caveat::Caveat;
 use super::finding_list::FindingList;
@@ -13,14 +13,14 @@ const MAX_REMARKS: usize = 3;
 /// finding first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Findings {
-    /// What was sent, and why the figures don't describe a real, healthy store. Every condition is
-    /// shown.
+    /// The workload, and any reasons why the figures don't describe a real, healthy store. The
+    /// short answer shows all of these conditions.
     pub(super) conditions: FindingList<String>,
     pub(super) caveats: FindingList<Caveat>,
     pub(super) costs: Option<CostComparison>,
     /// The assumptions behind the table's costs, shown if `costs` is `None`.
     pub(super) assumptions: Option<String>,
-    /// Why the verdict is no better.
+    /// The reasons that prevent a better verdict, such as why the next rate fails.
     pub(super) reasons: FindingList<String>,
     /// Where the latency comes from.
     pub(super) delays: FindingList<String>,
@@ -74,7 +74,8 @@ impl Findings {
         }
     }
 
-    /// The sentences of each sort that may become a remark, the most important sort first.
+    /// The sentences that may become remarks, grouped by kind of finding. The most important kind
+    /// comes first.
     fn possible_remarks(&self) -> [Vec<String>; 5] {
         let costs = match (&self.costs, &self.assumptions) {
             (Some(costs), _) => vec![sentence(&costs.to_string())],

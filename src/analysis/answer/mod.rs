@@ -1,5 +1,5 @@
-//! The answer that results give: a verdict, one table and findings. The terminal, Markdown and HTML
-//! all show the same answer.
+//! Summarises results as an answer, which consists of a verdict, one table and findings. The
+//! terminal, Markdown and HTML all show the same answer.
 //!
 //! Each kind of result has a module that builds its answer: `sweep`, `capacity`, `tune`,
 //! `transports`, `several` and `plan`. All but `plan` start from a [`Side`], which holds the rates
@@ -43,9 +43,9 @@ const NO_POLLS: &str = "the real bill would be higher: this store notified consu
 
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
-    /// `None` if the news is neither good nor bad.
+    /// Whether the objective is met; `None` for a neutral answer, such as a ranking of sweeps.
     pub(crate) decision: Option<Decision>,
-    /// The verdict, without its mark.
+    /// The verdict, without the symbol that `mark` returns.
     pub(crate) headline: String,
     pub(crate) table: Table,
     findings: Findings,
@@ -91,7 +91,8 @@ impl Answer {
             .is_some_and(CostComparison::costs_more)
     }
 
-    /// Whether the first remark says what Kafka's estimate assumes, if the table has one.
+    /// Whether the first remark lists the assumptions behind the estimate of Kafka's cost. This is
+    /// meaningful only if the table shows such an estimate.
     pub(crate) fn explains_estimate(&self) -> bool {
         match &self.findings.costs {
             Some(costs) => costs.is_against_estimate(),
@@ -108,8 +109,8 @@ impl Answer {
         self.findings.sentences()
     }
 
-    /// Adds what holds for all `sides` together: their workload and table, and whether all
-    /// messages arrived. `heading` heads the column of the sides' names.
+    /// Adds the parts that cover all `sides`: the workload, the table, and whether all messages
+    /// arrived. `heading` is the title of the column with the sides' names.
     pub(super) fn completed(mut self, sides: &[Side], heading: &str) -> Self {
         let workloads: Vec<_> = sides.iter().map(|side| &side.context.workload).collect();
         let workload = Workload::in_words(&workloads);
@@ -134,7 +135,8 @@ impl Answer {
         self
     }
 
-    /// Says that the run ended early. Such a run cannot show that the objective is met.
+    /// Notes in the headline that the run ended early. Such a run cannot show that the objective is
+    /// met, so `Met` becomes `Undecided`.
     pub(super) fn mark_partial(&mut self) {
         self.headline
             .insert_str(0, "Partial, since the run ended early. ");

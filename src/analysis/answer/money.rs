@@ -48,11 +48,11 @@ enum PriceSource {
 pub(super) struct CostComparison {
     /// The name of the store whose prices were used.
     store_name: String,
-    /// Whether that store is also the one that ran.
+    /// Whether the benchmark ran on the store whose prices were used.
     is_billed: bool,
     store_usd: f64,
-    /// The store's bill with the most that polling would add. It equals `store_usd`, unless the
-    /// store that ran has notified its clients.
+    /// The store's bill plus the most that polling would add. It differs from `store_usd` only if
+    /// the benchmarked store notified its clients of commits, which saved them from polling.
     store_usd_with_polling: f64,
     /// `~` if the store's bill is rough, and empty otherwise.
     rough_mark: &'static str,
@@ -60,9 +60,10 @@ pub(super) struct CostComparison {
     price_source: PriceSource,
     /// The assumptions that decide which side is cheaper.
     assumptions: String,
-    /// Whether the embedded store ran. It only counts requests, so no winner is named.
+    /// Whether the benchmark ran on the embedded store. Such a run only counts requests, so the
+    /// comparison doesn't call either side cheaper.
     is_embedded: bool,
-    /// Whether the store's bill is too rough to name a winner.
+    /// Whether the store's bill is too imprecise to tell which side is cheaper.
     is_too_close: bool,
 }
 
@@ -202,7 +203,8 @@ impl CostComparison {
         format!("{}{amount}", self.rough_mark)
     }
 
-    /// The difference that remains however much polling adds, as text.
+    /// The smallest possible difference between the two costs, as text. It allows for any amount
+    /// that polling may add to the store's bill.
     fn least_difference(&self) -> String {
         let usd = if self.costs_more() {
             self.store_usd - self.broker_usd
@@ -293,9 +295,9 @@ fn average_rate_note(step: &StepReport, context: &RunContext) -> Option<String> 
         return None;
     }
 
-    // The pace of commits can change in two ways. If the average rate writes fewer files, its
-    // commits are irregular, which takes more polls and conflicts. Without a fixed interval, its
-    // smaller files are committed more often.
+    // The average rate may commit at another pace than the measured rate, for two reasons. If it
+    // writes fewer files, commits become irregular, which causes more polls and conflicts. If the
+    // commit interval isn't fixed, the smaller files are committed more often.
     let files_at_average = deployment.writes_per_second(average).files;
     let files_at_peak = deployment.writes_per_second(step.rate).files;
     if files_at_average < 0.9 * files_at_peak || context.interval_ms.is_none() {

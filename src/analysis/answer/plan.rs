@@ -39,9 +39,9 @@ impl Reach {
 /// What a plan predicts for one limit of the objective.
 struct Forecast<'a> {
     limit: &'a Assertion,
-    /// The worst reach among the planned rates.
+    /// The worst prediction for this limit among the planned rates.
     reach: Reach,
-    /// The first rate that has this reach.
+    /// The first rate to which that worst prediction applies.
     rate: Rate,
 }
 
@@ -102,7 +102,8 @@ impl Plan {
         }
     }
 
-    /// The clause for the headline. It begins with the objective if the plan can decide that.
+    /// The clause for the headline. If the plan can tell whether the objective is met, the clause
+    /// states that first.
     fn verdict(&self, highest: &RatePlan, worst: Option<&Forecast>) -> String {
         let prediction = format!(
             "{} messages/s would cost {} a month on {}; p99 is {} plus the store's latency",

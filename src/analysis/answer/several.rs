@@ -1,5 +1,5 @@
-//! The answers of several sweeps: repeated runs, two sets of them compared, and different sweeps
-//! side by side.
+//! Builds the answer for several sweeps. They may be repeated runs of one sweep, two sets of runs
+//! that are compared, or different sweeps that are shown side by side.
 
 use std::cmp::Reverse;
 
@@ -16,7 +16,7 @@ use crate::analysis::{Comparison, Decision, Sweep};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
-/// The p99 of two single runs counts as different from this ratio on.
+/// Two single runs count as different if one p99 is at least this many times the other.
 const DIFFERENT_P99_RATIO: f64 = 1.1;
 
 impl Answer {
@@ -137,8 +137,8 @@ fn p99_us_at(sweep: &Sweep, rate: Rate) -> Option<u64> {
     Some(latency.p99_us)
 }
 
-/// Says where and for how long the sweeps measured `rate`. A sweep without that rate counts with
-/// its first rate.
+/// Describes where and for how long the sweeps measured `rate`. If a sweep didn't run that rate,
+/// its first rate is described instead.
 fn place_and_duration_at(sweeps: &[Sweep], rate: Rate) -> String {
     let mut runs = Vec::new();
     for sweep in sweeps {

@@ -1,5 +1,5 @@
-//! The rates of one store, cluster, run or candidate, and how far they pass. A rate passes if it is
-//! sustained and meets the objective.
+//! A side holds the results of one store, cluster, run or candidate, and tells up to which rate
+//! they pass. A rate passes if it is sustained and meets the objective.
 
 use crate::analysis::{Decision, RunContext};
 use crate::model::result::{Outcome, StepReport};
@@ -67,8 +67,9 @@ impl<'a> Side<'a> {
         fell_behind && self.context.is_held_back(step)
     }
 
-    /// Whether the verdict rests on a bill that lacks the requests of polling. The verdict rests on
-    /// the bill of the highest rate that passes, and on the next bill if that is too high.
+    /// Whether the verdict depends on a bill that omits the requests of polling. Two bills matter:
+    /// the bill of the highest passing rate, and the bill of the next rate if that rate is too
+    /// expensive.
     pub(super) fn relies_on_a_bill_without_polls(&self) -> bool {
         let context = self.context;
         if let Some(step) = self.highest_passed()

@@ -9,14 +9,14 @@ use crate::model::result::{Outcome, StepReport};
 /// What follows the dollars in a cell with Kafka's estimate.
 const ESTIMATE_SUFFIX: &str = "+ machines (estimate)";
 
-/// A row for each rate, side or candidate. Cells have their units.
+/// A table with one row for each rate, side or candidate. The text of a cell includes its unit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
     pub(crate) head: Vec<String>,
     pub(crate) rows: Vec<Vec<String>>,
 }
 
-/// A row whose cells name their columns.
+/// A row in which each cell carries the heading of its column.
 #[derive(Default)]
 pub(super) struct Row {
     cells: Vec<Cell>,
@@ -177,8 +177,8 @@ fn clocks_cell(step: &StepReport) -> Option<String> {
     Some(format!("± {}", latency(seconds)))
 }
 
-/// The outcome of a rate. A sustained rate shows its decision instead, if it has an objective or
-/// its verdict is tentative.
+/// The cell of the verdict column, which normally shows the rate's outcome. If the rate is
+/// sustained, and it has an objective or a tentative verdict, the cell shows the decision instead.
 fn verdict_cell(step: &StepReport, context: &RunContext) -> String {
     let outcome = step.verdict.outcome;
     let needs_decision = step.tentative || !context.limits(step).is_empty();

@@ -10,8 +10,8 @@ use crate::analysis::Decision;
 use crate::model::units::Rate;
 
 impl Answer {
-    /// The answer of the store, extended with Kafka's results; `None` if the sides have no rate in
-    /// common. `is_lower_bound` says that a search found only a lower bound of Kafka's capacity.
+    /// The store's answer, extended with Kafka's results; `None` if the sides have no rate in
+    /// common. `is_lower_bound` is true if a search found only a lower bound of Kafka's capacity.
     pub(in crate::analysis) fn from_transports(
         store: &Side,
         kafka: &Side,
@@ -89,7 +89,8 @@ fn rate_to_compare(store: &Side, kafka: &Side) -> Option<Rate> {
     highest_passed.or(common.first()).copied()
 }
 
-/// The decision on the store. Without an objective, a clear result is neither good nor bad news.
+/// The decision on the store. Without an objective there is nothing to meet or miss, so this
+/// returns `None` unless the result is undecided.
 fn store_decision(store: &Side) -> Option<Decision> {
     let decision = store.decision(store.deciding_step()?);
     if store.context.objective.is_empty() && decision != Decision::Undecided {
@@ -128,7 +129,7 @@ fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Side) {
     }
 }
 
-/// Says how far Kafka passes, as a clause that follows the store's verdict.
+/// Describes up to which rate Kafka passes, as a clause that follows the store's verdict.
 fn kafka_verdict(store: &Side, kafka: &Side, is_lower_bound: bool) -> String {
     let failed = kafka.first_failed();
     let deciding = kafka.deciding_step();

@@ -11,8 +11,8 @@ use crate::analysis::{Change, Decision, Sweep, Traffic};
 use crate::model::config::CommitInterval;
 use crate::model::result::{Outcome, StepReport};
 
-/// The key for sorting runs by cost. The fields are compared in their order, so the number of
-/// requests decides on a store whose requests are free.
+/// The key for sorting runs by cost. Dollars are compared first. The number of requests breaks a
+/// tie, as on a store whose requests are free.
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 pub(crate) struct Expense {
     usd_per_month: f64,
@@ -151,7 +151,8 @@ fn is_tuned(change: Change) -> bool {
     matches!(change, Change::LongerInterval { .. } | Change::GroupCommit)
 }
 
-/// Adds the candidates that a longer run might rank differently against `best`.
+/// Adds a finding for each candidate that is so close to `best` that a longer run might change
+/// their order.
 fn add_close_rivals(findings: &mut Findings, sweeps: &[Sweep], best: &Sweep) {
     let best_name = best.context.commits_name();
     let percentile = best.context.percentiles(best.first()).pop().unwrap_or(99.0);

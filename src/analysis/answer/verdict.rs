@@ -5,8 +5,8 @@ use crate::analysis::{Decision, RunContext};
 use crate::model::result::{Outcome, StepReport};
 
 impl Side<'_> {
-    /// Says how far this side passes: `MinIO sustains 1,000 messages/s, but not 2,000`. Returns
-    /// `None` if the side has no rates.
+    /// Describes up to which rate this side passes:
+    /// `MinIO sustains 1,000 messages/s, but not 2,000`. Returns `None` if the side has no rates.
     pub(super) fn verdict(&self) -> Option<String> {
         let Some(passed) = self.highest_passed() else {
             return Some(self.verdict_at(self.first_failed()?));
@@ -58,7 +58,8 @@ pub(super) fn success_phrase(step: &StepReport, context: &RunContext) -> String 
     }
 }
 
-/// The words for a rate that fails, which name the first limit that it misses; `None` if it passes.
+/// The phrase for a rate that fails; `None` if the rate passes. If the rate is sustained, the
+/// phrase names the first limit that was missed.
 fn failure_phrase(step: &StepReport, context: &RunContext) -> Option<String> {
     let rate = step.rate.grouped();
     if step.verdict.outcome != Outcome::Sustained {

@@ -1,5 +1,6 @@
-//! The bill of a month: the traffic of producers and consumers at the store's prices. The costs of
-//! a table that has reached its retention are calculated, since no short run shows them.
+//! The monthly bill: the traffic of producers and consumers at the store's prices. Some costs arise
+//! only once a table is as old as its retention period. A short run can't measure these costs, so
+//! they are calculated.
 
 use super::time::{HOURS_A_MONTH, MONTH_SECONDS};
 use super::traffic::Traffic;
@@ -36,8 +37,8 @@ const CHECKPOINT_GROWTH: f64 = 0.05;
 
 /// The keys in one answer to a LIST.
 const KEYS_PER_LIST: f64 = 1_000.0;
-/// A round of retention on a table with nothing new: its lease, opening the table, and its
-/// checkpoint.
+/// The requests that a round of retention sends even if the table has nothing new. They are for the
+/// round's lease, for opening the table, and for the checkpoint.
 const EMPTY_ROUND: Load = Load {
     puts: 4.0,
     gets: 20.0,
@@ -75,9 +76,9 @@ impl Deployment {
         self.paced_like(step).charges(&traffic).total()
     }
 
-    /// The most dollars a month that polling would add to a rate whose roles were notified of
-    /// commits. It prices the GETs and LISTs of the log by which a plan's upper bound exceeds the
-    /// run.
+    /// The most dollars a month that polling would add, for a run whose store sent notifications of
+    /// commits. A plan gives an upper bound for the GETs and LISTs of the log. This is the price of
+    /// the difference between that bound and what the run sent.
     pub(in crate::analysis) fn polling_usd(&self, step: &StepReport) -> f64 {
         let deployment = self.paced_like(step);
         let sent = Traffic::billed(step, self);
@@ -203,8 +204,8 @@ impl Deployment {
         polls + self.idle_subscription_load()
     }
 
-    /// The checkpoints that the store holds at the retention or, without one, after a month. Each
-    /// lists all data files.
+    /// The checkpoints that the store holds after a full retention period, or after a month if no
+    /// retention is set. Each checkpoint lists all data files.
     pub(in crate::analysis) fn checkpoints(&self, traffic: &Traffic) -> Stored {
         match self.retention {
             Some(retention) => self.checkpoints_at_retention(traffic, retention),
@@ -254,13 +255,14 @@ impl Deployment {
         bytes
     }
 
-    /// The size of one checkpoint of each table, together.
+    /// The size of one checkpoint, summed over all tables.
     fn checkpoint_bytes(&self, traffic: &Traffic, retention: Seconds) -> f64 {
         let FileBytes { live, removed } = self.file_bytes();
         traffic.files.objects * (retention.as_f64() * live + REMOVED_FILE_SECONDS * removed)
     }
 
-    /// The requests a second of retention, on tables that have reached it.
+    /// The requests a second that retention sends once the tables are as old as the retention
+    /// period.
     fn retention_load(&self, traffic: &Traffic) -> Load {
         let Some(retention) = self.retention else {
             return Load::default();

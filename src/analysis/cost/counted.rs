@@ -1,5 +1,6 @@
-//! The fields of `cost` in a result: the requests that a run counted, and the storage of its data
-//! files. `bill.rs` has the whole bill.
+//! Calculates the `cost` fields of a result. They cover the requests that a run counted, and the
+//! storage of its data files. `bill.rs` calculates the complete monthly bill, which also includes
+//! costs that a short run can't show.
 
 use std::time::Duration;
 
@@ -105,8 +106,8 @@ impl Cost {
         traffic.cost(prices, None, idle_pause)
     }
 
-    /// Adds the requests of a consumer's subscription to the cost of an idle consumer: so many
-    /// PUTs, GETs and LISTs a second, which it sends whether messages come or not.
+    /// Adds the requests of a consumer's subscription to the cost of an idle consumer. The array
+    /// gives the PUTs, GETs and LISTs a second that the consumer sends even if no messages arrive.
     pub fn with_subscription(self, prices: &Prices, [puts, gets, lists]: [f64; 3]) -> Self {
         let usd =
             ((puts + lists) * prices.put_list_per_million + gets * prices.get_per_million) / 1e6;
@@ -116,8 +117,8 @@ impl Cost {
         }
     }
 
-    /// Adjusts the cost for messages that are removed after `retention`: adds the requests of its
-    /// `rounds`, which ran within `seconds`, and lowers the cost of storage.
+    /// Adjusts the cost for a table that removes messages after `retention`. This lowers the cost
+    /// of storage, and adds the requests of the maintenance `rounds`, which ran within `seconds`.
     pub fn with_retention(
         self,
         prices: &Prices,

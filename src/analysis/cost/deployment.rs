@@ -1,5 +1,5 @@
-//! The settings that a bill depends on, and the traffic that follows from them. This one model
-//! gives a plan, a bill's minimum cost, and a run's traffic at another rate.
+//! The settings that a bill depends on, and a model of the traffic that they cause. The same model
+//! is used for plans, for a bill's minimum cost, and to predict a run's traffic at another rate.
 //!
 //! A producer writes a file in each commit interval in which it has a message, and more if files
 //! get full. So a lower rate saves bytes but no requests, unless files were full or intervals
@@ -20,13 +20,15 @@ use crate::model::store::StoreKind;
 use crate::model::units::{Rate, Seconds, grouped};
 use crate::model::workload::{Arrival, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, PartitionBy, RowsInfo};
 
-/// The most commits a second that full files cause on one table. Further files share these commits.
-/// It was measured at 200 MB/s on modelled S3 Standard.
+/// The most commits a second that one table gets because data files fill up. If files fill up
+/// faster, each commit carries several files. The limit was measured at 200 MB/s on modelled S3
+/// Standard.
 const MAX_COMMITS_OF_FULL_FILES: f64 = 18.0;
-/// The most commit PUTs a second of a producer that races with others, on modelled S3 Standard.
-/// Further files share its commits.
+/// The most commit PUTs a second that a producer sends while it races with other producers, on
+/// modelled S3 Standard. If it writes files faster, each commit carries several files.
 const MAX_RACING_PUTS: f64 = 10.0;
-/// The approximate bytes of a data file besides its messages, unless the messages are rows.
+/// The approximate overhead of a data file, in bytes. Messages that are rows use
+/// `RowsInfo::footer_bytes` instead.
 const FOOTER_BYTES: f64 = 305.0;
 /// The approximate size of a log entry with one data file. Half of it describes that file. The
 /// statistics of rows come on top.
@@ -306,8 +308,8 @@ impl Deployment {
         Some(compresses_too_well(&cause, "--schema", &advice))
     }
 
-    /// The least traffic for so many messages, data files and commits a second: no poll misses, and
-    /// no commit loses a race.
+    /// The minimum traffic for the given messages, data files and commits a second. It assumes that
+    /// every poll finds a log entry, and that no commit loses a race.
     pub(in crate::analysis) fn least_traffic(
         &self,
         messages: f64,
@@ -396,9 +398,10 @@ impl Deployment {
         most
     }
 
-    /// The commit PUTs a second that may lose their version. Producers avoid each other by ending
-    /// an interval up to a tenth later, but their batches can get full at the same moment. Each
-    /// producer then loses to all that came before it.
+    /// The commit PUTs a second that may fail because another producer took the version first.
+    /// Producers avoid conflicts by extending an interval by up to a tenth, but their batches can
+    /// still fill up at the same moment. Each producer then loses once to every producer ahead of
+    /// it.
     fn lost_commits(&self, least: &Traffic) -> f64 {
         let producers = f64::from(self.producers);
         let largest_batch = 1.1 * least.messages * self.commit_seconds / producers;

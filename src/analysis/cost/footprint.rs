@@ -1,5 +1,5 @@
-//! What a rate needs of a store in production: requests a second, and bytes and objects at the
-//! retention. For a store that sends no bill, this is its cost.
+//! The resources that a rate needs in production: requests a second, and the bytes and objects
+//! stored over one retention period. For a store that isn't billed, these resources are the cost.
 
 use std::ops::Add;
 
@@ -13,8 +13,9 @@ use crate::model::cost::Load;
 use crate::model::result::StepReport;
 use crate::model::units::grouped;
 
-/// A number of objects with their total size. It describes what a store holds at the retention or,
-/// without one, after a month. Within a [`Traffic`], it describes what is written each second.
+/// A number of objects with their total size. It describes what a store holds after a full
+/// retention period, or after a month if no retention is set. Within a [`Traffic`], it describes
+/// what is written each second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct Stored {
     pub(crate) bytes: f64,
@@ -53,7 +54,8 @@ impl Stored {
         }
     }
 
-    /// When a store holds that much, as the end of a sentence.
+    /// Names the period that a stored amount refers to, as the end of a sentence:
+    /// `at a retention of 7 d`.
     pub(crate) fn retention_phrase(retention_seconds: Option<f64>) -> String {
         let Some(seconds) = retention_seconds else {
             return "after a month without --retention".to_owned();

@@ -77,7 +77,7 @@ impl KafkaAssumptions {
         producing + replicating + consuming
     }
 
-    /// The cost of so many bytes a second, after compression.
+    /// The cost of a topic that receives `ingress` bytes a second, counted after compression.
     pub(in crate::analysis) fn cost(&self, ingress: f64) -> KafkaCost {
         let between_zones = ingress * self.crossings();
         let disk_bytes =
@@ -168,7 +168,7 @@ fn replicas_in_leaders_zone(replicas: f64, zones: f64) -> f64 {
     per_zone + chance_of_fuller_zone
 }
 
-/// A retention in the largest unit that it fills: `for 1.5 d`.
+/// Formats a retention in the largest unit that gives an amount of at least 1: `for 1.5 d`.
 fn retention_in_words(seconds: Option<f64>) -> String {
     let Some(seconds) = seconds else {
         return "for a month".to_owned();

@@ -40,8 +40,8 @@ impl Traffic {
     /// Predicts what this traffic, which belongs to the scenario `before`, becomes in the scenario
     /// `after`.
     ///
-    /// The least traffic of both scenarios is calculated. What was sent beyond the least traffic,
-    /// such as missed polls and lost races, changes in proportion to it.
+    /// The model calculates the minimum traffic of both scenarios. Requests beyond the minimum,
+    /// such as missed polls and lost commit races, are scaled by the same factor as the minimum.
     pub(in crate::analysis) fn projected(&self, before: Scenario, after: Scenario) -> Self {
         let old = before.deployment.least_traffic_at(before.rate, self);
         let new = after.deployment.least_traffic_at(after.rate, self);
@@ -109,8 +109,9 @@ struct Projection {
 type Part = fn(&Loads) -> Load;
 
 impl Projection {
-    /// The new load of a part whose excess grows with its least PUTs and GETs. LISTs don't count,
-    /// because the LIST of a group commit races with nothing.
+    /// Predicts the load of one part. Its excess, which is the requests beyond the minimum, grows
+    /// in proportion to the minimum PUTs and GETs. LISTs are ignored, because the LIST of a group
+    /// commit can't lose a race.
     fn load(&self, part: Part) -> Load {
         let old = part(&self.old_least);
         let new = part(&self.new_least);
@@ -127,7 +128,8 @@ impl Projection {
         }
     }
 
-    /// The new least load of a part, plus its old excess times `excess_growth`.
+    /// Predicts the load of one part as its new minimum plus its scaled excess. The excess is what
+    /// the old scenario sent beyond its minimum, and is multiplied by `excess_growth`.
     fn load_with(&self, part: Part, excess_growth: f64) -> Load {
         let excess = part(&self.sent).minus(part(&self.old_least));
         let load = part(&self.new_least) + excess * excess_growth;

@@ -19,7 +19,7 @@ const MIN_USD: f64 = 1.0;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "change", rename_all = "snake_case")]
 pub(crate) enum Change {
-    /// The lease and the interval of acknowledgements of a consumer group on Kafka.
+    /// Use the same lease and acknowledgement interval as a consumer group on Kafka.
     KafkaTiming {
         lease_seconds: u64,
         ack_interval_ms: u64,
@@ -43,8 +43,8 @@ pub(crate) struct Saving {
     /// The least and the most that is saved. They differ in a plan, which doesn't know how often
     /// consumers poll.
     pub(crate) usd_per_month: [f64; 2],
-    /// Whether group commit is on. The suggested options then repeat it, because its default in a
-    /// bench depends on the interval and the producers.
+    /// Whether group commit is already on. If so, the suggested options include `--group-commit`,
+    /// because changing the interval or the number of producers can change a bench's default.
     #[serde(skip)]
     keeps_group_commit: bool,
 }
@@ -65,7 +65,8 @@ pub(in crate::analysis) struct Baseline<'a> {
 pub(in crate::analysis) enum TrafficSource {
     /// A run has measured the traffic, so its bill is a single amount.
     Measured,
-    /// A plan has calculated the least traffic, so its bill is a range up to the most traffic.
+    /// A plan has calculated the minimum traffic. The bill is a range, from the cost of that
+    /// minimum to the cost of the maximum traffic.
     Planned,
 }
 
@@ -138,7 +139,8 @@ impl Deployment {
             });
         }
 
-        // Group commit needs spare time, for its listing and its wait for the slowest producer.
+        // Group commit adds latency, because it lists files and waits for the slowest producer. It
+        // is suggested only if the objective leaves time for that.
         let has_time = spare_seconds.is_none_or(|spare| spare > 0.0);
         if !self.has_group_commit && self.suits_group_commit(rate) && has_time {
             changes.push(Change::GroupCommit);

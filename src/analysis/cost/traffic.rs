@@ -1,6 +1,6 @@
-//! What a rate asks of a store in its steady state. Requests that are sent once, such as those that
-//! open a table or end a stream, are left out, so that a short run predicts a month. docs/cost.md
-//! has the method.
+//! The requests and bytes that a rate sends to a store in the steady state. One-time requests, such
+//! as for opening a table or ending a stream, are left out, so that a short run can predict a
+//! month. docs/cost.md describes the method.
 
 use super::Stored;
 use crate::model::cost::Load;
@@ -11,7 +11,7 @@ use crate::model::result::StepReport;
 /// What a rate sends to a store each second, measured or planned.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Traffic {
-    /// The requests of checkpoints count as commits.
+    /// The requests by purpose. Requests for checkpoints are included in `commits`.
     pub(in crate::analysis) loads: Loads,
     pub(in crate::analysis) entry_reads: EntryReads,
     pub(in crate::analysis) messages: f64,
@@ -30,8 +30,8 @@ pub(in crate::analysis) struct EntryReads {
 }
 
 impl Traffic {
-    /// The steady state of a rate. A process that had too few batches to reach a steady state
-    /// counts with its whole run.
+    /// The traffic that a rate had in its steady state. If a process had too few batches to reach a
+    /// steady state, the mean of its whole run is used.
     pub(crate) fn measured(step: &StepReport) -> Self {
         let producer = &step.producer;
         let seconds = producer.sending_seconds.max(1e-9);
@@ -41,8 +41,9 @@ impl Traffic {
         // The commit with which each producer ends its stream doesn't count.
         let commits = producer.commits.saturating_sub(step.producers.len() as u64);
         let objects = (producer.files + commits).max(1) as f64;
-        // Both estimates are too high, so take the lower: the totals include the short first and
-        // last batch, and the PUTs include commits that lost a conflict.
+        // There are two estimates of the objects written each second. Both are too high, so take
+        // the lower. The run's totals include the short first and last batch, and the rate of PUTs
+        // includes commits that lost a conflict.
         let objects_per_second = (objects / seconds).min(loads.producers().puts);
         let files_per_second = objects_per_second * producer.files as f64 / objects;
         let entries_per_second = objects_per_second * commits as f64 / objects;
@@ -81,8 +82,8 @@ impl Traffic {
 }
 
 impl EntryReads {
-    /// Scales the reads for each commit of the whole run to the steady state. The reads can't
-    /// exceed the GETs in the steady `loads`.
+    /// Estimates the reads a second in the steady state, as the whole run's reads per commit times
+    /// `entries_per_second`. The result is capped at the GETs in the steady `loads`.
     fn measured(step: &StepReport, loads: &Loads, entries_per_second: f64) -> Self {
         let commits = step.producer.commits.max(1) as f64;
         let hits = |requests: &Requests| requests.attempts(Purpose::CommitGetHit) as f64;
@@ -107,8 +108,8 @@ fn mean_entry_bytes(requests: &Requests) -> f64 {
     }
 }
 
-/// The loads of an older result, which doesn't record what its requests were for. The sums are
-/// right, but the parts are not.
+/// The loads of an older result, which doesn't record what its requests were for. The total of each
+/// role is right, but its division by purpose is not.
 fn loads_by_role(step: &StepReport, seconds: f64) -> Loads {
     let mut producers = Load::default();
     for process in &step.producers {
